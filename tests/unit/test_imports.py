@@ -25,15 +25,16 @@ MAY_IMPORT: dict[str, set[str]] = {
     "drivers": {"errors", "model", "redaction"},
     "collect": {"errors", "model", "drivers", "graph", "redaction", "checking_guests"},
     "probes": {"errors", "model", "drivers"},
-    "faults": {"errors", "model", "drivers"},
+    "faults": {"errors", "model", "drivers", "power"},
     "invariants": {"errors", "model"},
     "graph": {"model", "invocation"},
-    "checking": {"errors", "model"},
+    "power": {"model", "invocation"},
+    "checking": {"errors", "model", "power"},
     "checking_graph": {"errors", "model"},
     "checking_guests": {"errors", "model", "checking"},
     "safety": {"errors", "model", "drivers", "faults", "redaction"},
     "incident": {"errors", "model", "reading", "invariants", "safety", "shipped", "signals"},
-    "reports": {"errors", "installation", "model", "safety", "graph", "incident"},
+    "reports": {"errors", "installation", "model", "safety", "graph", "incident", "power"},
     "drill": {
         *{"errors", "redaction", "model", "drivers", "faults", "invariants", "safety", "reports"},
     },
@@ -42,7 +43,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "wiring": {
         *{"errors", "model", "secrets", "drivers", "collect", "probes", "safety", "doctor"},
     },
-    "simulation": {"errors", "model", "reading", "drivers", "faults", "safety"},
+    "simulation": {"errors", "model", "reading", "drivers", "faults", "safety", "power"},
     "location": {"signals"},
     "rack": {"errors", "model", "location", "signals", "drivers"},
     "locate": {"model", "location", "rack"},
@@ -122,4 +123,4 @@ def test_nobody_imports_the_rack_by_its_name_as_a_text() -> None:
 
 
 def test_the_parts_are_few() -> None:
-    assert len(MAY_IMPORT) <= 30
+    assert len(MAY_IMPORT) <= 31
