@@ -24,6 +24,7 @@ from blackstart.faults.rehearsal import rehearse
 from blackstart.faults.service import COROSYNC, DHCP, DNS, DOCKER, LIBVIRT, MAAS, restart_service
 from blackstart.faults.service_kill import kill_service
 from blackstart.faults.service_stop import stop_service
+from blackstart.faults.ups_shutdown import ups_shutdown
 from blackstart.invariants import (
     addresses_stable,
     boot_order_as_predicted,
@@ -104,5 +105,6 @@ __all__ = [
     "stop_service",
     "sync_images",
     "sync_images_pressed",
+    "ups_shutdown",
     "virtual_addresses_held",
 ]

@@ -76,6 +76,10 @@ nodes:
       memory:
         until: 2099-12-31
         reason: the rack exists to be broken
+      # The shutdown command of its upsmon; the drill needs --attended.
+      ups-shutdown:
+        until: 2099-12-31
+        reason: the rack exists to be broken
       # It alone loses the NAS, on which nothing is changed.
       nas-cut-off:
         until: 2099-12-31

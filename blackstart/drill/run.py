@@ -27,7 +27,7 @@ from blackstart.drill.rollback import Rollback
 from blackstart.drill.steady_state import RecoveryWait, lost_guests
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
-from blackstart.faults.base import PLAN, Healing, Lasting, Plan, Proof, Reversibility
+from blackstart.faults.base import PLAN, Healing, Lasting, Plan, Proof, Reversibility, Stop
 from blackstart.invariants.base import Evidence, Invariant
 from blackstart.invocation import command_line
 from blackstart.model.facts import SiteFacts
@@ -100,6 +100,10 @@ class Run:
             if not proof.holds:
                 reason = f"the fault had no effect: {proof.detail}"
                 self._log.unproven(Reason.NO_EFFECT, self._fault.target, reason)
+            elif isinstance(proof, Stop) and proof.stop_s is None:
+                self._log.failed(Reason.NOT_OFF, plan.target, proof.detail)
+            elif isinstance(proof, Stop):
+                self._log.write("fault.stopped", **named, stop_s=proof.stop_s)
 
         then = ", ".join(f"{fault.name} {fault.target}" for fault, _ in self._following.planned)
         if proof.holds and then:

@@ -97,6 +97,13 @@ class Final(Proof):
     """An answer that waiting cannot change: it ends ``until`` even if it does not hold."""
 
 
+@dataclass(frozen=True, slots=True)
+class Stop(Proof):
+    """The effect of a shutdown: the node was off after ``stop_s`` seconds; ``None``: it hangs."""
+
+    stop_s: float | None
+
+
 def until(
     site: Site,
     ask: Callable[[], Proof],

@@ -166,7 +166,7 @@ class ColdStart:
             target=self.target,
             reversibility=Reversibility.SELF_HEALING if held else Reversibility.IRREVERSIBLE,
             blast_radius=(*machines, *inventory.guests, *_mounts(inventory)),
-            rescue=tuple(_on_by_hand(inventory, host) for host in reversed(machines)),
+            rescue=tuple(on_by_hand(inventory, host) for host in reversed(machines)),
             needs_out_of_band=True,
             nodes_down=machines,
             consents=machines,
@@ -316,7 +316,7 @@ def _restore_policy(site: Site, host: str) -> str:
         return "unknown"
 
 
-def _on_by_hand(inventory: Inventory, host: str) -> str:
+def on_by_hand(inventory: Inventory, host: str) -> str:
     """How a person switches a machine on without the harness. Asks for the password."""
     if inventory.rack is not None:
         return f"{program()} rack power {host} on"

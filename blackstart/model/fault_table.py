@@ -26,7 +26,8 @@ class FaultKind:
     contain these and their undo.
 
     ``reboots``: the machines that it takes down boot again. ``takes_all_down``: every machine of
-    the site goes down, each with its own consent. ``kills``: on a node, the kernel kills a guest
+    the site goes down, each with its own consent. ``stays_off``: only the harness is sure to switch
+    its node on again, so a person must attend. ``kills``: on a node, the kernel kills a guest
     for want of memory. ``beside``: it breaks nothing, and restores beside the running site.
     ``cuts_network``: its changes always do, so a node without a controller needs a waiver.
     ``fencing``: whether high availability may respond by resetting the node; with ``orderly`` the
@@ -45,6 +46,7 @@ class FaultKind:
     fencing: Literal["possible", "orderly", "never"] = "possible"
     reverted_by: str | None = None
     runs: str = ""
+    stays_off: bool = False
 
 
 _NODE: tuple[Kind, ...] = ("nodes",)
@@ -65,6 +67,14 @@ SHIPPED: Mapping[str, FaultKind] = {
         reboots=True,
         takes_all_down=True,
         reverted_by=f"{_FAULTS}.cold_start:cold_start",
+    ),
+    "ups-shutdown": FaultKind(
+        _NODE,
+        needs="out-of-band",
+        reboots=True,
+        stays_off=True,
+        fencing="orderly",
+        reverted_by=f"{_FAULTS}.ups_shutdown:ups_shutdown",
     ),
     "nas-stop": FaultKind(_NODE, module="nas", needs="mounts", fencing="never"),
     "nas-block": FaultKind(_NODE, module="nas", needs="mounts", fencing="never"),
@@ -94,7 +104,7 @@ SHIPPED: Mapping[str, FaultKind] = {
 UNKNOWN = FaultKind(_HOST)
 """The row of an unknown fault: a journal may name one of another version."""
 
-YIELDING = frozenset({"service-kill", "cpu-load", "packet-loss", "nas-cut-off"})
+YIELDING = frozenset({"service-kill", "cpu-load", "packet-loss", "nas-cut-off", "ups-shutdown"})
 """Owners could give these names to their own faults before we did; theirs takes the place."""
 
 _own: dict[str, FaultKind] = {}

@@ -66,6 +66,7 @@ class Reason(StrEnum):
         "fail",
         "The console shows an emergency shell, a boot loader's prompt or a panic.",
     )
+    NOT_OFF = ("shutdown", "fail", "A node that was shut down was not off in time.")
     NOT_HEALED = ("healed", "fail", "What the fault killed did not come back by itself in time.")
     NOT_REVERTED = (
         "reverted",

@@ -51,6 +51,12 @@ def _nas_clients(inventory: Inventory) -> list[str]:
     return sorted({mount.host for mount in inventory.mounts.values()})
 
 
+def _with_ups(inventory: Inventory) -> list[str]:
+    """Each node, if the inventory shows any sign of a UPS."""
+    consents = any("ups-shutdown" in node.may_break for node in inventory.nodes.values())
+    return list(inventory.nodes) if inventory.ups or consents else []
+
+
 def _k3s_servers(inventory: Inventory) -> list[str]:
     """Each server of the k3s cluster."""
     return list(inventory.k3s.servers if inventory.k3s else ())
@@ -144,6 +150,7 @@ SERVING: Mapping[str, Callable[[Inventory], list[str]]] = {
     "mounts": _nas_clients,
     "corosync": _cluster_members,
     "libvirt": _outside_a_cluster,
+    "ups": _with_ups,
 }
 """The values of ``serving=...``: a drill leaves out targets without such a service."""
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.document import did_you_mean
-from blackstart.safety.guards.base import IN_MEMORY, Answer, Guard, Pass, Request
+from blackstart.safety.guards.base import IN_MEMORY, Answer, AsksOwner, Guard, Pass, Request
 from blackstart.safety.guards.cluster import NotFenced, QuorumSurvives, SurvivorsHaveMemory
 from blackstart.safety.guards.condition import (
     GuestsUnlocked,
@@ -95,7 +95,9 @@ def answers(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Answer,
             said = f"could not be answered: {error}"
         refusal = said if isinstance(said, str) else None
         because = said.because if isinstance(said, Pass) else ""
-        asks_the_owner = refusal is not None and guard.name in PERMISSIONS
+        asks_the_owner = refusal is not None and (
+            guard.name in PERMISSIONS or isinstance(refusal, AsksOwner)
+        )
         free = IN_MEMORY if request.site.simulated and asks_the_owner else None
         given.append(Answer(guard.name, refusal, waive.get(guard.name, free), because))
     return tuple(given)

@@ -109,7 +109,7 @@ class Lies(BaseModel):
     """Whether an import takes more memory than the hypervisor has."""
 
     reboot_swallowed: bool = False
-    """Whether a reboot is accepted and does nothing."""
+    """Whether a reboot or a shutdown is accepted and does nothing."""
     reboot_refused: bool = False
     """Whether a reboot is refused."""
     guest_reboot_swallowed: bool = False
@@ -125,6 +125,12 @@ class Lies(BaseModel):
     back_on_by: dict[Node, Literal["timer", "command", "nothing"]] = {}
     """What switches a node on after a power cut: the `timer` of its controller, a `command`, or
     `nothing`."""
+    stops_in: dict[Node, Seconds] = {}
+    """Nodes that take so many seconds from a shutdown command until they are off, not 20."""
+    ignores_alarm: frozenset[Node] = frozenset()
+    """Nodes that the wake alarm of their clock does not switch on."""
+    ups_flag: frozenset[Node] = frozenset()
+    """Nodes with a flag file, for which their next shutdown would cut the outlets of the UPS."""
     controller_state: Literal["on", "off"] = "on"
     """What every controller says of its node before the drill."""
 

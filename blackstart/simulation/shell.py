@@ -21,6 +21,7 @@ from blackstart.faults.lease_renewal import LOOK as LEASE
 from blackstart.faults.memory import GUESTS, KILLERS, KILLS, MEMORY, SSHD
 from blackstart.faults.reboot import BOOTED, LOOK
 from blackstart.faults.service import COROSYNC, DHCP, DNS, DOCKER, LIBVIRT, MAAS
+from blackstart.faults.ups_shutdown import COMMAND as UPS_SHUTDOWN
 from blackstart.model.deadman import FIRED
 from blackstart.model.drift_mark import MARK, look_for
 from blackstart.model.guest_ids import cluster_members, declared_guest, identity
@@ -121,6 +122,8 @@ class Shell:
         if line.startswith(f"{LEASE} && "):
             held, done = self._lease(host), self.run(host, line.removeprefix(f"{LEASE} && "))
             return held if done.ok else done
+        if line.startswith(f"{UPS_SHUTDOWN} "):
+            return _said(self._ups_shutdown(host, *line.removeprefix(UPS_SHUTDOWN).split()))
         simulated = answer_to(line)
         return None if simulated is None else _said(simulated(self.world.hosts[host]))
 
@@ -173,6 +176,23 @@ class Shell:
         if not self.world.lies.reboot_swallowed:
             self.world.restart(host)
         return OK
+
+    def _ups_shutdown(self, host: str, request: str, wake_at: str = "0") -> str:
+        """A secondary of NUT, with the world's seconds on its real-time clock."""
+        world, node = self.world, self.world.nodes[host]
+        if request == "look":
+            return "under-way no\n"
+        if request == "clear":
+            node.wake_at = 0.0
+            return "alarm cleared\n"
+        if host in world.lies.ups_flag:
+            return "refused /etc/killpower exists, so the UPS would cut its outlets\n"
+        if request == "ask":
+            return f"program upsmon\nclock {world.clock.now:.0f}\n"
+        node.wake_at = float(wake_at)
+        if not world.lies.reboot_swallowed:
+            world.shut_down(host)
+        return "alarm set\nstarted upsmon\n"
 
     def _block(self, host: str, name: str) -> str:
         machine = self._machine(host, name)

@@ -7,6 +7,7 @@ undoing when the harness is dead.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
@@ -90,7 +91,10 @@ class SimulatedClock:
 
 @dataclass
 class SimulatedNode:
-    """A machine: power from ``power_at`` (seconds) on, up from ``up_at``, with that boot's id."""
+    """A machine: power from ``power_at`` (seconds) on, up from ``up_at``, with that boot's id.
+
+    It is still shutting down until ``off_at``. ``wake_at`` is the alarm of its clock.
+    """
 
     address: str
     boot: int = 1
@@ -98,6 +102,8 @@ class SimulatedNode:
     up_at: float = 0.0
     settles_at: float = 0.0
     starts_at: float = 0.0
+    off_at: float = 0.0
+    wake_at: float = 0.0
 
     @property
     def boot_id(self) -> str:
@@ -136,6 +142,7 @@ class World:
 
     BOOT_S = 30.0
     GUEST_S = 10.0
+    STOP_S = 20.0
 
     def __init__(self, inventory: Inventory, lies: Lies | None = None) -> None:
         self.inventory = inventory
@@ -215,7 +222,8 @@ class World:
 
     def powered(self, name: str) -> bool:
         """Whether a node has power, booted or not."""
-        return self.clock.now >= self.nodes[name].power_at
+        node = self.nodes[name]
+        return not node.off_at <= self.clock.now < node.power_at
 
     def node_up(self, name: str) -> bool:
         return self.clock.now >= self.nodes[name].up_at
@@ -263,6 +271,8 @@ class World:
         for name, node in self.nodes.items():
             if node.address != str(self.inventory.nodes[name].address):
                 found.append(f"{name} has the address {node.address}")
+            if node.wake_at > self.clock.now:
+                found.append(f"{name} has a wake alarm")
         for name, guest in self.guests.items():
             if guest.address != str(self.inventory.guests[name].address):
                 found.append(f"{name} has the address {guest.address}")
@@ -380,9 +390,18 @@ class World:
         self.bitten.append(f"boot {name}")
         node = self.nodes[name]
         node.boot += 1
+        node.off_at = 0.0
         node.address = self.lies.node_moves.get(name, node.address)
         self.hosts[name].boot()
         self.boots_at(name, self.clock.now + off_s)
+
+    def shut_down(self, name: str) -> None:
+        """A node stops answering at once and is off later; then only its alarm switches it on."""
+        node, now = self.nodes[name], self.clock.now
+        off_at = now + self.lies.stops_in.get(name, self.STOP_S)
+        wakes = node.wake_at > off_at and name not in self.lies.ignores_alarm
+        self.restart(name, node.wake_at - now if wakes else math.inf)
+        node.off_at = off_at
 
     def boots_at(self, name: str, begins_at: float) -> None:
         """A node that is down gets its power then, and boots."""

@@ -41,6 +41,7 @@ nodes:
       packet-loss: {until: 2099-12-31}
       cpu-load: {until: 2099-12-31}
       rehearsal: {until: 2099-12-31}
+      ups-shutdown: {until: 2099-12-31}
       nas-cut-off: {until: 2099-12-31}
   nas1:
     address: 10.0.0.13

@@ -12,6 +12,7 @@ from blackstart.drill import Drill, DrillFailed, DrillUnproven
 from blackstart.drill.rollback import Recovered, Recovering
 from blackstart.drivers.base import Site
 from blackstart.faults.base import Fault
+from blackstart.model.fault_table import kind_of
 from blackstart.safety.journal import Reading, read
 from blackstart.safety.open_faults import OpenFault, open_faults
 from blackstart.safety.terms import Terms
@@ -64,7 +65,12 @@ class Harness:
         return self.root / "leases"
 
     def drill(
-        self, name: str = "one", *, plan_only: bool = False, budget_s: float = 600.0
+        self,
+        name: str = "one",
+        *,
+        plan_only: bool = False,
+        budget_s: float = 600.0,
+        attended: bool = False,
     ) -> Drill:
         terms = Terms(
             scenario=name,
@@ -74,6 +80,7 @@ class Harness:
             drills=self.drills,
             leases=self.leases,
             plan_only=plan_only,
+            attended=attended,
         )
         return Drill(self.site, terms, self.watcher)
 
@@ -87,7 +94,7 @@ class Harness:
         body: Callable[[Drill], None] = lambda drill: None,
     ) -> str:
         """A whole drill; its verdict. Raises what is no verdict, such as ``Refusal``."""
-        drill = self.drill(name)
+        drill = self.drill(name, attended=kind_of(fault.name).stays_off)
         with suppress(DrillFailed, DrillUnproven), drill.fault(fault, *then):
             drill.recovers(*promises(self.site, fault))
             if hold_s:

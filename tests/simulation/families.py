@@ -29,6 +29,7 @@ from blackstart.faults.rehearsal import Rehearsal
 from blackstart.faults.service import restart_service
 from blackstart.faults.service_kill import kill_service
 from blackstart.faults.service_stop import stop_service
+from blackstart.faults.ups_shutdown import ups_shutdown
 from blackstart.invariants import (
     addresses_stable,
     containers_run,
@@ -95,6 +96,7 @@ FAMILIES: Mapping[str, tuple[str, Callable[[str], Fault]]] = {
     "reboot": ("a1", reboot),
     "power-cut": ("a2", power_cut),
     "cold-start": ("lab", cold_start),
+    "ups-shutdown": ("a2", lambda node: ups_shutdown(node, within_s=60)),
     "nas-stop": ("nas1", nas_stop),
     "nas-block": ("nas1", nas_block),
     "nas-stale": ("nas1", nas_stale),

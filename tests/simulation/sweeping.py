@@ -16,6 +16,7 @@ from unittest.mock import patch
 from blackstart.drivers.base import Site
 from blackstart.faults.base import Plan, Proof
 from blackstart.faults.planned_undo import PlannedUndo
+from blackstart.model.fault_table import kind_of
 from blackstart.safety.open_faults import Survey
 from blackstart.simulation.lines import example_patterns, patterns
 from blackstart.simulation.world import Lies, World
@@ -28,7 +29,8 @@ from .site import site_of
 HEALS_IN_S = 10.0
 """Seconds after the lease in which a dead-man must have undone the fault."""
 BOOTS_IN_S = 60.0
-COLD_START_S = 180.0 + BOOTS_IN_S
+OFF_S = {"cold-start": 180.0, "ups-shutdown": 420.0}
+"""Seconds until a controller's timer or a wake alarm has switched everything on."""
 RECOVER_AT_ONCE = frozenset({"deadman.armed", "fault.injecting", "fault.active"})
 """After these, recover is run while the dead-man still waits, and is itself killed anywhere."""
 
@@ -79,8 +81,7 @@ def heals_without_harness(world: World, family: str) -> None:
     }
     left = set(world.left_behind()) - waiting  # half armed: nothing was broken yet
     assert not left, f"left without the harness: {left}"
-    off = COLD_START_S if family == "cold-start" else BOOTS_IN_S
-    world.clock.pass_without_harness(off)
+    world.clock.pass_without_harness(OFF_S.get(family, 0.0) + BOOTS_IN_S)
     ails = [it for it in world.ails() if "wiped" not in it and it not in waiting]
     assert not ails, f"not healed without the harness: {ails}"
 
@@ -102,7 +103,8 @@ def recovers(world: World, root: Path, family: str, admitted: Path) -> None:
     )
     noted = admitted / hashlib.sha256(left.encode()).hexdigest()
     if not noted.exists():  # what was left the same admits the same
-        drill, fault = harness.drill("next", plan_only=True), fault_of(family)
+        fault = fault_of(family)
+        drill = harness.drill("next", plan_only=True, attended=kind_of(fault.name).stays_off)
         with drill.fault(fault):
             drill.recovers(*promises(harness.site, fault))
         noted.touch()

@@ -19,6 +19,7 @@ TELLS = {
     "fault.injecting": ("fault", "target"),
     "fault.active": ("proof",),
     "fault.inactive": ("proof",),
+    "fault.stopped": ("stop_s",),
     "fault.revert-failed": ("attempt", "error"),
     "fault.revert-tried": ("attempt", "holds", "detail"),
     "fault.revert-proven": ("proof",),

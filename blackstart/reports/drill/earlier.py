@@ -1,7 +1,8 @@
-"""Outages and recovery times measured in earlier drills."""
+"""Outages, recovery times and stop times measured in earlier drills."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -9,12 +10,15 @@ from pydantic import ValidationError
 
 from blackstart.errors import JournalError
 from blackstart.model.act import COLD_START, Act
-from blackstart.model.observed import Record
+from blackstart.model.observed import Observed, Record
+from blackstart.model.reasons import Reason
 from blackstart.reports.drill.summary import FILE_NAME, Summary
 from blackstart.safety import journal
 
 REBOOTS = ("reboot", "power-cut")
 BOOTS = (COLD_START, "power-cut", "reboot")
+LAST_STOPS = 3
+"""How many of a node's latest shutdowns count for its stop time."""
 
 
 class Outage(Record):
@@ -83,6 +87,26 @@ def comeback_of(summary: Summary, directory: Path) -> Comeback | None:
             since_s = round(max(0.0, probe.recovered_at - counted_from), 3)
             back_s[probe.subject] = max(since_s, back_s.get(probe.subject, 0.0))
     return Comeback(drill=summary.id, back_s=back_s) if back_s else None
+
+
+def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[float]]:
+    """Each drilled node's stop time in seconds: the longest of its last three real shutdowns.
+
+    It is not known if one of them did not end: an earlier, shorter time would be a false promise.
+    """
+    stops: dict[str, list[Observed[float]]] = {}
+    for file in _newest_first(drills_dir):
+        summary = _read(file)
+        if summary is None or summary.site != site_name or summary.simulated:
+            continue
+        hung = next((it.reason for it in summary.invariants if it.name == Reason.NOT_OFF), None)
+        if summary.stop_s is not None or hung is not None:
+            stop = Observed[float](value=summary.stop_s, source=f"drill {summary.id}", error=hung)
+            stops.setdefault(summary.targets[0], []).append(stop)
+    return {
+        node: max(newest[:LAST_STOPS], key=lambda stop: (not stop.known, stop.value or 0.0))
+        for node, newest in stops.items()
+    }
 
 
 def _newest_first(drills: Path) -> list[Path]:

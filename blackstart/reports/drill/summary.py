@@ -87,7 +87,7 @@ class Summary(Record):
     ``open_faults`` are not proven reverted, ``rescue`` has the commands to examine them.
     ``refused`` has the reasons of guards: then nothing was touched. ``simulated``: the site existed
     only in memory, so nothing real was proven; ``not_permitted`` has what guards would have refused
-    a real drill for.
+    a real drill for. ``stop_s``: from the shutdown command until the target was off.
     """
 
     id: str
@@ -119,6 +119,7 @@ class Summary(Record):
     rescue: tuple[str, ...]
     simulated: bool = False
     not_permitted: tuple[str, ...] = ()
+    stop_s: float | None = None
 
     @model_serializer(mode="wrap")
     def _as_before(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
@@ -126,6 +127,8 @@ class Summary(Record):
         written: dict[str, Any] = write(self)
         if not self.simulated:
             del written["simulated"], written["not_permitted"]
+        if self.stop_s is None:
+            del written["stop_s"]
         return written
 
     @property
@@ -206,6 +209,7 @@ def summary_of(recorded: Recorded) -> Summary:
         rescue=tuple(plan.get("rescue", ())),
         simulated=begin.data.get(SIMULATED) is True,
         not_permitted=_not_permitted(recorded),
+        stop_s=recorded.first("fault.stopped").get("stop_s"),
     )
 
 

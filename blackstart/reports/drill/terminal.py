@@ -52,6 +52,9 @@ def lines(summary: Summary, directory: Path) -> Iterator[Line]:
     if summary.marks.injected_at is not None:
         bitten = "yes" if summary.marks.active_at is not None else "not proven"
         yield Line("bit", f"{bitten}: {summary.proof or 'no proof was recorded'}")
+    if summary.stop_s is not None:
+        off = f"{summary.targets[0]} was off {format_duration(summary.stop_s)}"
+        yield Line("stop time", f"{off} after its shutdown command")
     yield from _blockers(summary)
     yield from _held(summary)
     if summary.marks.injected_at is not None:
@@ -260,7 +263,7 @@ EVERY_S = 30.0
 """Seconds between progress lines within a phase."""
 END = (
     *("PASS", "FAIL", "UNPROVEN", "refused", "fail", "unproven", "more", "open", "for real"),
-    "guests",
+    *("stop time", "guests"),
 )
 """The lines of the summary that are shown at the end."""
 

@@ -64,6 +64,12 @@ class Pass:
     because: str
 
 
+class AsksOwner(str):
+    """A refusal that only the owner's word lifts: a simulated drill reports it, and goes on."""
+
+    __slots__ = ()
+
+
 IN_MEMORY = "nothing real is broken: simulated"
 """Why a refusal does not stop a simulated drill, in the place of an owner's reason."""
 Said = str | Pass | None

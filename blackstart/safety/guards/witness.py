@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from blackstart.model.fault_table import kind_of
-from blackstart.safety.guards.base import Pass, Request, Said
+from blackstart.safety.guards.base import AsksOwner, Pass, Request, Said
 
 
 class Witnessed:
-    """Every machine of a cold start must have something outside it that switches it on again."""
+    """Every machine that is switched off needs something outside it that switches it on again."""
 
     name = "witness"
 
@@ -18,8 +18,10 @@ class Witnessed:
         that a person could switch the machine on.
         """
         plan = request.plan
+        if kind_of(plan.fault).stays_off:
+            return self._person(request)
         if not kind_of(plan.fault).takes_all_down:
-            return Pass("it is not needed: no fault but a cold start takes everything away")
+            return Pass("it is not needed: no machine stays off")
         unwitnessed, back_on_by = plan.parameters["unwitnessed"], plan.parameters["back_on_by"]
         if unwitnessed:
             return "; ".join(unwitnessed.values())
@@ -31,4 +33,14 @@ class Witnessed:
         return (
             f"the management controller of {alone} has no timed power-on: if the harness dies, "
             "nothing switches it on again; stand beside the machines and add --attended"
+        )
+
+    def _person(self, request: Request) -> Said:
+        """A controller's timer would cut the power first, and a wake alarm may not work."""
+        nodes = ", ".join(request.plan.nodes_down)
+        if request.terms.attended:
+            return Pass(f"a person attends, who can switch on {nodes}")
+        return AsksOwner(
+            f"if the harness dies, nothing is sure to switch {nodes} on again; "
+            "stay within reach of its power button and add --attended"
         )

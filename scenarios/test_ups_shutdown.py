@@ -1,0 +1,18 @@
+"""The UPS orders a node to shut down: how long does that take, and does everything return?"""
+
+from __future__ import annotations
+
+import pytest
+
+from blackstart import Drill, everything_well, ups_shutdown
+
+OFF_S = 10
+"""Long enough for disks to stop and for the controller to accept the next command."""
+
+
+@pytest.mark.drill(fault="ups-shutdown", budget="8m", serving="ups", optional=True)
+def test_ups_shutdown(drill: Drill, node: str) -> None:
+    """The node's own shutdown command gets it off; switched on again, it brings all guests back."""
+    with drill.fault(ups_shutdown(node)):
+        drill.recovers(*everything_well(drill.inventory))
+        drill.hold(OFF_S)

@@ -1,0 +1,1 @@
+reboot_swallowed: true

@@ -1,0 +1,1 @@
+ignores_alarm: [a2]

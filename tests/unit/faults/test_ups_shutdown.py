@@ -1,0 +1,136 @@
+"""``ups-shutdown`` on a simulated site: its guards, its measurement, and what is kept of that."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from blackstart.drivers.base import PowerState
+from blackstart.errors import Refusal, Rejected, ScenarioError, Unreachable
+from blackstart.faults.base import Stop
+from blackstart.faults.ups_shutdown import ups_shutdown
+from blackstart.invariants import guests_boot
+from blackstart.reports.drill.earlier import measured_stops
+from blackstart.reports.drill.summary import summarise, write_summary
+from blackstart.reports.drill.terminal import ending
+from blackstart.simulation.drivers import SimulatedPower, simulated_site
+from blackstart.simulation.world import Lies, World
+from tests.simulation.drilling import Harness
+from tests.simulation.families import fault_of, shared_site
+from tests.simulation.site import site_of
+
+
+def drilled(root: Path, name: str, stop_s: float, *, simulated: bool = False) -> Path:
+    world = World(shared_site(), Lies(stops_in={"a2": stop_s}))
+    world.clock.epoch += 10_000 * int(name)
+    harness = Harness(root, world, simulated_site(world) if simulated else None)
+    harness.run(fault_of("ups-shutdown"), name=name)
+    assert ("a2", "power off") not in world.commands
+    write_summary(harness.drills / name)
+    return harness.drills / name
+
+
+def test_the_summary_shows_the_stop_time(tmp_path: Path) -> None:
+    directory = drilled(tmp_path, "1", 10)
+    assert "stop time a2 was off 10s after its shutdown command" in ending(
+        summarise(directory), directory
+    )
+
+
+def test_the_longest_of_the_last_three_real_stops_counts(tmp_path: Path) -> None:
+    for name, stop_s in enumerate((50, 5, 12, 8), start=1):
+        drilled(tmp_path, str(name), stop_s)
+    drilled(tmp_path, "5", 40, simulated=True)
+    ((node, stop),) = measured_stops("lab", tmp_path / "drills").items()
+    assert (node, stop.value, stop.source) == ("a2", 12, "drill 3")
+    assert not measured_stops("another", tmp_path / "drills")
+    assert not measured_stops("lab", tmp_path / "missing")
+
+
+def test_after_a_shutdown_that_hung_the_stop_time_is_not_known(tmp_path: Path) -> None:
+    drilled(tmp_path, "1", 100)
+    drilled(tmp_path, "2", 10)
+    stop = measured_stops("lab", tmp_path / "drills")["a2"]
+    assert not stop.known
+    assert "a2 is not off 60s" in str(stop.error)
+
+
+@pytest.mark.parametrize(
+    ("lies", "attended", "reason"),
+    [
+        (Lies(), False, "witness: .* add --attended"),
+        (Lies(back_on_by={"a2": "nothing"}), True, "nothing could switch a2 on again"),
+        (Lies(votes=2), True, "quorum: 1 votes would be left"),
+    ],
+)
+def test_it_is_refused_untouched(tmp_path: Path, lies: Lies, attended: bool, reason: str) -> None:
+    world = World(shared_site(), lies)
+    drill = Harness(tmp_path, world).drill(attended=attended)
+    with pytest.raises(Refusal, match=reason), drill.fault(ups_shutdown("a2")):
+        drill.recovers(guests_boot())
+    assert not world.bitten
+
+
+def test_a_simulated_drill_needs_no_person_and_says_that_a_real_one_does(tmp_path: Path) -> None:
+    world = World(shared_site())
+    harness = Harness(tmp_path, world, simulated_site(world))
+    drill = harness.drill()
+    with drill.fault(ups_shutdown("a2")):
+        drill.recovers(guests_boot())
+    (reason,) = summarise(harness.drills / "one").not_permitted
+    assert "--attended" in reason
+
+
+def test_a_flag_that_appears_after_the_plan_stops_the_command() -> None:
+    world = World(shared_site())
+    site, fault = site_of(world), ups_shutdown("a2")
+    plan = fault.plan(site)
+    world.lies.ups_flag = frozenset({"a2"})
+    with pytest.raises(Rejected, match="a2 was not shut down: /etc/killpower exists"):
+        fault.inject(site, plan)
+
+
+class SaysOff(SimulatedPower):
+    def state(self, host: str) -> PowerState:
+        return "off"
+
+
+class Silent(SimulatedPower):
+    def state(self, host: str) -> PowerState:
+        raise Unreachable("no answer")
+
+
+class SaysOn(SimulatedPower):
+    """Misses the moment for which the node is off."""
+
+    def state(self, host: str) -> PowerState:
+        self.power_on(host)
+        return "on"
+
+
+@pytest.mark.parametrize(
+    ("power", "lies", "detail"),
+    [
+        (SaysOff, Lies(reboot_swallowed=True), "says off, but it answers a login"),
+        (Silent, Lies(), "whether a2 went off is not known"),
+        (SaysOn, Lies(), "was never seen off"),
+    ],
+)
+def test_a_stop_that_was_not_seen_is_not_measured(
+    power: type[SimulatedPower], lies: Lies, detail: str
+) -> None:
+    world = World(shared_site(), lies)
+    site, fault = replace(site_of(world), power=power(world)), ups_shutdown("a2", within_s=90)
+    plan = fault.plan(site)
+    fault.inject(site, plan)
+    proof = fault.prove_active(site, plan)
+    assert not proof.holds
+    assert not isinstance(proof, Stop)
+    assert detail in proof.detail
+
+
+def test_a_bound_out_of_range_is_a_mistake_of_the_scenario() -> None:
+    with pytest.raises(ScenarioError, match="from 60 to 3600"):
+        ups_shutdown("a2", within_s=5)
