@@ -98,7 +98,17 @@ class Change(Record):
     who: str
     state: str
     """A ``State``; of ``mains``: ``on``, ``off``; of ``ups/NAME``: ``battery``, ``low``, ``mains``,
-    ``forced`` (FSD), ``ordered`` (to cut its outlets), ``dark``, ``lit``."""
+    ``forced`` (FSD), ``ordered`` (to cut its outlets), ``dark``, ``lit``. ``unknown``, of a machine
+    or a UPS: from here on its course depends on something that is not known."""
+
+
+class Edit(Record):
+    """One part of a fix, as a change to the setup. ``blackstart.power.remedies`` applies it."""
+
+    part: Literal["supply", "machine", "monitor", "network"]
+    name: str
+    field: str
+    value: bool | float | str
 
 
 class Loss(Record):
@@ -108,6 +118,13 @@ class Loss(Record):
     """A short fixed name, such as ``ignores-cut-on-mains``."""
     why: str
     fix: str
+    edits: tuple[Edit, ...] = Field(default=(), exclude=True)
+    """What ``fix`` says, as data. It is not saved."""
+
+    @property
+    def expected(self) -> bool:
+        """Whether nothing was set up to prevent it: the machine has no UPS, or no monitor."""
+        return self.cause in {"no-ups", "no-monitor"}
 
 
 class Outcome(Record):

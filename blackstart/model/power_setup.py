@@ -32,6 +32,8 @@ class Supply(Record):
     """Whether it still cuts and restores its outlets when the mains are back by then."""
     forced: bool = False
     """Whether its server orders a shutdown at present (``FSD``)."""
+    waits_for_charge: bool = False
+    """Whether it recharges before it switches its outlets on again (``battery.charge.restart``)."""
 
 
 class Timer(Record):

@@ -1,0 +1,390 @@
+"""For every moment at which the mains may return, what happens then; and what decides it."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache, cached_property
+from itertools import groupby, pairwise, product
+
+from blackstart.model.power_history import (
+    LONGEST_WAIT_S,
+    PowerStep,
+    battery_low,
+    mains_fail,
+    mains_return,
+)
+from blackstart.model.power_outlook import Edge, Losing, Need, Number, PowerOutlook, Race, Window
+from blackstart.model.power_setup import PowerSetup
+from blackstart.model.quantities import format_duration
+from blackstart.power.play import USUAL_PHASE, course, outcome
+from blackstart.power.remedies import CAUSES, Remedies
+from blackstart.power.rules import Plan, Run, run
+from blackstart.power.unknowns import Doubts, Fact, Possible, differing, doubts_of
+
+History = tuple[PowerStep, ...]
+_Sample = tuple[float, object, Run]
+FAIL = mains_fail()
+NEAR_S = 0.02
+"""So close to a moment lie the returns that are played on either side of it."""
+MOMENTS = 9
+"""Of a shutdown, at which a search lets the mains return before they fail again."""
+
+
+def outlook(setup: PowerSetup) -> PowerOutlook:
+    """What a failure of the mains would do to this site. It agrees with ``play``."""
+    if not setup.supplies:
+        return PowerOutlook()
+    site = _Outlook(setup)
+    windows = tuple(site.windows())
+    histories = site.histories(windows)
+    return PowerOutlook(
+        windows=windows,
+        course=course(site.possible, site.outages[0], site.outages[1:]),
+        needs=tuple(site.needs()),
+        early_cuts=tuple(site.early_cuts()),
+        nas_first=tuple(site.nas_first()),
+        numbers=tuple(map(_number, site.possible.facts)),
+        shortest=site.shortest(histories),
+        searched=len(histories),
+    )
+
+
+def _number(fact: Fact) -> Number:
+    value = fact.value
+    if isinstance(value, bool):
+        value = "yes" if value else "no"
+    elif fact.is_time and not fact.problem:
+        value = format_duration(value).replace(".0s", "s")
+    missing = fact.missing if fact.problem else ""
+    return Number(of=fact.of, what=fact.kind.what, value=value, source=fact.source, missing=missing)
+
+
+def _back_after(seconds: float) -> History:
+    return FAIL, mains_return(after_s=min(seconds, LONGEST_WAIT_S))
+
+
+def _inside(start_s: float, end_s: float | None) -> float:
+    """A moment well inside a window, in whole seconds if it has room for that."""
+    middle = start_s + 60 if end_s is None else (start_s + end_s) / 2
+    return float(round(middle)) if middle - start_s > 1 else middle
+
+
+def _causes(played: Run, name: str) -> list[str]:
+    return [it[name].cause if name in it else "" for it in (played.lost, played.hard_cut)]
+
+
+def _moments(played: Run) -> list[float]:
+    return sorted({0.0, *(round(at, 3) for at, _, _ in played.log if at < LONGEST_WAIT_S - 1)})
+
+
+class _Pieces:
+    """How one plan ends, as a step function of the moment at which the mains return.
+
+    It can only step where the return overtakes an event of the outage, or where something that the
+    return sets off does. The former are played from both sides, the latter found by bisection.
+    """
+
+    def __init__(self, plan: Plan, outage: Run, *, paths: bool) -> None:
+        self.plan, self.paths = plan, paths
+        moments = _moments(outage)
+        left = self._sample(NEAR_S)
+        self.starts, self.runs = [0.0], [left[2]]
+        for before, moment in pairwise(moments):
+            if moment - before > 2 * NEAR_S:
+                right = self._sample(moment - NEAR_S)
+                self._bisect(left, right)
+                left = right
+            right = self._sample(moment + NEAR_S)
+            if right[1] != left[1]:
+                self.starts.append(moment)
+                self.runs.append(right[2])
+            left = right
+        self._bisect(left, self._sample(LONGEST_WAIT_S))
+
+    def _sample(self, at_s: float) -> _Sample:
+        played = run(self.plan, _back_after(at_s))
+        ends = [
+            frozenset((name, harm.cause) for name, harm in harms.items())
+            for harms in (played.lost, played.hard_cut)
+        ]
+        paths = played.paths() if self.paths else {}
+        own = tuple(paths.get(it) for it in self.plan.machines)
+        return at_s, (*ends, own), played
+
+    def _bisect(self, left: _Sample, right: _Sample) -> None:
+        if left[1] == right[1]:
+            return
+        middle_s = (left[0] + right[0]) / 2
+        if right[0] - left[0] < NEAR_S:
+            self.starts.append(max(round(middle_s * 20) / 20, self.starts[-1]))
+            self.runs.append(right[2])
+        else:
+            middle = self._sample(middle_s)
+            self._bisect(left, middle)
+            self._bisect(middle, right)
+
+    def at(self, seconds: float) -> Run:
+        return self.runs[bisect_right(self.starts, seconds) - 1]
+
+
+class _Outlook:
+    def __init__(self, setup: PowerSetup) -> None:
+        self.possible = Possible(setup)
+        self.names = list(setup.machines)
+        self.variants = self.possible.variants()
+        self.plans = [self.possible.usual, *(it.plan for it in self.variants)]
+        self._doubters = list(self.variants)
+        self.outages = [run(it, [FAIL]) for it in self.plans]
+
+    # Windows
+
+    def windows(self) -> Iterator[Window]:
+        paths = any(it.has_times for it in self.variants)
+        by_paths = [paths, *(it.has_times for it in self.variants)]
+        usual, *others = (
+            _Pieces(plan, outage, paths=wanted)
+            for plan, outage, wanted in zip(self.plans, self.outages, by_paths, strict=True)
+        )
+        parts = []
+        for start_s in sorted({start for it in (usual, *others) for start in it.starts}):
+            played = usual.at(start_s)
+            runs = zip(self.variants, (it.at(start_s) for it in others), strict=True)
+            doubts = doubts_of(self.names, played, runs).by_machine
+            ends = [None if it in doubts else _causes(played, it) for it in self.names]
+            parts.append((ends, start_s, doubts))
+        merged = [list(group) for _, group in groupby(parts, key=lambda part: part[0])]
+        edges = [self._edge(group[0][1]) for group in merged]
+        for group, start, end in zip(merged, edges, [*edges[1:], None], strict=True):
+            missing = Doubts({})
+            for _, _, doubts in group:
+                for name, facts in doubts.items():
+                    missing.by_machine.setdefault(name, {}).update(facts)
+            yield self._window(start, end, usual.at(start.at_s), missing.texts())
+
+    def _window(
+        self, start: Edge, end: Edge | None, played: Run, unproven: dict[str, str]
+    ) -> Window:
+        example = _back_after(_inside(start.at_s, end.at_s if end else None))
+        last_s = end.at_s - 2 * NEAR_S if end else LONGEST_WAIT_S
+        rims = [_back_after(start.at_s + 2 * NEAR_S), _back_after(max(last_s, start.at_s))]
+        remedies = Remedies(self.possible, [example, *rims], USUAL_PHASE)
+        proven = [it for it in self.names if it not in unproven]
+        extremes = [run(self.possible.usual, example, phase) for phase in (0.0, 1.0)]
+        return Window(
+            start=start,
+            end=end,
+            example=example,
+            lost=remedies.losses(played.lost, proven, lost=True),
+            hard_cut=remedies.losses(played.hard_cut, proven, lost=False),
+            unproven=unproven,
+            close_calls=tuple(
+                name
+                for name in sorted(proven)
+                if len({(name in it.lost, name in it.hard_cut) for it in (played, *extremes)}) > 1
+            ),
+        )
+
+    @cached_property
+    def _shifts(self) -> list[tuple[float, float]]:
+        """Each event of the outage, with how far polling can move it."""
+        timed = []
+        for phase in (USUAL_PHASE, 0.0, 1.0):
+            seen: Counter[tuple[str, str]] = Counter()
+            times = {}
+            for at_s, who, state in run(self.possible.usual, [FAIL], phase).log:
+                seen[who, state] += 1
+                times[who, state, seen[who, state]] = at_s
+            timed.append(times)
+        return [
+            (at_s, max(abs(it.get(key, at_s) - at_s) for it in timed))
+            for key, at_s in timed[0].items()
+        ]
+
+    def _edge(self, at_s: float) -> Edge:
+        if not at_s:
+            return Edge(at_s=0.0)
+        margins = [shift for moment, shift in self._shifts if abs(moment - at_s) < NEAR_S]
+        if not margins:  # a race between an event and the news that the mains are back
+            plan = self.possible.usual
+            periods = (
+                plan.supplies[it.monitor.supply].poll_s
+                + max(it.monitor.poll_s, it.monitor.alert_poll_s)
+                for it in plan.machines.values()
+                if it.monitor
+            )
+            margins = [max(shift for _, shift in self._shifts) + max(periods, default=0.0) / 2]
+        return Edge(at_s=at_s, margin_s=math.ceil(max(margins) * 10 - 1e-6) / 10)
+
+    # Stop times against the battery, the cut and the NAS
+
+    @cached_property
+    def _unhindered(self) -> list[tuple[Run, Run]]:
+        """For each plan, an outage in which nothing is cut: with slow and with fast polling."""
+        return [
+            (run(it, [FAIL], 1.0, patient=True), run(it, [FAIL], 0.0, patient=True))
+            for it in self.plans
+        ]
+
+    @cached_property
+    def _remedies(self) -> list[tuple[Run, Remedies]]:
+        long = _back_after(LONGEST_WAIT_S)
+        return [
+            (run(self.possible.usual, long, it), Remedies(self.possible, [long], it))
+            for it in (1.0, 0.0)
+        ]
+
+    def _fix(self, name: str) -> str:
+        for played, remedies in self._remedies:
+            if name in played.hard_cut:
+                return remedies.loss(name, played.hard_cut[name], lost=False).fix
+        return ""
+
+    def _missing(self, name: str, values: Sequence[object]) -> list[str]:
+        """What is not known, if the plans do not all give the same value."""
+        doubts = Doubts({})
+        for variant, value in zip(self.variants, values[1:], strict=True):
+            if value != values[0]:
+                doubts.add(name, variant)
+        return [it.missing for it in doubts.by_machine.get(name, ())]
+
+    def needs(self) -> Iterator[Need]:
+        for name, machine in self.possible.setup.machines.items():
+            if machine.supply is None or not (machine.monitor or machine.unread):
+                continue
+            times = [
+                _need(plan, slowest, name, machine.supply)
+                for plan, (slowest, _) in zip(self.plans, self._unhindered, strict=True)
+            ]
+            needs_s, gives_s = times[0]
+            reasons = [self._missing(name, [it[place] for it in times]) for place in (0, 1)]
+            if needs_s is None and not reasons[0]:
+                reasons[0] = [f"nothing shuts {name} down before the battery is empty"]
+            need = Need(
+                machine=name,
+                supply=machine.supply,
+                needs_s=None if reasons[0] else needs_s,
+                gives_s=None if reasons[1] else gives_s,
+            )
+            battery = {(f"ups/{machine.supply}", it) for it in ("runtime_s", "low_s")}
+            wrong = [it.missing for it in self.possible.facts if it.problem and it[:2] in battery]
+            if wrong and not need.short:
+                need = need.model_copy(update={"gives_s": None})
+                reasons.append(wrong)
+            parts = dict.fromkeys(it for reason in reasons for it in reason)
+            fix = self._fix(name) if need.short else ""
+            yield need.model_copy(update={"unproven": "; ".join(parts), "fix": fix})
+
+    def _race(
+        self, name: str, other: str, why: str, gone: Callable[[Plan, Run], float | None]
+    ) -> Iterator[Race]:
+        lates = []
+        for plan, runs in zip(self.plans, self._unhindered, strict=True):
+            pairs = ((it.first(name, "off", "waiting"), gone(plan, it)) for it in runs)
+            late = (down - at for down, at in pairs if down is not None and at is not None)
+            lates.append(round(max([0.0, *late]), 3))
+        if all(lates):
+            late_s = lates[0] if len(set(lates)) == 1 else None
+            yield Race(machine=name, other=other, late_s=late_s, why=why, fix=self._fix(name))
+        elif any(lates):
+            missing = "; ".join(self._missing(name, [bool(it) for it in lates]))
+            yield Race(machine=name, other=other, late_s=None, why=why, unproven=missing)
+
+    def early_cuts(self) -> Iterator[Race]:
+        for name, machine in self.possible.setup.machines.items():
+            if (supply := machine.supply) is None:
+                continue
+
+            def cut(plan: Plan, played: Run, supply: str = supply) -> float | None:
+                ordered = played.first(f"ups/{supply}", "ordered")
+                return None if ordered is None else ordered + plan.supplies[supply].off_delay_s
+
+            host = self.possible.setup.supplies[supply].host
+            why = CAUSES["cut-before-down"].format(name=name, other=host)
+            yield from self._race(name, supply, why, cut)
+
+    def nas_first(self) -> Iterator[Race]:
+        for name in self.names:
+            for nas in self.possible.usual.machines[name].mounts_from:
+
+                def gone(_: Plan, played: Run, nas: str = nas) -> float | None:
+                    return played.first(nas, "stopping", "dark")
+
+                why = CAUSES["nas-goes-first"].format(name=name, other=nas)
+                yield from self._race(name, nas, why, gone)
+
+    # The shortest history that leaves something off
+
+    def histories(self, windows: Sequence[Window]) -> list[History]:
+        """One failure or two, with a battery that lasts or is low at once; the shortest first."""
+        low = battery_low()
+        steps = cache(lambda make, seconds: make(after_s=seconds))
+        plan = self.possible.usual
+        hurried = _moments(run(plan, [FAIL, low]))
+        quick = [*(_inside(*it) for it in pairwise(hurried)), _inside(hurried[-1], None)]
+        slow = [it.example[-1].after_s for it in windows]
+        histories: list[History] = [it.example for it in windows]
+        histories += [(FAIL, low, steps(mains_return, it)) for it in quick]
+        boots = sorted(it.boot_s for it in plan.machines.values())
+        delay_s = max(it.on_delay_s for it in plan.supplies.values())
+        pauses = {2.0, 10.0, boots[0] // 2, boots[0] + 10, boots[-1] + 10, boots[-1] + delay_s + 60}
+        firsts: list[History] = [
+            (FAIL, low, steps(mains_return, it)) for it in _spread(quick, MOMENTS)
+        ]
+        firsts += [(FAIL, steps(mains_return, it)) for it in _spread(slow, MOMENTS // 2)]
+        lengths = _spread(sorted({2.0, 10.0, 30.0, 60.0, *quick}), MOMENTS - 2)
+        for first, pause_s, length_s in product(firsts, sorted(pauses), lengths):
+            again, back = steps(mains_fail, pause_s), steps(mains_return, length_s)
+            histories += [(*first, again, back), (*first, again, low, back)]
+        return sorted(histories, key=lambda it: (len(it), sum(step.after_s for step in it)))
+
+    def shortest(self, histories: Sequence[History]) -> Losing | None:
+        """One that loses a machine however the programs poll is preferred among equally short."""
+        for _, equals in groupby(histories, key=len):
+            chancy = None
+            for history in equals:
+                names = self._surely_lost(history)
+                extremes = (run(self.possible.usual, history, it).lost for it in (0.0, 1.0))
+                if names and all(lost.keys() >= set(names) for lost in extremes):
+                    return self._losing(history)
+                chancy = chancy or (history if names else None)
+            if chancy:
+                return self._losing(chancy)
+        return None
+
+    def _losing(self, history: History) -> Losing:
+        ending = outcome(self.possible, self.variants, history, USUAL_PHASE)
+        return Losing(history=history, outcome=ending)
+
+    def _surely_lost(self, history: History) -> list[str]:
+        usual = run(self.possible.usual, history)
+        names = [it for it in self.names if it in usual.lost]
+        for variant in self._doubters if names else ():
+            unproven = differing(names, usual, variant, run(variant.plan, history))
+            if not (names := [it for it in names if it not in unproven]):
+                # It is likely to settle the next history, too.
+                self._doubters.insert(0, self._doubters.pop(self._doubters.index(variant)))
+                break
+        return names
+
+
+def _spread(values: Sequence[float], count: int) -> list[float]:
+    """At most ``count`` of them, evenly from the first to the last."""
+    places = {round(it * (len(values) - 1) / (count - 1)) for it in range(count)}
+    return [values[it] for it in sorted(places)]
+
+
+def _need(plan: Plan, played: Run, name: str, supply: str) -> tuple[float | None, float]:
+    """From what starts a machine's shutdown: until it is down, and until its battery is empty."""
+    monitor = plan.machines[name].monitor
+    watched = monitor.supply if monitor else supply
+    starts = [plan.supplies[watched].runtime_s - plan.supplies[watched].low_s]
+    for other, machine in plan.machines.items():
+        it = machine.monitor
+        if it and it.supply == watched and (other == name or it.primary):
+            starts += [timer.after_s for timer in it.timers if timer.action != "nothing"]
+    down_s = played.first(name, "off", "waiting")
+    needs_s = None if down_s is None else round(down_s - min(starts), 3)
+    return needs_s, round(max(plan.supplies[supply].runtime_s - min(starts), 0.0), 3)

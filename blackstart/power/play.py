@@ -1,0 +1,83 @@
+"""Plays one power history on a virtual clock, and says who stays off and why."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import zip_longest
+
+from blackstart.model.power_history import Change, Outcome, PowerStep, check_history
+from blackstart.model.power_setup import PowerSetup
+from blackstart.power.remedies import Remedies
+from blackstart.power.rules import DECIDED, Run, run
+from blackstart.power.unknowns import Possible, Variant, doubts_of
+
+USUAL_PHASE = 0.5
+
+
+def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL_PHASE) -> Outcome:
+    """How a history ends, once nothing happens any more.
+
+    Nobody knows when the programs poll: with ``phase`` 0 every shutdown comes as early as it can,
+    with 1 as late. A step ``while_stopping`` or ``once_dark`` counts from the step before it if its
+    machine is stopping, or the outlets of any UPS are off, by then; otherwise from when that next
+    comes about.
+
+    Raises ``ValueError`` for a site without a UPS, for steps that cannot follow each other, and for
+    a step that waits for something that never happens.
+    """
+    check_history(history)
+    if not 0 <= phase <= 1:
+        raise ValueError(f"the phase is {phase}; give one from 0 to 1")
+    if not setup.supplies:
+        raise ValueError("this site has no UPS; declare one in the inventory")
+    for number, step in enumerate(history, start=1):
+        if step.while_stopping not in {None, *setup.machines}:
+            raise ValueError(f"step {number} ({step}) names a machine that this site does not have")
+    possible = Possible(setup)
+    return outcome(possible, possible.variants(), history, phase)
+
+
+def outcome(
+    possible: Possible, variants: Sequence[Variant], history: Sequence[PowerStep], phase: float
+) -> Outcome:
+    """``play`` for a setup that is already prepared."""
+    usual = run(possible.usual, history, phase)
+    others = [(it, run(it.plan, history, phase)) for it in variants]
+    if usual.stalled and all(other.stalled for _, other in others):
+        step = history[usual.stalled - 1]
+        never = f"{step.while_stopping} never begins to stop"
+        raise ValueError(
+            f"step {usual.stalled} ({step}) never happens: "
+            f"{'the outlets never go off' if step.once_dark else never} after the step before it"
+        )
+    names = list(possible.setup.machines)
+    unproven = doubts_of(names, usual, others).texts()
+    proven = [it for it in names if it not in unproven]
+    remedies = Remedies(possible, [history], phase)
+    return Outcome(
+        changes=course(possible, usual, [other for _, other in others]),
+        lost=remedies.losses(usual.lost, proven, lost=True),
+        hard_cut=remedies.losses(usual.hard_cut, proven, lost=False),
+        unproven=unproven,
+    )
+
+
+def course(possible: Possible, usual: Run, others: Sequence[Run]) -> tuple[Change, ...]:
+    """Each row as far as all the runs agree on it; from there on it is ``unknown``."""
+    hidden = possible.machines.keys() - possible.setup.machines.keys()
+    runs: list[dict[str, list[tuple[float, int, str]]]] = []
+    for played in (usual, *others):
+        runs.append({})
+        for number, (at_s, who, state) in enumerate(played.log):
+            if state != DECIDED and who not in hidden:
+                runs[-1].setdefault(who, []).append((round(at_s, 3), number, state))
+    changes: list[tuple[float, int, str, str]] = []
+    for who in dict.fromkeys(who for rows in runs for who in rows):
+        for entries in zip_longest(*(rows.get(who, ()) for rows in runs)):
+            if all(entries) and len({it[::2] for it in entries}) == 1:
+                at_s, number, state = entries[0]
+                changes.append((at_s, number, state, who))
+            else:
+                changes.append((min(it[0] for it in entries if it), len(usual.log), "unknown", who))
+                break
+    return tuple(Change(at_s=at_s, who=who, state=state) for at_s, _, state, who in sorted(changes))

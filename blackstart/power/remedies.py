@@ -1,0 +1,438 @@
+"""Why a machine is lost or cut, in words, and a fix that was played and seen to work."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Literal, NamedTuple
+
+from blackstart.model.observed import Observed
+from blackstart.model.power_history import Edit, Loss, PowerStep, mains_fail
+from blackstart.model.power_setup import Monitor, PowerSetup
+from blackstart.power.rules import HOOK_LIMIT_S, Harm, MonitorPlan, Plan, Run, run
+from blackstart.power.unknowns import Possible
+
+CAUSES: Mapping[str, str] = {
+    "no-ups": "{name} is not on a UPS",
+    "no-monitor": "nothing on {name} watches its UPS, so it runs until the outlets go off",
+    "other-ups": "{name} watches UPS {other}, which does not feed it",
+    "firmware-stays-off": "the firmware of {name} leaves it off when power returns",
+    "firmware-remembers-off": (
+        "{name} was shut down before its power went, and its firmware restores that last state"
+    ),
+    "ignores-cut-on-mains": (
+        "the shutdown cannot be called off, and with the mains back the UPS ignores the order to "
+        "cut its outlets, so nothing starts {name} again"
+    ),
+    "no-cut-order": "{other} shuts down without ordering the UPS to cut and restore its outlets",
+    "shutdown-does-nothing": "the shutdown command on {other} does not stop it",
+    "timer-stops-alone": (
+        "a timer stops {other} without a forced shutdown of the whole UPS, so the outlets never "
+        "cycle"
+    ),
+    "stops-alone": "{name} shuts down, but {other} never has the outlets cycled afterwards",
+    "fsd-stays": "the forced shutdown (FSD) stands until upsd on {other} restarts",
+    "wait-too-long": (
+        f"systemd powers {{name}} off after {HOOK_LIMIT_S:g}s in its shutdown hooks, before "
+        "POWEROFF_WAIT is over"
+    ),
+    "network-not-on-ups": "the network loses its power while {name} still needs it",
+    "server-gone": "{other} is gone before it can tell {name} that the UPS is on battery",
+    "server-hangs": "{other} hangs in an unmount, and never orders the UPS to cycle its outlets",
+    "nas-goes-first": "{other} goes before {name} has unmounted its shares, and the unmount hangs",
+    "cut-before-down": "the UPS cuts its outlets on the order of {other} before {name} is down",
+    "battery-too-short": "the battery is empty before {name} is down",
+    "flat-battery": "{name} starts again on a battery that is too flat for another shutdown",
+    "reboots-too-early": "POWEROFF_WAIT reboots {name} before the outlets go off",
+}
+"""Every ``Loss.cause``, with its ``why``."""
+MOST_STEPS = 12
+"""A fix grows by one step for each further cause that shows once the last is removed."""
+SPARE_S = 15.0
+"""Added to a delay that a fix prints, for polling and for a slower day."""
+WAIT_S = 60.0
+LONGEST_WAIT_S = HOOK_LIMIT_S - 5
+History = Sequence[PowerStep]
+
+
+def apply(setup: PowerSetup, edits: Iterable[Edit]) -> PowerSetup:
+    """The setup as it is once a fix has been carried out."""
+    supplies, machines, network = dict(setup.supplies), dict(setup.machines), dict(setup.network)
+    for edit in edits:
+        if edit.part == "network":
+            network[edit.name] = str(edit.value)
+        elif edit.part == "supply":
+            supplies[edit.name] = _with(supplies[edit.name], edit)
+        elif edit.name not in machines:
+            continue
+        elif edit.part == "machine":
+            machines[edit.name] = _with(machines[edit.name], edit)
+        else:
+            monitor = _edited_monitor(setup, machines[edit.name].monitor, edit)
+            machines[edit.name] = machines[edit.name].model_copy(update={"monitor": monitor})
+    return setup.model_copy(update={"supplies": supplies, "machines": machines, "network": network})
+
+
+def _with(record: Any, edit: Edit) -> Any:
+    value: Any = edit.value
+    if isinstance(getattr(record, edit.field), Observed):
+        value = Observed[Any](value=value, source="the fix")
+    elif edit.field == "mounts_from":
+        value = tuple(it for it in record.mounts_from if it != value)
+    elif value == "none":
+        value = None
+    return record.model_copy(update={edit.field: value})
+
+
+def _edited_monitor(setup: PowerSetup, monitor: Monitor | None, edit: Edit) -> Monitor | None:
+    if edit.field == "install":
+        seconds = {"poll_s": 5, "alert_poll_s": 5, "final_delay_s": 5}
+        values = {**seconds, "host_sync_s": 15, "dead_time_s": 15, "stops": True}
+        primary = setup.supplies[str(edit.value)].host == edit.name
+        seen = {key: {"value": it, "source": "the fix"} for key, it in values.items()}
+        hook = {"value": primary, "source": "the fix"}
+        return Monitor.model_validate(
+            {"supply": edit.value, "primary": primary, "runs_hook": hook, **seen}
+        )
+    if monitor is None:
+        return None
+    if edit.field == "timers":
+        forcing = (it.model_copy(update={"action": "force"}) for it in monitor.timers)
+        return monitor.model_copy(update={"timers": tuple(forcing) * (edit.value == "force")})
+    edited: Monitor = _with(monitor, edit)
+    return edited
+
+
+class _Step(NamedTuple):
+    """A sentence of a fix. A later one with the same ``key`` replaces it."""
+
+    key: str
+    text: str
+    edits: tuple[Edit, ...]
+
+
+def _step(
+    text: str,
+    part: Literal["supply", "machine", "monitor"],
+    name: str,
+    field: str,
+    value: bool | float | str,
+) -> _Step:
+    edit = Edit(part=part, name=name, field=field, value=value)
+    return _Step(f"{part} {name} {field}", text, (edit,))
+
+
+def _up(seconds: float, unit: int = 5) -> float:
+    return float(math.ceil(seconds / unit) * unit)
+
+
+def _and(names: Sequence[str]) -> str:
+    return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
+
+
+class _Advice:
+    """The steps that may help one machine in one run, the best first."""
+
+    def __init__(self, plan: Plan, played: Run, name: str) -> None:
+        self.plan, self.played, self.name = plan, played, name
+        self.machine = plan.machines[name]
+        watched = self.machine.monitor.supply if self.machine.monitor else None
+        self.supply = watched or self.machine.supply or next(iter(plan.supplies))
+        self.ups = plan.supplies[self.supply]
+
+    def monitor(self, name: str) -> MonitorPlan | None:
+        return self.plan.machines[name].monitor
+
+    def steps(self, harm: Harm) -> Iterator[_Step]:  # noqa: PLR0912
+        name, host, other = self.name, self.ups.host, harm.other
+        match harm.cause:
+            case "no-ups" | "other-ups":
+                yield from self.plug(name)
+            case "no-monitor":
+                yield from self.install(name)
+            case "firmware-stays-off" | "firmware-remembers-off":
+                text = (
+                    f'in the firmware of {name} set "restore on AC power loss" to "power on" '
+                    "(Redfish: PowerRestorePolicy AlwaysOn)"
+                )
+                yield _step(text, "machine", name, "restore_policy", "AlwaysOn")
+            case "timer-stops-alone":
+                yield from self.timers(other)
+            case "shutdown-does-nothing":
+                yield from self.command(other)
+            case "no-cut-order":
+                yield from self.hook(other)
+            case "fsd-stays":
+                yield from self.clear()
+                yield from self.server()
+            case "network-not-on-ups":
+                yield from self.network()
+            case "server-gone" | "stops-alone":
+                yield from self.server()
+            case "server-hangs":
+                yield from _Advice(self.plan, self.played, other).steps(self.played.lost[other])
+            case "nas-goes-first":
+                yield from self.nas(other, harm.short_s)
+            case "cut-before-down":
+                yield from self.timers(host, only_alone=True)
+                yield from self.delay(host, harm.short_s)
+                yield from self.off_delay(self.ups.off_delay_s + harm.short_s + SPARE_S)
+            case "battery-too-short":
+                yield from self.battery(harm.short_s)
+            case "flat-battery":
+                yield from self.recharge()
+                yield from self.battery(harm.short_s)
+            case "reboots-too-early":
+                yield from self.longer_wait()
+        if name in self.played.lost:
+            yield from self.plug(name)
+            yield from self.wait()
+
+    def plug(self, name: str) -> Iterator[_Step]:
+        if self.plan.machines[name].supply != self.supply:
+            text = f"plug {name} into a battery outlet of UPS {self.supply}"
+            yield _step(text, "machine", name, "supply", self.supply)
+
+    def install(self, name: str) -> Iterator[_Step]:
+        if self.monitor(name) is None:
+            host = self.ups.host
+            role, server = ("primary", "localhost") if name == host else ("secondary", host)
+            flag = ", POWERDOWNFLAG /etc/killpower" if name == host else ""
+            text = (
+                f"on {name} install nut-client, set MODE in /etc/nut/nut.conf, and write MONITOR "
+                f"{self.ups.name}@{server} 1 USER PASSWORD {role}{flag} and "
+                'SHUTDOWNCMD "/sbin/shutdown -h +0" in /etc/nut/upsmon.conf'
+            )
+            yield _step(text, "monitor", name, "install", self.supply)
+
+    def timers(self, name: str, *, only_alone: bool = False) -> Iterator[_Step]:
+        monitor = self.monitor(name)
+        if not monitor or not monitor.timers:
+            return
+        if monitor.primary and any(it.action == "stop" for it in monitor.timers):
+            text = (
+                f"on {name} let the CMDSCRIPT of /etc/nut/upssched.conf run upsmon -c fsd in place "
+                "of its own shutdown"
+            )
+            yield _step(text, "monitor", name, "timers", "force")
+        elif not monitor.primary and not only_alone:
+            text = f"on {name} remove the START-TIMER line from /etc/nut/upssched.conf"
+            if monitor.apcupsd:
+                text = f"on {name} set TIMEOUT 0 in /etc/apcupsd/apcupsd.conf"
+            yield _step(text, "monitor", name, "timers", "remove")
+
+    def command(self, name: str) -> Iterator[_Step]:
+        if (monitor := self.monitor(name)) and not monitor.stops:
+            text = f'on {name} set SHUTDOWNCMD "/sbin/shutdown -h +0" in /etc/nut/upsmon.conf'
+            if monitor.apcupsd:
+                text = f"on {name} let /etc/apcupsd/doshutdown end with exit 0, or remove it"
+            yield _step(text, "monitor", name, "stops", True)
+
+    def hook(self, name: str) -> Iterator[_Step]:
+        if (monitor := self.monitor(name)) and not monitor.runs_hook:
+            text = (
+                f"on {name} set POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf, and see that "
+                "/lib/systemd/system-shutdown/nutshutdown (package nut-server) is there"
+            )
+            if monitor.apcupsd:
+                text = (
+                    f"on {name} restore /lib/systemd/system-shutdown/apcupsd_shutdown (package "
+                    "apcupsd), and remove /etc/apcupsd/killpower"
+                )
+            yield _step(text, "monitor", name, "runs_hook", True)
+
+    def clear(self) -> Iterator[_Step]:
+        if self.ups.forced:
+            text = f"on {self.ups.host} run systemctl restart nut-server nut-monitor"
+            yield _step(text, "supply", self.supply, "forced", False)
+
+    def server(self) -> Iterator[_Step]:
+        """Whatever keeps the host of the UPS from leading a shutdown."""
+        host = self.ups.host
+        yield from self.plug(host)
+        yield from self.install(host)
+        yield from self.command(host)
+        yield from self.timers(host, only_alone=True)
+        monitor = self.monitor(host)
+        if monitor and monitor.supply == self.supply and not monitor.primary:
+            text = f"on {host} end the MONITOR line of /etc/nut/upsmon.conf with primary"
+            yield _step(text, "monitor", host, "primary", True)
+
+    def network(self) -> Iterator[_Step]:
+        names = [name for name, supply in self.plan.network.items() if supply != self.supply]
+        edits = (Edit(part="network", name=it, field="supply", value=self.supply) for it in names)
+        if names:
+            text = f"plug {_and(names)} into a battery outlet of UPS {self.supply}"
+            yield _Step("network", text, tuple(edits))
+
+    def nas(self, nas: str, short_s: float) -> Iterator[_Step]:
+        monitor = self.monitor(nas)
+        if not monitor or monitor.supply == self.supply:
+            yield from self.plug(nas)
+        yield from self.timers(nas)
+        yield from self.server()
+        mutual = self.name in self.plan.machines[nas].mounts_from
+        if monitor and monitor.supply == self.supply and not mutual:
+            yield from self.delay(nas, short_s)
+        text = f"on {self.name} take the shares of {nas} out of /etc/fstab and of its storages"
+        yield _step(text, "machine", self.name, "mounts_from", nas)._replace(key=text)
+
+    def delay(self, name: str, short_s: float) -> Iterator[_Step]:
+        if monitor := self.monitor(name):
+            seconds = _up(monitor.final_delay_s + short_s + SPARE_S)
+            text = f"on {name} set FINALDELAY {seconds:.0f} in /etc/nut/upsmon.conf"
+            if monitor.apcupsd:
+                text = f"on {name} let /etc/apcupsd/doshutdown run sleep {seconds:.0f}"
+            yield _step(text, "monitor", name, "final_delay_s", seconds)
+
+    def off_delay(self, seconds: float) -> Iterator[_Step]:
+        seconds = _up(seconds, 10)
+        text = (
+            f"on {self.ups.host} set offdelay = {seconds:.0f} and ondelay = {seconds + 10:.0f} for "
+            f"{self.ups.name} in /etc/nut/ups.conf"
+        )
+        step = _step(text, "supply", self.supply, "off_delay_s", seconds)
+        later = Edit(part="supply", name=self.supply, field="on_delay_s", value=seconds + 10)
+        yield step._replace(edits=(*step.edits, later))
+
+    def battery(self, short_s: float) -> Iterator[_Step]:
+        seconds, host = _up(self.ups.low_s + short_s + SPARE_S, 60), self.ups.host
+        text = (
+            f"on {host} add ignorelb and override.battery.runtime.low = {seconds:.0f} for "
+            f"{self.ups.name} in /etc/nut/ups.conf"
+        )
+        if (monitor := self.monitor(host)) and monitor.apcupsd:
+            text = f"on {host} set MINUTES {seconds / 60:.0f} in /etc/apcupsd/apcupsd.conf"
+        step = _step(text, "supply", self.supply, "low_s", seconds)
+        if seconds >= self.ups.runtime_s:
+            more = Edit(part="supply", name=self.supply, field="runtime_s", value=seconds + 60)
+            text = (
+                f"give UPS {self.supply} a battery that lasts {seconds / 60 + 1:.0f} minutes, or "
+                f"less load, and {text}"
+            )
+            step = step._replace(text=text, edits=(*step.edits, more))
+        yield step
+
+    def recharge(self) -> Iterator[_Step]:
+        if not self.ups.waits_for_charge:
+            text = (
+                f"set battery.charge.restart of UPS {self.supply} (apcupsd: RETURNCHARGE), so that "
+                "it recharges before it switches on"
+            )
+            yield _step(text, "supply", self.supply, "waits_for_charge", True)
+
+    def longer_wait(self) -> Iterator[_Step]:
+        monitor, name = self.machine.monitor, self.name
+        assert monitor
+        if (monitor.reboots_after_s or 0.0) < LONGEST_WAIT_S:
+            text = f"on {name} set POWEROFF_WAIT={LONGEST_WAIT_S:.0f} in /etc/nut/nut.conf"
+            yield _step(text, "monitor", name, "reboots_after_s", LONGEST_WAIT_S)
+        text = f"on {name} remove POWEROFF_WAIT from /etc/nut/nut.conf"
+        yield _step(text, "monitor", name, "reboots_after_s", "none")
+
+    def wait(self) -> Iterator[_Step]:
+        """Have the machines reboot by themselves if their power stays on.
+
+        In a long outage the cut must come first, and systemd limits the wait.
+        """
+        monitors = {
+            name: it.monitor
+            for name, it in self.plan.machines.items()
+            if it.monitor and it.monitor.supply == self.supply
+        }
+        lacking = {
+            name: it
+            for name, it in monitors.items()
+            if not it.runs_hook or it.reboots_after_s is None or it.reboots_after_s >= HOOK_LIMIT_S
+        }
+        if self.name not in lacking:
+            return
+        outage = run(self.plan, [mains_fail()], 1.0, patient=True)
+        cut_s = (outage.first(f"ups/{self.supply}", "ordered") or 0.0) + self.ups.off_delay_s
+        gaps = {it: cut_s - (outage.first(it, "off", "waiting") or cut_s) for it in lacking}
+        seconds = min(max(WAIT_S, _up(max(gaps.values()) + 5)), LONGEST_WAIT_S)
+        texts = []
+        if nut := [name for name, it in lacking.items() if not it.apcupsd]:
+            texts.append(f"on {_and(nut)} set POWEROFF_WAIT={seconds:.0f} in /etc/nut/nut.conf")
+        if bare := [it for it in nut if not lacking[it].runs_hook]:
+            texts.append(
+                f"on {_and(bare)} also install nut-server, which has the hook, and set "
+                "POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf"
+            )
+        if apcupsd := [name for name in lacking if name not in nut]:
+            texts.append(
+                f"on {_and(apcupsd)} add an executable script to /lib/systemd/system-shutdown that "
+                f"runs: test -f /etc/apcupsd/powerfail && sleep {seconds:.0f} && systemctl reboot "
+                "--force --force"
+            )
+        text = "; ".join(texts)
+        if early := [name for name, gap in gaps.items() if gap >= seconds]:
+            text += (
+                f" (systemd allows no longer wait, so in a long outage {_and(early)} will be "
+                "booting when the outlets go off; only a UPS that cycles on mains avoids both)"
+            )
+        values: dict[str, bool | float] = {"runs_hook": True, "reboots_after_s": seconds}
+        edits = (
+            Edit(part="monitor", name=name, field=field, value=value)
+            for name in lacking
+            for field, value in values.items()
+        )
+        yield _Step(f"wait {self.supply}", text, tuple(edits))
+
+
+class Remedies:
+    """Finds fixes that hold in each of some histories, by playing them with the fix applied."""
+
+    def __init__(self, possible: Possible, histories: Sequence[History], phase: float) -> None:
+        self.possible, self.histories, self.phase = possible, histories, phase
+        self._played: dict[tuple[Edit, ...], tuple[Plan, list[Run]]] = {}
+
+    def _play(self, edits: tuple[Edit, ...]) -> tuple[Plan, list[Run]]:
+        if edits not in self._played:
+            possible = Possible(apply(self.possible.setup, edits)) if edits else self.possible
+            runs = [run(possible.usual, it, self.phase) for it in self.histories]
+            self._played[edits] = possible.usual, runs
+        return self._played[edits]
+
+    def _harms(self, runs: list[Run], name: str, lost: bool) -> Iterator[tuple[Run, str, Harm]]:
+        """The loss that is to be fixed if it is still there, then those that the fix has caused."""
+        for played in runs:
+            if harm := (played.lost if lost else played.hard_cut).get(name):
+                yield played, name, harm
+        for before, played in zip(self._play(())[1], runs, strict=True):
+            for old, new in ((before.lost, played.lost), (before.hard_cut, played.hard_cut)):
+                yield from ((played, it, harm) for it, harm in new.items() if it not in old)
+
+    def loss(self, name: str, harm: Harm, *, lost: bool) -> Loss:
+        """The words for a machine that is ``lost``, or else hard cut."""
+        steps: dict[str, _Step] = {}
+        enough: list[_Step] = []
+        for _ in range(MOST_STEPS):
+            plan, runs = self._play(tuple(edit for it in steps.values() for edit in it.edits))
+            left = next(self._harms(runs, name, lost), None)
+            if left is None:
+                enough = list(steps.values())
+                break
+            if not enough and not any(name in (it.lost if lost else it.hard_cut) for it in runs):
+                enough = list(steps.values())
+            advice = _Advice(plan, left[0], left[1]).steps(left[2])
+            if (step := next((it for it in advice if steps.get(it.key) != it), None)) is None:
+                break
+            steps.pop(step.key, None)
+            steps[step.key] = step
+        chosen = enough or list(steps.values())
+        fix = "; ".join(it.text for it in chosen)
+        if not enough:
+            fix = "; ".join(filter(None, [fix, "no change of settings was found that is enough"]))
+        return Loss(
+            cause=harm.cause,
+            why=CAUSES[harm.cause].format(name=name, other=harm.other),
+            fix=fix,
+            edits=tuple(edit for it in chosen for edit in it.edits),
+        )
+
+    def losses(
+        self, harms: Mapping[str, Harm], names: Iterable[str], *, lost: bool
+    ) -> dict[str, Loss]:
+        """``loss`` for each of ``names`` that came to harm."""
+        return {it: self.loss(it, harms[it], lost=lost) for it in sorted(names) if it in harms}

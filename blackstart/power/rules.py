@@ -1,0 +1,705 @@
+"""The rules of a UPS, NUT and apcupsd, played on a virtual clock with every number given.
+
+Polling is a delay. News that lead to a shutdown reach a monitor after ``phase`` times its polling
+periods, news that call one off after the rest of them, and neither arrives if it is out of date by
+then. So phase 0 stops everything as early as the real programs can, and phase 1 as late.
+
+A server and its shares are there while their machine runs, and go when it begins to stop. A client
+unmounts at the very end of its own stop. Switches work as soon as they have power.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from heapq import heappop, heappush
+from typing import Any, NamedTuple
+
+from blackstart.model.power_history import PowerStep
+
+HOOK_LIMIT_S = 90.0
+"""systemd-shutdown powers the machine off when its hooks have run so long."""
+NO_ANSWER_S = 5.0
+"""A monitor waits so long for a server that has gone silent."""
+IDLE_LOGIN_S = 60.0
+"""upsd keeps the login of a client that has gone silent for so long."""
+APCUPSD_CONFIRMS_S = 5.0
+"""apcupsd acts when the battery has been low, or its server lost, for so long."""
+APCUPSD_KILLPOWER_S = 10.0
+"""``apccontrol killpower`` sleeps so long before it gives the order."""
+RECHARGE_S = 3600.0
+"""Stands for the time that a UPS with ``waits_for_charge`` takes."""
+ROUNDS = 3
+"""After so many reboots into the same FSD a machine is left waiting until something changes."""
+DECIDED = "decided"
+"""In the log only: a monitor has decided to shut down, and nothing can call that off."""
+
+
+@dataclass(frozen=True, slots=True)
+class UpsPlan:
+    """A ``Supply`` in plain numbers."""
+
+    host: str
+    name: str
+    runtime_s: float
+    low_s: float
+    poll_s: float
+    off_delay_s: float
+    on_delay_s: float
+    cycles_on_mains: bool
+    forced: bool
+    waits_for_charge: bool
+
+
+class TimerPlan(NamedTuple):
+    """A ``Timer`` in plain numbers."""
+
+    after_s: float
+    action: str
+    cancelled: bool
+
+
+@dataclass(frozen=True, slots=True)
+class MonitorPlan:
+    """A ``Monitor`` in plain numbers. ``impatient``: it does not wait for DEADTIME."""
+
+    supply: str
+    primary: bool
+    apcupsd: bool = False
+    poll_s: float = 5.0
+    alert_poll_s: float = 5.0
+    host_sync_s: float = 15.0
+    final_delay_s: float = 5.0
+    dead_time_s: float = 15.0
+    impatient: bool = False
+    stays_logged_in: bool = False
+    stops: bool = True
+    runs_hook: bool = True
+    reboots_after_s: float | None = None
+    timers: tuple[TimerPlan, ...] = ()
+
+    def first_poll_after(self, seconds: float) -> float:
+        """From one poll to the first that is more than ``seconds`` later."""
+        period = max(self.alert_poll_s, 1.0)
+        return (seconds // period + 1) * period
+
+
+@dataclass(frozen=True, slots=True)
+class MachinePlan:
+    """A ``Machine`` in plain numbers."""
+
+    supply: str | None
+    monitor: MonitorPlan | None
+    stop_s: float
+    boot_s: float
+    restore_policy: str
+    mounts_from: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """A ``PowerSetup`` in which nothing is unknown."""
+
+    supplies: Mapping[str, UpsPlan]
+    machines: Mapping[str, MachinePlan]
+    network: Mapping[str, str | None]
+
+
+class Harm(NamedTuple):
+    """A cause, the other machine or UPS that has a part in it, and the seconds that were short."""
+
+    cause: str
+    other: str = ""
+    short_s: float = 0.0
+
+
+class Run(NamedTuple):
+    """``log``: time, who, state. ``stalled``: the step, from 1, that waited in vain; or 0."""
+
+    log: list[tuple[float, str, str]]
+    lost: dict[str, Harm]
+    hard_cut: dict[str, Harm]
+    stalled: int
+
+    def first(self, who: str, *states: str) -> float | None:
+        """When ``who`` first took one of these states."""
+        return next((at for at, it, state in self.log if it == who and state in states), None)
+
+    def paths(self) -> dict[str, str]:
+        """The states that each went through, without their times."""
+        paths: dict[str, str] = {}
+        for _, who, state in self.log:
+            if state != DECIDED:
+                paths[who] = paths.get(who, "") + state
+        return paths
+
+
+class _Ups:
+    def __init__(self, name: str, plan: UpsPlan) -> None:
+        self.name, self.row, self.plan = name, f"ups/{name}", plan
+        self.host: _Machine
+        self.fed: list[_Machine] = []
+        self.monitors: list[_Monitor] = []
+        self.left_s = plan.runtime_s
+        self.since = 0.0
+        self.low = self.dark = self.ordered = self.dropped = False
+        self.forced = plan.forced
+        self.dark_until = 0.0
+        # An event carries the count that it was made under, and is void once that has moved on.
+        self.drain = self.order = 0
+
+
+class _Machine:
+    def __init__(self, name: str, plan: MachinePlan, feed: _Ups | None) -> None:
+        self.name, self.plan, self.feed = name, plan, feed
+        self.monitor: _Monitor | None = None
+        self.serves: list[_Ups] = []
+        self.mounts: list[_Machine] = []
+        self.state = "running"
+        self.life = self.rounds = 0
+        self.was_off = self.refused = self.flag = self.parked = self.restarted = False
+        self.rebooted = False
+        self.reason = ""
+        self.hangs_on: _Machine | None = None
+        self.left_at = self.due_at = 0.0
+
+
+class _Monitor:
+    def __init__(self, plan: MonitorPlan, machine: _Machine, ups: _Ups) -> None:
+        self.plan, self.machine, self.ups = plan, machine, ups
+        self.alive = self.polling = self.linked = self.logged_in = True
+        self.on_battery = self.low = self.syncing = False
+        self.news = self.link = self.outage = 0
+
+
+class _Site:
+    def __init__(self, plan: Plan, steps: Sequence[PowerStep], phase: float, patient: bool) -> None:
+        self.steps, self.phase, self.patient = steps, phase, patient
+        self.now = 0.0
+        self.mains = self.network = True
+        self.queue: list[tuple[float, int, Callable[[Any, Any], None], Any, Any]] = []
+        self.count = self.done = 0
+        self.awaited: PowerStep | None = None
+        self.log: list[tuple[float, str, str]] = []
+        self.hard_cut: dict[str, Harm] = {}
+        self.supplies = {name: _Ups(name, it) for name, it in plan.supplies.items()}
+        self.machines = {
+            name: _Machine(name, it, None if it.supply is None else self.supplies[it.supply])
+            for name, it in plan.machines.items()
+        }
+        self.switches = [None if it is None else self.supplies[it] for it in plan.network.values()]
+        self.on_mains_alone: list[_Machine] = []
+        for ups in self.supplies.values():
+            ups.host = self.machines[ups.plan.host]
+            ups.host.serves.append(ups)
+        for machine in self.machines.values():
+            (machine.feed.fed if machine.feed else self.on_mains_alone).append(machine)
+            machine.mounts = [self.machines[it] for it in machine.plan.mounts_from]
+            if watching := machine.plan.monitor:
+                machine.monitor = _Monitor(watching, machine, self.supplies[watching.supply])
+                machine.monitor.ups.monitors.append(machine.monitor)
+
+    def run(self) -> Run:
+        for ups in self.supplies.values():
+            for monitor in ups.monitors if ups.forced else ():
+                if monitor.plan.primary:  # or it would have stopped its machine long ago
+                    monitor.alive = monitor.polling = monitor.logged_in = False
+                else:
+                    self.later(0.0, self.sees_forced, monitor, monitor.link)
+        self.next_step()
+        queue, stalled = self.queue, 0
+        while queue or self.awaited:
+            if queue:
+                self.now, _, act, whom, token = heappop(queue)
+                act(whom, token)
+            else:
+                stalled = stalled or self.done + 1
+                self.release()
+        down = (it for it in self.machines.values() if it.state not in {"running", "dark"})
+        return Run(self.log, {it.name: self.why_lost(it) for it in down}, self.hard_cut, stalled)
+
+    def later(self, seconds: float, act: Callable[[Any, Any], None], whom: Any, token: Any) -> None:
+        self.count += 1
+        heappush(self.queue, (self.now + seconds, self.count, act, whom, token))
+
+    # The history
+
+    def next_step(self) -> None:
+        if self.done == len(self.steps):
+            return
+        self.awaited = step = self.steps[self.done]
+        if step.while_stopping is not None:
+            ready = self.machines[step.while_stopping].state == "stopping"
+        else:
+            ready = not step.once_dark or any(it.dark for it in self.supplies.values())
+        if ready:
+            self.release()
+
+    def release(self) -> None:
+        assert self.awaited
+        self.later(self.awaited.after_s, self.step, self.awaited, None)
+        self.awaited = None
+
+    def step(self, step: PowerStep, _: None) -> None:
+        if step.what == "mains-fail":
+            self.mains_fail()
+        elif step.what == "mains-return":
+            self.mains_return()
+        else:
+            for ups in self.supplies.values():
+                ups.left_s = min(ups.left_s - (self.now - ups.since), ups.plan.low_s)
+                self.discharge(ups)
+        self.done += 1
+        self.next_step()
+
+    def mains_fail(self) -> None:
+        self.mains = False
+        self.log.append((self.now, "mains", "off"))
+        self.power_goes(self.on_mains_alone, ordered=False)
+        for ups in self.supplies.values():
+            self.log.append((self.now, ups.row, "battery"))
+            self.discharge(ups)
+            for monitor in ups.monitors:
+                self.tell(monitor)
+
+    def mains_return(self) -> None:
+        self.mains = True
+        self.log.append((self.now, "mains", "on"))
+        for ups in self.supplies.values():
+            self.log.append((self.now, ups.row, "mains"))
+            ups.left_s = max(ups.left_s - (self.now - ups.since), 0.0)
+            ups.low = False
+            ups.drain += 1
+            self.plan_to_light(ups)
+            for monitor in ups.monitors:
+                self.tell(monitor)
+        self.power_returns(self.on_mains_alone)
+
+    # A UPS
+
+    def discharge(self, ups: _Ups) -> None:
+        ups.since = self.now
+        ups.drain += 1
+        self.later(max(ups.left_s - ups.plan.low_s, 0.0), self.runs_low, ups, ups.drain)
+        if not self.patient:
+            self.later(max(ups.left_s, 0.0), self.runs_empty, ups, ups.drain)
+
+    def runs_low(self, ups: _Ups, drain: int) -> None:
+        if drain == ups.drain and not ups.low:
+            ups.low = True
+            if not ups.dark:
+                self.log.append((self.now, ups.row, "low"))
+            for monitor in ups.monitors:
+                if monitor.polling and monitor.linked:
+                    self.tell_low(monitor, self.phase * self.period(monitor))
+
+    def runs_empty(self, ups: _Ups, drain: int) -> None:
+        if drain == ups.drain and not ups.dark:
+            self.outlets_off(ups, ordered=False)
+
+    def order_cut(self, ups: _Ups) -> None:
+        if ups.dark or ups.ordered:
+            return
+        self.log.append((self.now, ups.row, "ordered"))
+        if self.mains and not ups.plan.cycles_on_mains:
+            ups.dropped = True
+        elif not self.patient:
+            ups.ordered = True
+            self.later(ups.plan.off_delay_s, self.cut_is_due, ups, ups.order)
+
+    def cut_is_due(self, ups: _Ups, order: int) -> None:
+        if order != ups.order:
+            return
+        if self.mains and not ups.plan.cycles_on_mains:
+            ups.ordered, ups.dropped = False, True
+        else:
+            ups.dark_until = self.now - ups.plan.off_delay_s + ups.plan.on_delay_s
+            self.outlets_off(ups, ordered=True)
+
+    def outlets_off(self, ups: _Ups, *, ordered: bool) -> None:
+        ups.dark, ups.ordered, ups.dropped = True, False, False
+        ups.order += 1
+        self.log.append((self.now, ups.row, "dark"))
+        self.power_goes(ups.fed, ordered=ordered)
+        if self.awaited and self.awaited.once_dark:
+            self.release()
+        self.plan_to_light(ups)
+
+    def plan_to_light(self, ups: _Ups) -> None:
+        if ups.dark and self.mains:
+            least_s = RECHARGE_S if ups.plan.waits_for_charge else 0.0
+            self.later(max(ups.dark_until - self.now, least_s), self.outlets_on, ups, ups.drain)
+
+    def outlets_on(self, ups: _Ups, drain: int) -> None:
+        if drain == ups.drain and ups.dark:
+            ups.dark = False
+            if ups.plan.waits_for_charge:
+                ups.left_s = ups.plan.runtime_s
+            self.log.append((self.now, ups.row, "lit"))
+            self.power_returns(ups.fed)
+
+    # A machine
+
+    def enter(self, machine: _Machine, state: str) -> None:
+        machine.state = state
+        machine.life += 1
+        self.log.append((self.now, machine.name, state))
+
+    def power_goes(self, machines: list[_Machine], *, ordered: bool) -> None:
+        for machine in machines:
+            if machine.state not in {"off", "waiting"} and machine.name not in self.hard_cut:
+                self.hard_cut[machine.name] = self.why_cut(machine, ordered=ordered)
+        for machine in machines:
+            if machine.state == "running":
+                machine.left_at = self.now
+            machine.was_off = machine.state == "off"
+            machine.hangs_on, machine.parked = None, False
+            self.enter(machine, "dark")
+            if monitor := machine.monitor:
+                monitor.alive = monitor.polling = monitor.syncing = False
+                if monitor.logged_in:
+                    self.later(IDLE_LOGIN_S, self.login_expires, monitor, monitor.link)
+        self.network_changes()
+
+    def power_returns(self, machines: list[_Machine]) -> None:
+        for machine in machines:
+            policy = machine.plan.restore_policy
+            if policy == "AlwaysOn" or (policy == "LastState" and not machine.was_off):
+                machine.rounds, machine.rebooted = 0, False
+                self.boot(machine)
+            else:
+                machine.refused = True
+                self.enter(machine, "off")
+        self.network_changes()
+
+    def boot(self, machine: _Machine) -> None:
+        machine.refused = machine.flag = False
+        machine.restarted, machine.reason = True, ""
+        self.enter(machine, "booting")
+        self.later(machine.plan.boot_s, self.booted, machine, machine.life)
+
+    def booted(self, machine: _Machine, life: int) -> None:
+        if life != machine.life:
+            return
+        self.enter(machine, "running")
+        for ups in machine.serves:
+            self.relink(ups, silent=False)
+        if monitor := machine.monitor:
+            monitor.alive = monitor.polling = True
+            monitor.on_battery = monitor.low = False
+            monitor.link += 1
+            monitor.linked = monitor.logged_in = self.reaches(monitor)
+            self.tell(monitor, at_once=True)
+            if monitor.linked and monitor.ups.forced:
+                self.decide(monitor, "stale")
+        self.unmount_again()
+
+    def stop(self, machine: _Machine) -> None:
+        self.enter(machine, "stopping")
+        machine.left_at, machine.due_at = self.now, self.now + machine.plan.stop_s
+        self.later(machine.plan.stop_s, self.stopped, machine, machine.life)
+        for ups in machine.serves:
+            self.relink(ups, silent=False)
+        if self.awaited and self.awaited.while_stopping == machine.name:
+            self.release()
+
+    def stopped(self, machine: _Machine, life: int) -> None:
+        if life != machine.life:
+            return
+        machine.hangs_on = None
+        for nas in () if self.patient else machine.mounts:
+            if nas.state != "running" or not self.network:
+                machine.hangs_on = nas
+                return
+        monitor = machine.monitor
+        assert monitor
+        self.log_out(monitor)
+        if not (machine.flag and monitor.plan.runs_hook):
+            self.enter(machine, "off")
+        elif monitor.plan.apcupsd and machine.serves:
+            self.later(APCUPSD_KILLPOWER_S, self.hook, machine, life)
+        else:
+            self.hook(machine, life)
+
+    def hook(self, machine: _Machine, life: int) -> None:
+        if life != machine.life:
+            return
+        assert machine.monitor
+        for ups in machine.serves:
+            self.order_cut(ups)
+        wait_s = machine.monitor.plan.reboots_after_s
+        self.enter(machine, "off" if wait_s is None else "waiting")
+        if wait_s is not None and not self.patient:
+            self.later(min(wait_s, HOOK_LIMIT_S), self.wait_ends, machine, machine.life)
+
+    def wait_ends(self, machine: _Machine, life: int) -> None:
+        if life != machine.life:
+            return
+        assert machine.monitor
+        if (machine.monitor.plan.reboots_after_s or 0.0) >= HOOK_LIMIT_S:
+            self.enter(machine, "off")
+        elif machine.rounds >= ROUNDS and (machine.monitor.ups.forced or not self.mains):
+            machine.parked = True
+        else:
+            machine.rounds += 1
+            machine.rebooted = True
+            self.boot(machine)
+
+    def unmount_again(self) -> None:
+        for machine in self.machines.values():
+            if machine.hangs_on:
+                self.stopped(machine, machine.life)
+
+    # The way from a monitor to its server
+
+    def network_changes(self) -> None:
+        self.network = all(self.mains if it is None else not it.dark for it in self.switches)
+        for ups in self.supplies.values():
+            self.relink(ups, silent=True)
+        self.unmount_again()
+
+    def reaches(self, monitor: _Monitor) -> bool:
+        host = monitor.ups.host
+        return host.state == "running" and (self.network or host is monitor.machine)
+
+    def relink(self, ups: _Ups, *, silent: bool) -> None:
+        if ups.host.state != "running":
+            ups.forced = False
+        for monitor in ups.monitors:
+            machine = monitor.machine
+            if machine.parked and self.mains and not ups.forced:
+                machine.parked = False
+                self.later(0.0, self.wait_ends, machine, machine.life)
+            if not monitor.alive or monitor.linked == self.reaches(monitor):
+                continue
+            monitor.linked = not monitor.linked
+            monitor.link += 1
+            monitor.news += 1
+            if monitor.linked:
+                monitor.logged_in = True
+                self.tell(monitor)
+                self.tell_forced(monitor)
+                continue
+            self.later(IDLE_LOGIN_S if silent else 0.0, self.login_expires, monitor, monitor.link)
+            if monitor.polling and monitor.on_battery:
+                self.server_goes(monitor, NO_ANSWER_S if silent else 0.0)
+
+    def server_goes(self, monitor: _Monitor, timeout_s: float) -> None:
+        """It was last seen on battery, so it will count as empty."""
+        plan = monitor.plan
+        seconds = self.phase * (plan.alert_poll_s + timeout_s)
+        if plan.apcupsd:
+            seconds += APCUPSD_CONFIRMS_S
+        elif not plan.impatient:
+            last_poll_s = (self.phase - 1) * plan.alert_poll_s
+            patience_s = plan.dead_time_s
+            if not plan.primary:
+                patience_s = max(patience_s, plan.host_sync_s)
+            seconds = max(seconds, last_poll_s + plan.first_poll_after(patience_s))
+        self.later(seconds, self.misses_server, monitor, monitor.link)
+
+    def misses_server(self, monitor: _Monitor, link: int) -> None:
+        if link == monitor.link:
+            self.decide(monitor, "no-server" if self.network else "no-network")
+
+    def login_expires(self, monitor: _Monitor, link: int) -> None:
+        if link == monitor.link:
+            self.log_out(monitor)
+
+    def log_out(self, monitor: _Monitor) -> None:
+        if monitor.logged_in:
+            monitor.logged_in = False
+            for primary in monitor.ups.monitors:
+                if primary.syncing and self.is_last(primary):
+                    self.final_delay(primary, primary.machine.life)
+
+    def is_last(self, primary: _Monitor) -> bool:
+        others = (it for it in primary.ups.monitors if it is not primary)
+        return not primary.linked or not any(it.logged_in for it in others)
+
+    # A monitor
+
+    def period(self, monitor: _Monitor) -> float:
+        plan = monitor.plan
+        return monitor.ups.plan.poll_s + (plan.alert_poll_s if monitor.on_battery else plan.poll_s)
+
+    def tell(self, monitor: _Monitor, *, at_once: bool = False) -> None:
+        monitor.news += 1
+        if not (monitor.polling and monitor.linked):
+            return
+        period = 0.0 if at_once else self.period(monitor)
+        if not self.mains:
+            self.later(self.phase * period, self.sees_battery, monitor, monitor.news)
+            if monitor.ups.low:
+                self.tell_low(monitor, self.phase * period)
+        elif monitor.on_battery:
+            self.later((1 - self.phase) * period, self.sees_mains, monitor, monitor.news)
+
+    def tell_low(self, monitor: _Monitor, seconds: float) -> None:
+        seconds += APCUPSD_CONFIRMS_S if monitor.plan.apcupsd else 0.0
+        self.later(seconds, self.sees_low, monitor, monitor.news)
+
+    def tell_forced(self, monitor: _Monitor) -> None:
+        if monitor.ups.forced and monitor.polling and monitor.linked:
+            period = self.period(monitor) - monitor.ups.plan.poll_s
+            self.later(self.phase * period, self.sees_forced, monitor, monitor.link)
+
+    def sees_battery(self, monitor: _Monitor, news: int) -> None:
+        if news == monitor.news and monitor.polling and not monitor.on_battery:
+            monitor.on_battery = True
+            for timer in monitor.plan.timers:
+                token = (timer, monitor.outage, monitor.machine.life)
+                self.later(timer.after_s, self.timer_ends, monitor, token)
+
+    def sees_mains(self, monitor: _Monitor, news: int) -> None:
+        if news == monitor.news and monitor.polling:
+            monitor.on_battery = monitor.low = False
+            monitor.outage += 1
+
+    def sees_low(self, monitor: _Monitor, news: int) -> None:
+        if news != monitor.news or not monitor.polling or monitor.low:
+            return
+        self.sees_battery(monitor, news)
+        monitor.low = True
+        plan = monitor.plan
+        if plan.primary or plan.apcupsd:
+            self.decide(monitor, "low")
+        else:
+            token = (monitor.outage, monitor.machine.life)
+            self.later(plan.first_poll_after(plan.host_sync_s), self.gives_up, monitor, token)
+
+    def gives_up(self, monitor: _Monitor, token: tuple[int, int]) -> None:
+        if token == (monitor.outage, monitor.machine.life):
+            self.decide(monitor, "low")
+
+    def sees_forced(self, monitor: _Monitor, link: int) -> None:
+        if link == monitor.link and monitor.ups.forced:
+            stale = monitor.ups.plan.forced and not monitor.ups.host.restarted
+            self.decide(monitor, "stale" if stale else "forced")
+
+    def timer_ends(self, monitor: _Monitor, token: tuple[TimerPlan, int, int]) -> None:
+        timer, outage, life = token
+        machine = monitor.machine
+        if life != machine.life or not monitor.alive:
+            return
+        if timer.cancelled and outage != monitor.outage:
+            return
+        if timer.action == "force":
+            self.decide(monitor, "forced" if monitor.plan.primary else "timer")
+        elif timer.action == "stop":
+            monitor.alive = monitor.polling = monitor.syncing = False
+            machine.reason = "timer"
+            self.log.append((self.now, machine.name, DECIDED))
+            self.stop(machine)
+            self.log_out(monitor)
+
+    def decide(self, monitor: _Monitor, reason: str) -> None:
+        if not monitor.polling:
+            return
+        plan, machine, ups = monitor.plan, monitor.machine, monitor.ups
+        monitor.polling, monitor.syncing = False, True
+        machine.reason = reason
+        self.log.append((self.now, machine.name, DECIDED))
+        if plan.primary and monitor.linked and not ups.forced:
+            ups.forced = True
+            self.log.append((self.now, ups.row, "forced"))
+            for other in ups.monitors:
+                self.tell_forced(other)
+        if plan.primary and not plan.apcupsd and not self.is_last(monitor):
+            # upsmon counts whole seconds, and waits until more than HOSTSYNC have passed.
+            machine.due_at = self.now + plan.host_sync_s + plan.final_delay_s + machine.plan.stop_s
+            self.later(plan.host_sync_s + self.phase, self.final_delay, monitor, machine.life)
+        else:
+            self.final_delay(monitor, machine.life)
+
+    def final_delay(self, monitor: _Monitor, life: int) -> None:
+        machine = monitor.machine
+        if monitor.syncing and life == machine.life:
+            monitor.syncing = False
+            machine.due_at = self.now + monitor.plan.final_delay_s + machine.plan.stop_s
+            self.later(monitor.plan.final_delay_s, self.shutdown_command, monitor, life)
+
+    def shutdown_command(self, monitor: _Monitor, life: int) -> None:
+        machine = monitor.machine
+        if life != machine.life:
+            return
+        monitor.alive, machine.flag = False, True
+        if monitor.plan.stops:
+            self.stop(machine)
+        if not monitor.plan.stays_logged_in:
+            self.log_out(monitor)
+
+    # Causes
+
+    def why_cut(self, machine: _Machine, *, ordered: bool) -> Harm:  # noqa: PLR0911
+        monitor, feed = machine.monitor, machine.feed
+        if feed is None:
+            return Harm("no-ups")
+        if monitor is None:
+            return Harm("no-monitor")
+        ups, plan = monitor.ups, monitor.plan
+        if ups is not feed:
+            return Harm("other-ups", ups.name)
+        if machine.hangs_on:
+            return self.why_hanging(machine, machine.hangs_on)
+        if machine.state == "running" and not monitor.alive:
+            return Harm("fsd-stays" if plan.stops else "shutdown-does-nothing", machine.name)
+        if machine.rebooted and ordered:
+            return Harm("reboots-too-early")
+        if monitor.polling and not monitor.linked and not monitor.on_battery:
+            if not self.network:
+                return Harm("network-not-on-ups")
+            if not ordered and not machine.restarted:
+                return Harm("server-gone", ups.host.name)
+        short_s = max(machine.due_at - self.now, 0.0)
+        if monitor.polling or machine.state == "booting":
+            short_s = self.period(monitor) + plan.final_delay_s + machine.plan.stop_s
+        if machine.restarted:
+            cause = "reboots-too-early" if machine.rebooted else "flat-battery"
+            return Harm(cause, "", short_s + machine.plan.boot_s)
+        return Harm("cut-before-down" if ordered else "battery-too-short", ups.host.name, short_s)
+
+    def why_hanging(self, machine: _Machine, nas: _Machine) -> Harm:
+        if nas.state == "running":
+            return Harm("network-not-on-ups")
+        return Harm("nas-goes-first", nas.name, machine.due_at - nas.left_at)
+
+    def why_lost(self, machine: _Machine) -> Harm:  # noqa: PLR0911
+        if machine.refused:
+            always = machine.plan.restore_policy == "AlwaysOff"
+            return Harm("firmware-stays-off" if always else "firmware-remembers-off")
+        if machine.hangs_on:
+            return self.why_hanging(machine, machine.hangs_on)
+        assert machine.monitor
+        ups, plan = machine.monitor.ups, machine.monitor.plan
+        host, reason = ups.host, machine.reason
+        if reason == "timer":
+            return Harm("timer-stops-alone", machine.name)
+        if ups.forced and (reason == "stale" or machine.parked):
+            return Harm("fsd-stays", host.name)
+        if ups is not machine.feed:
+            return Harm("other-ups", ups.name)
+        if reason == "no-network":
+            return Harm("network-not-on-ups")
+        if host.monitor and host.flag and not host.monitor.plan.stops:
+            return Harm("shutdown-does-nothing", host.name)
+        if host.state == "off" and host.reason == "timer" and not host.flag:
+            return Harm("timer-stops-alone", host.name)
+        if host.monitor and host.flag and not host.monitor.plan.runs_hook:
+            return Harm("no-cut-order", host.name)
+        if host.hangs_on:
+            return Harm("server-hangs", host.name)
+        if machine.flag and plan.runs_hook and plan.reboots_after_s is not None:
+            return Harm("wait-too-long")
+        return Harm("ignores-cut-on-mains" if ups.dropped else "stops-alone", host.name)
+
+
+def run(
+    plan: Plan, steps: Sequence[PowerStep], phase: float = 0.5, *, patient: bool = False
+) -> Run:
+    """Play the steps, and then until nothing happens any more.
+
+    ``patient`` shows how long everything takes when nothing gets in its way: the outlets stay on,
+    no unmount hangs, and no hook reboots.
+    """
+    return _Site(plan, steps, phase, patient).run()

@@ -1,0 +1,358 @@
+"""What a setup leaves open, and the plans that span it.
+
+A flag that is not known is played both ways, a number at its extremes. A machine's end is told only
+if it is the same in all of them. Between the extremes of a number anything may happen unless the
+machine also passes through the same states at both, so that is required, too.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from blackstart.model.observed import Observed, lost
+from blackstart.model.power_setup import Machine, Monitor, PowerSetup
+from blackstart.power.rules import MachinePlan, MonitorPlan, Plan, Run, TimerPlan, UpsPlan
+
+FOREVER_S = 1e7
+"""The upper extreme of a time that is not known."""
+NO_READING = 65535
+"""What a 16-bit register holds when a UPS has nothing to say."""
+POLICIES = ("AlwaysOn", "LastState", "AlwaysOff")
+
+
+class _Kind(NamedTuple):
+    """``choices``: a usual value, then the others. ``hint``: how to supply the real one."""
+
+    what: str
+    choices: tuple[Any, ...]
+    hint: str
+
+
+def _time(what: str, usual_s: float, hint: str, least_s: float = 0.0) -> _Kind:
+    return _Kind(what, (usual_s, least_s, FOREVER_S), hint)
+
+
+_IN_UPSMON = "make /etc/nut/upsmon.conf on {host} readable for the inventory's user"
+_OF_SUPPLY = {
+    "runtime_s": _time("runtime", 1800.0, "calibrate the UPS, or set runtimecal for its driver"),
+    "low_s": _time(
+        "time from battery low to empty", 300.0, "measure it, and declare {key}.low_battery_lasts"
+    ),
+    "poll_s": _time("driver's polling period", 2.0, "set pollinterval in ups.conf on {host}"),
+    "off_delay_s": _time("off delay", 20.0, "set offdelay in ups.conf on {host}"),
+    "on_delay_s": _time("on delay", 30.0, "set ondelay in ups.conf on {host}"),
+    "cycles_on_mains": _Kind(
+        "cycling of the outlets on mains",
+        (True, False),
+        "try it with a lamp as the only load, and declare {key}.cycles_on_mains",
+    ),
+}
+_OF_MACHINE = {
+    "stop_s": _time(
+        "stop time", 60.0, "measure it with the drill ups-shutdown, or declare {key}.stop_budget"
+    ),
+    "boot_s": _time("boot time", 60.0, "declare {key}.boot_budget"),
+    "restore_policy": _Kind(
+        "power restore policy",
+        ("AlwaysOn", "AlwaysOff"),
+        "declare the management controller of {host}, or {key}.power_returns",
+    ),
+}
+_OF_MONITOR = {
+    "poll_s": _time("POLLFREQ", 5.0, _IN_UPSMON),
+    "alert_poll_s": _time("POLLFREQALERT", 5.0, _IN_UPSMON),
+    "host_sync_s": _time("HOSTSYNC", 15.0, _IN_UPSMON),
+    "final_delay_s": _time("FINALDELAY", 5.0, _IN_UPSMON),
+    "dead_time_s": _time("DEADTIME", 15.0, _IN_UPSMON),
+    "stops": _Kind(
+        "effect of the shutdown command",
+        (True, False),
+        "let it call /sbin/shutdown -h +0 directly, or run the drill ups-shutdown",
+    ),
+    "runs_hook": _Kind(
+        "shutdown hook", (True, False), "make its files on {host} readable for the inventory's user"
+    ),
+}
+_NUT_ONLY = {"host_sync_s", "final_delay_s", "dead_time_s"}
+_APCUPSD = {
+    "poll_s": "polling period",
+    "alert_poll_s": "polling period on battery",
+    "final_delay_s": "delay of the shutdown",
+}
+_TIMER = _time("timer", 300.0, "give it in whole seconds in upssched.conf on {host}")
+_ACTION = _Kind(
+    "action of a timer",
+    ("nothing", "force", "stop"),
+    "let the CMDSCRIPT of upssched.conf on {host} call upsmon -c fsd for it directly",
+)
+_VERSION = _Kind("version of NUT", ("2.8.0", "2.8.1"), "let upsmon -V run on {host}")
+_LOGIN = _Kind("effect of SHUTDOWNEXIT", (True, False), "upgrade NUT on {host}, or remove the line")
+_UNREAD = _Kind(
+    "UPS monitor",
+    ("usual", "hasty", "none"),
+    "make {host} a node whose files the inventory's user can read",
+)
+
+
+class Fact(NamedTuple):
+    """One number or flag. ``value`` is ``None`` if it is not known; ``problem`` says why."""
+
+    of: str
+    field: str
+    kind: _Kind
+    host: str
+    source: str
+    value: Any
+    problem: str
+
+    @property
+    def missing(self) -> str:
+        """What is not known, and how to supply it."""
+        owner = self.of.replace("ups/", "UPS ", 1)
+        unknown = f"the {self.kind.what} of {owner} is not known"
+        if "declare " in self.problem:  # it has a hint of its own
+            return f"{unknown}: {self.problem}"
+        section = "power.supplies" if self.of.startswith("ups/") else "nodes"
+        key = f"{section}.{self.of.removeprefix('ups/')}"
+        return f"{unknown} ({self.problem}): {self.kind.hint.format(host=self.host, key=key)}"
+
+    @property
+    def is_time(self) -> bool:
+        """Whether it is a number of seconds."""
+        return isinstance(self.kind.choices[0], float)
+
+
+def _fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any]) -> Fact:
+    value: Any = seen.value
+    problem = "" if seen.known else seen.error or "no value"
+    if not problem and isinstance(kind.choices[0], float):
+        never_zero = field in {"runtime_s", "low_s", "off_delay_s"}
+        if not 0 <= value < NO_READING or (never_zero and not value):
+            problem = f"{seen.source} gives {value:g}, which cannot be right"
+    if not problem and field == "restore_policy" and value not in POLICIES:
+        problem = f"{seen.source} gives {value}"
+    return Fact(of, field, kind, host, seen.source, None if problem else value, problem)
+
+
+def _version(text: str) -> tuple[int, ...]:
+    match = re.search(r"(\d+)\.(\d+)\.(\d+)", text)
+    return tuple(map(int, match.groups())) if match else ()
+
+
+def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
+    nut = monitor.program == "nut"
+    for field, kind in _OF_MONITOR.items():
+        # apcupsd has none of these, unless its script doshutdown sleeps.
+        if (
+            nut
+            or field not in _NUT_ONLY
+            or (field == "final_delay_s" and monitor.final_delay_s.value)
+        ):
+            named = kind if nut or not kind.what.isupper() else kind._replace(what=_APCUPSD[field])
+            yield _fact(name, field, named, name, getattr(monitor, field))
+    for number, timer in enumerate(monitor.timers):
+        yield _fact(name, f"timer {number}", _TIMER, name, timer.after_s)
+        if timer.action == "unknown":
+            unseen = lost(timer.after_s.source, "its script was not understood")
+            yield _fact(name, f"action {number}", _ACTION, name, unseen)
+    if nut and not _version(monitor.version):
+        yield _fact(name, "version", _VERSION, name, lost("upsmon -V", "it was not read"))
+    if nut and monitor.stays_logged_in and not (0,) < _version(monitor.version) < (2, 8, 1):
+        if _version(monitor.version) < (2, 8, 5):
+            unseen = lost("upsmon.conf", "before NUT 2.8.5 upsmon may log out all the same")
+            yield _fact(name, "stays_logged_in", _LOGIN, name, unseen)
+        else:
+            seen = Observed[bool](value=True, source=f"upsmon.conf on {name}")
+            yield _fact(name, "stays_logged_in", _LOGIN, name, seen)
+
+
+class Variant(NamedTuple):
+    """The plan in which the facts ``changed`` do not have their usual values."""
+
+    plan: Plan
+    changed: tuple[Fact, ...]
+    joint: bool = False
+
+    @property
+    def has_times(self) -> bool:
+        """Whether a number is among them."""
+        return any(it.is_time for it in self.changed)
+
+
+class Possible:
+    """All that a setup may be. ``usual`` is its plan with a usual value for each unknown."""
+
+    def __init__(self, setup: PowerSetup) -> None:
+        self.setup = setup
+        self.machines = dict(setup.machines)
+        for name, supply in setup.supplies.items():
+            if supply.host not in self.machines:
+                unseen = lost("inventory", f"{supply.host} is not a node")
+                self.machines[supply.host] = Machine(
+                    supply=name,
+                    monitor=None,
+                    unread=unseen.error or "",
+                    stop_s=unseen,
+                    boot_s=unseen,
+                    restore_policy=unseen,
+                )
+        self.facts = tuple(self._facts())
+        self.usual = self._plan({})
+
+    def _facts(self) -> Iterator[Fact]:
+        for name, supply in self.setup.supplies.items():
+            for field, kind in _OF_SUPPLY.items():
+                yield _fact(f"ups/{name}", field, kind, supply.host, getattr(supply, field))
+        for name, machine in self.machines.items():
+            for field, kind in _OF_MACHINE.items():
+                if field != "stop_s" or machine.monitor or machine.unread:
+                    yield _fact(name, field, kind, name, getattr(machine, field))
+            if machine.monitor:
+                yield from _monitor_facts(name, machine.monitor)
+            elif machine.unread:
+                yield _fact(name, "monitor", _UNREAD, name, lost(name, machine.unread))
+
+    def _plan(self, chosen: Mapping[tuple[str, str], Any]) -> Plan:
+        values: dict[str, dict[str, Any]] = {}
+        for fact in self.facts:
+            usual = fact.kind.choices[0] if fact.problem else fact.value
+            values.setdefault(fact.of, {})[fact.field] = chosen.get((fact.of, fact.field), usual)
+        supplies = {}
+        for name, supply in self.setup.supplies.items():
+            own = values[f"ups/{name}"]
+            if any(it.problem for it in self.facts if it[:2] == (f"ups/{name}", "runtime_s")):
+                # The battery may be low at once, but then it lasts as long as "low" says.
+                own["runtime_s"] = max(own["runtime_s"], own["low_s"])
+            own["low_s"] = min(own["low_s"], own["runtime_s"])
+            supplies[name] = UpsPlan(
+                supply.host,
+                supply.name,
+                forced=supply.forced,
+                waits_for_charge=supply.waits_for_charge,
+                **own,
+            )
+        machines = {
+            name: MachinePlan(
+                machine.supply,
+                self._monitor(name, values[name]),
+                values[name].get("stop_s", 0.0),
+                values[name]["boot_s"],
+                values[name]["restore_policy"],
+                tuple(it for it in machine.mounts_from if it in self.machines and it != name),
+            )
+            for name, machine in self.machines.items()
+        }
+        return Plan(supplies, machines, self.setup.network)
+
+    def _monitor(self, name: str, own: Mapping[str, Any]) -> MonitorPlan | None:
+        machine = self.machines[name]
+        if (monitor := machine.monitor) is None:
+            served = [key for key, it in self.setup.supplies.items() if it.host == name]
+            supply = next(iter([*served, *filter(None, [machine.supply])]), None)
+            if supply is None or own.get("monitor", "none") == "none":
+                return None
+            hasty = (TimerPlan(0.0, "stop", cancelled=False),) if own["monitor"] == "hasty" else ()
+            return MonitorPlan(supply, primary=bool(served), timers=hasty)
+        nut = monitor.program == "nut"
+        timers = (
+            TimerPlan(own[f"timer {number}"], own.get(f"action {number}", it.action), it.cancelled)
+            for number, it in enumerate(monitor.timers)
+        )
+        return MonitorPlan(
+            monitor.supply,
+            monitor.primary,
+            apcupsd=not nut,
+            impatient=(2, 8, 1) <= _version(own.get("version", monitor.version)) < (2, 8, 3),
+            stays_logged_in=own.get("stays_logged_in", False),
+            reboots_after_s=monitor.reboots_after_s,
+            timers=tuple(timers),
+            **{field: own.get(field, 0.0) for field in _OF_MONITOR},
+        )
+
+    def central(self) -> set[str]:
+        """The supplies, and the machines on which others depend."""
+        names = {f"ups/{name}" for name in self.setup.supplies}
+        names |= {it.host for it in self.setup.supplies.values()}
+        for name, machine in self.machines.items():
+            names.update(machine.mounts_from)
+            if machine.monitor and machine.monitor.primary:
+                names.add(name)
+        return names
+
+    def variants(self) -> list[Variant]:
+        """Each unknown at each of its other values, and then all of them together.
+
+        Machines on which no other depends hardly meet, so they vary side by side.
+        """
+        central = self.central()
+        unknown = [it for it in self.facts if it.problem]
+        groups: dict[tuple[str, str], list[Fact]] = {}
+        for fact in unknown:
+            groups.setdefault((fact.of if fact.of in central else "", fact.field), []).append(fact)
+        choices = [
+            [(fact, value) for fact in group]
+            for group in groups.values()
+            for value in group[0].kind.choices[1:]
+        ]
+        singles = len(choices)
+        for flags in (0, -1):
+            for times in (0, 1, 2):
+                places = ((it, times if it.is_time else flags) for it in unknown)
+                joint = [(it, it.kind.choices[place]) for it, place in places if place]
+                if joint and joint not in choices:
+                    choices.append(joint)
+        return [
+            Variant(
+                self._plan({(it.of, it.field): value for it, value in chosen}),
+                tuple(it for it, _ in chosen),
+                joint=number >= singles,
+            )
+            for number, chosen in enumerate(choices)
+        ]
+
+
+@dataclass(frozen=True)
+class Doubts:
+    """For each machine, the facts on which its end depends."""
+
+    by_machine: dict[str, dict[Fact, None]]
+
+    def add(self, name: str, variant: Variant) -> None:
+        """Note that this machine fares otherwise in this variant."""
+        if variant.joint and name in self.by_machine:
+            return
+        own = [it for it in variant.changed if it.of == name and not variant.joint]
+        self.by_machine.setdefault(name, {}).update(dict.fromkeys(own or variant.changed))
+
+    def texts(self) -> dict[str, str]:
+        """What is missing, and how to supply it."""
+        return {
+            name: "; ".join(dict.fromkeys(it.missing for it in facts))
+            for name, facts in sorted(self.by_machine.items())
+        }
+
+
+def differing(names: Iterable[str], usual: Run, variant: Variant, other: Run) -> list[str]:
+    """The machines that fare otherwise in the run of a variant."""
+    if usual.stalled != other.stalled:
+        return list(names)
+    paths, others = (usual.paths(), other.paths()) if variant.has_times else ({}, {})
+    return [
+        name
+        for name in names
+        if (name in usual.lost) != (name in other.lost)
+        or (name in usual.hard_cut) != (name in other.hard_cut)
+        or paths.get(name) != others.get(name)
+    ]
+
+
+def doubts_of(names: Sequence[str], usual: Run, others: Iterable[tuple[Variant, Run]]) -> Doubts:
+    """Which of these machines are unproven, and why."""
+    doubts = Doubts({})
+    for variant, other in others:
+        for name in differing(names, usual, variant, other):
+            doubts.add(name, variant)
+    return doubts
