@@ -311,6 +311,18 @@ backups:
 # The supply, by its name on the host whose NUT server knows it (upsc -l).
 # ups: {host: nas, name: ups}
 
+# Or in full, for several UPS and to calculate what a power failure does: who hangs on which.
+# power:
+#   supplies:
+#     cellar:
+#       host: nas                  # the primary, with the cable
+#       name: ups
+#       feeds: [nas, pve-a, pve-b, switch]
+#       secondaries: [pve-a, pve-b]
+#       cycles_on_mains: true      # seen: it cuts and restores its outlets although mains are back
+#       low_battery_lasts: 3m      # measured from "battery low" to dark
+#   network: [router, switch]      # one that no supply feeds hangs on the mains
+
 # DECIDE: differences after a drill that you accept for now. The date makes you look again.
 # tolerate:
 #   - path: hosts/nas/failed_units

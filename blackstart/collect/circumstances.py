@@ -74,10 +74,11 @@ class HostCircumstances:
     def ups(self, host: str, name: str) -> Observed[str]:
         """``ups.status`` (upsc(8)); on a host without NUT, ``STATUS`` of apcupsd.
 
+        ``name`` may name another server, as ``ups@192.0.2.20``.
         ``DISCHRG`` is left out on mains with a full battery: some models say that all the time.
         """
         source = f"ssh {host}: upsc {name}"
-        upsc = f"timeout -k 1 8 upsc {shlex.quote(f'{name}@localhost')}"
+        upsc = f"timeout -k 1 8 upsc {shlex.quote(name if '@' in name else f'{name}@localhost')}"
         try:
             result = self.runner.run(host, f"{upsc} ups.status", timeout_s=COMMAND_S)
             if result.exit_code == _NOT_FOUND:

@@ -9,7 +9,7 @@ import posixpath
 from collections.abc import Iterator, Mapping
 from urllib.parse import urlsplit
 
-from blackstart.model.document import Document, Path, Problem, Rule, entries, section, text
+from blackstart.model.document import Document, Path, Problem, Rule, entries, section, text, texts
 from blackstart.model.guest_tools import hypervisor
 
 
@@ -185,6 +185,43 @@ def _rack_references(value: object, path: Path) -> Iterator[Path]:
             yield from _rack_references(item, (*path, key))
 
 
+def _power_network(document: Document) -> Iterator[Problem]:
+    machines = {*section(document, "nodes"), *section(document, "guests")}
+    named: set[str] = set()
+    for index, name in texts(section(document, "power"), "network"):
+        path: Path = ("power", "network", index)
+        if name in machines:
+            what = f"device '{name}' has the name of a node or guest"
+            yield Problem(path, what, "list only switches and routers that are neither")
+        elif name in named:
+            yield Problem(path, f"device '{name}' is listed twice", "remove one")
+        named.add(name)
+
+
+def _power_supplies(document: Document) -> Iterator[Problem]:
+    """Each machine hangs on one UPS and obeys one, and each UPS is declared once."""
+    first: dict[tuple[str, str], Path] = {}
+    ups = section(document, "ups")
+    for label, supply in entries(document, "power", "supplies"):
+        path: Path = ("power", "supplies", label)
+        host, name = text(supply, "host"), text(supply, "name")
+        if (other := first.setdefault(("ups", f"{name}@{host}"), path)) != path and host and name:
+            what = f"supplies {other[2]} and {label} are the same UPS, {name} on {host}"
+            yield Problem(path, what, "make one entry of them", also=other)
+        if label == text(ups, "name") and (host, name) != (text(ups, "host"), label):
+            what = f"supply {label} has the name of `ups`, and is another UPS"
+            yield Problem(path, what, "give it another label, or remove `ups`", also=("ups",))
+        for key, verb in (("feeds", "fed by"), ("secondaries", "a secondary of")):
+            for index, machine in texts(supply, key):
+                place = (*path, key, index)
+                if key == "secondaries" and machine == host:
+                    what = f"'{machine}' is the primary of {label}, and one of its secondaries"
+                    yield Problem(place, what, "remove it from the secondaries")
+                elif (other := first.setdefault((key, machine), place)) != place:
+                    what = f"'{machine}' is {verb} {other[2]} already"
+                    yield Problem(place, what, "list it once, with one UPS", also=other)
+
+
 RULES: tuple[Rule, ...] = (
     _sentinels,
     _readable_projects,
@@ -196,4 +233,6 @@ RULES: tuple[Rule, ...] = (
     _connections_of_libvirt,
     _hosts_without_guests,
     _needed_sections,
+    _power_network,
+    _power_supplies,
 )

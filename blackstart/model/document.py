@@ -62,3 +62,11 @@ def text(body: Document, key: str) -> str | None:
     """The value of ``key`` when it is text."""
     value = body.get(key)
     return value if isinstance(value, str) else None
+
+
+def texts(body: Document, key: str) -> Iterator[tuple[int, str]]:
+    """Index and value of every text in the list ``key``."""
+    items = body.get(key)
+    for index, item in enumerate(items if isinstance(items, list) else []):
+        if isinstance(item, str):
+            yield index, item

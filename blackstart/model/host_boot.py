@@ -13,6 +13,7 @@ from blackstart.model.host_by_hand import ByHand, IscsiSession, Routing, Unwritt
 from blackstart.model.host_docker import DockerFacts, Starter
 from blackstart.model.host_network import Bridging, Card, GeneratedNetwork, OwnName, Stanza
 from blackstart.model.host_podman import PodmanContainer
+from blackstart.model.host_power import HostPower
 from blackstart.model.host_storage import (
     Array,
     BlockDevice,
@@ -420,3 +421,7 @@ class HostBootFacts(Record):
     """Packages of Docker that are due, and what they would meet."""
     unlock_address: Observed[tuple[Line, ...]] = _NOT_RECORDED
     """``IP=`` of an initrd with an ssh server; the last one counts. Empty without such a server."""
+    power: Observed[HostPower] = _NOT_RECORDED
+    """How NUT or apcupsd is set up, what its UPS says, and Wake-on-LAN."""
+    shutdowns: Observed[tuple[float, ...]] = _NOT_RECORDED
+    """Seconds that its last shutdowns took; read only where a UPS monitor runs."""

@@ -256,7 +256,8 @@ class Node(Part):
     and overrides the one of ``proxmox``.
     ``power_returns``: the owner has seen that it starts by itself after a power cut; for a machine
     whose controller does not say so, or that has none. ``ssh: none``: it has no login; with
-    ``role: nas`` it is then judged by what its clients mount.
+    ``role: nas`` it is then judged by what its clients mount. ``stop_budget``: how long it takes
+    to shut down with its guests; it counts only while no shutdown has been measured.
     """
 
     address: Address
@@ -270,6 +271,7 @@ class Node(Part):
     power_returns: Attestation | None = None
     may_break: Consents = {}
     boot_budget: Budget = 300.0
+    stop_budget: Budget | None = None
     stand_ins: tuple[str, ...] = ()
 
     @property
@@ -428,6 +430,36 @@ class Ups(Part):
     name: Label
 
 
+class PowerSupply(Part):
+    """A UPS, and what hangs on it.
+
+    ``host`` is its primary, with the cable, the driver and the server: a node, a guest, a device of
+    ``network``, or the address of another machine. ``name`` is its name in NUT (any name for
+    apcupsd). ``feeds`` are the nodes and devices on its outlets, ``secondaries`` the machines that
+    its server tells to shut down. ``cycles_on_mains``: the owner has seen whether it still switches
+    its outlets off and on when the mains are back before it gets the order. ``low_battery_lasts``:
+    the measured time from "battery low" until the outlets go dark; it replaces the UPS's estimate.
+    """
+
+    host: Annotated[str, Field(pattern=r"^[A-Za-z0-9:][A-Za-z0-9.:-]*$")]
+    name: Label
+    feeds: Annotated[tuple[Hostname, ...], Field(min_length=1)]
+    secondaries: tuple[Hostname, ...] = ()
+    cycles_on_mains: bool | None = None
+    low_battery_lasts: Budget | None = None
+
+
+class Power(Part):
+    """Who hangs on which power.
+
+    ``network`` names the switches and routers between the machines. A node or device that no supply
+    feeds hangs on the mains.
+    """
+
+    supplies: Annotated[dict[Label, PowerSupply], Field(min_length=1)]
+    network: tuple[Hostname, ...] = ()
+
+
 class Certificate(Part):
     """A TLS endpoint whose certificate must contain the address it is reached by."""
 
@@ -519,6 +551,7 @@ class Inventory(Part):
     rehearse: Rehearse = Rehearse.model_construct()
     restores: dict[Label, OwnRestore] = {}
     ups: Ups | None = None
+    power: Power | None = None
     window: Window | None = None
     notify: Notify | None = None
     metrics: MetricsFile | None = None
@@ -532,6 +565,16 @@ class Inventory(Part):
     settle: Annotated[float, within("0s", "1h")] = 30.0
     real: tuple[str, ...] = ()
     stand_ins: tuple[str, ...] = ()
+
+    @property
+    def supplies(self) -> dict[str, PowerSupply]:
+        """Every declared UPS by its label. That of ``ups`` is its name, and its ``feeds`` are
+        empty: they are not declared."""
+        supplies = dict(self.power.supplies) if self.power is not None else {}
+        ups = self.ups
+        if ups and not any((it.host, it.name) == (ups.host, ups.name) for it in supplies.values()):
+            supplies[ups.name] = PowerSupply.model_construct(host=ups.host, name=ups.name, feeds=())
+        return supplies
 
     def may_break(self, target: str) -> Consents:
         """The faults that a node or guest has opted in to; none for an undeclared one."""

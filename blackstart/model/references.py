@@ -17,6 +17,7 @@ from blackstart.model.document import (
     entries,
     section,
     text,
+    texts,
 )
 from blackstart.model.families import alike, canonical, family
 from blackstart.model.guest_tools import HYPERVISORS, Hypervisor, hypervisor
@@ -319,6 +320,29 @@ def _unwatched(document: Document) -> Iterator[Problem]:
                 yield Problem(("never_down", name, "any_of", index), what, remedy)
 
 
+def _dangling_power(document: Document) -> Iterator[Problem]:
+    """A UPS feeds nodes and devices; its server may also be any machine with an address."""
+    nodes, guests = [*section(document, "nodes")], [*section(document, "guests")]
+    devices = [name for _, name in texts(section(document, "power"), "network")]
+    for label, supply in entries(document, "power", "supplies"):
+        path: Path = ("power", "supplies", label)
+        host, known = text(supply, "host"), [*nodes, *guests, *devices]
+        if host is not None and host not in known and not {".", ":"} & set(host):
+            remedy = f"write the address of another machine, or: {did_you_mean(host, known)}"
+            yield Problem((*path, "host"), f"there is no node, guest or device '{host}'", remedy)
+        for index, name in texts(supply, "feeds"):
+            if name in guests:
+                what = f"guest '{name}' gets its power from its node"
+                yield Problem((*path, "feeds", index), what, "name the node instead")
+            elif name not in (*nodes, *devices):
+                what = f"'{name}' is neither a node nor a device of power.network"
+                yield Problem((*path, "feeds", index), what, did_you_mean(name, nodes + devices))
+        for index, name in texts(supply, "secondaries"):
+            if name not in (*nodes, *guests):
+                what, remedy = f"there is no node or guest '{name}'", did_you_mean(name, nodes)
+                yield Problem((*path, "secondaries", index), what, remedy)
+
+
 RULES: tuple[Rule, ...] = (
     _dangling_nodes,
     _dangling_guests,
@@ -338,4 +362,5 @@ RULES: tuple[Rule, ...] = (
     _login_of_k3s,
     _dangling_holders,
     _unwatched,
+    _dangling_power,
 )

@@ -38,6 +38,7 @@ from blackstart.model.facts import (
 from blackstart.model.families import in_url
 from blackstart.model.guest_ids import cluster_members, identity, is_asked_about
 from blackstart.model.host_boot import FstabLine, HostBootFacts
+from blackstart.model.host_power import HostPower, ShutdownHook, UpsSoftware, WatchedUps
 from blackstart.model.inventory import Inventory, NfsMount
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.maas_facts import MaasFacts, MaasVersion
@@ -411,7 +412,52 @@ def _boot(world: World, name: str) -> HostBootFacts:
     )
     unknown = unread(HostBootFacts, "simulation", NOBODY)
     known = {"fstab": _seen(lines), "hosts_file": _seen(()), "resolvers": _seen(())}
-    return unknown.model_copy(update=known)
+    power = {"power": _seen(_power(world.inventory, name)), "shutdowns": _seen(())}
+    return unknown.model_copy(update=known | (power if world.inventory.supplies else {}))
+
+
+_UPS_VALUES = {
+    "ups.status": "OL",
+    "battery.charge": "100",
+    "battery.charge.low": "10",
+    "battery.charge.restart": "30",
+    "battery.runtime": "1800",
+    "battery.runtime.low": "600",
+    "ups.delay.shutdown": "120",
+    "ups.delay.start": "180",
+}
+
+
+def _power(inventory: Inventory, name: str) -> HostPower:
+    """NUT, set up well, on each machine that is declared a primary or a secondary."""
+    supply = next(
+        (it for it in inventory.supplies.values() if name in (it.host, *it.secondaries)), None
+    )
+    if supply is None:
+        return HostPower()
+    primary = name == supply.host
+    watched = WatchedUps(
+        name=supply.name,
+        server="localhost" if primary else supply.host,
+        primary=primary,
+        values=_UPS_VALUES,
+        commands=("shutdown.return",),
+    )
+    hook = ShutdownHook(path="/usr/lib/systemd/system-shutdown/nutshutdown", cuts=True, waits=True)
+    nut = UpsSoftware(
+        program="nut",
+        directory="/etc/nut",
+        version="2.8.1",
+        running=True,
+        settings={"MODE": "netserver" if primary else "netclient", "OFFDURATION": "-1"},
+        watched=(watched,),
+        drivers={supply.name: {"driver": "usbhid-ups"}} if primary else {},
+        shutdown_command="/sbin/shutdown -h +0",
+        shutdown_action="stop",
+        flag="/etc/killpower",
+        hooks=(hook,),
+    )
+    return HostPower(software=(nut,))
 
 
 def readiness(world: World) -> Readiness:

@@ -18,6 +18,7 @@ whole host         nothing of the healthy host is left (``blackstart look`` writ
                    ``== NAME !`` has the error of a section that gave no answer
 libvirt.NAME       what a libvirt host says of its domains (``tests/looks/libvirt.py``)
 incus.NAME         what an Incus host says (``tests/looks/incus.py``)
+nut primary ...    a host with a UPS, and its site (``tests/looks/power.py``)
 dhcpd.conf         for the reader of ISC dhcpd's configuration
 dhcp server        a DHCP server and its files (``tests/looks/dhcp.py``)
 docker ps|inspect  what a stand-in for docker(1) answers; ``docker compose``: its script. ``@`` is
@@ -40,6 +41,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from blackstart.collect.host.boot import SECTIONS, understand
 from blackstart.collect.host.capture import WHOLE
@@ -48,15 +50,15 @@ from blackstart.drivers.proxmox.answers import definition
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Found, Malformed, Unproven
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.readiness import HostFiles
+from blackstart.model.readiness import ControllerFacts, HostFiles, Readiness
 from tests.unit import proxmox_cases
 from tests.unit.calling import call, checks_in
 from tests.unit.collect.boot_script import asked
 from tests.unit.collect.local import LocalRunner, tool
-from tests.unit.host_boots import answers, ask, checks
-from tests.unit.invariants.site import seen
+from tests.unit.host_boots import answers, ask, checks, well
+from tests.unit.invariants.site import seen, site
 
-from . import dhcp, incus, libvirt
+from . import dhcp, incus, libvirt, power
 from .tables import TABLES, joined
 
 CHECKS = Path(__file__).parents[2] / "checks"
@@ -95,6 +97,8 @@ class Look:
     def given(self) -> dict[str, Any]:
         """The arguments of a check that asks for more than one host's boot."""
         fixtures = inspect.signature(self._function()).parameters
+        if power.applies(self.parts):
+            return powered(self.parts)
         if "incus_host" in fixtures:
             return incus.site(self.parts)
         if "libvirt_host" in fixtures:
@@ -112,7 +116,7 @@ class Look:
         """The verdict, and what was said."""
         if "dhcpd.conf" in self.parts:
             return _dhcpd(self.parts["dhcpd.conf"])
-        if self.check in checks():
+        if self.check in checks() and not power.applies(self.parts):
             answer = ask(self.check, _host(self.parts))
             return str(answer.verdict).replace("n/a", "pass"), answer.words
         try:
@@ -227,7 +231,9 @@ def tell(parts: Parts, files: dict[str, str], said: dict[str, Answer]) -> None:
             files.pop(title.removeprefix("no file "), None)
         elif name == "file":
             path, _, more = how.partition(" ")
-            files[path] = (files.get(path, "") if more else "") + text + "\n"
+            old = files.get(path, "").splitlines(keepends=True) if more else []
+            kept = (line for line in old if not more.startswith("-") or more[1:] not in line)
+            files[path] = "".join(kept) + text + "\n"
         elif name in said:
             if how == "!":
                 said[name] = Answer(error=text)
@@ -239,16 +245,35 @@ def tell(parts: Parts, files: dict[str, str], said: dict[str, Answer]) -> None:
 
 
 def _host(parts: Parts) -> HostBootFacts:
-    files, said = dict(_healthy()), answers()
+    files, said = {**_healthy(), **power.files_of(parts)}, answers()
     if WHOLE in parts:  # written by `blackstart look`
         files, said = {}, {name: Answer(error="not asked") for name in said}
     tell(parts, files, said)
     recorded = {title.partition(" ")[0] for title in parts} if WHOLE in parts else set()
-    said |= {name: answer for name, answer in shown(files).items() if name not in recorded}
+    if power.applies(parts) and WHOLE not in parts:
+        said |= power.shown(files, parts)
+    else:
+        said |= {name: answer for name, answer in shown(files).items() if name not in recorded}
     facts = understand("a1", said)
     if "docker ps" in parts:
         return facts.model_copy(update={"docker": _docker(parts)})
     return facts
+
+
+def powered(parts: Parts) -> dict[str, Any]:
+    """The site of a case about power: the hosts a1 and a2, and what is declared."""
+    second = {title[4:]: text for title, text in parts.items() if title.startswith("a2: ")}
+    first = {title: text for title, text in parts.items() if not title.startswith("a2: ")}
+    given: dict[str, Any] = {
+        **dict.fromkeys(("host", "machine"), "a1"),
+        "host_boots": {"a1": _host(first), "a2": _host(second) if second else well()},
+        "inventory": site(**(yaml.safe_load(parts.get("inventory", "")) or {})),
+    }
+    if "controller" in parts:
+        policy = seen(parts["controller"], "redfish a1")
+        controller = ControllerFacts(answers=seen(True, "redfish a1"), restore_policy=policy)
+        given["readiness"] = Readiness(controllers={"a1": controller})
+    return given
 
 
 def _guest(text: str) -> Any:

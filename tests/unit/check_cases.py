@@ -23,6 +23,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.maas_facts import MaasFacts
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.plugin import looking as pytest_facts
+from tests.looks import power
 from tests.looks.looking import Look, _host
 
 from . import guest_addresses as addresses
@@ -255,7 +256,8 @@ def from_looks(check: str, right: str) -> Iterator[Given]:
     """
     looks = [look for look in _looks() if (look.check, look.right) == (check, right)]
     for look in [look for look in looks if look.says] or looks:
-        yield host(_host(look.parts)) if check in checks_in(*SUBJECTS) else look.given()
+        of_one_host = check in checks_in(*SUBJECTS) and not power.applies(look.parts)
+        yield host(_host(look.parts)) if of_one_host else look.given()
 
 
 @cache

@@ -1,18 +1,42 @@
-"""What the UPS servers that a host obeys say: upsmon.conf(5), upsc(8)."""
+"""A host's UPS software and what its servers say: NUT, apcupsd, Wake-on-LAN, past shutdowns."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import json
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.collect.host.ups_scripts import (
+    SENDS_MESSAGES,
+    action_of,
+    calls,
+    commands_for,
+    delay_of,
+)
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell, where_there_is
-from blackstart.model.host_boot import (
-    MonitoredUps,
+from blackstart.model.host_boot import MonitoredUps
+from blackstart.model.host_power import (
+    BatteryTimer,
+    HostPower,
+    ShutdownHook,
+    UpsSoftware,
+    WakeCard,
+    Waker,
+    WatchedUps,
 )
 from blackstart.model.observed import Observed
 
 _SH = ShellFile(__file__)
+_SOFTWARE = ("/etc/nut/", "/etc/ups/", "/etc/apcupsd/")
+_WOLNUT = ("/etc/wolnut", "/opt/wolnut", "/srv/wolnut", "/root/wolnut", "/home/*/wolnut")
+_SHUTDOWN_BEGUN = "98268866d1d54a499c4e98921d93bc40"
+LAST_SHUTDOWNS = 5
+_VERSION = re.compile(r"\d+\.\d+\.\d+")
+_Said = Mapping[str, list[str]]
+"""The rest of each line, by its first word."""
 
 
 def read_ups(lines: Lines) -> tuple[MonitoredUps, ...]:
@@ -28,10 +52,205 @@ def read_ups(lines: Lines) -> tuple[MonitoredUps, ...]:
     return tuple(monitored)
 
 
+def read_power(lines: Lines) -> HostPower:
+    """The lines of ``power`` in ups.sh. Raises ``ValueError``."""
+    blocks: list[list[str]] = []
+    wakers: dict[str, list[str]] = {}
+    cards = []
+    for line in filter(None, lines):
+        kind, _, rest = line.partition(" ")
+        if kind == "card":
+            name, mac, letters = rest.split()
+            cards.append(WakeCard(name=name, mac=mac.lower(), wake_on=letters))
+        elif kind == "waker":
+            wakers[rest] = []
+        elif kind == "wakes" and wakers:
+            wakers[next(reversed(wakers))] += [] if rest == "auto" else [rest.lower()]
+        elif kind == "software":
+            blocks.append([line])
+        elif blocks:
+            blocks[-1].append(line)
+        else:
+            raise NotUnderstood(line[:80])
+    return HostPower(
+        software=tuple(map(_software, blocks)),
+        wakers=tuple(Waker(file=file, targets=tuple(it)) for file, it in wakers.items() if it),
+        cards=tuple(cards),
+    )
+
+
+def _pairs(lines: list[str]) -> dict[str, str]:
+    """``KEY VALUE`` lines; the last one of a key counts."""
+    return {key: value.strip() for key, _, value in (line.partition(" ") for line in lines)}
+
+
+def _software(lines: list[str]) -> UpsSoftware:
+    said: dict[str, list[str]] = defaultdict(list)
+    for line in lines:
+        kind, _, rest = line.partition(" ")
+        said[kind].append(rest)
+    program, directory = said["software"][0].split()
+    state, _, flag = "".join(said["flag"]).partition(" ")
+    hooks = tuple(
+        ShutdownHook(
+            path=path,
+            cuts=bool({"upsdrvctl", "apccontrol", "--killpower"} & {*words}),
+            waits="POWEROFF_WAIT" in words,
+            reads_mode="MODE" in words,
+        )
+        for path, *words in map(str.split, said["hook"])
+        if words != ["MODE"]
+    )
+    watched = tuple(_watched(lines))
+    versions = [*said["version"], *(it.values.get("VERSION", "") for it in watched)]
+    version = _VERSION.search(" ".join(versions))
+    return UpsSoftware(
+        program="nut" if program == "nut" else "apcupsd",
+        directory=directory,
+        version=version[0] if version else "",
+        running=bool(said["running"]),
+        settings=_pairs(said["set"]),
+        watched=watched,
+        drivers=_drivers(lines),
+        flag=flag,
+        flag_set=state == "set",
+        hooks=None if said["no-systemd"] else hooks,
+        wrapped=bool(said["wrapped"]),
+        **(_of_nut(said, directory, watched) if program == "nut" else _of_apcupsd(said, directory)),
+    )
+
+
+def _watched(lines: list[str]) -> Iterator[WatchedUps]:
+    starts = [at for at, line in enumerate(lines) if line.startswith("watch ")]
+    for start, end in zip(starts, [*starts[1:], len(lines)], strict=False):
+        _, name, *server, role = lines[start].split()
+        own = lines[start:end]
+        listed = [line.split()[1:] for line in own if line.split()[0] == "commands"]
+        yield WatchedUps(
+            name=name,
+            server=_without_port("".join(server)),
+            primary=role == "primary",
+            values=_pairs([it.removeprefix("value ") for it in own if it.startswith("value ")]),
+            commands=tuple(listed[0]) if listed else None,
+        )
+
+
+def _without_port(server: str) -> str:
+    if server.startswith("["):
+        return server[1:].partition("]")[0]
+    return server.partition(":")[0] if server.count(":") == 1 else server
+
+
+def _drivers(lines: list[str]) -> dict[str, dict[str, str]]:
+    """The sections of ups.conf; of what stands before the first, only ``pollinterval`` counts."""
+    drivers: dict[str, dict[str, str]] = {}
+    shared: dict[str, str] = {}
+    section = shared
+    for kind, _, rest in (line.partition(" ") for line in lines):
+        if kind == "driver":
+            section = drivers[rest] = {k: v for k, v in shared.items() if k == "pollinterval"}
+        elif kind == "option":
+            key, _, value = rest.partition("=")
+            section[key.strip()] = value.strip().strip('"')
+    return drivers
+
+
+def _of_nut(said: _Said, directory: str, watched: tuple[WatchedUps, ...]) -> dict[str, Any]:
+    commands = commands_for(said["command"])
+    if said["command-does"] and action_of(commands[:1]) == "unknown":
+        commands = (*commands_for(said["command-does"]), *commands[1:])
+    return {
+        "shutdown_command": " ".join(said["command"]),
+        "shutdown_action": action_of(commands) if said["running"] else "unknown",
+        "shutdown_delay_s": delay_of(commands),
+        "timers": tuple(_timers(said, directory, {"*", *(it.name for it in watched)})),
+    }
+
+
+def _timers(said: _Said, directory: str, names: set[str]) -> Iterator[BatteryTimer]:
+    """upssched acts only where NOTIFYCMD runs it and the event has EXEC (upssched(8))."""
+    notified = {event for event, state in _pairs(said["notify"]).items() if state == "on"}
+    notifier, script = "".join(said["notifier"]), "".join(said["handler"])
+    if not notifier or "ONBATT" not in notified:
+        return
+    own = commands_for(said["notifier-does"] or [notifier], "ONBATT")
+    if action_of(own) in ("force", "stop"):
+        # Its own conditions and pauses decide whether and when.
+        file = f"{directory}/upsmon.conf"
+        yield BatteryTimer(
+            name="NOTIFYCMD",
+            after_s=None,
+            action="unknown",
+            cancelled=False,
+            file=file,
+            script=notifier,
+        )
+    rules = [[*rule.split(), "", "", "", ""][:5] for rule in said["at"]]
+    rules = [rule for rule in rules if rule[1] in names and rule[0] in notified]
+    cancelled = {rule[3] for rule in rules if (rule[0], rule[2]) == ("ONLINE", "CANCEL-TIMER")}
+    for event, _, verb, name, seconds in rules if calls(own, "upssched") else ():
+        if event != "ONBATT" or not verb.startswith(("START-TIMER", "EXECUTE")):
+            continue
+        at_once = verb == "EXECUTE"
+        yield BatteryTimer(
+            name=name,
+            after_s=0.0 if at_once else float(seconds) if seconds.isdigit() else None,
+            action=action_of(commands_for(said["handler-does"], name), SENDS_MESSAGES),
+            cancelled=at_once or name in cancelled,
+            file=f"{directory}/upssched.conf",
+            script=script,
+        )
+
+
+def _of_apcupsd(said: _Said, directory: str) -> dict[str, Any]:
+    """apccontrol(8) runs the owner's ``doshutdown``, then shuts down unless that exits with 99."""
+    own = commands_for(said["command-does"])
+    replaced = ("exit", "99") in own or said["command-does"] == ["?"]
+    timeout = _pairs(said["set"]).get("TIMEOUT", "0")
+    timer = BatteryTimer(
+        name="TIMEOUT",
+        after_s=float(timeout) if timeout.isdigit() else None,
+        action="force" if said["driver"] else "stop",
+        cancelled=True,
+        file=f"{directory}/apcupsd.conf",
+    )
+    return {
+        "shutdown_command": "".join(said["command"]) if replaced else "/sbin/shutdown -h now",
+        "shutdown_action": action_of(own) if replaced else "stop",
+        "timers": () if timer.after_s == 0 else (timer,),
+    }
+
+
+def read_shutdowns(lines: Lines) -> tuple[float, ...]:
+    """Seconds from the start of each shutdown to the end of its journal, oldest first.
+
+    One that did not get to its end is left out. Raises ``ValueError``.
+    """
+    begun: dict[str, int] = {}
+    took: dict[str, float] = {}
+    for entry in map(json.loads, filter(None, lines)):
+        try:
+            boot, at_us = str(entry["_BOOT_ID"]), int(entry["__MONOTONIC_TIMESTAMP"])
+        except (KeyError, TypeError):
+            raise NotUnderstood(str(entry)[:80]) from None
+        if entry.get("MESSAGE_ID") == _SHUTDOWN_BEGUN:
+            begun[boot] = at_us
+            took.pop(boot, None)
+        elif boot in begun and at_us > begun[boot]:
+            took[boot] = (at_us - begun[boot]) / 1e6
+    return tuple(took.values())[-LAST_SHUTDOWNS:]
+
+
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    return {"ups": reader.fact("ups", read_ups)}
+    return {
+        "ups": reader.fact("ups", read_ups),
+        "power": reader.fact("power", read_power),
+        "shutdowns": reader.fact("shutdowns", read_shutdowns),
+    }
 
 
+_POWER = _SH("power", WOLNUT=" ".join(f'"$top"{place}' for place in _WOLNUT))
+_SHUTDOWNS = _SH("shutdowns", BEGUN=_SHUTDOWN_BEGUN)
 UPS = Subject(
     _facts,
     (
@@ -39,6 +258,14 @@ UPS = Subject(
             shell("ups", 10, HIDDEN + _SH("ups"), source="upsmon.conf, upsc"),
             "/etc/nut/",
             "/etc/ups/",
+        ),
+        where_there_is(
+            shell("power", 20, HIDDEN + _SH("running") + _POWER, source="NUT, apcupsd"),
+            *_SOFTWARE,
+            *_WOLNUT,
+        ),
+        where_there_is(
+            shell("shutdowns", 10, _SH("running") + _SHUTDOWNS, source="journalctl"), *_SOFTWARE
         ),
     ),
 )

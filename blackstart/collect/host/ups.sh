@@ -24,3 +24,248 @@ for ups in "$@"; do
         [ "$(timeout -k 1 3 upsc -c "$name" 2>/dev/null | sort -u | wc -l)" -lt 2 ] || order=stays
     printf 'ups %s %s %s\n' "$name" $order "$status"
 done
+
+#: running
+within=/
+top=${within%/}
+runs() {
+    pid=$1; shift
+    if [ -d "$top/run/systemd/system" ]; then systemctl is-active --quiet "$@"
+    else [ -s "$top/run/$pid" ]; fi
+}
+nut_runs() { runs nut/upsmon.pid nut-monitor.service nut-client.service upsmon.service; }
+apcupsd_runs() { runs apcupsd.pid apcupsd.service; }
+
+#: power
+# Only listed settings, values and words leave the host: all of these files may hold passwords.
+readable() { ! hidden "$top$1" && ! closed "$top$1" && [ -f "$top$1" ]; }
+unquote() { word=${1#[\"\']}; word=${word%[\"\']}; }
+
+# Shell text, one line for each of its lines, with ? for every word that is not known to be harmless.
+outline() {
+    sed -E -e 's/(^|[[:blank:]])#.*//' -e 's/[$][(][^()]*[)]/?/g' \
+        -e "s/[\"']([^\"'[:blank:];|&()]*)[\"']/\\1/g" -e "s/\"[^\"]*\"|'[^']*'/?/g" \
+        -e 's/[0-9&]?>+&?[[:blank:]]*[^[:blank:];|&]+//g' -e 's/[$][{]([A-Z1]+)[}]/$\1/g' \
+        -e 's/(;;|;|&&|[|][|]|[|&()])/ \1 /g' - | {
+        set -f; count=0
+        # shellcheck disable=SC2162 # a backslash joins two lines
+        while read line || [ -n "$line" ]; do
+            [ -n "$line" ] || continue
+            count=$((count + 1)); kept=''
+            [ $count -le 400 ] || { printf '%s ?\n' "$1"; break; }
+            for word in $line; do
+                case $timers in *" $word "*) kept="$kept $word"; continue ;; esac
+                case $word in
+                [A-Za-z_]*=*) word='X=' ;;
+                /*[!A-Za-z0-9/._-]*) word='?' ;;
+                /usr/*|/bin/*|/sbin/*|/lib/*|/etc/*|/opt/*|/root/*|/home/*) ;;
+                'case'|'in'|'esac'|'if'|'then'|'elif'|'else'|'fi'|'{'|'}'|'['|']'|'[['|']]') ;;
+                ';;'|';'|'&&'|'||'|'|'|'&'|'('|')'|'*'|'='|'=='|':'|\$1|\$NOTIFYTYPE|ONBATT) ;;
+                shutdown|poweroff|halt|reboot|systemctl|init|upsmon|upssched|sudo|exec|test) ;;
+                true|false|echo|printf|logger|wall|mail|sendmail|touch|rm|date|sleep|sync) ;;
+                exit|set|cat|curl|wget|apprise|ntfy|now|fsd|[0-9]|99|+[0-9]|+[0-9][0-9]) ;;
+                -[A-Za-z]|-[hHP][hHP]|--poweroff|--halt|--reboot|--force|--no-wall|--no-block) ;;
+                *[*[]*) word='*?' ;;
+                *) word='?' ;;
+                esac
+                kept="$kept $word"
+            done
+            printf '%s%s\n' "$1" "$kept"
+        done
+    }
+}
+script() {
+    first=''
+    case $2 in /*) [ ! -f "$top$2" ] || [ ! -r "$top$2" ] || read -r first <"$top$2" ;; esac
+    case $first in '#!'*sh|'#!'*'sh '*) outline "$1" <"$top$2" ;; *) printf '%s ?\n' "$1" ;; esac
+}
+hooks() {
+    [ -d "$top/run/systemd/system" ] || { echo 'no-systemd'; return; }
+    place=/usr/lib/systemd/system-shutdown
+    [ -d "$top$place" ] || place=/lib/systemd/system-shutdown
+    for hook in "$top$place"/*; do
+        [ -f "$hook" ] && [ -x "$hook" ] && ! closed "$hook" || continue
+        has=''
+        while read -r line; do
+            case $line in '#'*) continue ;; esac
+            for word in "$@"; do
+                case $has in *" $word"*) continue ;; esac
+                case $line in *"$word"*) has="$has $word" ;; esac
+            done
+        done <"$hook"
+        [ -z "$has" ] || printf 'hook %s%s\n' "$place/${hook##*/}" "$has"
+    done
+}
+
+ups_conf() {
+    readable "$1/ups.conf" || return 0
+    while read -r line || [ -n "$line" ]; do
+        line=${line%%#*}; key=${line%%[[:blank:]=]*}
+        case $key in
+        '['*']') used=yes; key=${key#?}; printf 'driver %s\n' "${key%?}" ;;
+        driver|offdelay|ondelay|pollinterval|ignorelb|sdorder|sdcommands|stayoff) printf 'option %s\n' "$line" ;;
+        override.battery.*|override.ups.delay.*) printf 'option %s\n' "$line" ;;
+        esac
+    done <"$top$1/ups.conf"
+}
+upssched_conf() {
+    readable "$1/upssched.conf" || return 0
+    while read -r key event ups verb name seconds rest || [ -n "$key" ]; do
+        case $key in
+        CMDSCRIPT) unquote "$event"; handler=$word ;;
+        AT) unquote "$name"; timers="$timers$word "
+            printf 'at %s %s %s %s %s\n' "$event" "${ups%%@*}" "$verb" "$word" "${seconds%%#*}" ;;
+        esac
+    done <"$top$1/upssched.conf"
+    [ "$timers" = ' ' ] || { printf 'handler %s\n' "$handler"; script handler-does "$handler"; }
+}
+ask_nut() {
+    case $1 in *@*) server=${1#*@} ;; *) server=localhost ;; esac
+    printf 'watch %s %s %s\n' "${1%%@*}" "$server" "$2"
+    [ "$running" = yes ] && values=$(timeout -k 1 3 upsc "$1" 2>/dev/null) || return 0
+    printf '%s\n' "$values" | while read -r key value; do
+        case $key in
+        battery.charge*|battery.runtime*|ups.delay.*|ups.status:|ups.mfr:|ups.model:|ups.vendorid:) ;;
+        driver.name:|driver.version.data:|driver.flag.ignorelb:|driver.parameter.pollinterval:) ;;
+        driver.parameter.override.battery.*) ;;
+        *) continue ;;
+        esac
+        printf 'value %s %s\n' "${key%:}" "$value"
+    done
+    values=$(timeout -k 1 3 upscmd -l "$1" 2>/dev/null) || return 0
+    printf 'commands'
+    for word in $values; do case $word in shutdown.[a-z]*) printf ' %s' "$word" ;; esac; done
+    echo
+}
+nut() {
+    readable "$1/upsmon.conf" || [ -f "$top$1/ups.conf" ] || return 0
+    printf 'software nut %s\n' "$1"
+    used=no running=no watched='' flag='' order='' notify='' handler='' timers=' '
+    if readable "$1/nut.conf"; then
+        while read -r line || [ -n "$line" ]; do
+            line=${line#export }; line=${line%%[[:blank:]#]*}
+            case $line in MODE=*|POWEROFF_WAIT=*)
+                unquote "${line#*=}"; printf 'set %s %s\n' "${line%%=*}" "$word" ;;
+            esac
+        done <"$top$1/nut.conf"
+    fi
+    ups_conf "$1"
+    if readable "$1/upsmon.conf"; then
+        while read -r key line || [ -n "$key" ]; do
+            unquote "${line%%[[:blank:]]*}"
+            case $key in
+            POLLFREQ|POLLFREQALERT|HOSTSYNC|FINALDELAY|DEADTIME|SHUTDOWNEXIT|OFFDURATION)
+                printf 'set %s %s\n' "$key" "$word" ;;
+            NOTIFYFLAG) case ${line%%#*} in *EXEC*) echo "notify $word on" ;; *) echo "notify $word off" ;; esac ;;
+            NOTIFYCMD) notify=$word ;;
+            POWERDOWNFLAG) flag=$word ;;
+            SHUTDOWNCMD) case $line in \"*) order=${line#\"}; order=${order%\"*} ;; *) order=$word ;; esac ;;
+            MONITOR) role=secondary
+                case ${line%%[[:blank:]]#*} in *primary|*master|*primary\"|*master\") role=primary ;; esac
+                line=${line#*[[:blank:]]}; line=${line#"${line%%[![:blank:]]*}"}
+                case ${line%%[[:blank:]]*}/$word in 0/*|*/-*) ;; *) watched="$watched $role/$word" ;; esac ;;
+            esac
+        done <"$top$1/upsmon.conf"
+    fi
+    [ -n "$watched" ] || [ $used = yes ] || return 0
+    if [ -n "$flag" ]; then
+        # Only a file with this line counts (upsmon.c).
+        line=''
+        ! readable "$flag" || read -r line <"$top$flag"
+        case $line in upsmon-shutdown-file*) echo "flag set $flag" ;; *) echo "flag clear $flag" ;; esac
+    fi
+    hooks upsmon upsdrvctl POWEROFF_WAIT MODE
+    [ $used = no ] || ! grep -qs 'upsmon disabled' "$top/sbin/upsmon" "$top/usr/sbin/upsmon" || echo wrapped
+    if [ -n "$watched" ] && nut_runs; then running=yes monitored=yes; echo running; fi
+    set -f
+    for ups in $watched; do ask_nut "${ups#*/}" "${ups%%/*}"; done
+    set +f
+    [ $running = yes ] || return 0
+    printf 'version %s\n' "$(upsc -V 2>/dev/null)"
+    printf '%s\n' "$order" | outline command
+    case ${order%% *} in /bin/*|/sbin/*|/usr/bin/*|/usr/sbin/*) ;; /*) script command-does "${order%% *}" ;; esac
+    [ -n "$notify" ] || return 0
+    printf 'notifier %s\n' "$notify"
+    case $notify in */upssched|upssched) ;; *) script notifier-does "$notify" ;; esac
+    upssched_conf "$1"
+}
+apc() {
+    readable "$1/apcupsd.conf" || return 0
+    printf 'software apcupsd %s\n' "$1"
+    flag=$1/powerfail scripts=$1 kind='' device='' timers=' '
+    while read -r key value rest || [ -n "$key" ]; do
+        case $key in
+        UPSTYPE) kind=$value ;;
+        DEVICE) device=$value ;;
+        PWRFAILDIR) flag=$value/powerfail ;;
+        SCRIPTDIR) scripts=$value ;;
+        UPSNAME|BATTERYLEVEL|MINUTES|TIMEOUT|KILLDELAY|POLLTIME) printf 'set %s %s\n' "$key" "$value" ;;
+        esac
+    done <"$top$1/apcupsd.conf"
+    # With other types than net, DEVICE may hold a password.
+    if [ "$kind" = net ]; then echo "watch ups $device secondary"
+    else echo 'driver ups'; echo 'watch ups localhost primary'; fi
+    if [ -f "$top$flag" ]; then echo "flag set $flag"; else echo "flag clear $flag"; fi
+    hooks apccontrol --killpower
+    apcupsd_runs || return 0
+    monitored=yes; echo running
+    if [ -x "$top$scripts/doshutdown" ]; then
+        echo "command $scripts/doshutdown"; script command-does "$scripts/doshutdown"
+    fi
+    timeout -k 1 3 apcaccess status 2>/dev/null | while read -r key value; do
+        case $key in STATUS|MODEL|VERSION|BCHARGE|TIMELEFT|DSHUTD|DWAKE|RETPCT)
+            printf 'value %s %s\n' "$key" "${value#: }" ;;
+        esac
+    done
+}
+
+macs() { grep -v '^[[:blank:]]*#' "$1" | grep -oE '([0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}'; }
+wolnut() {
+    [ -f "$1" ] && [ -r "$1" ] || return 0
+    printf 'waker %s\n' "${1#"$top"}"
+    while read -r line || [ -n "$line" ]; do
+        line=${line#- }; line=${line%%[[:blank:]]#*}
+        case $line in mac:*|host:*) unquote "${line##*[[:blank:]]}"; printf 'wakes %s\n' "$word" ;; esac
+    done <"$1"
+}
+wake_scripts() {
+    grep -lIsE '^[^#]*(wakeonlan|ether-?wake)' "$top"/etc/nut/* "$top"/etc/ups/* "$top"/etc/apcupsd/* \
+        "$top"/etc/rc.local "$top"/etc/cron.d/* "$top"/usr/local/bin/* "$top"/usr/local/sbin/* \
+        "$top"/var/spool/cron/crontabs/* | while read -r file; do
+        case ${file#"$top"} in
+        /usr/local/*) grep -qE 'upsc|apcaccess|ONLINE' "$file" || continue ;;
+        /etc/cron.d/*|/var/*) grep -qE '^@reboot.*(wakeonlan|ether-?wake)' "$file" || continue ;;
+        esac
+        printf 'waker %s\n' "${file#"$top"}"
+        for word in $(macs "$file"); do printf 'wakes %s\n' "$word"; done
+    done
+}
+wake_cards() {
+    command -v ethtool >/dev/null || return 0
+    for card in "$top"/sys/class/net/*; do
+        [ -e "$card/device" ] && [ ! -e "$card/device/physfn" ] || continue
+        address=$card/bonding_slave/perm_hwaddr
+        [ -r "$address" ] || address=$card/address
+        read -r mac <"$address" || continue
+        ethtool "${card##*/}" 2>/dev/null | while read -r key value; do
+            [ "$key" != Wake-on: ] || printf 'card %s %s %s\n' "${card##*/}" "$mac" "$value"
+        done
+    done
+}
+
+monitored=no
+nut /etc/nut; [ -L "$top/etc/ups" ] || nut /etc/ups
+apc /etc/apcupsd
+for place in @WOLNUT@; do
+    wolnut "$place/config.yaml"; wolnut "$place/config/config.yaml"
+done
+[ $monitored = no ] || { wake_scripts; wake_cards; }
+:
+
+#: shutdowns
+# One indexed question for all boots: when logind began a shutdown, and how far the journal got.
+# The ids are those of sd-messages.h.
+nut_runs || apcupsd_runs || exit 0
+[ -d "$top/var/log/journal" ] || exit 0
+exec journalctl -q --no-pager -n 30 -o json --output-fields=MESSAGE_ID,UNIT \
+    MESSAGE_ID=@BEGUN@ + MESSAGE_ID=d93fb3c9c24d451a97cea615ce59c00b + UNIT=final.target

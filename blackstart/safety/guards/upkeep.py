@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from blackstart.model.inventory import Inventory, PowerSupply
 from blackstart.model.quantities import format_duration
 from blackstart.safety.guards.base import (
     Pass,
@@ -128,20 +129,41 @@ class StorageSound:
 
 
 class OnMains:
-    """The power supply must be on mains: on battery a drill might not be completed."""
+    """Every power supply must be on mains: on battery a drill might not be completed."""
 
     name = "ups"
 
     def refuse(self, request: Request) -> Said:
         """Refuse on battery, without its protection, and when a declared supply is unreadable."""
-        declared = request.site.inventory.ups
-        if declared is None:
+        inventory = request.site.inventory
+        if not inventory.supplies:
             return Pass("no UPS is declared")
-        seen = request.site.circumstances.ups(declared.host, declared.name)
-        if seen.value is None:
-            return f"{unseen(f'the UPS {declared.name}', seen)}; look at it first"
-        words = set(seen.value.split())
-        remedy = next((text for word, text in UNSAFE_SUPPLY.items() if word in words), None)
-        if remedy or not words & ON_MAINS:
-            return f"the UPS {declared.name} says {seen.value}; {remedy or _WAIT}"
-        return Pass(f"the UPS {declared.name} says {seen.value}")
+        statuses = []
+        for label, supply in inventory.supplies.items():
+            title = f"the UPS {label}"
+            way = _way_to(supply, inventory)
+            if way is None:
+                return (
+                    f"{title} cannot be asked: there is no login on {supply.host} or on one of its "
+                    "secondaries; declare one, or waive ups with a reason"
+                )
+            seen = request.site.circumstances.ups(*way)
+            if seen.value is None:
+                return f"{unseen(title, seen)}; look at it first"
+            words = set(seen.value.split())
+            remedy = next((text for word, text in UNSAFE_SUPPLY.items() if word in words), None)
+            if remedy or not words & ON_MAINS:
+                return f"{title} says {seen.value}; {remedy or _WAIT}"
+            statuses.append(f"{title} says {seen.value}")
+        return Pass("; ".join(statuses))
+
+
+def _way_to(supply: PowerSupply, inventory: Inventory) -> tuple[str, str] | None:
+    """The host that is asked, and the name of the UPS there: a secondary asks a server that has no
+    login."""
+    if inventory.ssh_of(supply.host) is not None:
+        return supply.host, supply.name
+    server = inventory.nodes.get(supply.host) or inventory.guests.get(supply.host)
+    address = supply.host if server is None else str(server.address)
+    name = f"{supply.name}@[{address}]" if ":" in address else f"{supply.name}@{address}"
+    return next(((it, name) for it in supply.secondaries if inventory.ssh_of(it)), None)

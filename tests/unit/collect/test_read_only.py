@@ -87,7 +87,9 @@ ALLOWED: dict[str, str] = {
     "ceph": r"health",
     **dict.fromkeys(("grub-probe", "grub2-probe"), r"--target=fs \S+"),
     "upsc": ANY,
-    "apcaccess": r"-p STATUS",
+    "upscmd": r"-l \S+",  # it lists the commands, and sends none
+    "apcaccess": r"-p STATUS|status",
+    "ethtool": r"[^-\s]\S*",  # a card's name alone shows its settings
     # Behind `systemctl is-active` only.
     "docker": r"(compose .*\bconfig|(network|volume) ls|(volume )?inspect|info|ps|version)\b.*",
     **dict.fromkeys(("docker-compose", "$place/docker-compose"), r".*\bconfig\b.*"),

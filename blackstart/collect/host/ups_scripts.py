@@ -1,0 +1,150 @@
+"""What a shutdown command or a script of a UPS monitor does, from its outline (``ups.sh``).
+
+An outline has the shell's own words and known programs; every other word is ``?``. What cannot be
+followed is ``unknown``.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from blackstart.model.host_power import Action
+
+Command = tuple[str, ...]
+_ENDS = frozenset({";", ";;", "&&", "||", "|", "&"})
+_SELECTORS = frozenset({"$1", "$NOTIFYTYPE"})
+_BEFORE_A_PROGRAM = frozenset({"sudo", "exec", "X=", "-n", "{", "("})
+_HARMLESS = frozenset(
+    {
+        *("true", "false", "echo", "printf", "logger", "wall", "mail", "sendmail", "touch", "rm"),
+        *("date", "sleep", "sync", "exit", "set", "cat", "test", "[", "[[", ":", "}", ")"),
+        "upssched",
+    }
+)
+SENDS_MESSAGES = frozenset({"curl", "wget", "apprise", "ntfy"})
+"""Harmless in a timer's script. As a shutdown command they may call an API that stops the host."""
+
+
+@dataclass
+class _Branch:
+    """A ``case``, an ``if`` or a function. ``taken``: an earlier branch was the one."""
+
+    kind: str
+    runs: bool = False
+    taken: bool = False
+    by_name: bool = False
+
+
+def commands_for(outline: Iterable[str], name: str = "") -> tuple[Command, ...]:
+    """The commands that may run when the script is called for the timer or event ``name``."""
+    words = deque(word for line in outline for word in (*line.split(), ";"))
+    return tuple(_walk(words, name))
+
+
+def _until(words: deque[str], *ends: str) -> list[str]:
+    taken = []
+    while words and words[0] not in ends:
+        taken.append(words.popleft())
+    return taken
+
+
+def _is_about_the_name(condition: Iterable[str]) -> bool:
+    words = set(condition)
+    return bool(words & _SELECTORS and words & {"=", "=="})
+
+
+def _walk(words: deque[str], name: str) -> Iterator[Command]:
+    open_: list[_Branch] = []
+    while words:
+        word = words[0]
+        if word == "case":
+            open_.append(_Branch("case", by_name=bool(_SELECTORS & {*_until(words, "in")})))
+            yield from _next_label(words, open_[-1], name)
+        elif word == ";;" and open_:
+            yield from _next_label(words, open_[-1], name)
+        elif word in ("if", "elif", "else"):
+            if word == "if" or not open_:
+                open_.append(_Branch("if"))
+            _next_condition(words, open_[-1], name)
+        elif open_ and (word, open_[-1].kind) in (("esac", "case"), ("fi", "if"), ("}", "()")):
+            words.popleft()
+            open_.pop()
+        elif word in _ENDS or word == "then":
+            words.popleft()
+        else:
+            command = tuple(_until(words, *_ENDS))
+            if command[1:3] == ("(", ")"):
+                open_.append(_Branch("()"))
+            elif _is_about_the_name(command) and name not in command:
+                _until(words, ";", ";;", "||")
+            elif all(branch.runs for branch in open_):
+                yield command
+
+
+def _next_label(words: deque[str], branch: _Branch, name: str) -> Iterator[Command]:
+    labels = _until(words, ")", "esac")
+    if not words or words[0] == "esac":
+        return
+    words.popleft()
+    branch.runs = not branch.by_name or (not branch.taken and bool({name, "*"} & {*labels}))
+    if branch.by_name and "*?" in labels and not (branch.runs or branch.taken):
+        yield ("?",)  # a pattern that may match
+    branch.taken |= branch.runs
+
+
+def _next_condition(words: deque[str], branch: _Branch, name: str) -> None:
+    condition = [] if words.popleft() == "else" else _until(words, "then")
+    by_name = _is_about_the_name(condition)
+    branch.runs = not branch.taken and (not by_name or name in condition)
+    branch.taken |= by_name and branch.runs
+
+
+def _plain(command: Command) -> Command:
+    """Without ``sudo`` and the like, and without the directory of its program."""
+    words = list(command)
+    while words and words[0].rpartition("/")[2] in _BEFORE_A_PROGRAM:
+        del words[0]
+    return (words[0].rpartition("/")[2], *words[1:]) if words else (":",)
+
+
+def _action(command: Command, harmless: frozenset[str]) -> Action:
+    program, *words = _plain(command)
+    if program in ("upsmon", "?") and words[-2:] == ["-c", "fsd"]:
+        return "force"
+    if program == "shutdown":
+        if {"-c", "-k"} & {*words}:
+            return "nothing"
+        return "unknown" if {"-r", "--reboot"} & {*words} else "stop"
+    if (
+        program in ("poweroff", "halt")
+        or (program == "systemctl" and {"poweroff", "halt"} & {*words})
+        or (program, *words) == ("init", "0")
+    ):
+        return "stop"
+    return "nothing" if program in _HARMLESS | harmless else "unknown"
+
+
+def action_of(commands: Iterable[Command], harmless: frozenset[str] = frozenset()) -> Action:
+    """What these commands do: the first way in which they shut down, if there is one."""
+    actions = [_action(command, harmless) for command in commands]
+    acting = (action for action in actions if action in ("force", "stop"))
+    return next(acting, "unknown" if "unknown" in actions else "nothing")
+
+
+def delay_of(commands: Iterable[Command]) -> float:
+    """Seconds that shutdown(8) waits: ``+N`` minutes, and one minute without a time."""
+    for command in commands:
+        program, *words = _plain(command)
+        if program == "shutdown" and _action(command, frozenset()) == "stop":
+            times = [word for word in words if not word.startswith("-")]
+            if not times:
+                return 60.0
+            return 60.0 * int(times[0]) if times[0].lstrip("+").isdigit() else 0.0
+    return 0.0
+
+
+def calls(commands: Iterable[Command], program: str) -> bool:
+    """Whether one of the commands runs this program."""
+    return any(_plain(command)[0] == program for command in commands)

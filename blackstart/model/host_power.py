@@ -1,0 +1,143 @@
+"""What one host does about a power failure: its UPS software, and the machines that it wakes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Literal
+
+from blackstart.model.observed import Record
+
+Action = Literal["force", "stop", "nothing", "unknown"]
+"""What a command or a script does. ``force``: ``upsmon -c fsd``; ``stop``: it shuts this host
+down."""
+
+
+class WatchedUps(Record):
+    """A UPS for which the monitor shuts this host down.
+
+    ``server`` is the machine that is asked, as written, without a port. ``values`` are those of
+    upsc(8) or apcaccess(8) that matter here, empty without an answer. ``commands`` are its
+    ``shutdown.*`` commands (``upscmd -l``), ``None`` without an answer.
+    """
+
+    name: str
+    server: str
+    primary: bool
+    values: Mapping[str, str] = {}
+    commands: tuple[str, ...] | None = None
+
+
+class BatteryTimer(Record):
+    """What ``file`` starts when the UPS goes on battery, and what ``script`` then does.
+
+    ``after_s`` is ``None`` where it is not known. ``cancelled``: by the return of the mains.
+    """
+
+    name: str
+    after_s: float | None
+    action: Action
+    cancelled: bool
+    file: str
+    script: str = ""
+
+
+class ShutdownHook(Record):
+    """A script that systemd runs at the very end of a shutdown (systemd-shutdown(8)).
+
+    ``cuts``: it can order the UPS to cut its outlets. ``waits``: it obeys ``POWEROFF_WAIT``.
+    ``reads_mode``: it does nothing with ``MODE=none``, as from NUT 2.8.4 on.
+    """
+
+    path: str
+    cuts: bool
+    waits: bool = False
+    reads_mode: bool = False
+
+
+class UpsSoftware(Record):
+    """NUT or apcupsd, as it is set up in ``directory``.
+
+    ``running``: its monitor runs. ``settings`` are the timers and modes of nut.conf and
+    upsmon.conf, or of apcupsd.conf. ``drivers`` has the settings of each UPS that is cabled to this
+    host (ups.conf).
+
+    ``shutdown_command`` is SHUTDOWNCMD with ``?`` for each word that might be a secret, empty
+    without one. ``shutdown_action`` is what it does, after ``shutdown_delay_s`` seconds.
+
+    ``flag`` is the file that tells the hook of a power failure, empty without one; ``flag_set``: it
+    is there now. ``hooks`` is ``None`` without systemd. ``wrapped``: upsmon is Debian's wrapper,
+    which answers every question with yes while ``MODE=none``.
+    """
+
+    program: Literal["nut", "apcupsd"]
+    directory: str
+    version: str = ""
+    running: bool = False
+    settings: Mapping[str, str] = {}
+    watched: tuple[WatchedUps, ...] = ()
+    drivers: Mapping[str, Mapping[str, str]] = {}
+    shutdown_command: str = ""
+    shutdown_action: Action = "unknown"
+    shutdown_delay_s: float = 0.0
+    flag: str = ""
+    flag_set: bool = False
+    hooks: tuple[ShutdownHook, ...] | None = ()
+    wrapped: bool = False
+    timers: tuple[BatteryTimer, ...] = ()
+
+    @property
+    def monitor_file(self) -> str:
+        """The configuration of its monitor."""
+        return f"{self.directory}/{'upsmon' if self.program == 'nut' else 'apcupsd'}.conf"
+
+    @property
+    def cuts_without_a_flag(self) -> bool:
+        """Whether ``MODE=none`` makes the hook take every shutdown for a power failure."""
+        blind = any(hook.cuts and not hook.reads_mode for hook in self.hooks or ())
+        return blind and self.wrapped and self.settings.get("MODE") == "none"
+
+    @property
+    def cut_at_poweroff(self) -> str:
+        """Why a plain poweroff or reboot would cut the outlets of a UPS; empty if it would not."""
+        cabled = [name for name, it in self.drivers.items() if it.get("sdorder") != "-1"]
+        if not cabled or not any(hook.cuts for hook in self.hooks or ()):
+            return ""
+        if self.cuts_without_a_flag:
+            return f"{self.directory}/nut.conf has MODE=none while ups.conf names {cabled[0]}"
+        return f"the flag {self.flag} of a power failure is still there" if self.flag_set else ""
+
+
+class Waker(Record):
+    """wolnut's configuration, or a script that sends Wake-on-LAN packets after a power failure.
+
+    ``targets`` are MAC addresses, and names or addresses of hosts.
+    """
+
+    file: str
+    targets: tuple[str, ...]
+
+
+class WakeCard(Record):
+    """A network card, and its ``Wake-on`` letters (ethtool(8)); ``g`` is the magic packet."""
+
+    name: str
+    mac: str
+    wake_on: str
+
+
+class HostPower(Record):
+    """All of it; empty on a host without UPS software. ``cards`` are read beside a monitor only."""
+
+    software: tuple[UpsSoftware, ...] = ()
+    wakers: tuple[Waker, ...] = ()
+    cards: tuple[WakeCard, ...] = ()
+
+    @property
+    def monitor(self) -> UpsSoftware | None:
+        """The software that runs, and shuts this host down for a UPS."""
+        return next((it for it in self.software if it.running and it.watched), None)
+
+    @property
+    def cut_at_poweroff(self) -> str:
+        """Why a plain poweroff or reboot would cut the outlets of a UPS; empty if it would not."""
+        return next(filter(None, (it.cut_at_poweroff for it in self.software)), "")

@@ -1,0 +1,160 @@
+"""The numbers of a UPS, from what it says and how its driver is set up.
+
+Many a UPS says 65535, -1, 0 or nothing where it has no answer. Such a value is never ``known``.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from blackstart.model.observed import Observed
+from blackstart.model.power_setup import Seconds
+
+NO_VALUE = 65535
+"""All bits of a register set: this and above is no measurement."""
+CYBERPOWER_STEP_S = 60
+_NUMBER = re.compile(r"(\d+(?:\.\d+)?)(?: (?:Minutes|Seconds|Percent))?")
+_DELAYS = {"offdelay": "ups.delay.shutdown", "ondelay": "ups.delay.start"}
+"""The variable of each option of ups.conf."""
+
+
+def number(text: str | None) -> float | None:
+    """A plain number from 0 up to, not including, ``NO_VALUE``; else ``None``."""
+    match = _NUMBER.fullmatch(text or "")
+    return float(match[1]) if match and float(match[1]) < NO_VALUE else None
+
+
+@dataclass(frozen=True)
+class Readings:
+    """``values`` as ``asked`` gave them; ``options`` are the UPS's section of ups.conf, or the
+    settings of apcupsd.conf, as read from ``file``."""
+
+    asked: str
+    values: Mapping[str, str] = field(default_factory=dict)
+    commands: tuple[str, ...] | None = None
+    options: Mapping[str, str] = field(default_factory=dict)
+    file: str = ""
+    apcupsd: bool = False
+
+    @property
+    def driver(self) -> str:
+        """The name of NUT's driver; empty where it is not known."""
+        return self.options.get("driver") or self.values.get("driver.name", "")
+
+    @property
+    def is_cyberpower(self) -> bool:
+        """Whether usbhid-ups drives it as a CyberPower, which counts its delays in minutes."""
+        maker = self.values.get("driver.version.data", "").startswith("CyberPower")
+        return self.driver == "usbhid-ups" and (maker or self.values.get("ups.vendorid") == "0764")
+
+    @property
+    def ignores_own_low(self) -> bool:
+        """Whether the driver decides when the battery is low, and not the UPS (``ignorelb``)."""
+        return "ignorelb" in self.options or "driver.flag.ignorelb" in self.values
+
+    @property
+    def restart_charge(self) -> Observed[float]:
+        """The charge, in percent, that it waits for before it switches its outlets on again."""
+        return self.positive("RETPCT" if self.apcupsd else "battery.charge.restart", most=100)
+
+    def positive(self, key: str, scale: float = 1.0, most: float = NO_VALUE) -> Seconds:
+        """A value that must be above 0."""
+        source, text = f"{self.asked}: {key}", self.values.get(key)
+        value = number(text)
+        if value and value <= most and value * scale < NO_VALUE:
+            return Observed(source=source, value=value * scale)
+        if text is None:
+            return Observed(
+                source=source, error="the UPS does not tell it" if self.values else "no answer"
+            )
+        return Observed(
+            source=source, error=f"the UPS says {text or 'nothing'}, which is no reading"
+        )
+
+    def runtime(self) -> Seconds:
+        """From the failure of the mains until the battery is empty."""
+        return self.positive("TIMELEFT", 60) if self.apcupsd else self.positive("battery.runtime")
+
+    def low(self) -> Seconds:
+        """From "battery low" until it is empty. A UPS that cannot tell its runtime cannot tell
+        this either."""
+        runtime = self.runtime()
+        if runtime.value is None:
+            return runtime
+        low = self._low_of_apcupsd(runtime.value) if self.apcupsd else self._low(runtime.value)
+        if low.value is not None and low.value >= runtime.value:
+            error = f"{low.value:g} s is not below the whole runtime, {runtime.value:g} s"
+            return Observed(source=low.source, error=error)
+        return low
+
+    def _low(self, runtime_s: float) -> Seconds:
+        given = self.values.get("battery.runtime.low")
+        by_charge = given is None or (given == "-1" and self.ignores_own_low)
+        key = "battery.charge.low" if by_charge else "battery.runtime.low"
+        overridden = f"override.{key}" in self.options or (
+            f"driver.parameter.override.{key}" in self.values
+        )
+        if overridden and not self.ignores_own_low:
+            error = "ups.conf overrides it without ignorelb, so the UPS does not act on it"
+            return Observed(source=f"{self.asked}: {key}", error=error)
+        if not by_charge:
+            return self.positive(key)
+        low, charge = self.positive(key, most=100), self.positive("battery.charge", most=100)
+        if low.value is None or charge.value is None:
+            return low if low.value is None else charge
+        source = f"{self.asked}: battery.runtime x battery.charge.low / battery.charge"
+        return Observed(source=source, value=runtime_s * low.value / charge.value)
+
+    def _low_of_apcupsd(self, runtime_s: float) -> Seconds:
+        """Whichever of MINUTES and BATTERYLEVEL is reached first (apcupsd.conf(5))."""
+        if not self.file:
+            return Observed(source=self.asked, error="apcupsd.conf of its server was not read")
+        minutes, level = (number(self.options.get(key)) or 0 for key in ("MINUTES", "BATTERYLEVEL"))
+        charge = self.positive("BCHARGE", most=100).value
+        low_s = max(minutes * 60, runtime_s * level / charge if charge else 0)
+        source = f"{self.file}: MINUTES, BATTERYLEVEL"
+        if not low_s:
+            return Observed(source=source, error="neither sets a limit")
+        return Observed(source=source, value=low_s)
+
+    def poll(self) -> Seconds:
+        """Between two readings of its driver."""
+        if self.apcupsd:
+            return Observed(source="apcupsd is told of a change at once", value=0.0)
+        if seconds := number(self.options.get("pollinterval")):
+            return Observed(source=f"{self.file}: pollinterval", value=seconds)
+        said = self.positive("driver.parameter.pollinterval")
+        if said.known:
+            return said
+        return Observed(source="NUT's default of pollinterval (ups.conf(5))", value=2.0)
+
+    def delay(self, option: str) -> Seconds:
+        """``offdelay`` or ``ondelay``, as it is asked of the UPS."""
+        if self.apcupsd:
+            return self._delay_of_apcupsd(option)
+        # The blazer drivers take ondelay in minutes; their variable has it in seconds.
+        if option in self.options and not self.driver.startswith("blazer"):
+            source, seconds = f"{self.file}: {option}", number(self.options[option])
+            if seconds is None:
+                return Observed(source=source, error=f"{self.options[option]} is not a delay")
+            return Observed(source=source, value=seconds)
+        return self.positive(_DELAYS[option])
+
+    def _delay_of_apcupsd(self, option: str) -> Seconds:
+        off = self.positive("DSHUTD")
+        if off.value is None or option == "offdelay":
+            return off
+        wake_s = number(self.values.get("DWAKE"))
+        if wake_s is None:
+            return self.positive("DWAKE")
+        return Observed(source=f"{off.source} and DWAKE", value=off.value + wake_s)
+
+    def real_delay(self, option: str) -> Seconds:
+        """The delay as the UPS keeps it."""
+        asked = self.delay(option)
+        if asked.value is None or not self.is_cyberpower:
+            return asked
+        source = f"{asked.source}, which CyberPower rounds down to minutes"
+        return Observed(source=source, value=asked.value // CYBERPOWER_STEP_S * CYBERPOWER_STEP_S)

@@ -1,0 +1,393 @@
+"""Makes a site's ``PowerSetup`` of what its owner declares and what its hosts say."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from ipaddress import ip_address
+from typing import Any
+
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_power import UpsSoftware, WatchedUps
+from blackstart.model.inventory import Inventory, PowerSupply
+from blackstart.model.observed import Observed
+from blackstart.model.power_setup import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
+from blackstart.power.readings import Readings, number
+
+Hosts = Mapping[str, HostBootFacts]
+NUT_DEFAULTS_S = {
+    "POLLFREQ": 5,
+    "POLLFREQALERT": 5,
+    "HOSTSYNC": 15,
+    "FINALDELAY": 5,
+    "DEADTIME": 15,
+}
+APCUPSD_POLL_S = 60.0
+_SLEEP = re.compile(r"(\d+(?:\.\d+)?)([smhd]?)")
+_SLEEP_UNITS_S = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_STILL_MOUNTED = ("/", "/usr", "/run")
+"""When systemd runs its shutdown hooks."""
+_SHARES = ("nfs", "nfs4", "cifs", "smb3")
+
+
+def setup_of(
+    inventory: Inventory,
+    hosts: Mapping[str, HostBootFacts],
+    policies: Mapping[str, Observed[str]],
+    stops: Mapping[str, Observed[float]] = {},
+) -> PowerSetup:
+    """The setup; it has no supplies on a site without a UPS.
+
+    ``policies`` are the controllers' restore policies, ``stops`` the stop times that earlier drills
+    measured. Where nothing says what a UPS feeds, a host is assumed to hang on the one that it
+    monitors.
+    """
+    site = PowerSite.of(inventory, hosts)
+    devices = inventory.power.network if inventory.power is not None else ()
+    return PowerSetup(
+        supplies={label: _supply(site, label) for label in site.supplies},
+        machines={
+            name: _machine(site, name, policies.get(name), stops.get(name))
+            for name in inventory.nodes
+        },
+        network={device: site.declared_feed(device) for device in devices},
+    )
+
+
+@dataclass(frozen=True)
+class PowerSite:
+    """Every UPS, declared or only monitored, and which of them each host's monitor obeys.
+
+    ``obeyed`` is by host, then by the label of the supply.
+    """
+
+    inventory: Inventory
+    hosts: Hosts
+    supplies: Mapping[str, PowerSupply]
+    obeyed: Mapping[str, Mapping[str, WatchedUps]]
+
+    @classmethod
+    def of(cls, inventory: Inventory, hosts: Hosts) -> PowerSite:
+        """Match what the monitors watch with the declared supplies."""
+        supplies = inventory.supplies
+        obeyed: dict[str, dict[str, WatchedUps]] = {}
+        for host, facts in hosts.items():
+            software = monitor_of(facts)
+            for watched in software.watched if software is not None else ():
+                server = machine_called(watched.server, host, inventory, hosts)
+                any_name = software is not None and software.program == "apcupsd"
+                label = _label_of(server, None if any_name else watched.name, supplies, inventory)
+                if label is None:
+                    label = f"{watched.name}-{server}" if watched.name in supplies else watched.name
+                    supplies[label] = PowerSupply.model_construct(
+                        host=server, name=watched.name, feeds=()
+                    )
+                obeyed.setdefault(host, {})[label] = watched
+        return cls(inventory, hosts, supplies, obeyed)
+
+    def declared_feed(self, name: str) -> str | None:
+        """The supply that is declared to feed a node or device."""
+        return next((label for label, it in self.supplies.items() if name in it.feeds), None)
+
+    def feed(self, node: str) -> tuple[str | None, str]:
+        """The supply of a node, and how that is known."""
+        if label := self.declared_feed(node):
+            return label, f"inventory: power.supplies.{label}.feeds"
+        undeclared = [label for label, it in self.supplies.items() if not it.feeds]
+        for label in undeclared:
+            if label in self.obeyed.get(node, {}):
+                return label, f"assumed: {node} hangs on the UPS that it monitors"
+        for label in undeclared:
+            host = self.supplies[label].host
+            guest = self.inventory.guests.get(host)
+            if node == (host if guest is None else guest.node):
+                return label, f"assumed: {node} hangs on the UPS that it serves"
+        if undeclared and not (node in self.hosts and self.hosts[node].power.known):
+            return undeclared[0], f"assumed: {node} was not read, and may hang on this UPS"
+        if undeclared:
+            return None, f"assumed: {node} monitors no UPS, and hangs on the mains"
+        return None, f"inventory: no supply feeds {node}"
+
+    def readings(self, label: str) -> Readings:
+        """What a UPS says, to its primary if possible, and how its driver is set up."""
+        supply = self.supplies[label]
+        server = monitor_of(self.hosts.get(supply.host))
+        options: Mapping[str, str] = {}
+        file = ""
+        if server is not None and server.program == "apcupsd":
+            options, file = server.settings, f"ssh {supply.host}: {server.monitor_file}"
+        elif server is not None and supply.name in server.drivers:
+            options = server.drivers[supply.name]
+            file = f"ssh {supply.host}: {server.directory}/ups.conf"
+        asking = [host for host, obeyed in self.obeyed.items() if label in obeyed]
+        asking.sort(key=lambda host: (not self.obeyed[host][label].values, host != supply.host))
+        if not asking:
+            return Readings(f"upsc {supply.name}@{supply.host}", options=options, file=file)
+        watched, software = self.obeyed[asking[0]][label], monitor_of(self.hosts[asking[0]])
+        apcupsd = software is not None and software.program == "apcupsd"
+        asked = f"ssh {asking[0]}: {'apcaccess' if apcupsd else f'upsc {watched.name}'}"
+        return Readings(asked, watched.values, watched.commands, options, file, apcupsd)
+
+    def cycles_on_mains(self, label: str) -> Observed[bool]:
+        """What the owner has seen. Without ``shutdown.return`` a UPS does not; with it, it may."""
+        key = f"power.supplies.{label}.cycles_on_mains"
+        declared = self.supplies[label].cycles_on_mains
+        if declared is not None:
+            return Observed(source=f"inventory: {key}", value=declared)
+        readings = self.readings(label)
+        source = readings.asked.replace("upsc ", "upscmd -l ")
+        if readings.commands is not None and "shutdown.return" not in readings.commands:
+            return Observed(source=f"{source}: no shutdown.return", value=False)
+        return Observed(source=source, error=f"only a trial shows it; declare the result: {key}")
+
+
+def monitor_of(facts: HostBootFacts | None) -> UpsSoftware | None:
+    """The UPS monitor that runs on a host; ``None`` without one, or if that was not read."""
+    power = facts.power.value if facts is not None else None
+    return power.monitor if power is not None else None
+
+
+def machine_called(written: str, on: str, inventory: Inventory, hosts: Hosts) -> str:
+    """The node or guest that the host ``on`` means by a name or address; else that text."""
+    own = hosts.get(on)
+    listed = (own.hosts_file.value if own is not None else None) or ()
+    names = {written.lower(), *(line.address for line in listed if written in line.names)}
+    if "localhost" in names or any(map(_is_loopback, names)):
+        return on
+    addresses = {name: {str(it.address)} for name, it in inventory.nodes.items()}
+    addresses |= {name: {str(it.address), *it.names} for name, it in inventory.guests.items()}
+    for name, known in addresses.items():
+        if names & {name, f"{name}.{inventory.domain}", f"{name}.local", *known}:
+            return name
+    for name, facts in hosts.items():
+        if any(names & {*card.addresses} for card in facts.cards.value or ()):
+            return name
+    return written
+
+
+def _is_loopback(text: str) -> bool:
+    try:
+        return ip_address(text).is_loopback
+    except ValueError:
+        return False
+
+
+def _label_of(
+    server: str, name: str | None, supplies: Mapping[str, PowerSupply], inventory: Inventory
+) -> str | None:
+    named = {label: it for label, it in supplies.items() if name in (None, it.name)}
+    for label, supply in named.items():
+        if machine_called(supply.host, "", inventory, {}) == server:
+            return label
+    # A server that is written in a way that nothing here resolves: the name alone must do.
+    declared = [label for label in named if label in inventory.supplies]
+    is_machine = server in inventory.nodes or server in inventory.guests
+    return declared[0] if len(declared) == 1 and not is_machine else None
+
+
+def _supply(site: PowerSite, label: str) -> Supply:
+    declared, readings = site.supplies[label], site.readings(label)
+    runtime, low = readings.runtime(), readings.low()
+    if (lasts_s := declared.low_battery_lasts) is not None:
+        key = f"power.supplies.{label}.low_battery_lasts"
+        low = Observed(source=f"inventory: {key}", value=lasts_s)
+        if runtime.value is not None and runtime.value < lasts_s:
+            error = f"{runtime.value:g} s is less than {key}"
+            runtime = Observed(source=runtime.source, error=error)
+    return Supply(
+        host=machine_called(declared.host, "", site.inventory, {}),
+        name=declared.name,
+        runtime_s=runtime,
+        low_s=low,
+        poll_s=readings.poll(),
+        off_delay_s=readings.real_delay("offdelay"),
+        on_delay_s=readings.real_delay("ondelay"),
+        cycles_on_mains=site.cycles_on_mains(label),
+        forced="FSD" in readings.values.get("ups.status", "").split(),
+    )
+
+
+def _machine(
+    site: PowerSite, name: str, policy: Observed[str] | None, drilled: Seconds | None
+) -> Machine:
+    facts, node = site.hosts.get(name), site.inventory.nodes[name]
+    obeyed, monitor, unread = site.obeyed.get(name, {}), None, ""
+    if facts is None:
+        unread = f"{name} was not read"
+    elif not facts.power.known:
+        unread = f"{facts.power.source}: {facts.power.error}"
+    elif len(obeyed) > 1:
+        unread = f"{name} monitors several UPS ({', '.join(obeyed)}), which is not calculated"
+    elif obeyed:
+        monitor = _monitor(name, facts, *next(iter(obeyed.items())))
+    elif containers := nut_containers(facts):
+        unread = f"NUT runs in the container {containers[0]} of {name}, which is not read"
+    return Machine(
+        supply=site.feed(name)[0],
+        monitor=monitor,
+        unread=unread,
+        stop_s=_stop_time(site, name, drilled),
+        boot_s=Observed(source=f"inventory: nodes.{name}.boot_budget", value=node.boot_budget),
+        restore_policy=_policy(site.inventory, name, policy),
+        mounts_from=_servers_of(site, name),
+    )
+
+
+def _policy(inventory: Inventory, name: str, policy: Observed[str] | None) -> Observed[str]:
+    if policy is not None and policy.known:
+        return policy
+    key = f"nodes.{name}.power_returns"
+    attested = inventory.nodes[name].power_returns
+    if attested is not None and attested.until >= datetime.now(UTC).date():
+        return Observed(source=f"inventory: {key}", value="AlwaysOn")
+    return policy or Observed(source=f"inventory: {key}", error="no controller says it")
+
+
+def _stop_time(site: PowerSite, name: str, drilled: Seconds | None) -> Seconds:
+    facts, key = site.hosts.get(name), f"nodes.{name}.stop_budget"
+    measured = [(drilled.value, drilled.source)] if drilled and drilled.value else []
+    if facts is not None and (past := facts.shutdowns.value):
+        which = f"the longest of {len(past)} shutdowns" if len(past) > 1 else "its last shutdown"
+        measured.append((max(past), f"{facts.shutdowns.source}: {which}"))
+    if measured:
+        seconds, source = max(measured)
+    elif (budget_s := site.inventory.nodes[name].stop_budget) is not None:
+        seconds, source = budget_s, f"inventory: {key}"
+    else:
+        error = f"no shutdown of {name} was measured; declare {key}"
+        return Observed(source="journals, drills", error=error)
+    software = monitor_of(facts)
+    if software is not None and (delay_s := software.shutdown_delay_s):
+        seconds, source = seconds + delay_s, f"{source}, and {delay_s:g} s that SHUTDOWNCMD waits"
+    return Observed(source=source, value=seconds)
+
+
+def _servers_of(site: PowerSite, name: str) -> tuple[str, ...]:
+    servers = {it.server for it in site.inventory.mounts.values() if it.host == name}
+    facts = site.hosts.get(name)
+    for mount in (facts.mounted.value if facts is not None else None) or ():
+        if mount.fstype in _SHARES:
+            written = mount.source.lstrip("/").partition("/")[0].rstrip(":").strip("[]")
+            servers.add(machine_called(written, name, site.inventory, site.hosts))
+    return tuple(node for node in site.inventory.nodes if node in servers and node != name)
+
+
+def _monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -> Monitor:
+    software = monitor_of(facts)
+    assert software is not None
+    file = f"ssh {host}: {software.monitor_file}"
+    exits = software.settings.get("SHUTDOWNEXIT", "yes").lower()
+    return Monitor(
+        supply=label,
+        primary=watched.primary,
+        program=software.program,
+        version=software.version,
+        **_times(software, file, primary=watched.primary),
+        stays_logged_in=software.version >= "2.8.1"
+        and (exits in ("no", "off", "false") or exits.startswith("-")),
+        stops=_stops(software, file),
+        runs_hook=_runs_hook(host, facts, software, watched),
+        reboots_after_s=poweroff_wait_s(software),
+        timers=tuple(
+            Timer(
+                after_s=Observed(
+                    source=f"ssh {host}: {timer.file}: {timer.name}",
+                    value=timer.after_s,
+                    error=None if timer.after_s is not None else "its time is not known",
+                ),
+                action=timer.action,
+                cancelled=timer.cancelled,
+            )
+            for timer in software.timers
+            if timer.action != "nothing"
+        ),
+    )
+
+
+def _times(software: UpsSoftware, file: str, *, primary: bool) -> dict[str, Any]:
+    def setting(key: str, default_s: float, whose: str = "NUT's") -> Seconds:
+        text = software.settings.get(key)
+        if text is None:
+            return Observed(source=f"{whose} default of {key}", value=float(default_s))
+        if (seconds := number(text)) is None:
+            return Observed(source=f"{file}: {key}", error=f"{text!r} is not a number of seconds")
+        return Observed(source=f"{file}: {key}", value=seconds)
+
+    fields = ("poll_s", "alert_poll_s", "host_sync_s", "final_delay_s", "dead_time_s")
+    if software.program == "nut":
+        times = (setting(*default) for default in NUT_DEFAULTS_S.items())
+        return dict(zip(fields, times, strict=True))
+    at_once: Seconds = Observed(source="apcupsd does not wait", value=0.0)
+    poll = at_once if primary else setting("POLLTIME", APCUPSD_POLL_S, "apcupsd's")
+    no_limit: Seconds = Observed(source=file, error="apcupsd has no limit for a lost server")
+    return dict(zip(fields, (poll, poll, at_once, at_once, no_limit), strict=True))
+
+
+def _stops(software: UpsSoftware, file: str) -> Observed[bool]:
+    command = software.shutdown_command
+    source = f"{file}: " + (f'SHUTDOWNCMD "{command}"' if software.program == "nut" else command)
+    if software.shutdown_action in ("stop", "nothing"):
+        return Observed(source=source, value=software.shutdown_action == "stop")
+    return Observed(source=source, error="it is not clear whether this powers the machine off")
+
+
+def _runs_hook(
+    host: str, facts: HostBootFacts, software: UpsSoftware, watched: WatchedUps
+) -> Observed[bool]:
+    source = f"ssh {host}: {software.monitor_file}"
+    if why := hook_obstacle(facts, software):
+        return Observed(source=f"{source}: {why}", value=False)
+    if software.hooks is None:
+        return Observed(source=source, error="without systemd its shutdown scripts are not read")
+    if software.drivers.get(watched.name, {}).get("sdorder") == "-1":
+        return Observed(source=f"ssh {host}: ups.conf has sdorder = -1", value=False)
+    if software.drivers and not any(hook.cuts for hook in software.hooks):
+        return Observed(source=f"{source}: no shutdown hook orders a cut", value=False)
+    return Observed(source=f"{source}: {software.flag}, {software.hooks[0].path}", value=True)
+
+
+def hook_obstacle(facts: HostBootFacts, software: UpsSoftware) -> str:
+    """What keeps a hook from acting at the end of a shutdown for a power failure; may be empty."""
+    if facts.container.value:
+        return f"it runs in a container ({facts.container.value})"
+    if not software.flag:
+        return "it has no POWERDOWNFLAG"
+    if software.hooks == ():
+        return "there is no shutdown hook"
+    if mount := unmounted_before_hooks(facts, software):
+        return f"{mount} is unmounted before the hook reads it"
+    return ""
+
+
+def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftware) -> str:
+    """The file system with the flag or the configuration, if it is gone when hooks run."""
+    targets = [it.target for it in facts.mounted.value or ()]
+    for path in (software.flag.replace("/var/run/", "/run/"), software.monitor_file):
+        holder = max((it for it in targets if path.startswith(f"{it}/")), key=len, default="/")
+        if holder not in _STILL_MOUNTED and not holder.startswith("/run/"):
+            return holder
+    return ""
+
+
+def poweroff_wait_s(software: UpsSoftware) -> float | None:
+    """POWEROFF_WAIT in seconds, where a hook obeys it."""
+    match = _SLEEP.fullmatch(software.settings.get("POWEROFF_WAIT", ""))
+    if match is None or not any(hook.waits for hook in software.hooks or ()):
+        return None
+    return float(match[1]) * _SLEEP_UNITS_S[match[2]]
+
+
+def nut_containers(facts: HostBootFacts) -> tuple[str, ...]:
+    """Docker containers that are named after UPS software and have a USB or serial device."""
+    docker = facts.docker.value
+    return tuple(
+        it.name
+        for it in (docker.containers if docker is not None else ())
+        if it.state == "running"
+        and {"nut", "upsd", "apcupsd"} & {*re.split(r"[\W_]+", f"{it.name} {it.service}".lower())}
+        and any(
+            re.match(r"/dev/(bus|usb|hidraw|tty|serial)", at) for at in (*it.devices, *it.paths)
+        )
+    )

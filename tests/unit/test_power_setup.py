@@ -1,0 +1,250 @@
+"""From the files of hosts and what their UPS says to the setup from which histories are played."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from blackstart.collect.host.ups import read_shutdowns
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.observed import Observed, unread
+from blackstart.model.power_setup import PowerSetup
+from blackstart.power.setup import setup_of
+from tests.looks.looking import powered
+from tests.looks.power import HOOK, PASSWORD
+
+from .host_boots import but
+from .invariants.site import document, seen, site
+
+UPSMON, NUT_CONF = "file /etc/nut/upsmon.conf +", "file /etc/nut/nut.conf +"
+PAIR = {"nut secondary": "", "a2: nut primary": ""}
+CELLAR = "{host: a2, name: ups, feeds: [a1, a2, switch], secondaries: [a1], %s}"
+
+
+def declared(more: str = "") -> dict[str, str]:
+    supplies = f"supplies: {{cellar: {CELLAR % more}}}"
+    return {"inventory": f"power: {{{supplies}, network: [router, switch]}}"}
+
+
+def setup(parts: dict[str, str]) -> PowerSetup:
+    given = powered(parts)
+    assert PASSWORD not in repr(given["host_boots"])
+    return setup_of(given["inventory"], given["host_boots"], {"a1": seen("AlwaysOn")})
+
+
+def alone(parts: dict[str, str]) -> PowerSetup:
+    return setup({"nut primary": "", **parts})
+
+
+def timed(script: str, rules: str = "AT ONLINE * CANCEL-TIMER early") -> dict[str, str]:
+    return {
+        UPSMON: "NOTIFYCMD /sbin/upssched\nNOTIFYFLAG ONBATT SYSLOG+EXEC\nNOTIFYFLAG ONLINE EXEC",
+        "file /etc/nut/upssched.conf +": f"AT ONBATT * START-TIMER early 30\n{rules}",
+        "file /usr/bin/upssched-cmd": f"#! /bin/sh\n{script}",
+    }
+
+
+def test_a_healthy_pair() -> None:
+    made = setup(PAIR | declared("cycles_on_mains: true"))
+    supply, a1, a2 = made.supplies["cellar"], made.machines["a1"], made.machines["a2"]
+    numbers = (supply.runtime_s, supply.low_s, supply.off_delay_s, supply.on_delay_s, supply.poll_s)
+    assert [it.value for it in numbers] == [600, 180, 20, 30, 2]
+    assert supply.low_s.source == "ssh a2: upsc ups: battery.runtime.low"
+    assert "NUT's default" in supply.poll_s.source
+    assert (supply.host, supply.cycles_on_mains.value, supply.forced) == ("a2", True, False)
+    assert made.network == {"router": None, "switch": "cellar"}
+    for machine, primary in ((a1, False), (a2, True)):
+        monitor = machine.monitor
+        assert (machine.supply, monitor.supply, monitor.primary) == ("cellar", "cellar", primary)
+        assert (monitor.version, monitor.host_sync_s.value) == ("2.8.1", 15)
+        assert (monitor.stops.value, monitor.runs_hook.value) == (True, True)
+        assert (monitor.reboots_after_s, monitor.timers) == (None, ())
+    assert (a1.restore_policy.value, a2.restore_policy.known) == ("AlwaysOn", False)
+
+
+@pytest.mark.parametrize("parts", [{"inventory": "{}"}, {"nut installed": ""}])
+def test_a_site_without_a_ups_has_no_supplies(parts: dict[str, str]) -> None:
+    made = setup(parts)
+    assert made.supplies == {}
+    a1 = made.machines["a1"]
+    assert (a1.supply, a1.monitor, a1.unread) == (None, None, "")
+
+
+@pytest.mark.parametrize("inventory", ["{}", "ups: {host: a2, name: ups}"])
+def test_a_host_is_assumed_to_hang_on_the_ups_that_it_monitors(inventory: str) -> None:
+    made = setup(PAIR | {"inventory": inventory})
+    assert [(label, it.host) for label, it in made.supplies.items()] == [("ups", "a2")]
+    assert (made.machines["a1"].supply, made.machines["a2"].supply) == ("ups", "ups")
+
+
+def test_a_server_that_is_no_node_is_read_through_its_secondary() -> None:
+    line = f"MONITOR ups@192.0.2.99 1 monuser {PASSWORD} slave"
+    made = setup({"nut secondary": "", "file /etc/nut/upsmon.conf -MONITOR": line})
+    assert (made.supplies["ups"].host, made.supplies["ups"].low_s.value) == ("192.0.2.99", 180)
+
+
+def test_a_host_that_does_not_answer_is_not_one_without_a_monitor() -> None:
+    gone = unread(HostBootFacts, "ssh a1", "No route to host")
+    made = setup_of(site(ups={"host": "a2", "name": "ups"}), {"a1": gone}, {})
+    assert "No route to host" in made.machines["a1"].unread
+    assert made.machines["a2"].unread
+    assert not made.supplies["ups"].runtime_s.known
+
+
+@pytest.mark.parametrize("wrong", ["65535", "3932100", "-1", "0", "", "none", "nan", "inf"])
+def test_a_value_that_a_ups_gives_wrongly_is_not_known(wrong: str) -> None:
+    said = f" {wrong}".rstrip()
+    delays = f"ups.delay.shutdown:{said}\nups.delay.start:{said}"
+    supply = alone({"upsc": f"battery.runtime:{said}\n{delays}"}).supplies["ups"]
+    for fact in (supply.runtime_s, supply.low_s, supply.off_delay_s, supply.on_delay_s):
+        assert (fact.known, fact.value) == (False, None), fact
+    low = f"battery.runtime.low:{said}\nbattery.charge.low:{said}"
+    assert alone({"upsc": low}).supplies["ups"].low_s.value is None
+
+
+@pytest.mark.parametrize(
+    ("upsc", "conf", "low_s"),
+    [
+        ("battery.runtime.low: 900", "", None),
+        ("battery.runtime.low:", "", 60),
+        ("battery.runtime.low:\nbattery.charge: 0", "", None),
+        ("battery.runtime.low:\nbattery.charge: 255", "", None),
+        ("battery.runtime.low: 300", "override.battery.runtime.low = 300", None),
+        ("battery.runtime.low: 300", "ignorelb\noverride.battery.runtime.low = 300", 300),
+        ("battery.runtime.low: -1", "ignorelb\noverride.battery.runtime.low = -1", 60),
+        ("!", "", None),
+    ],
+)
+def test_how_long_a_low_battery_lasts(upsc: str, conf: str, low_s: float | None) -> None:
+    made = alone({"upsc": upsc, "file /etc/nut/ups.conf +": conf})
+    assert made.supplies["ups"].low_s.value == low_s
+
+
+def test_what_the_owner_has_measured_replaces_the_guess() -> None:
+    made = setup(PAIR | declared("low_battery_lasts: 2m") | {"a2: upsc": "battery.runtime: 65535"})
+    assert (made.supplies["cellar"].low_s.value, made.supplies["cellar"].runtime_s.value) == (
+        120,
+        None,
+    )
+
+
+@pytest.mark.parametrize(("commands", "cycles"), [("load.off", False), ("shutdown.return", None)])
+def test_only_the_lack_of_a_command_proves_something(commands: str, cycles: bool | None) -> None:
+    assert alone({"upscmd": commands}).supplies["ups"].cycles_on_mains.value is cycles
+
+
+def test_cyberpower_rounds_its_delays_down() -> None:
+    parts = {"upsc": "ups.vendorid: 0764", "file /etc/nut/ups.conf +": "ondelay = 150"}
+    supply = alone(parts).supplies["ups"]
+    assert (supply.off_delay_s.value, supply.on_delay_s.value) == (0, 120)
+
+
+@pytest.mark.parametrize(
+    ("parts", "runs"),
+    [
+        ({"file /etc/nut/upsmon.conf -POWERDOWNFLAG": ""}, False),
+        ({f"no file {HOOK}": ""}, False),
+        ({"file /etc/nut/ups.conf +": "sdorder = -1"}, False),
+        ({"mounted +": "boot-pool/ROOT/etc /etc zfs rw 0 0"}, False),
+        ({UPSMON: "POWERDOWNFLAG /run/nut/killpower"}, True),
+    ],
+)
+def test_whether_the_hook_acts(parts: dict[str, str], runs: bool) -> None:
+    assert alone(parts).machines["a1"].monitor.runs_hook.value is runs
+
+
+@pytest.mark.parametrize(
+    ("command", "stops"),
+    [
+        ("/bin/true", False),
+        ("echo 'shutdown -h now'", False),
+        ("logger going down; systemctl poweroff", True),
+        (f"curl -u admin:{PASSWORD} https://192.0.2.9/off", None),
+        (f"upscmd -u admin -p {PASSWORD} ups load.off && sudo /sbin/poweroff", True),
+        ("/usr/local/bin/down", True),
+        ("/usr/local/bin/missing", None),
+    ],
+)
+def test_whether_the_shutdown_command_stops(command: str, stops: bool | None) -> None:
+    script = f"#!/bin/bash\nTOKEN={PASSWORD}\nqm shutdown 100\nshutdown -h now"
+    made = alone({UPSMON: f'SHUTDOWNCMD "{command}"', "file /usr/local/bin/down": script})
+    assert made.machines["a1"].monitor.stops.value is stops
+
+
+@pytest.mark.parametrize(("written", "seconds"), [("20", 20), ('"1m"', 60), ("soon", None)])
+def test_poweroff_wait(written: str, seconds: float | None) -> None:
+    made = alone({NUT_CONF: f"POWEROFF_WAIT={written}"})
+    assert made.machines["a1"].monitor.reboots_after_s == seconds
+
+
+@pytest.mark.parametrize(
+    ("script", "action"),
+    [
+        ('case "$1" in\n  early) shutdown -h now ;;\nesac', "stop"),
+        ("case $1 in early) /sbin/upsmon -c fsd;; *) logger other;; esac", "force"),
+        ('case $1 in\nlate) poweroff ;;\n"early"|x)\n logger "shutdown soon" 2>&1;;\nesac', None),
+        ("case ${1} in\n late) logger x ;;\n *) systemctl poweroff ;;\nesac", "stop"),
+        ("case $1 in\n ear*) poweroff ;;\nesac", "unknown"),
+        (
+            'if [ "$1" = late ]; then poweroff\nelif [ "$1" = early ]; then upsmon -c fsd\nfi',
+            "force",
+        ),
+        ('[ "$1" = late ] && poweroff\nlogger "$1" # poweroff', None),
+        ("down() {\n poweroff\n}\ncase $1 in early) down ;; esac", "unknown"),
+        (f"case $1 in early) sshpass -p {PASSWORD} ssh nas poweroff ;; esac", "unknown"),
+        (f'case $1 in early) curl -d "on battery" https://u:{PASSWORD}@ntfy.test ;; esac', None),
+    ],
+)
+def test_what_a_timer_does(script: str, action: str | None) -> None:
+    timers = alone(timed(script)).machines["a1"].monitor.timers
+    expected = [(30, action, True)] if action else []
+    assert [(it.after_s.value, it.action, it.cancelled) for it in timers] == expected
+
+
+def test_a_timer_counts_only_if_upsmon_starts_it() -> None:
+    assert not alone(timed("poweroff", "")).machines["a1"].monitor.timers[0].cancelled
+    silent = timed("poweroff") | {UPSMON: "NOTIFYCMD /sbin/upssched"}
+    assert alone(silent).machines["a1"].monitor.timers == ()
+
+
+def test_apcupsd() -> None:
+    made = setup({"apcupsd": "", "file /etc/apcupsd/apcupsd.conf +": "TIMEOUT 60"})
+    supply, monitor = made.supplies["ups"], made.machines["a1"].monitor
+    assert (supply.runtime_s.value, supply.low_s.value, supply.off_delay_s.value) == (1200, 180, 90)
+    assert (monitor.program, monitor.version, monitor.primary) == ("apcupsd", "3.14.14", True)
+    assert (monitor.stops.value, monitor.runs_hook.value) == (True, True)
+    assert [(it.after_s.value, it.action) for it in monitor.timers] == [(60, "force")]
+
+
+@pytest.mark.parametrize(
+    ("journal", "drilled", "budget", "seconds"),
+    [
+        ((40.0, 70.0), 50.0, "4m", 70),
+        ((40.0,), 50.0, "4m", 50),
+        ((), None, "4m", 240),
+        ((), None, None, None),
+    ],
+)
+def test_the_stop_time_is_the_longest_measured_then_the_budget(
+    journal: tuple[float, ...], drilled: float | None, budget: str | None, seconds: float | None
+) -> None:
+    nodes = document()["nodes"]
+    nodes = nodes | {"a1": nodes["a1"] | ({"stop_budget": budget} if budget else {})}
+    stops = {"a1": Observed[float](source="drill", value=drilled)}
+    made = setup_of(site(nodes=nodes), {"a1": but(shutdowns=journal)}, {}, stops)
+    assert made.machines["a1"].stop_s.value == seconds
+
+
+def test_a_shutdown_that_did_not_reach_its_end_is_not_measured() -> None:
+    begun = {"MESSAGE_ID": "98268866d1d54a499c4e98921d93bc40"}
+    stopped = {"MESSAGE_ID": "d93fb3c9c24d451a97cea615ce59c00b"}
+    entries = [
+        *(("a", 5, stopped), ("a", 100, begun), ("a", 160, {"UNIT": "final.target"})),
+        *(("a", 162, stopped), ("b", 50, begun), ("c", 900, stopped)),
+    ]
+    lines = tuple(
+        json.dumps({"_BOOT_ID": boot, "__MONOTONIC_TIMESTAMP": f"{at_s}000000", **fields})
+        for boot, at_s, fields in entries
+    )
+    assert read_shutdowns(lines) == (62.0,)
