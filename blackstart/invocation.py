@@ -22,10 +22,10 @@ TAKEN_BY: Mapping[str, frozenset[str]] = {
     "inventory": frozenset(
         {
             *("addresses", "doctor", "drill", "explain", "findings", "graph", "halt", "history"),
-            *("incidents", "look", "recover", "rehearse", "resume", "verify"),
+            *("incidents", "look", "power", "recover", "rehearse", "resume", "verify"),
         }
     ),
-    "drills": frozenset({"findings", "graph", "history", "recover", "report", "verify"}),
+    "drills": frozenset({"findings", "graph", "history", "power", "recover", "report", "verify"}),
 }
 _given: dict[str, str] = {}
 

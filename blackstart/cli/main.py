@@ -64,6 +64,10 @@ COMMANDS: Mapping[str, tuple[str, str]] = {
         "blackstart.cli.look",
         "Write what a host says of its next boot, for a bug report about a check that is wrong.",
     ),
+    "power": (
+        "blackstart.cli.power",
+        "What a power failure does to a site with a UPS, whenever the mains return.",
+    ),
     "rack": ("blackstart.rack.cli", "A small cluster of real virtual machines on this host."),
     "recover": ("blackstart.cli.recover", "Put back whatever drills left broken, and prove it."),
     "rehearse": (

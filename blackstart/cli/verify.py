@@ -119,7 +119,7 @@ def verify(  # noqa: PLR0913 - an option each
     act = _act(before or (named.act if named is not None else None), inventory)
     today = datetime.now(UTC).date()
     bound_s = BOUND_S * times_as_long(inventory)
-    asked = _checked(checks, site, engine, bound_s, only_own=only_own)
+    asked = _checked(checks, site, engine, bound_s, drills=drills, only_own=only_own)
     judged = declared(each_once(asked), inventory, whole=not only_own)
     found = [*judged, *expired(inventory, today)]
     if named is not None:
@@ -282,8 +282,8 @@ def _beside(asked: Iterable[Finding]) -> str:
     return f"{text}; a claim of both counts once: delete what is a copy ({files})"
 
 
-def _checked(
-    checks: Path, site: _Site, engine: str | None, bound_s: float, *, only_own: bool
+def _checked(  # noqa: PLR0913 - a keyword each
+    checks: Path, site: _Site, engine: str | None, bound_s: float, *, drills: Path, only_own: bool
 ) -> tuple[Finding, ...]:
     """Run checks through pytest and read their findings.
 
@@ -295,6 +295,7 @@ def _checked(
         # A line for each: pytest's longer forms take time with the square of the findings.
         words += ["-q", "-p", "no:cacheprovider", "--no-header", "--tb=line"]
         words += ["--engine", engine] if engine is not None else []
+        words += [f"--drills={drills}", "--keep-forecast"] if site.named is None else []
         words.append(f"--shipped={'none' if only_own else 'checks'}")
         try:
             done = subprocess.run(

@@ -28,6 +28,7 @@ from blackstart.plugin.looking import (
     facts,
     host_boots,
     looks,
+    power_forecast,
     proxmox,
     readiness,
     with_proxmox,
@@ -69,6 +70,7 @@ __all__ = [
     "host_boots",
     "looks",
     "node",
+    "power_forecast",
     "proxmox",
     "readiness",
     "whole_site",
@@ -120,6 +122,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--findings",
         metavar="FILE",
         help="write what the checks found into this file, as JSON; not if -k or -m left some out",
+    )
+    group.addoption(
+        "--keep-forecast",
+        action="store_true",
+        help="checks: keep the power forecast for the report, as --alluredir does",
     )
     group.addoption(
         "--engine",

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
     from blackstart.model.proxmox_facts import ProxmoxFacts
     from blackstart.model.readiness import Readiness
+    from blackstart.power.forecast import Forecast
 
 
 NO_PROXMOX = "the inventory declares no Proxmox VE"
@@ -119,3 +120,30 @@ def boot_prediction(site: Site, pytestconfig: pytest.Config) -> Prediction:
     inventory = site.inventory
     measured = [(item.drill, item.back_s) for item in comebacks_of(inventory.site, drills)]
     return predict(built(boot_inputs_of(site)), inventory, measured)
+
+
+@pytest.fixture(scope="session")
+def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Forecast:
+    """What a power failure would do; skips the check where the inventory declares no UPS."""
+    from blackstart.power.forecast import NO_UPS, site_forecast
+    from blackstart.reports.drill.earlier import measured_stops
+    from blackstart.reports.power.page import save
+
+    config = request.config
+    drills = config.invocation_params.dir / str(config.getoption("drills"))
+    forecast = None
+    if inventory.supplies:
+        hosts, ready = map(request.getfixturevalue, ("host_boots", "readiness"))
+        forecast = site_forecast(inventory, hosts, ready, measured_stops(inventory.site, drills))
+    with_allure = config.getoption("allure_report_dir", None)
+    if with_allure or config.getoption("keep_forecast"):
+        save(drills, inventory.site, forecast)
+    if forecast is None:
+        pytest.skip(NO_UPS)
+    if with_allure:
+        import allure
+
+        from blackstart.reports.power.picture import svg_file
+
+        allure.attach(svg_file(forecast), "Power failure", allure.attachment_type.SVG)
+    return forecast

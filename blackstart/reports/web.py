@@ -135,11 +135,11 @@ def table(body: Element, title: str, columns: Row, rows: Iterable[Row], tag: str
 def written(root: Element) -> str:
     """The page as text."""
     for part in root.iter():
-        part.text, part.tail = _printable(part.text), _printable(part.tail)
+        part.text, part.tail = printable(part.text), printable(part.tail)
     return "<!doctype html>\n" + tostring(root, encoding="unicode", method="html")
 
 
-def _printable(text: str | None) -> str | None:
+def printable(text: str | None) -> str | None:
     """Without control characters, such as colours of a terminal."""
     kept = (
         sign if sign.isprintable() or sign == "\n" else "\N{REPLACEMENT CHARACTER}"

@@ -20,6 +20,7 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import Gist, gist_of, recovery_s
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.drill.track import Timeline, timeline_of
+from blackstart.reports.power.page import saved_files
 from blackstart.safety import journal
 
 MOST_DRILLS = 30
@@ -68,6 +69,7 @@ class Contents:
     """Drills and tests, the oldest first. ``earlier`` drills were done again since.
 
     ``results`` is what pytest wrote for Allure; ``older`` counts the drills that are left out.
+    ``forecasts`` are the files with the last power forecast of each site.
     """
 
     results: Sequence[Mapping[str, Any]]
@@ -76,6 +78,7 @@ class Contents:
     tests: Sequence[Test]
     skipped: int
     older: int
+    forecasts: Sequence[Path] = ()
 
     @property
     def every(self) -> Sequence[Drill]:
@@ -109,7 +112,9 @@ def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
     tests = [test for test in map(_test, others) if test is not None]
     current, earlier = (shown, []) if given else _newest(shown)
     older = 0 if given else len(every) - len(recent)
-    return Contents(given, current, earlier, tests, len(others) - len(tests), older)
+    sites = {it.details.summary.site for it in shown if it.details is not None}
+    forecasts = [file for file in saved_files(drills) if not sites or file.stem in sites]
+    return Contents(given, current, earlier, tests, len(others) - len(tests), older, forecasts)
 
 
 def _drills_in(drills: Path) -> list[Path]:

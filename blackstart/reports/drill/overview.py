@@ -20,10 +20,13 @@ from blackstart.model.verdict import Verdict, worst
 from blackstart.reports.drill import track
 from blackstart.reports.drill.allure_results import environment
 from blackstart.reports.drill.contents import Contents, Details, Drill
+from blackstart.reports.power import picture
+from blackstart.reports.power.page import add_forecasts
 from blackstart.reports.web import bar, headline, new_page, paragraph, points, table, written
 
 STYLE = (
     track.STYLE
+    + picture.STYLE
     + """
 body { max-width: 78rem }
 article { border-left: .25rem solid var(--unproven); padding: .125rem 0 .125rem .875rem;
@@ -88,6 +91,7 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     for drill in _worst_first(contents.drills):
         _drill(body, drill, allure, brief=brief)
     _tests(body, contents)
+    add_forecasts(body, contents.forecasts)
     if contents.older:
         line = f"{contents.older} older drills are not shown here: {command_line('history')}"
         paragraph(body, line, "faint")

@@ -30,6 +30,8 @@ from blackstart.reports.history.table import (
     slower_in_words,
 )
 from blackstart.reports.metrics import Decided
+from blackstart.reports.power import picture
+from blackstart.reports.power.page import add_forecasts, file_of
 from blackstart.reports.web import Row, headline, new_page, paragraph, points, table, written
 
 
@@ -47,7 +49,7 @@ class State:
 def page(sites: Sequence[State], now: datetime) -> str:
     """The page; the site that needs a look first."""
     names = ", ".join(item.inventory.site for item in sites)
-    root, body = new_page(f"blackstart: {names}")
+    root, body = new_page(f"blackstart: {names}", picture.STYLE)
     order = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
     for item in sorted(sites, key=lambda it: order.index(it.history.verdict)):
         _site(body, item, now)
@@ -93,6 +95,8 @@ def _site(body: Element, site: State, now: datetime) -> None:
             for it in urgent_first(site.book.open, site.inventory, today)
         ],
     )
+    if site.inventory.supplies:
+        add_forecasts(body, [file_of(site.drills, history.site)])
     table(body, "Last proof of each target", ("target", "proven", "by"), _proofs(site, now))
     table(body, "Never drilled", ("target", "faults"), _undrilled(history))
 

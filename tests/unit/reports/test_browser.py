@@ -14,9 +14,11 @@ from blackstart.graph.outlook import outlook
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.boot_graph.picture import draw
 from blackstart.reports.drill import allure_program, files
-from blackstart.reports.drill.allure import render
+from blackstart.reports.drill.allure import render, render_at_once
 from blackstart.reports.drill.allure_program import NoReport
 from blackstart.reports.evidence.pack import PAGE, pack
+from blackstart.reports.power.page import save
+from tests.unit import power_sites
 from tests.unit.graph import sites
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports.browser import PHONE, SCREEN, Browser, served
@@ -116,3 +118,25 @@ def test_the_boot_graph_opens_from_disk(browser: Browser, tmp_path: Path) -> Non
     script = "return document.querySelector('svg path').getBoundingClientRect().width"
     assert browser.driver.execute_script(script) > 0
     assert browser.asked_elsewhere() == []
+
+
+@pytest.mark.parametrize("size", [SCREEN, PHONE])
+def test_the_power_forecast_fits_and_its_labels_stay_apart(
+    browser: Browser, tmp_path: Path, size: tuple[int, int]
+) -> None:
+    home = power_sites.Home(stops_s={"pve1": 233}, cycles_on_mains=False)
+    save(tmp_path / "drills", "home", power_sites.forecast(home.setup()))
+    make(tmp_path / "drills", Story())
+    (tmp_path / "power/home.json").rename(tmp_path / "power/rack.json")
+    shown = render_at_once(tmp_path / "drills", 0.0, tmp_path / "html", "later")
+    browser.open(shown.as_uri(), size)
+    browser.shows("The shortest history that leaves something off")
+    clashes = """
+        const all = [...document.querySelectorAll("svg.power text")];
+        const box = it => it.getBoundingClientRect();
+        const meet = (a, b) => a.left < b.right && b.left < a.right
+          && a.top + 3 < b.bottom && b.top + 3 < a.bottom;
+        return all.filter(a => box(a).right > box(a.ownerSVGElement).right
+          || all.some(b => a !== b && meet(box(a), box(b)))).map(it => it.textContent)"""
+    assert browser.driver.execute_script(clashes) == []
+    assert browser.driver.execute_script("return document.documentElement.scrollWidth") <= size[0]

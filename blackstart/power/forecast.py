@@ -1,0 +1,192 @@
+"""A site's power outlook as people get it: a verdict, problems with their sources, and gaps.
+
+The terminal, the JSON, the picture and the checks all read this, so they agree.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Literal
+
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed, Record
+from blackstart.model.power_history import Loss, in_words
+from blackstart.model.power_outlook import Number, PowerOutlook, Race
+from blackstart.model.power_setup import PowerSetup
+from blackstart.model.quantities import format_duration
+from blackstart.model.readiness import Readiness
+from blackstart.model.verdict import Verdict
+from blackstart.power.outlook import outlook
+from blackstart.power.setup import setup_of
+
+NO_UPS = "the inventory declares no UPS (`ups:`)"
+Kind = Literal["window", "battery", "cut", "nas", "history"]
+"""A dead window; a battery that is empty, outlets that are cut, or a NAS that is gone before a
+machine has stopped; the shortest history that leaves something off."""
+
+
+def duration(seconds: float) -> str:
+    """``5s``, ``2m10s``."""
+    return format_duration(seconds).replace(".0s", "s")
+
+
+@dataclass(frozen=True, slots=True)
+class Remedy:
+    """A fix, and the reason for it unless the problem itself says that."""
+
+    why: str
+    fix: str
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """One thing that goes wrong, in a sentence, and the machines that take part in it."""
+
+    kind: Kind
+    text: str
+    machines: tuple[str, ...]
+    remedies: tuple[Remedy, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """Why it is not known whether a machine has a problem of this kind."""
+
+    kind: Kind
+    machine: str
+    why: str
+
+
+class Forecast(Record):
+    """``supplies`` are the site's UPS, ``machines`` its nodes with the UPS that feeds each."""
+
+    site: str
+    supplies: tuple[str, ...]
+    machines: Mapping[str, str | None]
+    outlook: PowerOutlook
+
+    @property
+    def verdict(self) -> Verdict:
+        """A pass only when nothing goes wrong and nothing that matters is unknown."""
+        if self.problems():
+            return Verdict.FAIL
+        return Verdict.UNPROVEN if self.gaps() else Verdict.PASS
+
+    def problems(self, *kinds: Kind) -> tuple[Problem, ...]:
+        """What goes wrong: of these kinds, or of all."""
+        return tuple(it for it in _problems(self.outlook) if not kinds or it.kind in kinds)
+
+    def gaps(self, *kinds: Kind) -> tuple[Gap, ...]:
+        """What is unproven: of these kinds, or of all."""
+        missing = [it.missing for it in self.outlook.numbers if it.missing]
+        gaps = dict.fromkeys(
+            Gap(gap.kind, gap.machine, why)
+            for gap in _gaps(self.outlook)
+            for why in _reasons(gap.why, missing)
+        )
+        return tuple(it for it in gaps if not kinds or it.kind in kinds)
+
+    def numbers_of(self, machines: Iterable[str]) -> tuple[Number, ...]:
+        """The numbers of these machines and of every UPS."""
+        wanted = {*machines, *(f"ups/{name}" for name in self.supplies)}
+        return tuple(it for it in self.outlook.numbers if it.of in wanted)
+
+
+def forecast_of(site: str, setup: PowerSetup) -> Forecast:
+    """Play the histories of a site."""
+    return Forecast(
+        site=site,
+        supplies=tuple(setup.supplies),
+        machines={name: machine.supply for name, machine in setup.machines.items()},
+        outlook=outlook(setup),
+    )
+
+
+def site_forecast(
+    inventory: Inventory,
+    hosts: Mapping[str, HostBootFacts],
+    readiness: Readiness,
+    stops: Mapping[str, Observed[float]],
+) -> Forecast:
+    """The forecast from what hosts and controllers say, and the stop times of earlier drills."""
+    policies = {name: it.restore_policy for name, it in readiness.controllers.items()}
+    return forecast_of(inventory.site, setup_of(inventory, hosts, policies, stops))
+
+
+def cited(number: Number) -> str:
+    """``pve1: stop time: 4m10s (ssh pve1: journalctl)``."""
+    return f"{number.of}: {number.what}: {number.value or 'unknown'} ({number.source})"
+
+
+def by_reason(gaps: Iterable[Gap]) -> list[str]:
+    """Each reason once, after the machines that it leaves unproven."""
+    machines: dict[str, dict[str, None]] = {}
+    for gap in gaps:
+        machines.setdefault(gap.why, {})[gap.machine] = None
+    return [f"{', '.join(names)}: {why}" for why, names in machines.items()]
+
+
+def _reasons(text: str, missing: Iterable[str]) -> Iterator[str]:
+    """A list of reasons taken apart: each of the ``missing`` numbers, then anything else."""
+    for reason in missing:
+        if reason in text:
+            text = text.replace(reason, "")
+            yield reason
+    if rest := text.strip("; "):
+        yield rest
+
+
+def _remedies(*harms: Mapping[str, Loss]) -> tuple[Remedy, ...]:
+    """One for all machines with the same cause and fix."""
+    alike: dict[tuple[str, str], dict[str, Loss]] = {}
+    for name, loss in (item for losses in harms for item in losses.items()):
+        alike.setdefault((loss.cause, loss.fix), {})[name] = loss
+    remedies = []
+    for (_, first), *others in (losses.items() for losses in alike.values()):
+        names = ", ".join(name for name, loss in others if loss.why != first.why)
+        remedies.append(Remedy(first.why + f" (likewise {names})" * bool(names), first.fix))
+    return tuple(remedies)
+
+
+def _problems(told: PowerOutlook) -> Iterator[Problem]:
+    for window in told.windows:
+        if window.alarming:
+            cut = {name: loss for name, loss in window.hard_cut.items() if not loss.expected}
+            machines = tuple(sorted({*window.lost, *cut}))
+            yield Problem("window", str(window), machines, _remedies(window.lost, cut))
+    for need in told.needs:
+        if need.short:
+            fix = need.fix or f"let {need.machine} begin to stop earlier, or stop faster"
+            yield Problem("battery", str(need), (need.machine,), (Remedy("", fix),))
+    for kind, race in _races(told):
+        if not race.unproven:
+            margin = f" ({duration(race.late_s)} too early)" if race.late_s else ""
+            text = re.sub(r"^the ", "The ", f"{race.why}{margin}.")
+            fix = race.fix or f"let {race.machine} begin to stop earlier, or stop faster"
+            machines = (race.machine, race.other) if kind == "nas" else (race.machine,)
+            yield Problem(kind, text, machines, (Remedy("", fix),))
+    if told.shortest is not None:
+        lost = told.shortest.outcome.lost
+        steps = in_words(told.shortest.history)
+        text = f"The shortest history that leaves something off: {steps}. Off: {', '.join(lost)}."
+        yield Problem("history", text, tuple(lost), _remedies(lost))
+
+
+def _gaps(told: PowerOutlook) -> Iterator[Gap]:
+    for window in told.windows:
+        yield from (Gap("window", name, why) for name, why in window.unproven.items())
+        for name in () if window.alarming else window.close_calls:
+            why = f"with the mains back {window.when}, it depends on when the monitors poll"
+            yield Gap("window", name, f"{why}; leave more time between the steps of the shutdown")
+    yield from (Gap("battery", it.machine, it.unproven) for it in told.needs if it.unproven)
+    yield from (Gap(kind, it.machine, it.unproven) for kind, it in _races(told) if it.unproven)
+
+
+def _races(told: PowerOutlook) -> Iterator[tuple[Kind, Race]]:
+    for race in told.early_cuts:
+        yield "cut", race
+    for race in told.nas_first:
+        yield "nas", race

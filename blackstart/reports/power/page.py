@@ -1,0 +1,83 @@
+"""The last forecast of each site: its file, and its part of the report and of the status page."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import UTC, datetime
+from pathlib import Path
+from xml.etree.ElementTree import Element, SubElement
+
+from blackstart.model.observed import Record
+from blackstart.power.forecast import Forecast, cited
+from blackstart.reports import web
+from blackstart.reports.power import text
+from blackstart.reports.power.picture import picture
+from blackstart.safety.private import private_directory, write_private
+
+
+class Saved(Record):
+    """A forecast, and when the site was read for it."""
+
+    taken_at: datetime
+    forecast: Forecast
+
+
+def file_of(drills: Path, site: str) -> Path:
+    """The file, in ``power`` beside the directory of drills."""
+    return drills.absolute().parent / "power" / f"{site}.json"
+
+
+def save(drills: Path, site: str, forecast: Forecast | None) -> str:
+    """Keep a site's forecast, or with ``None`` forget the last one. Returns why that failed."""
+    file = file_of(drills, site)
+    try:
+        if forecast is not None:
+            private_directory(file.parent)
+            saved = Saved(taken_at=datetime.now(UTC), forecast=forecast)
+            write_private(file, saved.model_dump_json(indent=1) + "\n")
+        elif file.exists():
+            file.unlink()
+    except OSError as error:
+        return f"{file}: {error.strerror}, so reports do not show this power forecast"
+    return ""
+
+
+def saved_files(drills: Path) -> list[Path]:
+    """The files of all sites."""
+    return sorted(file_of(drills, "any").parent.glob("*.json"))
+
+
+def add_forecasts(body: Element, files: Iterable[Path]) -> None:
+    """Add a section for each file that exists, to a page that has the picture's ``STYLE``."""
+    for file in files:
+        try:
+            saved = Saved.model_validate_json(file.read_bytes())
+        except (FileNotFoundError, NotADirectoryError):
+            continue
+        except (OSError, ValueError):
+            problem = f"power failure on {file.stem}: {file} cannot be read"
+            web.headline(body, "h2", "unproven", problem)
+        else:
+            _section(SubElement(body, "section"), saved)
+
+
+def _section(body: Element, saved: Saved) -> None:
+    forecast = saved.forecast
+    web.headline(body, "h2", forecast.verdict, text.headline(forecast)[1])
+    when = f"{saved.taken_at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+    web.paragraph(body, f"Calculated from the site as it was on {when}; not drilled.", "faint")
+    if (drawn := picture(forecast)) is not None:
+        body.append(drawn)
+    web.points(body, text.sentences(forecast))
+    fixes: dict[str, str] = {}
+    for problem in forecast.problems():
+        for remedy in problem.remedies:
+            fixes.setdefault(remedy.fix, remedy.why or problem.text)
+    for fix, why in fixes.items():
+        line = SubElement(body, "p", style="overflow-wrap: anywhere")
+        SubElement(line, "b").text = "Fix:"
+        line[0].tail = f" {fix}"
+        SubElement(line, "span", {"class": "faint"}).text = f" ({why.removesuffix('.')})"
+    numbers = SubElement(body, "details")
+    SubElement(numbers, "summary").text = "Where each number comes from"
+    web.points(numbers, map(cited, forecast.outlook.numbers))

@@ -1,0 +1,239 @@
+"""An outage as a picture: time from left to right, a row for each UPS and each machine.
+
+States differ in shape and dead windows are hatched, so nothing depends on colour. Places are
+percentages of the width, so the same SVG fits a phone and its text keeps its size.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import accumulate, pairwise
+from textwrap import shorten, wrap
+from xml.etree.ElementTree import Element, SubElement, tostring
+
+from blackstart.power.forecast import Forecast, duration
+from blackstart.reports.power.text import headline, sentences
+from blackstart.reports.web import printable
+
+STYLE = """
+svg.power { display: block; font: 13px system-ui, sans-serif; fill: var(--ink, #222) }
+svg.power .faint { fill: var(--faint, #5c5c5c); font-size: 12px }
+svg.power .name { font-weight: bold }
+svg.power .up, svg.power .stopping { fill: var(--down, #2f6690) }
+svg.power .off { fill: var(--paper, #fff); stroke: var(--ink, #222) }
+svg.power .dark { stroke: var(--faint, #5c5c5c); stroke-width: 2; stroke-dasharray: 2 4 }
+svg.power .grid { stroke: var(--faint, #5c5c5c) }
+svg.power .hatch { stroke: var(--fail, #a33f00); stroke-width: 1.5 }
+svg.power .doubt { fill: none; stroke: var(--unproven, #6b5900); stroke-dasharray: 5 3 }
+svg.power .dead { fill: url(#dead-window); stroke: var(--fail, #a33f00) }
+"""
+SHAPES = {
+    **dict.fromkeys(("running", "booting", "battery", "mains", "lit"), "up"),
+    **dict.fromkeys(("stopping", "low", "forced"), "stopping"),
+    **dict.fromkeys(("off", "waiting", "ordered"), "off"),
+    "dark": "dark",
+    "unknown": "unknown",
+}
+HEIGHTS = {"up": 3, "stopping": 12, "off": 10, "dead": 22, "doubt": 22}
+LEGEND = (
+    ("up", "runs; on battery"),
+    ("stopping", "stops; battery low"),
+    ("off", "is off; told to cut"),
+    ("dark", "no power"),
+    ("dead", "dead window"),
+    ("doubt", "unproven window"),
+)
+ROW, LINE, COLUMN = 46, 18, 170
+"""Pixels: the height of a row and of a line of text, and the width of an entry of the legend."""
+TICK_GAP = 15.0
+"""Percent between two labels of a line of the axis, so that they fit on a phone."""
+SHORTEST = 0.8
+"""Percent: a window of one second is still visible."""
+LABEL = 52
+"""Characters of a row's label that fit on a phone."""
+FILE_WIDTH, FILE_MARGIN, FILE_COLUMNS = 920, 20, 118
+
+
+@dataclass(frozen=True, slots=True)
+class Lane:
+    """A row: the shape that begins at each moment, and the shape and ends of its windows."""
+
+    name: str
+    note: str
+    shapes: Sequence[tuple[float, str]]
+    windows: Sequence[tuple[str, float, float | None]] = ()
+
+
+def _lanes(forecast: Forecast) -> Iterator[Lane]:
+    told = forecast.outlook
+
+    def shapes(who: str) -> list[tuple[float, str]]:
+        changes = {it.at_s: SHAPES[it.state] for it in told.course if it.who == who}
+        return [*({0.0: "up"} | changes).items()]
+
+    for supply in forecast.supplies:
+        fed = ", ".join(name for name, its in forecast.machines.items() if its == supply)
+        yield Lane(f"UPS {supply}", fed and f"feeds {fed}", shapes(f"ups/{supply}"))
+    notes = {name: "has no UPS" for name, its in forecast.machines.items() if its is None}
+    for need in told.needs:
+        if need.needs_s is not None and need.gives_s is not None:
+            times = f"needs {duration(need.needs_s)} of {duration(need.gives_s)}"
+            notes[need.machine] = times + ", TOO LONG" * need.short
+    for name in forecast.machines:
+        windows = [
+            ("dead" if name in it.lost else "doubt", it.start.at_s, it.end.at_s if it.end else None)
+            for it in told.windows
+            if name in (*it.lost, *it.unproven, *it.close_calls)
+        ]
+        yield Lane(name, notes.get(name, ""), shapes(name), windows)
+
+
+class Axis:
+    """From seconds after the mains fail to percent of the width.
+
+    Half an hour on battery would squeeze the minutes that matter into a corner, so a stretch in
+    which nothing happens is drawn shorter when it is longer than all shorter ones together.
+    """
+
+    def __init__(self, moments: Iterable[float]) -> None:
+        self.moments = sorted({0.0, *moments})
+        lengths = [later - earlier for earlier, later in pairwise(self.moments)]
+        longest = sorted(lengths, reverse=True)
+        count = next((n for n in (2, 1) if longest[n:] and _dwarfs(longest, n)), 0)
+        rest = sum(longest[count:])
+        drawn = [rest / 4 if it in longest[:count] else it for it in lengths]
+        self._places = [0.0, *(88 * it / sum(drawn) for it in accumulate(drawn))]
+        self.breaks = [
+            (self._places[number] + self._places[number + 1]) / 2
+            for number, length in enumerate(lengths)
+            if drawn[number] != length
+        ]
+
+    def x(self, at_s: float | None) -> float:
+        """The place of one of its moments; ``None`` is the right edge."""
+        return 100.0 if at_s is None else self._places[bisect_right(self.moments, at_s) - 1]
+
+
+def _dwarfs(longest: Sequence[float], count: int) -> bool:
+    return longest[count - 1] > max(2 * sum(longest[count:]), 300)
+
+
+def picture(forecast: Forecast) -> Element | None:
+    """The picture for a page that has ``STYLE``; ``None`` when no time is known."""
+    lanes = list(_lanes(forecast))
+    ends = sorted({at for lane in lanes for it in lane.windows for at in it[1:] if at is not None})
+    moments = {*ends, *(at for lane in lanes for at, _ in lane.shapes)}
+    if not any(moments):
+        return None
+    axis = Axis(moments)
+    svg = Element("svg", {"class": "power", "width": "100%", "role": "img"})
+    SubElement(svg, "title").text = "An outage that outlasts the battery, and its dead windows"
+    size = {"width": "6", "height": "6", "patternUnits": "userSpaceOnUse"}
+    hatch = SubElement(svg, "pattern", size, id="dead-window", patternTransform="rotate(45)")
+    SubElement(hatch, "line", {"class": "hatch"}, x1="3", x2="3", y1="0", y2="6")
+    for number, lane in enumerate(lanes):
+        _lane(svg, axis, lane, number * ROW)
+    top = _axis(svg, axis, ends, len(lanes) * ROW + 4)
+    for number, (shape, meaning) in enumerate(LEGEND):
+        left, middle = number % 2 * COLUMN, top + number // 2 * LINE + LINE // 2
+        _shape(svg, shape, (left + 1, left + 25), middle, unit="", most=12)
+        _text(svg, meaning, f"{left + 32}", middle + 4, "faint")
+    svg.set("height", f"{top + 3 * LINE + 4}")
+    return svg
+
+
+def _lane(svg: Element, axis: Axis, lane: Lane, top: int) -> None:
+    label = _text(svg, lane.name, "0", top + 15, "name")
+    if lane.note and len(lane.name) < LABEL - 10:
+        note = SubElement(label, "tspan", {"class": "faint", "font-weight": "normal"})
+        note.text = f" {shorten(lane.note, LABEL - len(lane.name), placeholder='…')}"
+    middle = top + 32
+    for shape, from_s, to_s in lane.windows:
+        left = axis.x(from_s)
+        _shape(svg, shape, (left, max(axis.x(to_s), left + SHORTEST)), middle)
+    ends = [*(at_s for at_s, _ in lane.shapes[1:]), None]
+    for (from_s, shape), to_s in zip(lane.shapes, ends, strict=True):
+        if shape == "unknown":
+            _text(svg, "? ? ?", f"{axis.x(from_s) + 1:.2f}%", middle + 4, "name")
+        else:
+            _shape(svg, shape, (axis.x(from_s), axis.x(to_s)), middle)
+
+
+def _shape(  # noqa: PLR0913 - a keyword each
+    svg: Element,
+    shape: str,
+    between: tuple[float, float],
+    middle: int,
+    *,
+    unit: str = "%",
+    most: int = ROW,
+) -> None:
+    left, right = between
+    if shape == "dark":
+        ends = {"x1": f"{left:.2f}{unit}", "x2": f"{right:.2f}{unit}"}
+        SubElement(svg, "line", {"class": shape, **ends}, y1=f"{middle}", y2=f"{middle}")
+        return
+    height = min(HEIGHTS[shape], most)
+    place = {"x": f"{left:.2f}{unit}", "width": f"{right - left:.2f}{unit}"}
+    SubElement(
+        svg, "rect", {"class": shape, **place}, y=f"{middle - height / 2}", height=f"{height}"
+    )
+
+
+def _axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int:
+    """Label as many moments as fit, the ends of windows first. Returns the height reached."""
+    SubElement(svg, "line", {"class": "grid"}, x1="0", x2="100%", y1=f"{top}", y2=f"{top}")
+    lines: tuple[list[float], ...] = ([], [])
+    for at_s in dict.fromkeys([0.0, *ends, *reversed(axis.moments)]):
+        x = axis.x(at_s)
+        usable = lines if at_s in ends else lines[:1]
+        free = (n for n, taken in enumerate(usable) if all(abs(x - it) >= TICK_GAP for it in taken))
+        if (line := next(free, None)) is None:
+            continue
+        lines[line].append(x)
+        place, bottom = f"{x:.2f}%", top + 5 + line * LINE
+        SubElement(svg, "line", {"class": "grid"}, x1=place, x2=place, y1=f"{top}", y2=f"{bottom}")
+        label = _text(svg, duration(at_s) if at_s else "0", place, bottom + 12, "faint")
+        label.set("text-anchor", "middle" if x > TICK_GAP / 2 else "start")
+    for x in axis.breaks:
+        _text(svg, "//", f"{x:.2f}%", top + 5, "name").set("text-anchor", "middle")
+    top += LINE * (3 if lines[1] else 2)
+    caption = "time after the mains fail" + "; // not to scale" * bool(axis.breaks)
+    _text(svg, caption, "0", top, "faint")
+    return top + 8
+
+
+def _text(svg: Element, text: str, x: str, y: int, kind: str = "") -> Element:
+    element = SubElement(svg, "text", {"class": kind, "x": x, "y": f"{y}"})
+    element.text = text
+    return element
+
+
+def svg_file(forecast: Forecast) -> str:
+    """The picture as a file of its own, with the decision above and the sentences below it."""
+    root = Element("svg", {"xmlns": "http://www.w3.org/2000/svg", "class": "power"})
+    SubElement(root, "style").text = STYLE
+    SubElement(root, "rect", width="100%", height="100%", fill="#fff")
+    top = _paragraph(root, ": ".join(headline(forecast)), FILE_MARGIN, "name")
+    drawn = picture(forecast)
+    if drawn is not None:
+        drawn.attrib |= {"x": f"{FILE_MARGIN}", "y": f"{top}", "overflow": "visible"}
+        drawn.set("width", f"{FILE_WIDTH - 2 * FILE_MARGIN}")
+        root.append(drawn)
+        top += int(drawn.attrib["height"])
+    for sentence in sentences(forecast):
+        top = _paragraph(root, sentence, top)
+    size = {"width": f"{FILE_WIDTH}", "height": f"{top + FILE_MARGIN}"}
+    root.attrib |= {**size, "viewBox": f"0 0 {' '.join(size.values())}"}
+    for element in root.iter():
+        element.text = printable(element.text)
+    return tostring(root, encoding="unicode") + "\n"
+
+
+def _paragraph(svg: Element, text: str, top: int, kind: str = "") -> int:
+    for line in wrap(text, FILE_COLUMNS):
+        top += LINE
+        _text(svg, line, f"{FILE_MARGIN}", top, kind)
+    return top + 6

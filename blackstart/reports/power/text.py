@@ -1,0 +1,141 @@
+"""The power forecast for the terminal and as JSON.
+
+The decision first; then what happens for each moment at which the mains may return, the battery,
+the shortest history that leaves something off, what is unproven, and the source of each number.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict
+from typing import Any
+
+from rich.console import Console
+from rich.text import Text
+
+from blackstart.invocation import command_line
+from blackstart.model.power_history import in_words
+from blackstart.model.verdict import Verdict
+from blackstart.power.forecast import Forecast, Kind, Problem, by_reason, cited
+from blackstart.reports.verify import LABEL_WIDTH, Line
+
+STOP_TIME = "stop time"
+RED, YELLOW = "bold red", "bold yellow"
+DECISIONS = {
+    Verdict.PASS: ("GO", "bold green"),
+    Verdict.FAIL: ("NO-GO", RED),
+    Verdict.UNPROVEN: ("UNPROVEN", YELLOW),
+}
+
+
+def headline(forecast: Forecast) -> tuple[str, str]:
+    """The decision, and its reasons in a line."""
+    windows = forecast.outlook.windows
+    late = {it.machines[0] for it in forecast.problems("battery", "cut", "nas")}
+    late |= {name for it in windows for name, loss in it.hard_cut.items() if not loss.expected}
+    counts = (
+        (sum(bool(it.lost) for it in windows), "dead window", "dead windows"),
+        (len(late), "machine does not stop in time", "machines do not stop in time"),
+        (len({gap.machine for gap in forecast.gaps()}), "machine unproven", "machines unproven"),
+    )
+    parts = [f"{count} {one if count == 1 else many}" for count, one, many in counts if count]
+    if forecast.problems("history") and not any(it.lost for it in windows):
+        parts.insert(0, "a history leaves something off")
+    reasons = ", ".join(parts) or "everything comes back, whenever the mains return"
+    return DECISIONS[forecast.verdict][0], f"power failure on {forecast.site}: {reasons}"
+
+
+def sentences(forecast: Forecast) -> list[str]:
+    """What belongs beside the picture."""
+    texts = [problem.text for problem in forecast.problems()]
+    if forecast.outlook.shortest is None:
+        texts.append(_no_history(forecast))
+    return [*texts, *(f"Unproven for {text}" for text in by_reason(forecast.gaps()))]
+
+
+def show(console: Console, forecast: Forecast, *, everything: bool) -> None:
+    """Print it; without ``everything``, only the numbers of each UPS and the stop times."""
+    for label, text, style in _lines(forecast, everything=everything):
+        begin = Text(f"{label:<{LABEL_WIDTH}}", style=style)
+        console.print(Text.assemble(begin, text), soft_wrap=True)
+
+
+def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
+    told = forecast.outlook
+    explained: set[str] = set()
+    yield *headline(forecast), DECISIONS[forecast.verdict][1]
+    problems = iter(forecast.problems("window"))
+    for window in told.windows:
+        if window.alarming:
+            label = "dead" if window.lost else "hard cut"
+            yield from _problem(label, next(problems), explained)
+            if window.close_calls:
+                names = ", ".join(window.close_calls)
+                yield "", f"  a close call for {names}: it depends on when the monitors poll", ""
+        elif window.unproven or window.close_calls:
+            yield "unknown", str(window), YELLOW
+        else:
+            yield "expected" if window.hard_cut else "safe", str(window), ""
+    for need in told.needs:
+        if not need.short:
+            yield "battery", str(need), YELLOW * bool(need.unproven)
+    labels: Mapping[Kind, str] = {
+        "battery": "too short",
+        "cut": "outlets",
+        "nas": "nas",
+        "history": "history",
+    }
+    for kind, label in labels.items():
+        for problem in forecast.problems(kind):
+            yield from _problem(label, problem, explained)
+    if told.shortest is None:
+        yield "history", _no_history(forecast), ""
+    yield from (("unproven", text, YELLOW) for text in by_reason(forecast.gaps()))
+    shown = [
+        it for it in told.numbers if everything or it.of.startswith("ups/") or it.what == STOP_TIME
+    ]
+    yield from (("number", cited(it), "") for it in shown)
+    if len(shown) < len(told.numbers):
+        yield "more", f"{len(told.numbers) - len(shown)} timers and settings of hosts: --all", ""
+    yield "next", _next(forecast), ""
+
+
+def _problem(label: str, problem: Problem, explained: set[str]) -> Iterator[Line]:
+    """A problem, and those of its reasons and fixes that are not yet ``explained``."""
+    yield label, problem.text, RED
+    for remedy in problem.remedies:
+        for begin, text in (("because", remedy.why), ("fix:", remedy.fix)):
+            if text and text not in explained:
+                explained.add(text)
+                yield "", f"  {begin} {text}", ""
+
+
+def _no_history(forecast: Forecast) -> str:
+    verb = "is known to leave" if forecast.gaps() else "leaves"
+    return f"None of {forecast.outlook.searched} histories {verb} anything off."
+
+
+def _next(forecast: Forecast) -> str:
+    if forecast.verdict is Verdict.PASS:
+        return command_line("verify --before cold-start")
+    first = "apply a fix" if forecast.verdict is Verdict.FAIL else "supply what is missing"
+    return f"{first}, then: {command_line('power')}"
+
+
+def document(forecast: Forecast) -> Mapping[str, Any]:
+    """All of it as plain data."""
+    told = forecast.outlook
+    plain = told.model_dump(mode="json")
+    for key, items in (("windows", told.windows), ("needs", told.needs)):
+        plain[key] = [{"text": str(it), **it.model_dump(mode="json")} for it in items]
+    if told.shortest is not None:
+        plain["shortest"]["text"] = in_words(told.shortest.history)
+    return {
+        "site": forecast.site,
+        "decision": DECISIONS[forecast.verdict][0].lower(),
+        "supplies": forecast.supplies,
+        "machines": forecast.machines,
+        "problems": [asdict(problem) for problem in forecast.problems()],
+        "unproven": [asdict(gap) for gap in forecast.gaps()],
+        **plain,
+    }

@@ -1,0 +1,83 @@
+"""What does a power failure do to a site with a UPS, whenever the mains return? (docs/power.md)
+
+Calculated from the timers on the hosts, the battery, and the time that each machine takes to stop.
+These are warnings: the numbers of a UPS are estimates, and some cannot be read at all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+
+from blackstart.checking import expect
+from blackstart.errors import Unproven
+from blackstart.invocation import command_line
+from blackstart.model.cause import Cause
+from blackstart.power.forecast import Forecast, Gap, Problem, by_reason, cited
+
+pytestmark = pytest.mark.check
+
+
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
+def test_power_failure_has_no_dead_window(power_forecast: Forecast) -> None:
+    """Whenever the mains return, every machine stops cleanly and runs again by itself.
+
+    Notes: Also fails for a longer history, such as a second failure, that leaves something off. A
+    hard cut that one of the following checks explains is left to that one.
+    """
+    explained = {it.machines[0] for it in power_forecast.problems("battery", "cut", "nas")}
+    lost = {name for window in power_forecast.outlook.windows for name in window.lost}
+    windows = [
+        problem
+        for problem in power_forecast.problems("window")
+        if lost.intersection(problem.machines) or not explained.issuperset(problem.machines)
+    ]
+    problems = windows or power_forecast.problems("history")
+    _none(power_forecast, problems, power_forecast.gaps("window"))
+
+
+@pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
+def test_battery_outlasts_the_shutdown(power_forecast: Forecast) -> None:
+    """Every machine has stopped, with its guests, before the battery is empty.
+
+    Notes: Counted from "battery low" or a timer, with the slowest polling. Not checked: the age of
+    the battery, and whether the runtime that the UPS reports is true.
+    """
+    _none(power_forecast, power_forecast.problems("battery"), power_forecast.gaps("battery"))
+
+
+@pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
+def test_outlets_stay_on_until_all_have_stopped(power_forecast: Forecast) -> None:
+    """The UPS cuts its outlets only after every secondary has stopped.
+
+    Notes: The primary waits until secondaries log out, which they do when they begin to stop.
+    """
+    _none(power_forecast, power_forecast.problems("cut"), power_forecast.gaps("cut"))
+
+
+@pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
+def test_nas_stops_after_its_clients(power_forecast: Forecast) -> None:
+    """On battery, no NAS stops while a machine that mounts its shares still needs them."""
+    _none(power_forecast, power_forecast.problems("nas"), power_forecast.gaps("nas"))
+
+
+def _none(forecast: Forecast, problems: Sequence[Problem], gaps: Sequence[Gap]) -> None:
+    """State that there is none of these problems; it is unproven as long as there are gaps."""
+    remedies = [remedy for problem in problems for remedy in problem.remedies]
+    reasons = dict.fromkeys(it.why for it in remedies if it.why)
+    because = f" Because {'; '.join(reasons)}." if reasons else ""
+    numbers = forecast.numbers_of(name for it in problems for name in it.machines)
+    expect(
+        not problems,
+        " ".join(problem.text for problem in problems) + because,
+        evidence=tuple(map(cited, numbers)),
+        fix="; ".join(dict.fromkeys(it.fix for it in remedies)),
+    )
+    if gaps:
+        cause = Cause(
+            "power failure",
+            "what a power failure does depends on something that is not known",
+            f"{command_line('power')} says what, and how to supply it",
+        )
+        raise Unproven("; ".join(by_reason(gaps)), because=cause)

@@ -1,0 +1,296 @@
+"""``blackstart power`` and the power findings of ``verify``, from hosts' answers to the output."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from contextlib import nullcontext
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+from xml.etree import ElementTree
+
+import pytest
+from click.testing import CliRunner
+
+from blackstart import wiring
+from blackstart.cli import monitoring
+from blackstart.cli.main import blackstart
+from blackstart.drivers.reachability import Reachability
+from blackstart.errors import Found, Unproven, Unreachable
+from blackstart.model.act import parse_act
+from blackstart.model.finding import FINDINGS, Finding, decide
+from blackstart.model.observed import Observed
+from blackstart.model.readiness import Readiness
+from blackstart.reading.inventory import load
+from blackstart.reports.drill import overview
+from blackstart.reports.drill.contents import contents
+from blackstart.reports.power.picture import Axis, svg_file
+
+from . import inner
+from . import power_sites as sites
+from .calling import CHECKS, checks_in
+from .power_sites import DEAD_WINDOW, HEALTHY, RED, SHORT_BATTERY, Home
+from .test_cli_verify import FEW
+from .test_cli_verify import Home as Checkout
+
+OURS = checks_in("test_power_histories")
+ODD = "<script>alert('x')</script> $x$ & \x1b[31m"
+
+
+class Site:
+    """A folder with an inventory, whose hosts answer as a ``Home`` says."""
+
+    def __init__(self, pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.pytester, self.path = pytester, pytester.path
+        self.hosts: Any = None
+        monkeypatch.setattr("blackstart.cli.power.connect", self._connect)
+        monkeypatch.setattr(wiring, "connect", self._connect)
+        monkeypatch.setattr(
+            "blackstart.power.forecast.forecast_of", lambda _, it: sites.forecast(it)
+        )
+
+    def _connect(self, inventory: Any, **_: Any) -> Any:
+        looks = {"facts": None, "readiness": Readiness, "host_boots": self.hosts}
+        site = SimpleNamespace(inventory=inventory, greetings={}, reachability=Reachability())
+        return nullcontext(SimpleNamespace(**vars(site), **looks))
+
+    def of(self, home: Home, *, ups: bool = True) -> Site:
+        document = {key: it for key, it in home.document().items() if ups or key != "power"}
+        (self.path / "home.yaml").write_text(json.dumps(document))
+        self.hosts = home.hosts
+        return self
+
+    def power(self, *words: str) -> tuple[int, str]:
+        result = CliRunner().invoke(blackstart, ["power", "--inventory", "home.yaml", *words])
+        if not isinstance(result.exception, SystemExit | None):
+            raise result.exception
+        return result.exit_code, result.output
+
+    def findings(self, *words: str) -> tuple[Finding, ...]:
+        file = str(CHECKS / "test_power_histories.py")
+        given = ("--inventory", "home.yaml", "--findings", "found.json", "--assert=plain")
+        inner.run(self.pytester, file, *given, *words)
+        return FINDINGS.validate_json((self.path / "found.json").read_bytes())
+
+    def pages(self) -> tuple[str, str]:
+        """The first page of the report, and the status page."""
+        drills, page = self.path / "reports/drills", self.path / "status.html"
+        monitoring.write_page([load(self.path / "home.yaml")], drills, page)
+        shown = contents(self.path / "reports/results", drills)
+        return overview.page(shown, overview.Allure(), datetime.now(UTC)), page.read_text()
+
+
+@pytest.fixture
+def site(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Site:
+    return Site(pytester, monkeypatch)
+
+
+def lines(output: str, label: str) -> list[str]:
+    return [line[10:] for line in output.splitlines() if line[:10].strip() == label]
+
+
+def ending(check: str, home: Home) -> Found | Unproven | None:
+    try:
+        OURS[check](sites.forecast(home.setup()))
+    except (Found, Unproven) as error:
+        return error
+    return None
+
+
+def test_a_healthy_site_is_a_go_and_says_where_its_numbers_come_from(site: Site) -> None:
+    code, output = site.of(HEALTHY).power()
+    assert code == 0, output
+    assert output.startswith("GO        power failure on home: everything comes back")
+    assert lines(output, "safe") == ["Mains back at any time: everything runs again by itself."]
+    assert re.fullmatch(r"None of \d+ histories leaves anything off\.", lines(output, "history")[0])
+    numbers = "\n".join(lines(output, "number"))
+    assert "5m00s (ssh nas1: upsc ups: battery.runtime.low)" in numbers
+    assert "60s (ssh pve1: journalctl: its last shutdown)" in numbers
+    assert "HOSTSYNC" not in numbers
+    assert "pve1: HOSTSYNC: 15s (NUT's default of HOSTSYNC)" in site.power("--all")[1]
+    assert lines(output, "next")[0].endswith("verify --before cold-start --inventory home.yaml")
+
+
+def test_a_dead_window_comes_with_its_fix_and_the_shortest_history(site: Site) -> None:
+    code, output = site.of(DEAD_WINDOW).power("--json", "out.json", "--svg", "out.svg")
+    assert code == 1
+    assert output.startswith("NO-GO     power failure on home: 1 dead window")
+    (dead,) = lines(output, "dead")
+    assert re.fullmatch(
+        r"Mains back between 25m\d\ds and 30m00s after they fail: "
+        r"nas1, pve1 and pve2 stay off until somebody presses a button\.",
+        dead,
+    )
+    (history,) = lines(output, "history")
+    assert "leaves something off: mains fail, " in history
+    because, fix = lines(output, "")
+    assert because.endswith("(likewise pve1, pve2)")
+    assert fix.startswith("  fix: on nas1, pve1 and pve2 set POWEROFF_WAIT=")
+    document = json.loads((site.path / "out.json").read_text())
+    assert (document["decision"], document["site"]) == ("no-go", "home")
+    assert [it["text"] for it in document["windows"] if it["lost"]] == [dead]
+    assert document["shortest"]["text"] in history
+    svg = ElementTree.parse(site.path / "out.svg")
+    assert history in " ".join(filter(None, (it.text for it in svg.iter())))
+    assert len(svg.findall(".//*[@class='dead']")) == len(sites.NODES) + 1  # and the legend
+
+
+def test_a_short_battery_is_named_with_both_times(site: Site) -> None:
+    code, output = site.of(SHORT_BATTERY).power()
+    assert code == 1
+    assert lines(output, "too short") == ["pve1 needs 4m10s to stop, the battery gives 3m00s."]
+
+
+def test_a_window_that_polling_decides_is_not_safe() -> None:
+    forecast = sites.forecast(HEALTHY.setup())
+    close = forecast.outlook.windows[0].model_copy(update={"close_calls": ("pve1",)})
+    told = forecast.outlook.model_copy(update={"windows": (close,)})
+    assert forecast.model_copy(update={"outlook": told}).verdict == "unproven"
+
+
+def test_a_site_that_does_not_answer_is_unproven(site: Site) -> None:
+    def nobody() -> None:
+        raise Unreachable("no route to host")
+
+    site.of(HEALTHY).hosts = nobody
+    with pytest.raises(Unproven, match="no route to host"):
+        site.power()
+
+
+@pytest.mark.parametrize("key", ["battery.runtime", "battery.runtime.low"])
+@pytest.mark.parametrize("value", ["65535", "-1", "0", None])
+def test_a_wrong_number_of_the_ups_never_ends_in_a_promise(
+    site: Site, key: str, value: str | None
+) -> None:
+    home = Home(values={key: value})
+    code, output = site.of(home).power("--json", "out.json", "--svg", "out.svg")
+    assert code == 3, output
+    assert output.startswith("UNPROVEN")
+    assert all(it.endswith("the battery gives an unknown time.") for it in lines(output, "battery"))
+    assert sum("low_battery_lasts" in line for line in lines(output, "unproven")) == 1
+    assert "18h12m" not in output + (site.path / "out.svg").read_text()
+    needs = json.loads((site.path / "out.json").read_text())["needs"]
+    assert [need["gives_s"] for need in needs] == [None] * len(sites.NODES)
+    assert isinstance(ending("battery_outlasts_the_shutdown", home), Unproven)
+    assert not any(isinstance(ending(check, home), Found) for check in OURS)
+
+
+@pytest.mark.parametrize("check", OURS)
+def test_a_check_is_red_for_its_own_cause_with_a_fix_and_sources(check: str) -> None:
+    assert ending(check, HEALTHY) is None
+    found = ending(check, RED[check])
+    assert isinstance(found, Found)
+    assert found.fix
+    assert any("ssh nas1: upsc ups: battery.runtime" in line for line in found.evidence)
+    assert any("ssh pve1: journalctl" in line for line in found.evidence)
+    assert [other for other in OURS if isinstance(ending(other, RED[check]), Found)] == [check]
+
+
+def test_a_nas_that_goes_last_is_quiet() -> None:
+    assert ending("nas_stops_after_its_clients", sites.NAS_LAST) is None
+
+
+@pytest.mark.parametrize(
+    ("home", "verdict"),
+    [(replace(HEALTHY, cycles_on_mains=None), "unproven"), (DEAD_WINDOW, "fail")],
+)
+def test_verify_warns_and_keeps_its_go(site: Site, home: Home, verdict: str) -> None:
+    """No host shows whether a UPS cycles on mains, so every site begins with that unproven."""
+    found = site.of(home).findings()
+    assert {it.check: it.verdict for it in found if it.verdict != "pass"} == {
+        "power_failure_has_no_dead_window": verdict
+    }
+    assert {it.harms for it in found} == {("cold-start",)}
+    inventory, today = load(site.path / "home.yaml"), datetime.now(UTC).date()
+    for act in (None, parse_act("cold-start", inventory), parse_act("reboot:pve1", inventory)):
+        assert decide(found, act, inventory, today).word == "go"
+    assert not (site.path / "reports/power").exists()
+
+
+def test_stop_times_of_drills_count(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def measured(name: str, drills: Path) -> dict[str, Observed[float]]:
+        assert (name, drills.absolute()) == ("home", site.path / "old/drills")
+        return {"pve2": Observed(source="drill 7", value=400.0)}
+
+    monkeypatch.setattr("blackstart.cli.power.measured_stops", measured)
+    monkeypatch.setattr("blackstart.reports.drill.earlier.measured_stops", measured)
+    _, output = site.of(HEALTHY).power("--drills", "old/drills")
+    assert lines(output, "too short")[0].startswith("pve2 needs 6m57s")
+    found = {it.check: it for it in site.findings("--drills=old/drills")}
+    assert any("(drill 7)" in line for line in found["battery_outlasts_the_shutdown"].evidence)
+
+
+def test_a_site_without_a_ups_hears_nothing_and_is_not_read(site: Site) -> None:
+    site.of(DEAD_WINDOW).power()
+    site.of(HEALTHY, ups=False).hosts = pytest.fail
+    assert all(it.not_applicable for it in site.findings("--keep-forecast"))
+    assert not any("power failure" in page for page in site.pages())
+    code, output = site.power()
+    assert (code, output.count("\n")) == (3, 1)
+    assert output.startswith("home: the inventory declares no UPS")
+
+
+@pytest.mark.parametrize("way", ["power", "--keep-forecast", "--alluredir=reports/results"])
+def test_the_pages_have_the_picture_and_the_shortest_history(site: Site, way: str) -> None:
+    site.of(DEAD_WINDOW)
+    _ = site.power() if way == "power" else site.findings(way)
+    for page in site.pages():
+        assert "power failure on home: 1 dead window" in page
+        assert '<svg class="power"' in page
+        assert "The shortest history that leaves something off: mains fail, " in page
+        assert "http" not in page.replace("http-equiv", "")
+    assert len([*site.path.glob("reports/results/*.svg")]) == way.startswith("--alluredir")
+
+
+ANSWERS = """
+import pytest
+from blackstart.model.readiness import Readiness
+from tests.unit.power_sites import DEAD_WINDOW
+
+@pytest.fixture(scope="session")
+def looks():
+    return {"hosts": DEAD_WINDOW.hosts(), "readiness": Readiness()}
+"""
+
+
+def test_verify_prints_the_window_and_keeps_it_beside_its_drills(tmp_path: Path) -> None:
+    (tmp_path / "checks").mkdir()
+    shutil.copy(CHECKS / "test_power_histories.py", tmp_path / "checks")
+    (tmp_path / "conftest.py").write_text(ANSWERS + FEW)
+    (tmp_path / "lab.yaml").write_text(json.dumps(DEAD_WINDOW.document()))
+    done = Checkout(tmp_path).verify("--before", "cold-start", "--drills", "old/drills")
+    assert done.returncode == 0, done.stdout + done.stderr
+    (warning,) = lines(done.stdout, "warning")
+    assert warning.startswith("#1 power_failure_has_no_dead_window [home]: Mains back between 25m")
+    assert "fix: on nas1, pve1 and pve2 set POWEROFF_WAIT" in done.stdout
+    assert (tmp_path / "old/power/home.json").exists()
+
+
+def test_a_damaged_file_is_no_forecast(site: Site) -> None:
+    site.of(HEALTHY).power()
+    (site.path / "reports/power/home.json").write_text("{")
+    assert all("home.json cannot be read" in page for page in site.pages())
+
+
+def test_an_unproven_window_does_not_look_safe() -> None:
+    svg = svg_file(sites.forecast(replace(HEALTHY, cycles_on_mains=None).setup()))
+    assert (svg.count('class="doubt"'), svg.count('class="dead"')) == (len(sites.NODES) + 1, 1)
+
+
+def test_names_stay_text() -> None:
+    forecast = sites.forecast(DEAD_WINDOW.setup())
+    svg = svg_file(forecast.model_copy(update={"site": ODD, "machines": {ODD: None}}))
+    assert "<script" not in svg
+    assert "$x$" in "".join(ElementTree.fromstring(svg).itertext())
+
+
+def test_a_long_wait_on_battery_leaves_room_for_the_shutdown() -> None:
+    axis = Axis([3000.0, 3010.0, 3100.0])
+    assert axis.x(3100.0) - axis.x(3000.0) > 2 * axis.x(3000.0)
+    assert len(axis.breaks) == 1
+    even = Axis([100.0, 200.0])
+    assert (even.x(200.0), even.breaks) == (2 * even.x(100.0), [])
