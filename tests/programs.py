@@ -109,7 +109,7 @@ def fetch(programs: Iterable[str]) -> None:
     (home / "bin").mkdir(parents=True, exist_ok=True)
     tree = Path(tempfile.mkdtemp(dir=home, prefix="tree-"))
     try:
-        _unpack(" ".join((PACKAGES | LARGE)[it] for it in programs).split(), tree)
+        unpack(" ".join((PACKAGES | LARGE)[it] for it in programs).split(), tree)
         (tree / "passwd").write_text(
             Path("/etc/passwd").read_text() + "sshd:x:64998:65534::/run/sshd:/usr/sbin/nologin\n"
         )
@@ -121,7 +121,7 @@ def fetch(programs: Iterable[str]) -> None:
         raise
 
 
-def _unpack(packages: Iterable[str], tree: Path) -> None:
+def unpack(packages: Iterable[str], tree: Path) -> None:
     """Have apt-get choose and download as if it installed them.
 
     By the lists of packages that this computer has; by new ones where these are missing or old.

@@ -329,7 +329,8 @@ class _Outlook:
         histories += [(FAIL, low, steps(mains_return, it)) for it in quick]
         boots = sorted(it.boot_s for it in plan.machines.values())
         delay_s = max(it.on_delay_s for it in plan.supplies.values())
-        pauses = {2.0, 10.0, boots[0] // 2, boots[0] + 10, boots[-1] + 10, boots[-1] + delay_s + 60}
+        pauses = {2.0, 10.0, delay_s + 5, boots[0] // 2, boots[0] + 10, boots[-1] + 10}
+        pauses |= {boots[-1] + delay_s + 10, boots[-1] + delay_s + 120}
         firsts: list[History] = [
             (FAIL, low, steps(mains_return, it)) for it in _spread(quick, MOMENTS)
         ]

@@ -19,8 +19,8 @@ def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL
 
     Nobody knows when the programs poll: with ``phase`` 0 every shutdown comes as early as it can,
     with 1 as late. A step ``while_stopping`` or ``once_dark`` counts from the step before it if its
-    machine is stopping, or the outlets of any UPS are off, by then; otherwise from when that next
-    comes about.
+    machine has begun to stop and has not started again, or the outlets of any UPS are off, by then;
+    otherwise from when that next comes about.
 
     Raises ``ValueError`` for a site without a UPS, for steps that cannot follow each other, and for
     a step that waits for something that never happens.

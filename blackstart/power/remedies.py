@@ -420,15 +420,12 @@ class Remedies:
                 break
             steps.pop(step.key, None)
             steps[step.key] = step
-        chosen = enough or list(steps.values())
-        fix = "; ".join(it.text for it in chosen)
-        if not enough:
-            fix = "; ".join(filter(None, [fix, "no change of settings was found that is enough"]))
+        fix = "; ".join(it.text for it in enough)
         return Loss(
             cause=harm.cause,
             why=CAUSES[harm.cause].format(name=name, other=harm.other),
-            fix=fix,
-            edits=tuple(edit for it in chosen for edit in it.edits),
+            fix=fix or "no change of settings was found that prevents it",
+            edits=tuple(edit for it in enough for edit in it.edits),
         )
 
     def losses(

@@ -25,6 +25,8 @@ IDLE_LOGIN_S = 60.0
 """upsd keeps the login of a client that has gone silent for so long."""
 APCUPSD_CONFIRMS_S = 5.0
 """apcupsd acts when the battery has been low, or its server lost, for so long."""
+APCUPSD_FAST_POLL_S = 1.0
+"""On battery apcupsd polls so often, whatever POLLTIME says."""
 APCUPSD_KILLPOWER_S = 10.0
 """``apccontrol killpower`` sleeps so long before it gives the order."""
 RECHARGE_S = 3600.0
@@ -146,7 +148,7 @@ class _Ups:
         self.forced = plan.forced
         self.dark_until = 0.0
         # An event carries the count that it was made under, and is void once that has moved on.
-        self.drain = self.order = 0
+        self.drain = 0
 
 
 class _Machine:
@@ -158,7 +160,7 @@ class _Machine:
         self.state = "running"
         self.life = self.rounds = 0
         self.was_off = self.refused = self.flag = self.parked = self.restarted = False
-        self.rebooted = False
+        self.rebooted = self.has_stopped = False
         self.reason = ""
         self.hangs_on: _Machine | None = None
         self.left_at = self.due_at = 0.0
@@ -229,7 +231,8 @@ class _Site:
             return
         self.awaited = step = self.steps[self.done]
         if step.while_stopping is not None:
-            ready = self.machines[step.while_stopping].state == "stopping"
+            machine = self.machines[step.while_stopping]
+            ready = machine.has_stopped
         else:
             ready = not step.once_dark or any(it.dark for it in self.supplies.values())
         if ready:
@@ -247,7 +250,8 @@ class _Site:
             self.mains_return()
         else:
             for ups in self.supplies.values():
-                ups.left_s = min(ups.left_s - (self.now - ups.since), ups.plan.low_s)
+                self.settle(ups)
+                ups.left_s = min(ups.left_s, ups.plan.low_s)
                 self.discharge(ups)
         self.done += 1
         self.next_step()
@@ -263,13 +267,13 @@ class _Site:
                 self.tell(monitor)
 
     def mains_return(self) -> None:
+        for ups in self.supplies.values():
+            self.settle(ups)
         self.mains = True
         self.log.append((self.now, "mains", "on"))
         for ups in self.supplies.values():
             self.log.append((self.now, ups.row, "mains"))
-            ups.left_s = max(ups.left_s - (self.now - ups.since), 0.0)
             ups.low = False
-            ups.drain += 1
             self.plan_to_light(ups)
             for monitor in ups.monitors:
                 self.tell(monitor)
@@ -277,9 +281,17 @@ class _Site:
 
     # A UPS
 
+    def settle(self, ups: _Ups) -> None:
+        """Take what was used from the battery; with its outlets off a UPS uses nothing."""
+        if not self.mains and not ups.dark:
+            ups.left_s = max(ups.left_s - (self.now - ups.since), 0.0)
+        ups.drain += 1
+
     def discharge(self, ups: _Ups) -> None:
         ups.since = self.now
         ups.drain += 1
+        if ups.dark and ups.left_s > ups.plan.low_s:
+            return
         self.later(max(ups.left_s - ups.plan.low_s, 0.0), self.runs_low, ups, ups.drain)
         if not self.patient:
             self.later(max(ups.left_s, 0.0), self.runs_empty, ups, ups.drain)
@@ -305,20 +317,20 @@ class _Site:
             ups.dropped = True
         elif not self.patient:
             ups.ordered = True
-            self.later(ups.plan.off_delay_s, self.cut_is_due, ups, ups.order)
+            self.later(ups.plan.off_delay_s, self.cut_is_due, ups, None)
 
-    def cut_is_due(self, ups: _Ups, order: int) -> None:
-        if order != ups.order:
-            return
+    def cut_is_due(self, ups: _Ups, _: None) -> None:
+        ups.ordered = False
         if self.mains and not ups.plan.cycles_on_mains:
-            ups.ordered, ups.dropped = False, True
-        else:
-            ups.dark_until = self.now - ups.plan.off_delay_s + ups.plan.on_delay_s
+            ups.dropped = True
+            return
+        ups.dark_until = self.now - ups.plan.off_delay_s + ups.plan.on_delay_s
+        if not ups.dark:
             self.outlets_off(ups, ordered=True)
 
     def outlets_off(self, ups: _Ups, *, ordered: bool) -> None:
-        ups.dark, ups.ordered, ups.dropped = True, False, False
-        ups.order += 1
+        self.settle(ups)
+        ups.dark, ups.dropped = True, False
         self.log.append((self.now, ups.row, "dark"))
         self.power_goes(ups.fed, ordered=ordered)
         if self.awaited and self.awaited.once_dark:
@@ -373,7 +385,7 @@ class _Site:
         self.network_changes()
 
     def boot(self, machine: _Machine) -> None:
-        machine.refused = machine.flag = False
+        machine.refused = machine.flag = machine.has_stopped = False
         machine.restarted, machine.reason = True, ""
         self.enter(machine, "booting")
         self.later(machine.plan.boot_s, self.booted, machine, machine.life)
@@ -396,6 +408,7 @@ class _Site:
 
     def stop(self, machine: _Machine) -> None:
         self.enter(machine, "stopping")
+        machine.has_stopped = True
         machine.left_at, machine.due_at = self.now, self.now + machine.plan.stop_s
         self.later(machine.plan.stop_s, self.stopped, machine, machine.life)
         for ups in machine.serves:
@@ -640,7 +653,7 @@ class _Site:
         ups, plan = monitor.ups, monitor.plan
         if ups is not feed:
             return Harm("other-ups", ups.name)
-        if machine.hangs_on:
+        if machine.hangs_on and not (machine.restarted and machine.hangs_on.state == "booting"):
             return self.why_hanging(machine, machine.hangs_on)
         if machine.state == "running" and not monitor.alive:
             return Harm("fsd-stays" if plan.stops else "shutdown-does-nothing", machine.name)

@@ -14,7 +14,15 @@ from typing import Any, NamedTuple
 
 from blackstart.model.observed import Observed, lost
 from blackstart.model.power_setup import Machine, Monitor, PowerSetup
-from blackstart.power.rules import MachinePlan, MonitorPlan, Plan, Run, TimerPlan, UpsPlan
+from blackstart.power.rules import (
+    APCUPSD_FAST_POLL_S,
+    MachinePlan,
+    MonitorPlan,
+    Plan,
+    Run,
+    TimerPlan,
+    UpsPlan,
+)
 
 FOREVER_S = 1e7
 """The upper extreme of a time that is not known."""
@@ -76,10 +84,9 @@ _OF_MONITOR = {
         "shutdown hook", (True, False), "make its files on {host} readable for the inventory's user"
     ),
 }
-_NUT_ONLY = {"host_sync_s", "final_delay_s", "dead_time_s"}
+_NUT_ONLY = {"alert_poll_s", "host_sync_s", "final_delay_s", "dead_time_s"}
 _APCUPSD = {
     "poll_s": "polling period",
-    "alert_poll_s": "polling period on battery",
     "final_delay_s": "delay of the shutdown",
 }
 _TIMER = _time("timer", 300.0, "give it in whole seconds in upssched.conf on {host}")
@@ -257,6 +264,7 @@ class Possible:
             hasty = (TimerPlan(0.0, "stop", cancelled=False),) if own["monitor"] == "hasty" else ()
             return MonitorPlan(supply, primary=bool(served), timers=hasty)
         nut = monitor.program == "nut"
+        own = {"alert_poll_s": APCUPSD_FAST_POLL_S, **own}
         timers = (
             TimerPlan(own[f"timer {number}"], own.get(f"action {number}", it.action), it.cancelled)
             for number, it in enumerate(monitor.timers)

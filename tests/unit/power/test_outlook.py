@@ -1,0 +1,199 @@
+"""``outlook`` finds the dead windows, and agrees with ``play`` on a thousand random histories."""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Any
+
+import pytest
+
+from blackstart.model.power_history import in_words, mains_fail, mains_return
+from blackstart.model.power_outlook import Edge, PowerOutlook
+from blackstart.model.power_setup import PowerSetup
+from blackstart.power.outlook import outlook
+from blackstart.power.play import play
+from blackstart.power.remedies import apply
+from tests.unit.power.sites import UNSEEN, random_history, random_site, site, timer
+
+DEAF = {"cycles_on_mains": False}
+
+
+def test_a_site_without_a_ups_has_no_outlook() -> None:
+    assert outlook(PowerSetup(supplies={}, machines={})) == PowerOutlook()
+
+
+def test_a_healthy_site_is_quiet() -> None:
+    ahead = outlook(site())
+    assert [str(it) for it in ahead.windows] == [
+        "Mains back at any time: everything runs again by itself."
+    ]
+    assert (ahead.shortest, ahead.early_cuts, ahead.nas_first) == (None, (), ())
+    assert not any(it.short or it.unproven for it in ahead.needs)
+    assert 800 <= ahead.searched <= 1300
+    assert [it.state for it in ahead.course if it.who == "pve1"] == ["stopping", "off", "dark"]
+    runtime = ahead.numbers[0]
+    assert (runtime.of, runtime.value, runtime.source) == ("ups/ups", "10m00s", "test")
+
+
+def test_the_dead_window_is_from_fsd_to_the_cut() -> None:
+    ahead = outlook(site(ups=DEAF))
+    before, dead, after = ahead.windows
+    assert str(dead) == (
+        "Mains back between 5m04s and 6m31s after they fail: nas1, pve1 and pve2 stay off until "
+        "somebody presses a button."
+    )
+    assert (dead.start, dead.end) == (Edge(at_s=303.5, margin_s=3.5), Edge(at_s=391, margin_s=6))
+    assert [it.alarming for it in (before, dead, after)] == [False, True, False]
+    assert ahead.shortest
+    assert in_words(ahead.shortest.history) == "mains fail, mains return 5m47s later"
+    assert not outlook(apply(site(ups=DEAF), dead.lost["pve1"].edits)).shortest
+    assert PowerOutlook.model_validate_json(ahead.model_dump_json()).windows[1].start == dead.start
+
+
+@pytest.mark.parametrize("changes", [{"supply": None, "watches": None}, {"watches": None}], ids=str)
+def test_a_machine_that_nothing_protects_is_no_alarm(changes: dict[str, Any]) -> None:
+    ahead = outlook(site(pc=changes))
+    assert list(ahead.windows[-1].hard_cut) == ["pc"]
+    assert not any(it.alarming for it in ahead.windows)
+
+
+def test_a_stop_time_is_held_against_the_battery() -> None:
+    ahead = outlook(site(ups={"low_s": 180}, pve1={"stop_s": 233}))
+    (need,) = (it for it in ahead.needs if it.short)
+    assert str(need) == "pve1 needs 4m10s to stop, the battery gives 3m00s."
+    assert "override.battery.runtime.low = 300" in need.fix
+
+
+def test_after_a_timer_the_rest_of_the_battery_counts() -> None:
+    ahead = outlook(site(nas1={"timers": (timer(60, "force"),)}))
+    assert {it.gives_s for it in ahead.needs} == {540}
+
+
+def test_a_cut_before_a_secondary_is_down() -> None:
+    (race,) = outlook(site(pc={"stop_s": 100})).early_cuts
+    assert (race.machine, race.other, race.late_s) == ("pc", "ups", 20)
+    assert "on nas1 set FINALDELAY" in race.fix
+    (race,) = outlook(site(pc={"stop_s": UNSEEN})).early_cuts
+    assert (race.late_s, race.fix) == (None, "")
+    assert "nodes.pc.stop_budget" in race.unproven
+
+
+def test_a_nas_that_goes_before_its_clients() -> None:
+    races = outlook(site(nas1={"final_delay_s": 5})).nas_first
+    assert [(it.machine, it.other, it.late_s) for it in races] == [
+        ("pve1", "nas1", 15),
+        ("pve2", "nas1", 15),
+    ]
+
+
+def test_an_end_that_polling_decides_is_a_close_call() -> None:
+    assert outlook(site(ups={"low_s": 73})).windows[-1].close_calls == ("nas1",)
+
+
+def test_a_loss_is_found_without_a_runtime() -> None:
+    shortest = outlook(site(ups={"runtime_s": UNSEEN, **DEAF})).shortest
+    assert shortest
+    assert [it.what for it in shortest.history] == ["mains-fail", "battery-low", "mains-return"]
+    assert list(shortest.outcome.lost) == ["nas1", "pve1", "pve2"]
+
+
+def test_a_loss_that_needs_a_second_failure_is_found() -> None:
+    ahead = outlook(random_site(Random(227)))
+    assert not any(it.lost for it in ahead.windows)
+    assert ahead.shortest
+    assert [it.what for it in ahead.shortest.history].count("mains-fail") == 2
+
+
+@pytest.mark.parametrize("wrong", [65535, -1, 0, None, float("nan"), UNSEEN], ids=repr)
+@pytest.mark.parametrize("field", ["runtime_s", "low_s", "off_delay_s"])
+def test_a_wrong_number_ends_in_no_promise(field: str, wrong: Any) -> None:
+    setup = site(ups={field: wrong, **DEAF}, pc={"supply": None, "watches": None})
+    ahead = outlook(setup)
+    (number,) = (it for it in ahead.numbers if it.missing)
+    assert number.value is None
+    for seconds in (400, 599):
+        played = play(setup, (mains_fail(), mains_return(after_s=seconds)))
+        for told in (played, ahead.window_at(seconds)):
+            assert told.unproven == dict.fromkeys(("nas1", "pve1", "pve2"), number.missing)
+            assert (list(told.lost), list(told.hard_cut)) == ([], ["pc"])
+    if field != "off_delay_s":
+        assert all(it.gives_s is None and it.unproven for it in ahead.needs)
+    assert [it.state for it in ahead.course if it.who == "pve1"][-1] == "unknown"
+
+
+def _ends(told: Any) -> tuple[Any, ...]:
+    harms = ({name: it.cause for name, it in kind.items()} for kind in (told.lost, told.hard_cut))
+    return *harms, set(told.unproven)
+
+
+def _hide(setup: PowerSetup, dice: Random) -> PowerSetup:
+    """The same site, of which up to three numbers or flags were not read."""
+    data = setup.model_dump()
+    machines = data["machines"].values()
+    parts = [
+        *data["supplies"].values(),
+        *machines,
+        *filter(None, (it["monitor"] for it in machines)),
+    ]
+    facts = [it for part in parts for it in part.values() if isinstance(it, dict) and "error" in it]
+    for fact in dice.sample(facts, dice.randint(1, 3)):
+        fact.update(value=None, error="not read")
+    return PowerSetup.model_validate(data)
+
+
+def test_in_a_thousand_histories_every_fix_works() -> None:
+    fixes = 0
+    for seed in range(1000):
+        dice = Random(seed)
+        setup, history = random_site(dice), random_history(dice)
+        outcome = play(setup, history)
+        assert not outcome.unproven, seed
+        for kind in ("lost", "hard_cut"):
+            for name, loss in list(getattr(outcome, kind).items())[:1]:
+                assert name not in getattr(play(apply(setup, loss.edits), history), kind), seed
+                fixes += 1
+    assert fixes > 500
+
+
+def test_what_is_told_of_a_half_known_site_is_true_of_the_real_one() -> None:
+    told = 0
+    for seed in range(200):
+        dice = Random(seed)
+        setup, history = random_site(dice), random_history(dice)
+        real, guessed = play(setup, history), play(_hide(setup, dice), history)
+        for name in setup.machines.keys() - guessed.unproven.keys():
+            assert (name in guessed.lost) == (name in real.lost), seed
+            assert (name in guessed.hard_cut) == (name in real.hard_cut), seed
+            told += 1
+    assert told > 400
+
+
+@pytest.mark.parametrize("seed", range(18))
+def test_the_outlook_agrees_with_play(seed: int) -> None:
+    dice = Random(seed)
+    setup = random_site(dice) if seed % 3 else _hide(random_site(dice), dice)
+    ahead = outlook(setup)
+    moments = [dice.uniform(0.1, 1600) for _ in range(8)]
+    for window in ahead.windows:
+        moments += [window.example[-1].after_s, window.start.at_s + 0.1]
+        moments += [window.end.at_s - 0.1] if window.end else []
+    for seconds in moments:
+        played = play(setup, (mains_fail(), mains_return(after_s=seconds)))
+        assert _ends(played) == _ends(ahead.window_at(seconds)), seconds
+    if ahead.shortest:
+        assert play(setup, ahead.shortest.history) == ahead.shortest.outcome
+        assert ahead.shortest.outcome.lost
+    else:
+        assert not any(it.lost for it in ahead.windows)
+
+
+@pytest.mark.parametrize(
+    "setup", [site(ups=DEAF), site(pve2={"timers": (timer(60, "stop"),)})], ids=["UPS", "timer"]
+)
+def test_beyond_its_margin_an_edge_holds_however_the_programs_poll(setup: PowerSetup) -> None:
+    ahead = outlook(setup)
+    for edge in (it.start for it in ahead.windows[1:]):
+        for seconds in (edge.at_s - edge.margin_s - 0.1, edge.at_s + edge.margin_s + 0.1):
+            for phase in (0, 0.25, 0.75, 1):
+                played = play(setup, (mains_fail(), mains_return(after_s=seconds)), phase)
+                assert _ends(played) == _ends(ahead.window_at(seconds))

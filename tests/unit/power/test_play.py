@@ -1,0 +1,413 @@
+"""``play`` follows the rules of NUT and apcupsd, names causes, and its fixes work."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+
+from blackstart.model.power_history import (
+    Loss,
+    Outcome,
+    PowerStep,
+    battery_low,
+    mains_fail,
+    mains_return,
+)
+from blackstart.model.power_setup import PowerSetup
+from blackstart.power.play import play
+from blackstart.power.remedies import CAUSES, apply
+from tests.unit.power.sites import UNSEEN, machine, site, timer, ups
+from tests.unit.power.twelve import RECORDED, SLACK_S, differences, histories
+
+History = tuple[PowerStep, ...]
+ALL = ("nas1", "pve1", "pve2")
+DEAF = {"cycles_on_mains": False}
+EARLY = (mains_fail(), battery_low(after_s=10), mains_return(while_stopping="pve1"))
+APCUPSD = {"program": "apcupsd", "version": "3.14.14", "final_delay_s": 0, "mounts_from": ()}
+
+
+def back(seconds: float) -> History:
+    return mains_fail(), mains_return(after_s=seconds)
+
+
+def row(outcome: Outcome, who: str) -> list[tuple[float, str]]:
+    return [(it.at_s, it.state) for it in outcome.changes if it.who == who]
+
+
+def when(outcome: Outcome, who: str, state: str) -> list[float]:
+    return [at_s for at_s, it in row(outcome, who) if it == state]
+
+
+def causes(losses: Mapping[str, Loss]) -> dict[str, str]:
+    return {name: it.cause for name, it in losses.items()}
+
+
+def is_well(outcome: Outcome) -> bool:
+    return not (outcome.lost or outcome.hard_cut or outcome.unproven)
+
+
+def test_a_clean_cycle_returns_by_itself() -> None:
+    outcome = play(site(), back(1000))
+    assert is_well(outcome)
+    returns = [(391, "dark"), (1000, "booting"), (1040, "running")]
+    assert row(outcome, "pve1") == [(311, "stopping"), (331, "off"), *returns]
+    assert row(outcome, "nas1") == [(351, "stopping"), (371, "off"), *returns]
+    assert row(outcome, "ups/ups") == [
+        *[(0, "battery"), (300, "low"), (303.5, "forced"), (371, "ordered"), (391, "dark")],
+        *[(1000, "mains"), (1000, "lit")],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("seconds", "stopped", "lost_if_deaf"),
+    [
+        (100, False, False),
+        (302, False, False),
+        (305, True, True),
+        (380, True, True),
+        (395, True, False),
+    ],
+    ids=["on battery", "low, before FSD", "from FSD to the hook", "off delay", "outlets off"],
+)
+def test_the_mains_return_in_each_stage(seconds: float, stopped: bool, lost_if_deaf: bool) -> None:
+    good, deaf = play(site(), back(seconds)), play(site(ups=DEAF), back(seconds))
+    assert is_well(good)
+    assert when(good, "pve2", "booting") == [401] * stopped, "the on delay counts from the order"
+    assert causes(deaf.lost) == dict.fromkeys(ALL * lost_if_deaf, "ignores-cut-on-mains")
+
+
+def test_the_phase_spans_what_polling_allows() -> None:
+    stops = [when(play(site(), back(999), it), "pve1", "stopping") for it in (0, 1)]
+    assert stops == [[305], [317]]
+    assert play(site(ups=DEAF), back(302), 0).lost
+    assert not play(site(ups=DEAF), back(306), 1).lost
+
+
+def test_a_secondary_without_a_primary_goes_alone_after_hostsync() -> None:
+    setup = site(nas1={"primary": False})
+    assert when(play(setup, back(999)), "pve1", "stopping") == [303.5 + 20 + 5]
+    assert not row(play(setup, back(315)), "pve1"), "it calms down"
+
+
+@pytest.mark.parametrize(("version", "at_s"), [("2.8.0", [351]), ("2.8.1", []), ("2.8.5", [359])])
+def test_a_secondary_that_stays_logged_in_holds_the_primary(
+    version: str, at_s: list[float]
+) -> None:
+    setup = site(pve1={"stays_logged_in": True, "version": version})
+    assert when(play(setup, back(999)), "nas1", "stopping") == at_s, "2.8.1 may go either way"
+
+
+@pytest.mark.parametrize(
+    ("version", "after_s"), [("2.8.0", 22.5), ("2.8.1", 7.5), ("2.8.2", 7.5), ("2.8.3", 22.5)]
+)
+def test_a_server_that_is_lost_on_battery_counts_as_empty(version: str, after_s: float) -> None:
+    outcome = play(
+        site(every={"version": version}, nas1={"timers": (timer(60, "stop"),)}), back(200)
+    )
+    assert when(outcome, "pve1", "stopping") == [63.5 + after_s]
+
+
+def test_a_server_that_is_lost_on_mains_stops_nothing() -> None:
+    outcome = play(site(nas1={"supply": None}), back(500))
+    assert not row(outcome, "pve1")
+    assert causes(outcome.hard_cut) == {"nas1": "no-ups"}
+
+
+def test_a_timer_is_cancelled_only_if_it_says_so() -> None:
+    for cancelled in (True, False):
+        setup = site(pve2={"timers": (timer(60, "stop", cancelled=cancelled),)})
+        assert bool(play(setup, back(30)).lost) != cancelled
+
+
+def test_a_secondary_that_reboots_into_fsd_stops_again_until_upsd_has_restarted() -> None:
+    setup = site(ups=DEAF, every={"reboots_after_s": 20, "boot_s": 10}, nas1={"final_delay_s": 90})
+    outcome = play(setup, EARLY)
+    assert when(outcome, "pve1", "stopping") == [21, 76]
+    assert is_well(outcome)
+
+
+def test_an_unmount_hangs_until_the_nas_is_back() -> None:
+    setup = site(ups=DEAF, every={"reboots_after_s": 60}, nas1={"final_delay_s": 5})
+    outcome = play(setup, EARLY)
+    assert when(outcome, "pve1", "waiting") == when(outcome, "nas1", "running") == [146]
+    assert is_well(outcome)
+
+
+def test_last_state_starts_a_machine_that_was_still_waiting() -> None:
+    assert is_well(play(site(pve2={"restore_policy": "LastState", "reboots_after_s": 80}), EARLY))
+
+
+def test_the_battery_is_used_up_over_several_failures() -> None:
+    outcome = play(site(), (*back(200), mains_fail(after_s=100), mains_return(after_s=400)))
+    assert when(outcome, "ups/ups", "low") == [400]
+
+
+def test_the_battery_is_not_used_while_the_outlets_are_off() -> None:
+    assert is_well(play(site(), (*back(5000), mains_fail(after_s=100), mains_return(after_s=400))))
+
+
+def test_apcupsd_confirms_the_low_battery_and_waits_for_nobody() -> None:
+    outcome = play(site(every=APCUPSD), back(999))
+    assert when(outcome, "nas1", "stopping") == when(outcome, "pve1", "stopping") == [306.5]
+    assert when(outcome, "ups/ups", "ordered") == [336.5]
+
+
+def _two_supplies() -> PowerSetup:
+    setup = site(pve2={"supply": "other"}, pc={"supply": "other", "watches": None})
+    supplies = {**setup.supplies, "other": ups(host="pc", runtime_s=3000)}
+    return setup.model_copy(update={"supplies": supplies})
+
+
+AGAIN = (*back(999), mains_fail(after_s=10), mains_return(after_s=500))
+LOSSES: list[tuple[str, str, PowerSetup, History, str]] = [
+    (
+        "ignores-cut-on-mains",
+        "pve1",
+        site(ups=DEAF),
+        EARLY,
+        "on nas1, pve1 and pve2 set POWEROFF_WAIT=65 in /etc/nut/nut.conf",
+    ),
+    (
+        "ignores-cut-on-mains",
+        "pve1",
+        site(ups=DEAF, pve1={"runs_hook": False}),
+        EARLY,
+        "on pve1 also install nut-server",
+    ),
+    (
+        "ignores-cut-on-mains",
+        "pve1",
+        site(ups=DEAF, every=APCUPSD),
+        EARLY,
+        "/etc/apcupsd/powerfail && sleep 60",
+    ),
+    (
+        "ignores-cut-on-mains",
+        "pve1",
+        site(ups=DEAF, nas1={"stop_s": 99}),
+        EARLY,
+        "will be booting when the outlets go off",
+    ),
+    (
+        "wait-too-long",
+        "nas1",
+        site(ups=DEAF, every={"reboots_after_s": 90}),
+        EARLY,
+        "POWEROFF_WAIT=65",
+    ),
+    (
+        "no-cut-order",
+        "pve1",
+        site(nas1={"runs_hook": False}),
+        EARLY,
+        "on nas1 set POWERDOWNFLAG /etc/killpower",
+    ),
+    (
+        "firmware-remembers-off",
+        "pve2",
+        site(pve2={"restore_policy": "LastState"}),
+        back(999),
+        "firmware of pve2",
+    ),
+    (
+        "firmware-stays-off",
+        "pve2",
+        site(pve2={"restore_policy": "AlwaysOff"}),
+        back(999),
+        "firmware of pve2",
+    ),
+    (
+        "timer-stops-alone",
+        "pve2",
+        site(pve2={"timers": (timer(60, "stop"),)}),
+        back(99),
+        "on pve2 remove the START-TIMER",
+    ),
+    (
+        "timer-stops-alone",
+        "pve2",
+        site(pve2={"timers": (timer(60, "force"),)}),
+        back(99),
+        "on pve2 remove the START-TIMER",
+    ),
+    (
+        "timer-stops-alone",
+        "nas1",
+        site(nas1={"timers": (timer(60, "stop"),)}),
+        back(99),
+        "run upsmon -c fsd",
+    ),
+    (
+        "shutdown-does-nothing",
+        "pve1",
+        site(nas1={"stops": False}),
+        EARLY,
+        "on nas1 set SHUTDOWNCMD",
+    ),
+    (
+        "fsd-stays",
+        "pve1",
+        site(nas1={"stops": False}, pve1={"reboots_after_s": 30}),
+        EARLY,
+        "on nas1 set SHUTDOWNCMD",
+    ),
+    ("fsd-stays", "pve1", site(ups={"forced": True}), back(5), "systemctl restart nut-server"),
+    ("stops-alone", "pve1", site(nas1={"watches": None}), back(400), "on nas1 install nut-client"),
+    ("other-ups", "pve2", _two_supplies(), back(999), "plug pve2 into a battery outlet of UPS ups"),
+    (
+        "server-hangs",
+        "pve2",
+        site(nas1={"mounts_from": ("pve1",)}, pve1={"mounts_from": ()}),
+        EARLY,
+        "on pve1 set FINALDELAY",
+    ),
+]
+CUTS: list[tuple[str, str, PowerSetup, History, str]] = [
+    ("no-ups", "pve2", site(pve2={"supply": None}), back(5), "plug pve2 into"),
+    (
+        "no-monitor",
+        "pc",
+        site(pc={"watches": None}),
+        back(999),
+        "MONITOR ups@nas1 1 USER PASSWORD secondary",
+    ),
+    ("network-not-on-ups", "pve1", site({"switch": None}), back(999), "plug switch into"),
+    ("server-gone", "pve1", site(nas1={"supply": None}), back(999), "plug nas1 into"),
+    (
+        "nas-goes-first",
+        "pve1",
+        site(nas1={"final_delay_s": 5}),
+        back(999),
+        "on nas1 set FINALDELAY 35",
+    ),
+    ("cut-before-down", "pc", site(pc={"stop_s": 100}), back(999), "on nas1 set FINALDELAY 75"),
+    (
+        "battery-too-short",
+        "nas1",
+        site(ups={"low_s": 60}),
+        back(999),
+        "override.battery.runtime.low = 120",
+    ),
+    ("battery-too-short", "nas1", site(ups={"low_s": 20}, every=APCUPSD), back(999), "MINUTES 1"),
+    (
+        "battery-too-short",
+        "nas1",
+        site(ups={"low_s": 60, "runtime_s": 70}),
+        back(999),
+        "a battery that lasts 3 minutes",
+    ),
+    ("flat-battery", "nas1", site(ups={"low_s": 120}), AGAIN, "battery.charge.restart"),
+    (
+        "reboots-too-early",
+        "pve1",
+        site(pve1={"reboots_after_s": 30}),
+        back(999),
+        "on pve1 set POWEROFF_WAIT=85",
+    ),
+]
+
+
+@pytest.mark.parametrize(
+    ("kind", "cause", "name", "setup", "history", "words"),
+    [
+        pytest.param(kind, *it, id=f"{it[0]} {it[1]}")
+        for kind, cases in (("lost", LOSSES), ("hard_cut", CUTS))
+        for it in cases
+    ],
+)
+def test_each_cause_has_a_fix_that_works(  # noqa: PLR0917
+    kind: str, cause: str, name: str, setup: PowerSetup, history: History, words: str
+) -> None:
+    loss = getattr(play(setup, history), kind)[name]
+    assert loss.cause == cause
+    assert words in loss.fix
+    assert loss.expected == (cause in {"no-ups", "no-monitor"})
+    if words.startswith(("on pve2 remove", "plug", "systemctl")):
+        assert ";" not in loss.fix, "one step is enough"
+    fixed = play(apply(setup, loss.edits), history)
+    assert name not in {*fixed.lost, *fixed.hard_cut, *fixed.unproven}
+
+
+def test_every_cause_is_shown() -> None:
+    assert {it[0] for it in LOSSES + CUTS} == set(CAUSES)
+
+
+def test_the_wait_that_is_advised_does_not_spoil_a_long_outage() -> None:
+    fixed = apply(site(ups=DEAF), play(site(ups=DEAF), EARLY).lost["pve1"].edits)
+    assert all(is_well(play(fixed, back(999), phase)) for phase in (0, 0.5, 1))
+
+
+def test_a_flag_that_is_not_known_matters_only_where_it_decides() -> None:
+    unknown = {"cycles_on_mains": UNSEEN}
+    outcome = play(site(ups=unknown), EARLY)
+    assert (tuple(outcome.unproven), outcome.lost) == (ALL, {})
+    assert "declare power.supplies.ups.cycles_on_mains" in outcome.unproven["pve1"]
+    assert row(outcome, "pve1") == [(21, "stopping"), (41, "off"), (101, "unknown")]
+    assert is_well(play(site(ups=unknown), back(999)))
+    assert is_well(play(site(ups=unknown, every={"reboots_after_s": 65}), EARLY))
+    assert tuple(play(site(ups=unknown, nas1={"runs_hook": False}), EARLY).lost) == ALL
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"stop_s": UNSEEN},
+        {"restore_policy": UNSEEN},
+        {"restore_policy": "Sometimes"},
+        {"stops": UNSEEN},
+        {"final_delay_s": UNSEEN},
+        {"watches": None, "unread": "pc was not read"},
+    ],
+    ids=str,
+)
+def test_what_is_unknown_of_one_machine_leaves_the_others_proven(changes: dict[str, Any]) -> None:
+    outcome = play(site(pc=changes, pve2={"restore_policy": "LastState"}), back(999))
+    assert (list(outcome.unproven), list(outcome.lost)) == (["pc"], ["pve2"])
+    assert " of pc is not known" in outcome.unproven["pc"]
+
+
+def test_a_timer_whose_script_is_not_understood_is_played_every_way() -> None:
+    setup = site(pve2={"timers": (timer(60, "unknown"),)})
+    assert is_well(play(setup, back(30)))
+    assert list(play(setup, back(99)).unproven) == ["pve2"]
+
+
+def test_a_server_that_is_not_a_node_is_not_trusted() -> None:
+    setup = PowerSetup(supplies={"ups": ups(host="10.0.0.9")}, machines={"pc": machine()})
+    outcome = play(setup, back(400))
+    assert "10.0.0.9 is not a node" in outcome.unproven["pc"]
+    assert {it.who for it in outcome.changes} == {"mains", "ups/ups", "pc"}
+
+
+@pytest.mark.parametrize(
+    ("setup", "history", "message"),
+    [
+        (site(pve1={"stops": False}), EARLY, r"step 3 \(.*\) never happens: pve1 never begins"),
+        (site(), (*back(5), mains_fail(once_dark=True), mains_return()), "outlets never go off"),
+        (site(), (mains_fail(), mains_return(while_stopping="pve9")), "does not have"),
+        (site(), (mains_fail(),), "ends with mains_return"),
+        (PowerSetup(supplies={}, machines={}), back(5), "no UPS"),
+    ],
+)
+def test_a_history_that_cannot_be_played_is_refused(
+    setup: PowerSetup, history: History, message: str
+) -> None:
+    with pytest.raises(ValueError, match=message):
+        play(setup, history)
+
+
+@pytest.mark.parametrize("version", ["2.8.0", "2.8.1"])
+@pytest.mark.parametrize("name", histories("2.8.0"))
+def test_the_real_programs_did_the_same(version: str, name: str) -> None:
+    """``tox -e bench -- nut_histories --record`` plays them again."""
+    seen = json.loads((RECORDED / f"nut-{version}.json").read_text())[name]
+    assert differences(*histories(version)[name], seen)[1] <= SLACK_S
+
+
+def test_the_recordings_tell_the_two_releases_apart() -> None:
+    name = "the server goes on battery"
+    seen = json.loads((RECORDED / "nut-2.8.1.json").read_text())[name]
+    assert differences(*histories("2.8.0")[name], seen)[1] > 5
