@@ -52,8 +52,8 @@ def test_controller_answers(machine: str, readiness: Readiness, inventory: Inven
 def test_power_returns_by_itself(machine: str, readiness: Readiness, inventory: Inventory) -> None:
     """After a power cut the machine starts without a person (Redfish, PowerRestorePolicy).
 
-    Notes: ``AlwaysOn`` passes. So does ``LastState``, unless a ``ups`` is declared: it shuts
-    machines down first, and off is then the state that is restored. Otherwise the owner's dated
+    Notes: ``AlwaysOn`` passes. So does ``LastState``, unless the machine has a declared UPS: that
+    shuts it down first, and off is then the state that is restored. Otherwise the owner's dated
     ``power_returns`` counts, which also covers a halt for a keyboard or a fan.
     """
     node = inventory.nodes[machine]
@@ -62,7 +62,11 @@ def test_power_returns_by_itself(machine: str, readiness: Readiness, inventory: 
     policy = asked.restore_policy if asked is not None else None
     if policy is not None and policy.known:
         # A UPS shuts machines down in order, so the state to restore is then off.
-        wanted = ("AlwaysOn",) if inventory.ups is not None else ("AlwaysOn", "LastState")
+        shut_down = any(
+            not supply.feeds or machine in (supply.host, *supply.secondaries)
+            for supply in inventory.supplies.values()
+        )
+        wanted = ("AlwaysOn",) if shut_down else ("AlwaysOn", "LastState")
         expect(
             value_of(policy) in wanted,
             f"{machine} would stay off: its policy is {value_of(policy)}"

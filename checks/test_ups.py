@@ -1,6 +1,7 @@
-"""Would a host stay up once the power is back?
+"""Would a host shut down for its UPS, come back with the power, and stay up?
 
-Reads upsmon.conf and ``upsc``.
+Reads the files of NUT and apcupsd, the shutdown hooks, ``upsc``, ``upscmd -l``, ``apcaccess`` and
+``ethtool``. No order is sent to a UPS.
 """
 
 from __future__ import annotations
@@ -9,10 +10,90 @@ import pytest
 
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
 from blackstart.errors import Unproven
+from blackstart.model.cause import only_root
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_power import HostPower, UpsSoftware
+from blackstart.model.inventory import Inventory
+from blackstart.power.readings import CYBERPOWER_STEP_S, Readings, number
+from blackstart.power.setup import (
+    PowerSite,
+    hook_obstacle,
+    machine_called,
+    nut_containers,
+    poweroff_wait_s,
+)
 
 pytestmark = pytest.mark.check
+power_failure = pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 
 MONITORS = ("nut-monitor.service", "nut-client.service", "upsmon.service")
+RESTART = "systemctl restart nut-monitor.service"
+HOOK_LIMIT_S = 90
+"""systemd ends its shutdown hooks after this time (systemd-shutdown(8))."""
+RESERVE_PERCENT = 50
+RETURN_WITHOUT_MAINS = ("OR500", "VALUE600", "CP1500EPFCLCD", "CP1500EPFLCD")
+"""CyberPower models that are reported to switch on after ``ondelay``, with or without mains."""
+
+
+def running(facts: HostBootFacts, *units: str) -> bool:
+    """Whether a unit whose name begins like one of these is active."""
+    return any(it.name.startswith(units) and it.active == "active" for it in value_of(facts.units))
+
+
+def power_of(host: str, host_boots: HostBoots) -> HostPower:
+    """A host's UPS software. Files that only root may read do not count while none of it runs."""
+    facts = boot_facts(host_boots, host)
+    if facts.power.because == only_root(host) and not running(facts, "nut-", "upsmon", "apcupsd"):
+        pytest.skip(f"no UPS software runs ({facts.units.source})")
+    return value_of(facts.power)
+
+
+def monitor_on(host: str, host_boots: HostBoots) -> UpsSoftware:
+    """The UPS monitor that runs on a host. Skips the check without one."""
+    monitor = power_of(host, host_boots).monitor
+    if monitor is None:
+        pytest.skip(f"no UPS monitor runs ({host_boots[host].power.source})")
+    return monitor
+
+
+def cabled_to(host: str, host_boots: HostBoots, inventory: Inventory) -> dict[str, Readings]:
+    """What each UPS with its driver on this host says, by its name. Skips the check without one."""
+    monitor, site = monitor_on(host, host_boots), PowerSite.of(inventory, host_boots)
+    own = {
+        watched.name: site.readings(label)
+        for label, watched in site.obeyed[host].items()
+        if watched.name in monitor.drivers
+    }
+    if not own:
+        pytest.skip(f"no UPS is cabled to it ({host_boots[host].power.source})")
+    if silent := [name for name, readings in own.items() if not readings.values]:
+        raise Unproven(f"{own[silent[0]].asked}: no answer")
+    return own
+
+
+def machines_woken(waker: str, site: PowerSite) -> dict[str, str]:
+    """The machine behind each target of a host's wakers; empty for one that is not of the site."""
+    macs = {card.mac: name for name, it in site.hosts.items() for card in it.cards.value or ()}
+    for name, facts in site.hosts.items():
+        macs |= {card.mac: name for card in (facts.power.value or HostPower()).cards}
+    machines = {*site.inventory.nodes, *site.inventory.guests}
+    named = {
+        target: macs.get(target) or machine_called(target, waker, site.inventory, site.hosts)
+        for it in (site.hosts[waker].power.value or HostPower()).wakers
+        for target in it.targets
+    }
+    return {target: name if name in machines else "" for target, name in named.items()}
+
+
+def is_woken(host: str, site: PowerSite) -> bool:
+    """Whether another host sends it a Wake-on-LAN packet after a power failure."""
+    return any(host in machines_woken(it, site).values() for it in site.hosts if it != host)
+
+
+def reboots_itself(facts: HostBootFacts, monitor: UpsSoftware) -> bool:
+    """Whether its hook reboots it after a shutdown that the monitor has begun."""
+    wait_s = poweroff_wait_s(monitor)
+    return wait_s is not None and wait_s < HOOK_LIMIT_S and not hook_obstacle(facts, monitor)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -20,8 +101,8 @@ def test_ups_orders_no_shutdown(host: str, host_boots: HostBoots) -> None:
     """No UPS server that this host obeys keeps a forced shutdown (``FSD``). NUT clears it only when
     the server restarts; until then each client that boots goes down again.
 
-    Notes: Also fails for a primary with other clients that stays up after ordering a shutdown. Not
-    checked: the timers of the UPS; a guard of drills asks whether it is on mains.
+    Notes: Also fails for a primary with other clients that stays up after ordering a shutdown. A
+    guard of drills asks whether the UPS is on mains.
     """
     facts = boot_facts(host_boots, host)
     runs = any(it.name in MONITORS and it.active == "active" for it in value_of(facts.units))
@@ -47,3 +128,444 @@ def test_ups_orders_no_shutdown(host: str, host_boots: HostBoots) -> None:
     )
     if silent := [it.name for it in monitored if not it.status]:
         raise Unproven(f"{facts.ups.source}: no status of {', '.join(silent)}")
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_reboot_leaves_the_ups_outlets_on(host: str, host_boots: HostBoots) -> None:
+    """A plain reboot or poweroff of the host with the UPS's cable does not cut the power of
+    everything on that UPS.
+
+    Notes: The shutdown hook orders the cut when it finds a flag that was never deleted, and on
+    Debian at every shutdown while nut.conf has ``MODE=none`` and ups.conf names a UPS.
+    """
+    facts = boot_facts(host_boots, host)
+    if facts.power.because == only_root(host) and (
+        running(facts, *MONITORS, "apcupsd")
+        or not any(it.name.startswith("nut-driver@") for it in value_of(facts.units))
+    ):
+        # A monitor deletes the flag when it starts, and does not start with MODE=none.
+        pytest.skip(f"its monitor runs, or it has no UPS driver ({facts.units.source})")
+    cabled = [it for it in value_of(facts.power).software if it.drivers]
+    if not cabled:
+        pytest.skip(f"no UPS is cabled to it ({facts.power.source})")
+    for software in cabled:
+        folder = software.directory
+        expect(
+            not software.cut_at_poweroff,
+            f"its next reboot would cut the outlets of the UPS: {software.cut_at_poweroff}",
+            evidence=(
+                facts.power.source,
+                *(f"ssh {host}: {it.path}" for it in software.hooks or ()),
+            ),
+            fix=f"write MODE=standalone (with clients: netserver) into {folder}/nut.conf, or, if "
+            f"the UPS is not used here, comment out its section in {folder}/ups.conf"
+            if software.cuts_without_a_flag
+            else f"rm {software.flag}",
+            harms=("cold-start", f"reboot:{host}"),
+        )
+
+
+@power_failure
+def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
+    """A UPS monitor that is set up runs, and its shutdown command powers the host off.
+
+    Notes: Follows SHUTDOWNCMD into a shell script. A host on which NUT is only installed is left
+    alone.
+    """
+    power, source = power_of(host, host_boots), host_boots[host].power.source
+    for software in power.software if power.monitor is None else ():
+        mode = software.settings.get("MODE")
+        serves = bool(software.drivers) and mode in ("standalone", "netserver")
+        expect(
+            not (serves or (software.watched and mode == "netclient")),
+            "NUT is set up, but no monitor would shut it down before the battery is empty",
+            evidence=source,
+            fix=RESTART
+            if software.watched
+            else f"write a MONITOR line for its UPS into {software.monitor_file}; then {RESTART}",
+        )
+    monitor = monitor_on(host, host_boots)
+    evidence, command = f"ssh {host}: {monitor.monitor_file}", monitor.shutdown_command
+    expect(
+        monitor.shutdown_action != "nothing",
+        f'its shutdown command "{command}" does not stop it: it runs until its power is gone',
+        evidence=evidence,
+        fix=f'write SHUTDOWNCMD "/sbin/shutdown -h +0" into {monitor.monitor_file}; then {RESTART}'
+        if monitor.program == "nut"
+        else f"remove `exit 99` from {command}",
+    )
+    if monitor.shutdown_action != "stop":
+        raise Unproven(f'{evidence}: it is not clear whether "{command}" powers it off')
+
+
+@power_failure
+def test_ups_is_told_to_cut_its_outlets(host: str, host_boots: HostBoots) -> None:
+    """The host with the UPS's cable orders the cut at the end of its shutdown. Machines that were
+    shut down start again only when their power has been away.
+
+    Notes: Needs a primary monitor outside a container, POWERDOWNFLAG, and a hook that can still
+    read both. Not checked: whether the driver gets at the device that late.
+    """
+    facts, monitor = boot_facts(host_boots, host), power_of(host, host_boots).monitor
+    stay_off = "machines stay off if the mains return before the battery is empty"
+    on_the_host = "run NUT on the machine that has the cable, outside a container"
+    if monitor is None or not monitor.drivers:
+        value_of(facts.docker)
+        inside = nut_containers(facts)
+        expect(
+            not inside,
+            f"the UPS is driven from the container {', '.join(inside)}, which is gone before the "
+            f"cut can be ordered: {stay_off}",
+            evidence=facts.docker.source,
+            fix=on_the_host,
+        )
+        pytest.skip(f"no monitor with a cabled UPS runs ({facts.power.source})")
+    file, contained = monitor.monitor_file, value_of(facts.container)
+    value_of(facts.mounted)
+    why = hook_obstacle(facts, monitor)
+    own = [it for it in monitor.watched if it.name in monitor.drivers]
+    package = "nut-server" if monitor.program == "nut" else "apcupsd"
+    if contained:
+        fix = on_the_host
+    elif not monitor.flag:
+        fix = f"write POWERDOWNFLAG /etc/killpower into {file}; then {RESTART}"
+    elif monitor.hooks is not None and not any(hook.cuts for hook in monitor.hooks):
+        why = "no shutdown hook gives the order"
+        fix = f"install the package {package} again, which has the hook (Debian: apt-get install "
+        fix += f"--reinstall {package})"
+    elif why:
+        fix = f"keep {monitor.flag} and {monitor.directory} on the root file system; on an "
+        fix += "appliance, install its maker's update"
+    elif left_out := [it.name for it in own if monitor.drivers[it.name].get("sdorder") == "-1"]:
+        why = f"{left_out[0]} has sdorder = -1"
+        fix = f"remove that line from {monitor.directory}/ups.conf"
+    else:
+        why = "" if all(it.primary for it in own) else "its own monitor is a secondary"
+        fix = f"write primary into its MONITOR line in {file}, and `upsmon primary` for that user "
+        fix += f"into upsd.users; then systemctl restart nut-server.service; {RESTART}"
+    expect(
+        not why,
+        f"no orderly cut of the outlets follows a shutdown, because {why}: {stay_off}",
+        evidence=(f"ssh {host}: {file}", facts.power.source),
+        fix=fix,
+    )
+    if monitor.hooks is None:
+        raise Unproven(f"{facts.power.source}: without systemd its shutdown scripts are not read")
+
+
+@power_failure
+def test_host_returns_when_the_mains_return_early(
+    host: str, host_boots: HostBoots, inventory: Inventory
+) -> None:
+    """Where the UPS is known to ignore the order to cut once the mains are back, the host reboots
+    by itself (``POWEROFF_WAIT``) or is woken by another.
+
+    Notes: Known means: it lacks ``shutdown.return``, or ``cycles_on_mains: false`` is declared.
+    Also fails for a ``POWEROFF_WAIT`` of 90 s or more, which systemd cuts short.
+    """
+    facts, monitor = boot_facts(host_boots, host), monitor_on(host, host_boots)
+    site, file = PowerSite.of(inventory, host_boots), f"{monitor.directory}/nut.conf"
+    label, watched = next(iter(site.obeyed[host].items()))
+    cycles, wait_s = site.cycles_on_mains(label), poweroff_wait_s(monitor)
+    if cycles.value or reboots_itself(facts, monitor) or is_woken(host, site):
+        return
+    off_s = site.readings(label).real_delay("offdelay").value or 0
+    fix = f"write POWEROFF_WAIT=60 into {file}"
+    if obstacle := hook_obstacle(facts, monitor):
+        fix += f"; that takes the hook of nut-server and POWERDOWNFLAG ({obstacle})"
+    if monitor.program != "nut" or facts.container.value or off_s >= 60:
+        fix = "let a machine that stays up on the UPS wake it (Wake-on-LAN) once the mains are back"
+    expect(
+        wait_s is None or wait_s < HOOK_LIMIT_S,
+        f"POWEROFF_WAIT is {wait_s or 0:g} s, but systemd ends the hook after {HOOK_LIMIT_S} s and "
+        "powers off: it never reboots",
+        evidence=f"ssh {host}: {file}",
+        fix=fix,
+    )
+    expect(
+        cycles.value is None,
+        f"it stays off if the mains return while it shuts down: the UPS {label} does not cycle its "
+        "outlets then",
+        evidence=(cycles.source, facts.power.source),
+        fix=f"{fix}; if you have seen that the UPS does cycle, declare cycles_on_mains: true"
+        if site.supplies[label].cycles_on_mains is None
+        else fix,
+    )
+    if monitor.program == "nut" and watched.commands is None:
+        raise Unproven(f"{cycles.source}: no answer")
+    pytest.skip(f"the UPS {label} is not known to ignore the order ({cycles.source})")
+
+
+@power_failure
+def test_no_battery_timer_stops_a_host_alone(
+    host: str, host_boots: HostBoots, inventory: Inventory
+) -> None:
+    """No timer shuts the host down without the primary knowing. If the mains return before the
+    battery is low, the outlets are never cut, and the host stays off.
+
+    Notes: Reads upssched.conf and the branch of its CMDSCRIPT, and TIMEOUT of apcupsd. A host that
+    another one wakes passes. Also fails for a timer that the return of the mains does not cancel.
+    """
+    facts, monitor = boot_facts(host_boots, host), monitor_on(host, host_boots)
+    primary = any(it.primary for it in monitor.watched)
+    woken = is_woken(host, PowerSite.of(inventory, host_boots))
+    for timer in (it for it in monitor.timers if it.action in ("force", "stop")):
+        evidence = tuple(f"ssh {host}: {path}" for path in (timer.file, timer.script) if path)
+        returns = timer.action == "force" and (primary or reboots_itself(facts, monitor))
+        after = "" if timer.after_s is None else f" after {timer.after_s:g} s"
+        if monitor.program != "nut":
+            fix = f"write TIMEOUT 0 into {timer.file}; then systemctl restart apcupsd.service"
+        elif primary:
+            fix = f"let {timer.script} run `upsmon -c fsd` for {timer.name} instead"
+        else:
+            fix = f"remove the lines of {timer.name} from {timer.file}; to stop everything early, "
+            fix += "give the primary a timer that runs `upsmon -c fsd`"
+        expect(
+            returns or woken,
+            f"the timer {timer.name} stops it alone{after} on battery: it stays off if the mains "
+            "return before the battery is low",
+            evidence=evidence,
+            fix=fix,
+        )
+        expect(
+            timer.cancelled,
+            f"the timer {timer.name} shuts it down{after} even if the mains are back by then",
+            evidence=evidence,
+            fix=f"write AT ONLINE * CANCEL-TIMER {timer.name} into {timer.file}, and NOTIFYFLAG "
+            f"ONLINE SYSLOG+EXEC into {monitor.monitor_file}; then {RESTART}",
+        )
+    if unclear := [it for it in monitor.timers if it.action == "unknown" and not woken]:
+        timer = unclear[0]
+        raise Unproven(f"ssh {host}: it is not clear what {timer.script} does for {timer.name}")
+
+
+@power_failure
+def test_ups_delays_bring_the_power_back(
+    host: str, host_boots: HostBoots, inventory: Inventory
+) -> None:
+    """The UPS is set to cut its outlets after a delay, and to switch them on again with the mains.
+
+    Notes: CyberPower rounds delays down to minutes, and some of its models switch on after
+    ``ondelay`` without mains. Other UPS of usbhid-ups need an ``ondelay`` above ``offdelay``.
+    """
+    for name, ups in cabled_to(host, host_boots, inventory).items():
+        off_s, on_s = ups.delay("offdelay").value, ups.delay("ondelay").value
+        model = ups.values.get("ups.model", "").upper().replace(" ", "")
+        first_order = ups.options.get("sdcommands", "").partition(",")[0].strip()
+        cyberpower = ups.is_cyberpower
+        impatient = cyberpower and any(known in model for known in RETURN_WITHOUT_MAINS)
+        later_s = 0 if impatient else (off_s or 20) + (CYBERPOWER_STEP_S if cyberpower else 10)
+        if ups.options.get("ondelay") == "-1":
+            wrong, change = "stays off after the cut: ondelay is -1", f"write ondelay = {later_s:g}"
+        elif "stayoff" in ups.options or first_order == "shutdown.stayoff":
+            wrong = "is told to stay off after the cut"
+            change = f"remove {'stayoff' if 'stayoff' in ups.options else 'sdcommands'}"
+        elif cyberpower and off_s is not None and off_s < CYBERPOWER_STEP_S:
+            wrong = f"cuts at once: CyberPower rounds offdelay, {off_s:g} s, down to minutes"
+            change = f"write offdelay = 60 and ondelay = {0 if impatient else 120}"
+        elif impatient and on_s is not None and on_s >= CYBERPOWER_STEP_S:
+            wrong = f"switches on after ondelay, {on_s:g} s, even without mains"
+            change = "write ondelay = 0"
+        elif ups.driver == "usbhid-ups" and not cyberpower and off_s and on_s and on_s <= off_s:
+            wrong = f"may stay off: ondelay, {on_s:g} s, is not above offdelay, {off_s:g} s"
+            change = f"write ondelay = {later_s:g}"
+        else:
+            continue
+        expect(
+            False,
+            f"the UPS {name} {wrong}",
+            evidence=(ups.file, ups.asked),
+            fix=f"in [{name}] of {ups.file.partition(': ')[2]} {change}; then systemctl restart "
+            f"nut-driver@{name}.service",
+        )
+
+
+@power_failure
+def test_battery_has_a_reserve_when_hosts_start(
+    host: str, host_boots: HostBoots, inventory: Inventory
+) -> None:
+    """Hosts do not boot on an empty battery, where a second failure of the mains cuts them hard.
+
+    Notes: The UPS recharges first (``battery.charge.restart``, RETPCT), or the shutdown begins
+    early: by a timer of the primary, or at half of the charge.
+    """
+    monitor = monitor_on(host, host_boots)
+    for name, ups in cabled_to(host, host_boots, inventory).items():
+        if ups.apcupsd:
+            level = ups.options.get("BATTERYLEVEL")
+            fix = f"write BATTERYLEVEL {RESERVE_PERCENT} into {monitor.monitor_file}; then "
+            fix += "systemctl restart apcupsd.service"
+        else:
+            cosmetic = "override.battery.charge.low" in ups.options and not ups.ignores_own_low
+            level = None if cosmetic else ups.values.get("battery.charge.low")
+            fix = f"in [{name}] of {monitor.directory}/ups.conf write ignorelb and "
+            fix += f"override.battery.charge.low = {RESERVE_PERCENT}; then systemctl restart "
+            fix += f"nut-driver@{name}.service"
+            if "battery.charge.restart" in ups.values:
+                fix = (
+                    f"upsrw -s battery.charge.restart=30 {name} (it asks for a user of upsd.users)"
+                )
+            elif not ups.positive("battery.charge", most=100).known:
+                fix = "give upssched a timer that runs `upsmon -c fsd` after a few minutes"
+        early = RESERVE_PERCENT <= (number(level) or 0) <= 100
+        expect(
+            ups.restart_charge.known or early or any(it.action == "force" for it in monitor.timers),
+            f"the UPS {name} is drained before the shutdown, and does not recharge before it "
+            "switches on: a second outage cuts the hosts while they boot",
+            evidence=ups.restart_charge.source,
+            fix=fix,
+        )
+
+
+@power_failure
+def test_ups_false_alarm_stops_no_host(host: str, host_boots: HostBoots) -> None:
+    """A self-test or a stray flag of the UPS does not shut the host down while the mains are there.
+    The outlets may then never cycle.
+
+    Notes: NUT 2.8.1 (Debian 13) needs ``OFFDURATION -1``, or it takes the ``OFF`` of a self-test
+    for a failure. upssched must not shut down at ``LOWBATT`` without reading ``ups.status``.
+    """
+    monitor = monitor_on(host, host_boots)
+    if monitor.program != "nut":
+        pytest.skip(f"its monitor is apcupsd ({host_boots[host].power.source})")
+    file = f"{monitor.directory}/upssched.conf"
+    expect(
+        not monitor.stops_when_low,
+        "upssched shuts it down at LOWBATT even on mains, where some UPS report that for a moment",
+        evidence=f"ssh {host}: {file}",
+        fix=f"remove the line AT LOWBATT ... {monitor.stops_when_low} from {file}: upsmon shuts "
+        "down by itself when the UPS is low and on battery",
+    )
+    if not monitor.version:
+        raise Unproven(f"ssh {host}: upsc -V does not tell the version of NUT")
+    expect(
+        monitor.version != "2.8.1" or monitor.settings.get("OFFDURATION", "").startswith("-"),
+        "upsmon 2.8.1 shuts it down if the UPS reports OFF for a moment, as some do in a self-test",
+        evidence=(f"ssh {host}: {monitor.monitor_file}", f"ssh {host}: upsc -V"),
+        fix=f"write OFFDURATION -1 into {monitor.monitor_file}; then {RESTART}",
+    )
+
+
+@power_failure
+def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
+    """Each machine that ``power:`` puts on a UPS monitors that one, as its primary or secondary."""
+    power, source = power_of(host, host_boots), host_boots[host].power.source
+    site = PowerSite.of(inventory, host_boots)
+    declared = {label: it for label, it in site.supplies.items() if it.feeds}
+    obeyed = site.obeyed.get(host, {})
+    named = {
+        label
+        for label, it in declared.items()
+        if host in (site.server_of(label), *it.feeds, *it.secondaries)
+    }
+    if not declared or not (named or obeyed):
+        pytest.skip(f"the inventory's `power:` does not concern it ({source})")
+    file = power.monitor.monitor_file if power.monitor is not None else ""
+    for label in sorted(named | {*obeyed}):
+        supply, watched, key = site.supplies[label], obeyed.get(label), f"power.supplies.{label}"
+        evidence, server = (f"inventory: {key}", source), site.server_of(label)
+        if watched is None:
+            if power.monitor is None and nut_containers(host_boots[host]):
+                raise Unproven(f"{source}: NUT runs in a container, which is not read")
+            # A machine may have its cable to one UPS and serve another.
+            expect(
+                bool(obeyed) and host not in (*supply.feeds, *supply.secondaries),
+                f"it is declared on the UPS {label}, and no monitor shuts it down for that one",
+                evidence=evidence,
+                fix=f"set up its UPS monitor for {supply.name} on {supply.host}, or correct {key}",
+            )
+        elif label not in declared:
+            expect(
+                label in inventory.supplies,
+                f"it shuts down for {supply.name} on {supply.host}, which is not declared",
+                evidence=("inventory: power.supplies", source),
+                fix=f"add that UPS to power.supplies, or correct {file}",
+            )
+        else:
+            role = "primary" if watched.primary else "secondary"
+            expect(
+                host == server if watched.primary else host in supply.secondaries,
+                f"it is a {role} of the UPS {label}, and is not declared so",
+                evidence=evidence,
+                fix=f"correct {key}, or its role in {file}",
+            )
+            expect(
+                host in supply.feeds or host not in inventory.nodes,
+                f"it shuts down for the UPS {label}, which does not feed it: no cut restarts it",
+                evidence=evidence,
+                fix=f"plug it into that UPS, and add it to {key}.feeds",
+            )
+
+
+@power_failure
+def test_ups_server_is_reached_on_battery(
+    host: str, host_boots: HostBoots, inventory: Inventory
+) -> None:
+    """The switches and routers between a secondary and its UPS server hang on a UPS. Otherwise the
+    last thing it hears is "on mains", and it runs until the battery is empty.
+
+    Notes: Judges the devices that ``power.network`` declares.
+    """
+    monitor_on(host, host_boots)
+    site = PowerSite.of(inventory, host_boots)
+    guest = inventory.guests.get(host)
+    near = {host, *inventory.guests_of(host), *((guest.node,) if guest else ())}
+    servers = sorted({site.server_of(label) for label in site.obeyed[host]} - near)
+    devices = inventory.power.network if inventory.power is not None else ()
+    if not servers or not devices:
+        pytest.skip("its UPS server is on the same machine, or power.network names no device")
+    dark = [device for device in devices if site.declared_feed(device) is None]
+    expect(
+        not dark,
+        f"no UPS feeds {', '.join(dark)}: it would not hear from {', '.join(servers)} that the "
+        "mains have failed, and would run until the battery is empty",
+        evidence=("inventory: power.network", host_boots[host].power.source),
+        fix=f"plug {', '.join(dark)} into a UPS and add it to that supply's feeds; a device that "
+        "is not between the machines does not belong in power.network",
+    )
+
+
+@power_failure
+def test_wake_on_lan_reaches_its_hosts(
+    host: str, host_boots: HostBoots, inventory: Inventory
+) -> None:
+    """Machines that this host wakes after a power failure have their card armed (``Wake-on: g``),
+    and wolnut, which forgets whom to wake when it restarts, hangs on a UPS.
+
+    Notes: Finds wolnut's config.yaml in a folder ``wolnut`` of /etc, /opt, /srv or a home, and MAC
+    addresses in scripts that call wakeonlan or etherwake. Not checked: the firmware's setting.
+    """
+    wakers, source = power_of(host, host_boots).wakers, host_boots[host].power.source
+    if not wakers:
+        pytest.skip(f"it wakes no machine after a power failure ({source})")
+    site = PowerSite.of(inventory, host_boots)
+    evidence = tuple(f"ssh {host}: {it.file}" for it in wakers)
+    node = inventory.guests[host].node if host in inventory.guests else host
+    expect(
+        inventory.power is None
+        or site.feed(node)[0] is not None
+        or not any("wolnut" in it.file for it in wakers),
+        f"no UPS feeds {node}: wolnut restarts with the mains, and has forgotten whom to wake",
+        evidence=(*evidence, "inventory: power.supplies"),
+        fix=f"plug {node} into a UPS, and add it to that supply's feeds",
+    )
+    woken, unseen = machines_woken(host, site), []
+    for name in sorted({*woken.values()} & {*inventory.nodes} - {host}):
+        cards = value_of(boot_facts(host_boots, name).power).cards
+        if not cards:
+            unseen.append(name)
+            continue
+        aimed_at = [it for it in cards if it.mac in woken] or cards
+        expect(
+            any("g" in it.wake_on for it in aimed_at),
+            f"it would wake {name} in vain: Wake-on-LAN is not armed there",
+            evidence=(*evidence, f"ssh {name}: ethtool"),
+            fix=f"on {name}, now and at each boot: ethtool -s {aimed_at[0].name} wol g",
+            touches=(name,),
+        )
+    if unseen:
+        raise Unproven(f"ssh {unseen[0]}: ethtool is missing, or shows no Wake-on of a card")
+    if not all(woken.values()):  # a stranger, unless it is a node whose cards were not read
+        for name in (it for it in inventory.nodes if inventory.ssh_of(it) is not None):
+            value_of(boot_facts(host_boots, name).cards)
+            value_of(host_boots[name].power)

@@ -30,6 +30,9 @@ def compared(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
     if changed:
         yield "# Different addresses; decide which is right:"
         yield from changed
+    if replugged := [*_replugged(found, declared, same)]:
+        yield "# The hosts' UPS monitors differ from `power:`; decide which is right:"
+        yield from replugged
 
 
 def lacks(found: Inventory, declared: Inventory) -> dict[tuple[str, ...], Entries]:
@@ -92,6 +95,15 @@ def _names(site: Inventory, _: Callable[[str], str]) -> Iterator[tuple[object, s
         yield name, name, _plain(body, "addresses")
 
 
+def _supplies(site: Inventory, same: Callable[[str], str]) -> Iterator[tuple[object, str, Entries]]:
+    by_address = {str(body.address): name for name, body in _machines(site).items()}
+    for label, supply in site.supplies.items():
+        host = same(by_address.get(supply.host, supply.host))
+        body = {"host": host, "name": supply.name, "feeds": [*map(same, supply.feeds)]}
+        body |= {"secondaries": [*map(same, supply.secondaries)]} if supply.secondaries else {}
+        yield (host, supply.name), label, body
+
+
 _Of = Callable[[Inventory, Callable[[str], str]], Iterator[tuple[object, str, Entries]]]
 _KINDS: Mapping[tuple[str, ...], _Of] = {
     ("nodes",): _nodes,
@@ -99,6 +111,7 @@ _KINDS: Mapping[tuple[str, ...], _Of] = {
     ("mounts",): _mounts,
     ("dns", "servers"): _servers,
     ("dns", "names"): _names,
+    ("power", "supplies"): _supplies,
 }
 
 
@@ -131,7 +144,8 @@ def _unseen(
     seen = {key for key, _, _ in _KINDS[kind](found, same)}
     for key, name, _ in _KINDS[kind](declared, str):
         if key not in seen:
-            yield f"#   {'.'.join(kind)}.{name}"
+            plain_ups = kind[0] == "power" and not declared.supplies[name].feeds
+            yield "#   ups" if plain_ups else f"#   {'.'.join(kind)}.{name}"
 
 
 def _moved(found: Inventory, declared: Inventory) -> Iterator[str]:
@@ -139,6 +153,24 @@ def _moved(found: Inventory, declared: Inventory) -> Iterator[str]:
     for name, body in _machines(found).items():
         if name in theirs and theirs[name].address != body.address:
             yield f"#   {name}: {body.address} was found, {theirs[name].address} is declared"
+
+
+def _replugged(found: Inventory, declared: Inventory, same: _Names) -> Iterator[str]:
+    """Of each UPS that both have: who obeys it and is not declared so, and the other way round."""
+    actual = {key: body for key, _, body in _supplies(found, same)}
+    read = {same(name) for name in _machines(found) if found.ssh_of(name) is not None}
+    for key, label, body in _supplies(declared, str):
+        if key not in actual or not body["feeds"]:
+            continue
+        obeying, listed = actual[key].get("secondaries", []), body.get("secondaries", [])
+        for name in obeying:
+            if name not in listed:
+                yield f"#   {label}: {name} is its secondary, and is not in `secondaries`"
+            if name in declared.nodes and name not in body["feeds"]:
+                yield f"#   {label}: {name} shuts down for it, and is not in `feeds`"
+        for name in listed:
+            if name in read and name not in obeying:
+                yield f"#   {label}: {name} is in `secondaries`, and was not seen to be one"
 
 
 def _plain(part: Any, *keys: str) -> dict[str, Any]:

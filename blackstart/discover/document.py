@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
-from blackstart.discover import domains, guests, machines, served
+from blackstart.discover import domains, guests, machines, power, served
 from blackstart.discover import members as nodes
 from blackstart.discover.entrance import PROXMOX_PORT, Entrance
 from blackstart.discover.guests import Reserved
@@ -312,6 +312,7 @@ class _Read:
 
     def served(self) -> Iterator[str]:
         yield from served.written(self.placement, self.mounts, self.known)
+        yield from power.written(self.placement, self.known)
 
 
 def _counted(hosts: Hosts) -> str:

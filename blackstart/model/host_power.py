@@ -67,6 +67,9 @@ class UpsSoftware(Record):
     ``flag`` is the file that tells the hook of a power failure, empty without one; ``flag_set``: it
     is there now. ``hooks`` is ``None`` without systemd. ``wrapped``: upsmon is Debian's wrapper,
     which answers every question with yes while ``MODE=none``.
+
+    ``stops_when_low`` names the rule of upssched.conf that shuts down at "battery low" without
+    asking whether the UPS is on battery; empty without one.
     """
 
     program: Literal["nut", "apcupsd"]
@@ -84,6 +87,7 @@ class UpsSoftware(Record):
     hooks: tuple[ShutdownHook, ...] | None = ()
     wrapped: bool = False
     timers: tuple[BatteryTimer, ...] = ()
+    stops_when_low: str = ""
 
     @property
     def monitor_file(self) -> str:

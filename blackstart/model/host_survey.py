@@ -10,6 +10,7 @@ from blackstart.model.guest_tools import Kind as GuestKind
 from blackstart.model.host_boot import FstabLine
 from blackstart.model.host_docker import DockerFacts
 from blackstart.model.host_network import Card, OwnName
+from blackstart.model.host_power import HostPower
 from blackstart.model.host_storage import Mounted
 from blackstart.model.observed import Observed, Record
 
@@ -55,3 +56,4 @@ class HostSurvey(Record):
     exports: Observed[tuple[str, ...]]
     docker: Observed[DockerFacts]
     container: Observed[str]
+    power: Observed[HostPower] = Observed(source="ssh", error="not asked")

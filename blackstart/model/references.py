@@ -328,8 +328,8 @@ def _dangling_power(document: Document) -> Iterator[Problem]:
         path: Path = ("power", "supplies", label)
         host, known = text(supply, "host"), [*nodes, *guests, *devices]
         if host is not None and host not in known and not {".", ":"} & set(host):
-            remedy = f"write the address of another machine, or: {did_you_mean(host, known)}"
-            yield Problem((*path, "host"), f"there is no node, guest or device '{host}'", remedy)
+            what = f"'{host}' is not a node, a guest, a device or the address of another machine"
+            yield Problem((*path, "host"), what, did_you_mean(host, known))
         for index, name in texts(supply, "feeds"):
             if name in guests:
                 what = f"guest '{name}' gets its power from its node"

@@ -87,6 +87,10 @@ class PowerSite:
                 obeyed.setdefault(host, {})[label] = watched
         return cls(inventory, hosts, supplies, obeyed)
 
+    def server_of(self, label: str) -> str:
+        """The host of a supply, by its name in the inventory if it has one."""
+        return machine_called(self.supplies[label].host, "", self.inventory, {})
+
     def declared_feed(self, name: str) -> str | None:
         """The supply that is declared to feed a node or device."""
         return next((label for label, it in self.supplies.items() if name in it.feeds), None)
@@ -112,17 +116,17 @@ class PowerSite:
 
     def readings(self, label: str) -> Readings:
         """What a UPS says, to its primary if possible, and how its driver is set up."""
-        supply = self.supplies[label]
-        server = monitor_of(self.hosts.get(supply.host))
+        supply, primary = self.supplies[label], self.server_of(label)
+        server = monitor_of(self.hosts.get(primary))
         options: Mapping[str, str] = {}
         file = ""
         if server is not None and server.program == "apcupsd":
-            options, file = server.settings, f"ssh {supply.host}: {server.monitor_file}"
+            options, file = server.settings, f"ssh {primary}: {server.monitor_file}"
         elif server is not None and supply.name in server.drivers:
             options = server.drivers[supply.name]
-            file = f"ssh {supply.host}: {server.directory}/ups.conf"
+            file = f"ssh {primary}: {server.directory}/ups.conf"
         asking = [host for host, obeyed in self.obeyed.items() if label in obeyed]
-        asking.sort(key=lambda host: (not self.obeyed[host][label].values, host != supply.host))
+        asking.sort(key=lambda host: (not self.obeyed[host][label].values, host != primary))
         if not asking:
             return Readings(f"upsc {supply.name}@{supply.host}", options=options, file=file)
         watched, software = self.obeyed[asking[0]][label], monitor_of(self.hosts[asking[0]])
@@ -197,7 +201,7 @@ def _supply(site: PowerSite, label: str) -> Supply:
             error = f"{runtime.value:g} s is less than {key}"
             runtime = Observed(source=runtime.source, error=error)
     return Supply(
-        host=machine_called(declared.host, "", site.inventory, {}),
+        host=site.server_of(label),
         name=declared.name,
         runtime_s=runtime,
         low_s=low,
@@ -206,6 +210,7 @@ def _supply(site: PowerSite, label: str) -> Supply:
         on_delay_s=readings.real_delay("ondelay"),
         cycles_on_mains=site.cycles_on_mains(label),
         forced="FSD" in readings.values.get("ups.status", "").split(),
+        waits_for_charge=readings.restart_charge.known,
     )
 
 

@@ -122,8 +122,9 @@ def shown(files: Parts, parts: Parts) -> Mapping[str, Answer]:
     commands = parts.get("upscmd", "load.off shutdown.return").split()
     wake_on = parts.get("wake-on", "g")
     tools = {
-        "upsc": f'[ "$1" != -V ] || exec echo {version}\n'
-        + _answering(_UPSC, parts.get("upsc", "")),
+        "upsc": f'[ "$1" != -V ] || exec echo {version} >&2\n'
+        + f"values() {{\n{_answering(_UPSC, parts.get('upsc', ''))}\n}}\n"
+        + 'if [ -z "$2" ]; then values; else values | sed -n "s/^$2: //p"; fi',
         "upscmd": "exit 1"
         if commands == ["!"]
         else "".join(f"echo '{name} - Does it'\n" for name in commands),

@@ -59,6 +59,7 @@ def plain(name: str, *addresses: str, **more: str) -> dict[str, str]:
         "docker": ABSENT,
         "container": "container ",
         "kinds": "",
+        "power": "",
         "listeners": "00000000:0016",
     }
     return {**said, **more}

@@ -155,6 +155,25 @@ class TestUps:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=seen(status))
         assert answer("ups", asked).because == f"the UPS rack-ups says {status}"
 
+    @pytest.mark.parametrize("status", ["OL", "OB"])
+    def test_each_is_asked_and_a_secondary_asks_a_server_without_a_login(
+        self, tmp_path: Path, status: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        attic = {"host": "192.0.2.99", "name": "ups", "feeds": ["a1"], "secondaries": ["a1"]}
+        both = small_site(ups={"host": "a2", "name": "big"}, power={"supplies": {"attic": attic}})
+        asked = request_for(tmp_path, inventory=both)
+        says = {("a1", "ups@192.0.2.99"): "OL", ("a2", "big"): status}
+        monkeypatch.setattr(type(asked.site.circumstances), "ups", lambda _, *way: seen(says[way]))
+        if status == "OL":
+            assert answer("ups", asked).because == "the UPS attic says OL; the UPS big says OL"
+        else:
+            assert "the UPS big says OB" in refusal("ups", asked)
+
+    def test_one_that_nobody_can_ask(self, tmp_path: Path) -> None:
+        attic = {"host": "192.0.2.99", "name": "ups", "feeds": ["a1"]}
+        asked = request_for(tmp_path, inventory=small_site(power={"supplies": {"attic": attic}}))
+        assert "no login on 192.0.2.99" in refusal("ups", asked)
+
     def test_one_that_cannot_be_read(self, tmp_path: Path) -> None:
         stale = unseen("Error: Data stale")
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=stale)

@@ -10,6 +10,7 @@ from blackstart.collect.host.ups import read_shutdowns
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import Observed, unread
 from blackstart.model.power_setup import PowerSetup
+from blackstart.power.outlook import outlook
 from blackstart.power.setup import setup_of
 from tests.looks.looking import powered
 from tests.looks.power import HOOK, PASSWORD
@@ -248,3 +249,17 @@ def test_a_shutdown_that_did_not_reach_its_end_is_not_measured() -> None:
         for boot, at_s, fields in entries
     )
     assert read_shutdowns(lines) == (62.0,)
+
+
+@pytest.mark.parametrize("wrong", ["65535", "-1", "0", "none"])
+def test_a_wrong_runtime_never_ends_in_a_promise(wrong: str) -> None:
+    nodes = {name: body | {"stop_budget": "10s"} for name, body in document()["nodes"].items()}
+    supply = {"host": "a1", "name": "ups", "feeds": ["a1"], "cycles_on_mains": True}
+    inventory = site(nodes=nodes, power={"supplies": {"ups": supply}})
+
+    def unproven(runtime: str) -> set[str]:
+        hosts = powered({"nut primary": "", "upsc": f"battery.runtime: {runtime}"})["host_boots"]
+        policies = dict.fromkeys(nodes, seen("AlwaysOn"))
+        return {*outlook(setup_of(inventory, hosts, policies)).unproven}
+
+    assert "a1" in unproven(wrong) - unproven("600")

@@ -15,6 +15,7 @@ from blackstart.collect.host.names import BEHIND_STUB, STUB, read_own_name, read
 from blackstart.collect.host.network import read_cards
 from blackstart.collect.host.storage import ETAB, read_exports
 from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.collect.host.ups import read_power
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.hypervisors import DRIVERS
 from blackstart.drivers.sections import Answer, builtin, run
@@ -47,7 +48,7 @@ for file in /proc/net/tcp /proc/net/tcp6; do
 done
 :"""
 _FILES = Subject(lambda _: {}, files={STUB: "all", BEHIND_STUB: "all", FSTAB: "table", ETAB: "all"})
-_SHARED = ("own_name", "cards", "mounted", "docker", "container")
+_SHARED = ("own_name", "cards", "mounted", "docker", "container", "power")
 SECTIONS = (
     builtin("kinds", _KINDS, source="files of hypervisors, k3s and NAS systems"),
     builtin("listeners", _LISTENERS, source="/proc/net/tcp, /proc/net/tcp6"),
@@ -80,6 +81,7 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostSurvey:
         # What the Compose files define now is no part of a first inventory.
         docker=reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))),
         container=reader.fact("container", read_container),
+        power=reader.fact("power", read_power),
     )
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.ups_scripts import (
     SENDS_MESSAGES,
+    Command,
     action_of,
     calls,
     commands_for,
@@ -159,37 +160,51 @@ def _of_nut(said: _Said, directory: str, watched: tuple[WatchedUps, ...]) -> dic
     commands = commands_for(said["command"])
     if said["command-does"] and action_of(commands[:1]) == "unknown":
         commands = (*commands_for(said["command-does"]), *commands[1:])
+    names = {"*", *(it.name for it in watched)}
+    when_low = (
+        timer.name
+        for timer in _scheduled(said, directory, names, "LOWBATT")
+        if timer.after_s == 0 and timer.action in ("force", "stop") and not said["handler-asks"]
+    )
     return {
         "shutdown_command": " ".join(said["command"]),
         "shutdown_action": action_of(commands) if said["running"] else "unknown",
         "shutdown_delay_s": delay_of(commands),
-        "timers": tuple(_timers(said, directory, {"*", *(it.name for it in watched)})),
+        "timers": (*_own_notifier(said, directory), *_scheduled(said, directory, names, "ONBATT")),
+        "stops_when_low": next(when_low, ""),
     }
 
 
-def _timers(said: _Said, directory: str, names: set[str]) -> Iterator[BatteryTimer]:
-    """upssched acts only where NOTIFYCMD runs it and the event has EXEC (upssched(8))."""
-    notified = {event for event, state in _pairs(said["notify"]).items() if state == "on"}
-    notifier, script = "".join(said["notifier"]), "".join(said["handler"])
-    if not notifier or "ONBATT" not in notified:
-        return
-    own = commands_for(said["notifier-does"] or [notifier], "ONBATT")
-    if action_of(own) in ("force", "stop"):
-        # Its own conditions and pauses decide whether and when.
-        file = f"{directory}/upsmon.conf"
+def _notified(said: _Said, event: str) -> tuple[Command, ...]:
+    """What upsmon runs for an event: NOTIFYCMD, if the event has EXEC (upsmon.conf(5))."""
+    if _pairs(said["notify"]).get(event) != "on":
+        return ()
+    return commands_for(said["notifier-does"] or said["notifier"], event)
+
+
+def _own_notifier(said: _Said, directory: str) -> Iterator[BatteryTimer]:
+    """A NOTIFYCMD that shuts down: its own conditions and pauses decide whether and when."""
+    if action_of(_notified(said, "ONBATT")) in ("force", "stop"):
         yield BatteryTimer(
             name="NOTIFYCMD",
             after_s=None,
             action="unknown",
             cancelled=False,
-            file=file,
-            script=notifier,
+            file=f"{directory}/upsmon.conf",
+            script="".join(said["notifier"]),
         )
-    rules = [[*rule.split(), "", "", "", ""][:5] for rule in said["at"]]
-    rules = [rule for rule in rules if rule[1] in names and rule[0] in notified]
+
+
+def _scheduled(said: _Said, directory: str, names: set[str], event: str) -> Iterator[BatteryTimer]:
+    """What upssched starts at an event of one of these UPS (upssched.conf(5))."""
+    rules = [
+        [*words, "", "", ""][:5]
+        for words in map(str.split, said["at"])
+        if words[1:2] and words[1] in names and calls(_notified(said, words[0]), "upssched")
+    ]
     cancelled = {rule[3] for rule in rules if (rule[0], rule[2]) == ("ONLINE", "CANCEL-TIMER")}
-    for event, _, verb, name, seconds in rules if calls(own, "upssched") else ():
-        if event != "ONBATT" or not verb.startswith(("START-TIMER", "EXECUTE")):
+    for when, _, verb, name, seconds in rules:
+        if when != event or not verb.startswith(("START-TIMER", "EXECUTE")):
             continue
         at_once = verb == "EXECUTE"
         yield BatteryTimer(
@@ -198,7 +213,7 @@ def _timers(said: _Said, directory: str, names: set[str]) -> Iterator[BatteryTim
             action=action_of(commands_for(said["handler-does"], name), SENDS_MESSAGES),
             cancelled=at_once or name in cancelled,
             file=f"{directory}/upssched.conf",
-            script=script,
+            script="".join(said["handler"]),
         )
 
 

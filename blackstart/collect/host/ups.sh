@@ -60,7 +60,8 @@ outline() {
                 /*[!A-Za-z0-9/._-]*) word='?' ;;
                 /usr/*|/bin/*|/sbin/*|/lib/*|/etc/*|/opt/*|/root/*|/home/*) ;;
                 'case'|'in'|'esac'|'if'|'then'|'elif'|'else'|'fi'|'{'|'}'|'['|']'|'[['|']]') ;;
-                ';;'|';'|'&&'|'||'|'|'|'&'|'('|')'|'*'|'='|'=='|':'|\$1|\$NOTIFYTYPE|ONBATT) ;;
+                ';;'|';'|'&&'|'||'|'|'|'&'|'('|')'|'*'|'='|'=='|':'|\$1|\$NOTIFYTYPE) ;;
+                ONBATT|ONLINE|LOWBATT) ;;
                 shutdown|poweroff|halt|reboot|systemctl|init|upsmon|upssched|sudo|exec|test) ;;
                 true|false|echo|printf|logger|wall|mail|sendmail|touch|rm|date|sleep|sync) ;;
                 exit|set|cat|curl|wget|apprise|ntfy|now|fsd|[0-9]|99|+[0-9]|+[0-9][0-9]) ;;
@@ -117,7 +118,10 @@ upssched_conf() {
             printf 'at %s %s %s %s %s\n' "$event" "${ups%%@*}" "$verb" "$word" "${seconds%%#*}" ;;
         esac
     done <"$top$1/upssched.conf"
-    [ "$timers" = ' ' ] || { printf 'handler %s\n' "$handler"; script handler-does "$handler"; }
+    [ "$timers" != ' ' ] || return 0
+    printf 'handler %s\n' "$handler"
+    script handler-does "$handler"
+    [ ! -f "$top$handler" ] || ! grep -qs '^[^#]*ups\.status' "$top$handler" || echo handler-asks
 }
 ask_nut() {
     case $1 in *@*) server=${1#*@} ;; *) server=localhost ;; esac
@@ -181,7 +185,10 @@ nut() {
     for ups in $watched; do ask_nut "${ups#*/}" "${ups%%/*}"; done
     set +f
     [ $running = yes ] || return 0
-    printf 'version %s\n' "$(upsc -V 2>/dev/null)"
+    # It tells its version on standard error.
+    upsc -V 2>&1 | while read -r line; do
+        case $line in 'Network UPS Tools'*) printf 'version %s\n' "$line" ;; esac
+    done
     printf '%s\n' "$order" | outline command
     case ${order%% *} in /bin/*|/sbin/*|/usr/bin/*|/usr/sbin/*) ;; /*) script command-does "${order%% *}" ;; esac
     [ -n "$notify" ] || return 0

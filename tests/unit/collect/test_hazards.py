@@ -30,7 +30,7 @@ def read(section: str, top: Path, files: Mapping[str, str]) -> HostBootFacts:
 
 
 @pytest.mark.parametrize(
-    "section", ["driver_changes", "labels", "ups", "upgrades", "unlock_address"]
+    "section", ["driver_changes", "labels", "ups", "shutdowns", "upgrades", "unlock_address"]
 )
 def test_no_process_starts_where_it_does_not_apply(tmp_path: Path, section: str) -> None:
     tool(tmp_path, "timeout", "exit 9")

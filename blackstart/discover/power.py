@@ -1,0 +1,81 @@
+"""``power:`` of an inventory, from the UPS monitors of the hosts that were read."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from pydantic import ValidationError
+
+from blackstart.discover.hosts import HostPlaced, HostPlacement
+from blackstart.discover.naming import dumped, one_line
+from blackstart.model.families import family
+from blackstart.model.host_power import WatchedUps
+from blackstart.model.inventory import PowerSupply
+
+
+def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
+    """The section with its comments; nothing for a site without a UPS monitor.
+
+    ``nodes`` are all declared ones, with their addresses.
+    """
+    supplies: dict[tuple[str, str], dict[str, Any]] = {}
+    remarks: list[str] = []
+    for item in found.placed:
+        power = item.host.seen.power.value
+        watched = power.monitor.watched if power is not None and power.monitor is not None else ()
+        if not watched:
+            continue
+        ups, *others = watched
+        server = _server(ups, item, found, nodes)
+        remarks += (f"{item.name} also monitors {it.name} on {it.server}" for it in others)
+        if server is None:
+            remarks.append(f"{item.name} monitors {ups.name} on {ups.server}, an unknown machine")
+            continue
+        body = supplies.setdefault(
+            (server, ups.name), {"host": server, "name": ups.name, "feeds": [], "secondaries": []}
+        )
+        body["feeds"] += [item.name] if item.name in nodes else []
+        body["secondaries"] += [item.name] if not ups.primary and item.name != server else []
+    entries: dict[str, dict[str, Any]] = {}
+    for (server, name), body in supplies.items():
+        if server in nodes and not any(server in it["feeds"] for it in supplies.values()):
+            body["feeds"].insert(0, server)
+        if _is_valid(body):
+            label = name if name not in entries else f"{name}-{len(entries) + 1}"
+            entries[label] = {key: value for key, value in body.items() if value}
+        else:
+            remarks.append(f"the UPS {name} on {server}: no node monitors it, or its name is odd")
+    if entries:
+        yield "# decide: `feeds` assumes that a machine hangs on the UPS that it monitors; look at"
+        yield "#   the cables. Name switches and routers in `network:`, and in `feeds` where a UPS"
+        yield "#   feeds them. `cycles_on_mains:` and `low_battery_lasts:` take a trial of yours."
+        yield dumped({"power": {"supplies": entries}})
+    yield from (f"# left out of `power:`: {one_line(text)}" for text in remarks)
+    if entries or remarks:
+        yield ""
+
+
+def _server(
+    ups: WatchedUps, on: HostPlaced, found: HostPlacement, nodes: Mapping[str, str]
+) -> str | None:
+    """The machine by its name in the inventory, else by its address or full name."""
+    written = ups.server.lower()
+    if written in ("localhost", "::1") or written.startswith("127."):
+        return on.name
+    short = written if family(written) else written.partition(".")[0]
+    for item in found.placed:
+        if written in item.host.addresses or short == item.name:
+            return item.name
+    for name, address in nodes.items():
+        if written == address or short == name:
+            return name
+    return written if {".", ":"} & set(written) else None
+
+
+def _is_valid(body: Mapping[str, Any]) -> bool:
+    try:
+        PowerSupply.model_validate(body)
+    except ValidationError:
+        return False
+    return True
