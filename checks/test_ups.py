@@ -15,6 +15,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_power import HostPower, UpsSoftware
 from blackstart.model.inventory import Inventory
 from blackstart.power.readings import CYBERPOWER_STEP_S, Readings, number
+from blackstart.power.rules import HOOK_LIMIT_S
 from blackstart.power.setup import (
     PowerSite,
     hook_obstacle,
@@ -28,8 +29,6 @@ power_failure = pytest.mark.claim(severity="warning", breaks="boot", harms=("col
 
 MONITORS = ("nut-monitor.service", "nut-client.service", "upsmon.service")
 RESTART = "systemctl restart nut-monitor.service"
-HOOK_LIMIT_S = 90
-"""systemd ends its shutdown hooks after this time (systemd-shutdown(8))."""
 RESERVE_PERCENT = 50
 RETURN_WITHOUT_MAINS = ("OR500", "VALUE600", "CP1500EPFCLCD", "CP1500EPFLCD")
 """CyberPower models that are reported to switch on after ``ondelay``, with or without mains."""
@@ -229,6 +228,9 @@ def test_ups_is_told_to_cut_its_outlets(host: str, host_boots: HostBoots) -> Non
         fix = on_the_host
     elif not monitor.flag:
         fix = f"write POWERDOWNFLAG /etc/killpower into {file}; then {RESTART}"
+    elif monitor.program != "nut" and monitor.hooks and not any(it.cuts for it in monitor.hooks):
+        why = "its script killpower ends without the order"
+        fix = f"remove `exit 99` from {monitor.directory}/killpower"
     elif monitor.hooks is not None and not any(hook.cuts for hook in monitor.hooks):
         why = "no shutdown hook gives the order"
         fix = f"install the package {package} again, which has the hook (Debian: apt-get install "
@@ -273,12 +275,15 @@ def test_host_returns_when_the_mains_return_early(
     fix = f"write POWEROFF_WAIT=60 into {file}"
     if obstacle := hook_obstacle(facts, monitor):
         fix += f"; that takes the hook of nut-server and POWERDOWNFLAG ({obstacle})"
-    if monitor.program != "nut" or facts.container.value or off_s >= 60:
+    if monitor.program != "nut":
+        fix = "add an executable script to /lib/systemd/system-shutdown that runs: test -f "
+        fix += f"{monitor.flag} && sleep 60 && systemctl reboot --force --force"
+    if facts.container.value or off_s >= 50:
         fix = "let a machine that stays up on the UPS wake it (Wake-on-LAN) once the mains are back"
     expect(
         wait_s is None or wait_s < HOOK_LIMIT_S,
-        f"POWEROFF_WAIT is {wait_s or 0:g} s, but systemd ends the hook after {HOOK_LIMIT_S} s and "
-        "powers off: it never reboots",
+        f"POWEROFF_WAIT is {wait_s or 0:g} s, but systemd ends the hook after {HOOK_LIMIT_S:g} s "
+        "and powers off: it never reboots",
         evidence=f"ssh {host}: {file}",
         fix=fix,
     )
@@ -399,8 +404,8 @@ def test_battery_has_a_reserve_when_hosts_start(
             cosmetic = "override.battery.charge.low" in ups.options and not ups.ignores_own_low
             level = None if cosmetic else ups.values.get("battery.charge.low")
             fix = f"in [{name}] of {monitor.directory}/ups.conf write ignorelb and "
-            fix += f"override.battery.charge.low = {RESERVE_PERCENT}; then systemctl restart "
-            fix += f"nut-driver@{name}.service"
+            fix += f"override.battery.charge.low = {RESERVE_PERCENT}; then "
+            fix += f"systemctl restart nut-driver@{name}.service"
             if "battery.charge.restart" in ups.values:
                 fix = (
                     f"upsrw -s battery.charge.restart=30 {name} (it asks for a user of upsd.users)"
@@ -543,7 +548,7 @@ def test_wake_on_lan_reaches_its_hosts(
     node = inventory.guests[host].node if host in inventory.guests else host
     expect(
         inventory.power is None
-        or site.feed(node)[0] is not None
+        or site.feed(node) is not None
         or not any("wolnut" in it.file for it in wakers),
         f"no UPS feeds {node}: wolnut restarts with the mains, and has forgotten whom to wake",
         evidence=(*evidence, "inventory: power.supplies"),

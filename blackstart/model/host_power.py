@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Literal
 
@@ -10,6 +11,15 @@ from blackstart.model.observed import Record
 Action = Literal["force", "stop", "nothing", "unknown"]
 """What a command or a script does. ``force``: ``upsmon -c fsd``; ``stop``: it shuts this host
 down."""
+
+_SLEEP = re.compile(r"(\d+(?:\.\d+)?)([smhd]?)")
+_SLEEP_UNITS_S = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
+
+
+def sleep_seconds(text: str) -> float | None:
+    """An argument of sleep(1) in seconds; ``None`` if it is not one."""
+    match = _SLEEP.fullmatch(text)
+    return float(match[1]) * _SLEEP_UNITS_S[match[2]] if match else None
 
 
 class WatchedUps(Record):
@@ -46,12 +56,14 @@ class ShutdownHook(Record):
 
     ``cuts``: it can order the UPS to cut its outlets. ``waits``: it obeys ``POWEROFF_WAIT``.
     ``reads_mode``: it does nothing with ``MODE=none``, as from NUT 2.8.4 on.
+    ``reboots_after_s``: it sleeps for a time of its own, then reboots.
     """
 
     path: str
     cuts: bool
     waits: bool = False
     reads_mode: bool = False
+    reboots_after_s: float | None = None
 
 
 class UpsSoftware(Record):

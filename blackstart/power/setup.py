@@ -10,7 +10,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_power import UpsSoftware, WatchedUps
+from blackstart.model.host_power import UpsSoftware, WatchedUps, sleep_seconds
 from blackstart.model.inventory import Inventory, PowerSupply
 from blackstart.model.observed import Observed
 from blackstart.model.power_setup import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
@@ -25,8 +25,6 @@ NUT_DEFAULTS_S = {
     "DEADTIME": 15,
 }
 APCUPSD_POLL_S = 60.0
-_SLEEP = re.compile(r"(\d+(?:\.\d+)?)([smhd]?)")
-_SLEEP_UNITS_S = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
 _STILL_MOUNTED = ("/", "/usr", "/run")
 """When systemd runs its shutdown hooks."""
 _SHARES = ("nfs", "nfs4", "cifs", "smb3")
@@ -95,24 +93,19 @@ class PowerSite:
         """The supply that is declared to feed a node or device."""
         return next((label for label, it in self.supplies.items() if name in it.feeds), None)
 
-    def feed(self, node: str) -> tuple[str | None, str]:
-        """The supply of a node, and how that is known."""
-        if label := self.declared_feed(node):
-            return label, f"inventory: power.supplies.{label}.feeds"
+    def feed(self, node: str) -> str | None:
+        """The supply of a node. Where ``feeds`` are not declared, it is assumed: the UPS that the
+        node monitors or serves, and for a node that was not read, the first one."""
         undeclared = [label for label, it in self.supplies.items() if not it.feeds]
-        for label in undeclared:
-            if label in self.obeyed.get(node, {}):
-                return label, f"assumed: {node} hangs on the UPS that it monitors"
-        for label in undeclared:
-            host = self.supplies[label].host
-            guest = self.inventory.guests.get(host)
-            if node == (host if guest is None else guest.node):
-                return label, f"assumed: {node} hangs on the UPS that it serves"
-        if undeclared and not (node in self.hosts and self.hosts[node].power.known):
-            return undeclared[0], f"assumed: {node} was not read, and may hang on this UPS"
-        if undeclared:
-            return None, f"assumed: {node} monitors no UPS, and hangs on the mains"
-        return None, f"inventory: no supply feeds {node}"
+        own = {node, *self.inventory.guests_of(node)}
+        is_read = node in self.hosts and self.hosts[node].power.known
+        candidates = (
+            self.declared_feed(node),
+            *(label for label in undeclared if label in self.obeyed.get(node, {})),
+            *(label for label in undeclared if self.server_of(label) in own),
+            *(() if is_read else undeclared),
+        )
+        return next(filter(None, candidates), None)
 
     def readings(self, label: str) -> Readings:
         """What a UPS says, to its primary if possible, and how its driver is set up."""
@@ -200,6 +193,10 @@ def _supply(site: PowerSite, label: str) -> Supply:
         if runtime.value is not None and runtime.value < lasts_s:
             error = f"{runtime.value:g} s is less than {key}"
             runtime = Observed(source=runtime.source, error=error)
+    if not declared.feeds:
+        fed = ", ".join(node for node in site.inventory.nodes if site.feed(node) == label)
+        assumed = f"assumed to feed {fed or 'no node'}: a host hangs on the UPS that it monitors"
+        runtime = runtime.model_copy(update={"source": f"{runtime.source} ({assumed})"})
     return Supply(
         host=site.server_of(label),
         name=declared.name,
@@ -230,7 +227,7 @@ def _machine(
     elif containers := nut_containers(facts):
         unread = f"NUT runs in the container {containers[0]} of {name}, which is not read"
     return Machine(
-        supply=site.feed(name)[0],
+        supply=site.feed(name),
         monitor=monitor,
         unread=unread,
         stop_s=_stop_time(site, name, drilled),
@@ -264,7 +261,7 @@ def _stop_time(site: PowerSite, name: str, drilled: Seconds | None) -> Seconds:
         error = f"no shutdown of {name} was measured; declare {key}"
         return Observed(source="journals, drills", error=error)
     software = monitor_of(facts)
-    if software is not None and (delay_s := software.shutdown_delay_s):
+    if software and software.program == "nut" and (delay_s := software.shutdown_delay_s):
         seconds, source = seconds + delay_s, f"{source}, and {delay_s:g} s that SHUTDOWNCMD waits"
     return Observed(source=source, value=seconds)
 
@@ -327,7 +324,8 @@ def _times(software: UpsSoftware, file: str, *, primary: bool) -> dict[str, Any]
     at_once: Seconds = Observed(source="apcupsd does not wait", value=0.0)
     poll = at_once if primary else setting("POLLTIME", APCUPSD_POLL_S, "apcupsd's")
     no_limit: Seconds = Observed(source=file, error="apcupsd has no limit for a lost server")
-    return dict(zip(fields, (poll, poll, at_once, at_once, no_limit), strict=True))
+    pause: Seconds = Observed(source=f"{file}: doshutdown", value=software.shutdown_delay_s)
+    return dict(zip(fields, (poll, poll, at_once, pause, no_limit), strict=True))
 
 
 def _stops(software: UpsSoftware, file: str) -> Observed[bool]:
@@ -377,11 +375,10 @@ def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftware) -> str:
 
 
 def poweroff_wait_s(software: UpsSoftware) -> float | None:
-    """POWEROFF_WAIT in seconds, where a hook obeys it."""
-    match = _SLEEP.fullmatch(software.settings.get("POWEROFF_WAIT", ""))
-    if match is None or not any(hook.waits for hook in software.hooks or ()):
-        return None
-    return float(match[1]) * _SLEEP_UNITS_S[match[2]]
+    """Seconds after which a hook reboots the host: POWEROFF_WAIT, or a time of its own."""
+    asked_s = sleep_seconds(software.settings.get("POWEROFF_WAIT", ""))
+    waits = (asked_s if hook.waits else hook.reboots_after_s for hook in software.hooks or ())
+    return min((it for it in waits if it is not None), default=None)
 
 
 def nut_containers(facts: HostBootFacts) -> tuple[str, ...]:

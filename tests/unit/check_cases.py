@@ -27,6 +27,7 @@ from tests.looks import power
 from tests.looks.looking import Look, _host
 
 from . import guest_addresses as addresses
+from . import power_sites
 from . import test_checks_backups as backups
 from . import test_checks_cluster as clusters
 from . import test_checks_guest_network as networks
@@ -239,6 +240,7 @@ HERE: Mapping[str, Sequence[Given]] = {
         named(web=seen(("192.0.2.9",), "dns")),
         named(web=seen((), "dns"), ads=lost("dns")),
     ),
+    **{name: (power_sites.given(home),) for name, home in power_sites.RED.items()},
     "guest_has_its_bridges": tuple(given for given, _ in networks.RED),
 }
 
@@ -299,6 +301,7 @@ def _well() -> Mapping[str, Given]:
         "storage_answers_its_clients": client("."),
         "name_server_gives_every_declared_name": named(),
         **dict.fromkeys(checks_in("test_addresses"), addressed(addresses.agreeing(), guest="box")),
+        **dict.fromkeys(power_sites.RED, power_sites.given(power_sites.NAS_LAST)),
         **dict.fromkeys(checks_in("test_k3s"), member()),
         **dict.fromkeys(checks_in("test_libvirt"), libvirt.given()),
         **dict.fromkeys(checks_in("test_maas"), region()),

@@ -7,6 +7,7 @@ import json
 import pytest
 
 from blackstart.collect.host.ups import read_shutdowns
+from blackstart.model.cause import only_root
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import Observed, unread
 from blackstart.model.power_setup import PowerSetup
@@ -15,7 +16,9 @@ from blackstart.power.setup import setup_of
 from tests.looks.looking import powered
 from tests.looks.power import HOOK, PASSWORD
 
-from .host_boots import but
+from .calling import checks_in
+from .check_cases import EVERY, verdict
+from .host_boots import ask, but, well
 from .invariants.site import document, seen, site
 
 UPSMON, NUT_CONF = "file /etc/nut/upsmon.conf +", "file /etc/nut/nut.conf +"
@@ -77,6 +80,7 @@ def test_a_host_is_assumed_to_hang_on_the_ups_that_it_monitors(inventory: str) -
     made = setup(PAIR | {"inventory": inventory})
     assert [(label, it.host) for label, it in made.supplies.items()] == [("ups", "a2")]
     assert (made.machines["a1"].supply, made.machines["a2"].supply) == ("ups", "ups")
+    assert "assumed to feed a1, a2" in made.supplies["ups"].runtime_s.source
 
 
 def test_a_server_that_is_no_node_is_read_through_its_secondary() -> None:
@@ -257,9 +261,46 @@ def test_a_wrong_runtime_never_ends_in_a_promise(wrong: str) -> None:
     supply = {"host": "a1", "name": "ups", "feeds": ["a1"], "cycles_on_mains": True}
     inventory = site(nodes=nodes, power={"supplies": {"ups": supply}})
 
-    def unproven(runtime: str) -> set[str]:
+    def gives(runtime: str) -> float | None:
         hosts = powered({"nut primary": "", "upsc": f"battery.runtime: {runtime}"})["host_boots"]
         policies = dict.fromkeys(nodes, seen("AlwaysOn"))
-        return {*outlook(setup_of(inventory, hosts, policies)).unproven}
+        (need,) = outlook(setup_of(inventory, hosts, policies)).needs
+        assert bool(need.unproven) == (need.gives_s is None)
+        return need.gives_s
 
-    assert "a1" in unproven(wrong) - unproven("600")
+    assert (gives(wrong), gives("600")) == (None, 180)
+
+
+def test_pauses_in_scripts_count() -> None:
+    assert (
+        alone(timed("sleep 1m; upsmon -c fsd")).machines["a1"].monitor.timers[0].after_s.value == 90
+    )
+    reboot = "test -f /etc/apcupsd/powerfail && sleep 60 && systemctl reboot --force --force"
+    parts = {
+        "file /etc/apcupsd/doshutdown": "#!/bin/sh\nsleep 120",
+        "file /usr/lib/systemd/system-shutdown/again": f"#!/bin/sh\n{reboot}",
+    }
+    monitor = setup({"apcupsd": "", **parts}).machines["a1"].monitor
+    assert (monitor.final_delay_s.value, monitor.reboots_after_s) == (120, 60)
+
+
+@pytest.mark.parametrize("check", checks_in("test_ups"))
+def test_a_healthy_pair_hears_nothing(check: str) -> None:
+    """With a repeater for a driver, which lists no command that cycles the outlets."""
+    supply = (
+        "{host: a2, name: ups, feeds: [a1, a2, switch], secondaries: [a1], cycles_on_mains: true}"
+    )
+    parts = {
+        **{f"{host}upscmd": "load.off" for host in ("", "a2: ")},
+        "a2: file /etc/nut/ups.conf -driver": "driver = dummy-ups",
+        "inventory": f"power: {{supplies: {{cellar: {supply}}}, network: [switch]}}",
+    }
+    given = powered(PAIR | parts)
+    for host in ("a1", "a2"):
+        assert verdict(EVERY[check], given | {"host": host}) in ("pass", "n/a")
+
+
+@pytest.mark.parametrize("check", checks_in("test_ups"))
+def test_nut_that_is_only_installed_is_quiet_without_root(check: str) -> None:
+    closed = Observed[object](source="ssh a1", error="no right", because=only_root("a1"))
+    assert ask(check, well().model_copy(update={"power": closed})).verdict == "n/a"

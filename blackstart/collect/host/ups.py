@@ -27,6 +27,7 @@ from blackstart.model.host_power import (
     WakeCard,
     Waker,
     WatchedUps,
+    sleep_seconds,
 )
 from blackstart.model.observed import Observed
 
@@ -92,16 +93,7 @@ def _software(lines: list[str]) -> UpsSoftware:
         said[kind].append(rest)
     program, directory = said["software"][0].split()
     state, _, flag = "".join(said["flag"]).partition(" ")
-    hooks = tuple(
-        ShutdownHook(
-            path=path,
-            cuts=bool({"upsdrvctl", "apccontrol", "--killpower"} & {*words}),
-            waits="POWEROFF_WAIT" in words,
-            reads_mode="MODE" in words,
-        )
-        for path, *words in map(str.split, said["hook"])
-        if words != ["MODE"]
-    )
+    hooks = tuple(_hooks(said))
     watched = tuple(_watched(lines))
     versions = [*said["version"], *(it.values.get("VERSION", "") for it in watched)]
     version = _VERSION.search(" ".join(versions))
@@ -119,6 +111,25 @@ def _software(lines: list[str]) -> UpsSoftware:
         wrapped=bool(said["wrapped"]),
         **(_of_nut(said, directory, watched) if program == "nut" else _of_apcupsd(said, directory)),
     )
+
+
+def _hooks(said: _Said) -> Iterator[ShutdownHook]:
+    """Scripts that look at the flag. A ``killpower`` that exits with 99 replaces apcupsd's cut."""
+    own_cut = commands_for(said["cut-does"])
+    disabled = ("exit", "99") in own_cut and action_of(own_cut) == "nothing"
+    for path, *words in map(str.split, said["hook"]):
+        cuts = bool({"upsdrvctl", "--killpower"} & {*words}) or (
+            "apccontrol" in words and not disabled
+        )
+        pauses = [it.removeprefix("reboots=") for it in words if it.startswith("reboots=")]
+        if cuts or {"upsmon", "powerfail"} & {*words}:
+            yield ShutdownHook(
+                path=path,
+                cuts=cuts,
+                waits="POWEROFF_WAIT" in words,
+                reads_mode="MODE" in words,
+                reboots_after_s=sleep_seconds(pauses[0]) if pauses else None,
+            )
 
 
 def _watched(lines: list[str]) -> Iterator[WatchedUps]:
@@ -207,10 +218,12 @@ def _scheduled(said: _Said, directory: str, names: set[str], event: str) -> Iter
         if when != event or not verb.startswith(("START-TIMER", "EXECUTE")):
             continue
         at_once = verb == "EXECUTE"
+        commands = commands_for(said["handler-does"], name)
+        start = "0" if at_once else seconds
         yield BatteryTimer(
             name=name,
-            after_s=0.0 if at_once else float(seconds) if seconds.isdigit() else None,
-            action=action_of(commands_for(said["handler-does"], name), SENDS_MESSAGES),
+            after_s=float(start) + delay_of(commands) if start.isdigit() else None,
+            action=action_of(commands, SENDS_MESSAGES),
             cancelled=at_once or name in cancelled,
             file=f"{directory}/upssched.conf",
             script="".join(said["handler"]),
@@ -232,6 +245,7 @@ def _of_apcupsd(said: _Said, directory: str) -> dict[str, Any]:
     return {
         "shutdown_command": "".join(said["command"]) if replaced else "/sbin/shutdown -h now",
         "shutdown_action": action_of(own) if replaced else "stop",
+        "shutdown_delay_s": delay_of(own),
         "timers": () if timer.after_s == 0 else (timer,),
     }
 

@@ -55,6 +55,9 @@ outline() {
             [ $count -le 400 ] || { printf '%s ?\n' "$1"; break; }
             for word in $line; do
                 case $timers in *" $word "*) kept="$kept $word"; continue ;; esac
+                case $kept/$word in *sleep/[0-9]|*sleep/[0-9][0-9ms]|*sleep/[0-9][0-9][0-9ms])
+                    kept="$kept $word"; continue ;;
+                esac
                 case $word in
                 [A-Za-z_]*=*) word='X=' ;;
                 /*[!A-Za-z0-9/._-]*) word='?' ;;
@@ -86,9 +89,13 @@ hooks() {
     [ -d "$top$place" ] || place=/lib/systemd/system-shutdown
     for hook in "$top$place"/*; do
         [ -f "$hook" ] && [ -x "$hook" ] && ! closed "$hook" || continue
-        has=''
+        has='' pause=''
         while read -r line; do
-            case $line in '#'*) continue ;; esac
+            case $line in
+            '#'*) continue ;;
+            *'sleep '[0-9]*) pause=${line#*sleep }; pause=${pause%%[!0-9.smh]*} ;;
+            esac
+            case $line/$pause in *reboot*/?*) has="$has reboots=$pause" ;; esac
             for word in "$@"; do
                 case $has in *" $word"*) continue ;; esac
                 case $line in *"$word"*) has="$has $word" ;; esac
@@ -213,7 +220,8 @@ apc() {
     if [ "$kind" = net ]; then echo "watch ups $device secondary"
     else echo 'driver ups'; echo 'watch ups localhost primary'; fi
     if [ -f "$top$flag" ]; then echo "flag set $flag"; else echo "flag clear $flag"; fi
-    hooks apccontrol --killpower
+    hooks apccontrol --killpower powerfail
+    [ ! -x "$top$scripts/killpower" ] || script cut-does "$scripts/killpower"
     apcupsd_runs || return 0
     monitored=yes; echo running
     if [ -x "$top$scripts/doshutdown" ]; then

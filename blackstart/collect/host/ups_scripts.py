@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.model.host_power import Action
+from blackstart.model.host_power import Action, sleep_seconds
 
 Command = tuple[str, ...]
 _ENDS = frozenset({";", ";;", "&&", "||", "|", "&"})
@@ -134,15 +134,18 @@ def action_of(commands: Iterable[Command], harmless: frozenset[str] = frozenset(
 
 
 def delay_of(commands: Iterable[Command]) -> float:
-    """Seconds that shutdown(8) waits: ``+N`` minutes, and one minute without a time."""
+    """Seconds until these commands shut down: each ``sleep``, and the time of shutdown(8), which is
+    ``+N`` minutes, or one minute where none is given."""
+    seconds = 0.0
     for command in commands:
         program, *words = _plain(command)
-        if program == "shutdown" and _action(command, frozenset()) == "stop":
-            times = [word for word in words if not word.startswith("-")]
-            if not times:
-                return 60.0
-            return 60.0 * int(times[0]) if times[0].lstrip("+").isdigit() else 0.0
-    return 0.0
+        times = [word for word in words if not word.startswith("-")]
+        if program == "sleep":
+            seconds += sleep_seconds("".join(times)) or 0.0
+        elif _action(command, frozenset()) in ("force", "stop"):
+            minutes = (times or ["1"])[0].lstrip("+") if program == "shutdown" else ""
+            return seconds + (60.0 * int(minutes) if minutes.isdigit() else 0.0)
+    return seconds
 
 
 def calls(commands: Iterable[Command], program: str) -> bool:
