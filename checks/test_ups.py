@@ -25,7 +25,6 @@ from blackstart.power.setup import (
 )
 
 pytestmark = pytest.mark.check
-power_failure = pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 
 MONITORS = ("nut-monitor.service", "nut-client.service", "upsmon.service")
 RESTART = "systemctl restart nut-monitor.service"
@@ -164,7 +163,7 @@ def test_reboot_leaves_the_ups_outlets_on(host: str, host_boots: HostBoots) -> N
         )
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
     """A UPS monitor that is set up runs, and its shutdown command powers the host off.
 
@@ -197,7 +196,7 @@ def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
         raise Unproven(f'{evidence}: it is not clear whether "{command}" powers it off')
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_is_told_to_cut_its_outlets(host: str, host_boots: HostBoots) -> None:
     """The host with the UPS's cable orders the cut at the end of its shutdown. Machines that were
     shut down start again only when their power has been away.
@@ -255,7 +254,7 @@ def test_ups_is_told_to_cut_its_outlets(host: str, host_boots: HostBoots) -> Non
         raise Unproven(f"{facts.power.source}: without systemd its shutdown scripts are not read")
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_host_returns_when_the_mains_return_early(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
@@ -301,7 +300,7 @@ def test_host_returns_when_the_mains_return_early(
     pytest.skip(f"the UPS {label} is not known to ignore the order ({cycles.source})")
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_no_battery_timer_stops_a_host_alone(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
@@ -344,7 +343,7 @@ def test_no_battery_timer_stops_a_host_alone(
         raise Unproven(f"ssh {host}: it is not clear what {timer.script} does for {timer.name}")
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_delays_bring_the_power_back(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
@@ -385,7 +384,7 @@ def test_ups_delays_bring_the_power_back(
         )
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_battery_has_a_reserve_when_hosts_start(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
@@ -422,7 +421,7 @@ def test_battery_has_a_reserve_when_hosts_start(
         )
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_false_alarm_stops_no_host(host: str, host_boots: HostBoots) -> None:
     """A self-test or a stray flag of the UPS does not shut the host down while the mains are there.
     The outlets may then never cycle.
@@ -451,7 +450,7 @@ def test_ups_false_alarm_stops_no_host(host: str, host_boots: HostBoots) -> None
     )
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
     """Each machine that ``power:`` puts on a UPS monitors that one, as its primary or secondary."""
     power, source = power_of(host, host_boots), host_boots[host].power.source
@@ -502,7 +501,7 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
             )
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_server_is_reached_on_battery(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
@@ -530,7 +529,7 @@ def test_ups_server_is_reached_on_battery(
     )
 
 
-@power_failure
+@pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_wake_on_lan_reaches_its_hosts(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
