@@ -22,8 +22,8 @@ VALUES = {
     "battery.charge": "100",
     "battery.runtime": "1800",
     "battery.runtime.low": "300",
-    "ups.delay.shutdown": "300",
-    "ups.delay.start": "330",
+    "ups.delay.shutdown": "120",
+    "ups.delay.start": "150",
 }
 
 
@@ -96,7 +96,7 @@ EARLY_CUT = Home(values={"ups.delay.shutdown": "20"}, stops_s={"pve1": 100})
 NAS_FIRST = Home(mounts=True)
 RED = {
     "power_failure_has_no_dead_window": DEAD_WINDOW,
-    "battery_outlasts_the_shutdown": SHORT_BATTERY,
+    "battery_outlasts_the_shutdown": replace(SHORT_BATTERY, stops_s={"nas1": 233}),
     "outlets_stay_on_until_all_have_stopped": EARLY_CUT,
     "nas_stops_after_its_clients": NAS_FIRST,
 }

@@ -121,7 +121,7 @@ def test_a_dead_window_comes_with_its_fix_and_the_shortest_history(site: Site) -
     assert output.startswith("NO-GO     power failure on home: 1 dead window")
     (dead,) = lines(output, "dead")
     assert re.fullmatch(
-        r"Mains back between 25m\d\ds and 30m00s after they fail: "
+        r"Mains back between 25m\d\ds and 27m\d\ds after they fail: "
         r"nas1, pve1 and pve2 stay off until somebody presses a button\.",
         dead,
     )
@@ -186,7 +186,7 @@ def test_a_check_is_red_for_its_own_cause_with_a_fix_and_sources(check: str) -> 
     assert isinstance(found, Found)
     assert found.fix
     assert any("ssh nas1: upsc ups: battery.runtime" in line for line in found.evidence)
-    assert any("ssh pve1: journalctl" in line for line in found.evidence)
+    assert any(": journalctl" in line for line in found.evidence)
     assert [other for other in OURS if isinstance(ending(other, RED[check]), Found)] == [check]
 
 
