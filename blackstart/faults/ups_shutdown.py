@@ -29,6 +29,7 @@ NAME = "ups-shutdown"
 COMMAND = f"sh -s -- {NAME}"
 SCRIPT_S = paced(60.0)
 WITHIN_S = 600.0
+"""The usual bound of a shutdown; twice the node's ``stop_budget`` where that is more."""
 IDLE_S = paced(45.0)
 """Seconds without a sign of a shutdown after which none will come; logind may delay one by 30."""
 LOGIN_EVERY_S = 15.0
@@ -81,7 +82,7 @@ class UpsShutdown:
     """Shut ``target`` down as its UPS would; it must be off within ``within_s`` seconds."""
 
     target: str
-    within_s: float = WITHIN_S
+    within_s: float | None = None
     name: str = field(default=NAME, init=False)
     _ordered_at: float = field(default=0.0, init=False)
     _has_alarm: bool = field(default=False, init=False)
@@ -97,9 +98,10 @@ class UpsShutdown:
         answer = _ask(site, node, "ask")
         if "refused" in answer or "program" not in answer:
             raise Refusal([f"{NAME}: {node}: {answer.get('refused', 'it gave no answer')}"])
+        within_s = self.within_s or max(WITHIN_S, 2 * (inventory.nodes[node].stop_budget or 0.0))
         wake_at = 0
         if answer.get("clock", "").isdecimal():  # some clocks have no seconds in their alarm
-            wake_at = 60 * math.ceil((int(answer["clock"]) + self.within_s + ALARM_LATER_S) / 60)
+            wake_at = 60 * math.ceil((int(answer["clock"]) + within_s + ALARM_LATER_S) / 60)
         return Plan(
             fault=NAME,
             target=node,
@@ -113,7 +115,7 @@ class UpsShutdown:
             nodes_down=(node,),
             parameters={
                 "program": answer["program"],
-                "within_s": self.within_s,
+                "within_s": within_s,
                 "boot_budget_s": inventory.nodes[node].boot_budget,
                 "wake_at": wake_at,
             },
@@ -156,7 +158,8 @@ class UpsShutdown:
                 return Proof(False, f"{node} booted again after {command}, and was never seen off")
             return no_effect if stays else None
 
-        proof = wait_for(clock, ended, bound_s=self.within_s)
+        within_s = float(plan.parameters["within_s"])
+        proof = wait_for(clock, ended, bound_s=within_s)
         if proof is not None:
             return proof
         if idleness.since is not None:
@@ -166,7 +169,7 @@ class UpsShutdown:
                 return self._off(site, clock.monotonic() - self._ordered_at, command)
         except DriverError as error:
             return Proof(False, f"whether {node} went off is not known: {error}")
-        late = f"{node} is not off {format_duration(self.within_s)} after {command}"
+        late = f"{node} is not off {format_duration(within_s)} after {command}"
         return Stop(True, f"{late}; its console shows what it waits for", None)
 
     def _off(self, site: Site, stop_s: float, command: str) -> Proof:
@@ -221,11 +224,12 @@ class UpsShutdown:
         return until(site, back, bound_s=bound, host=node, otherwise=late)
 
 
-def ups_shutdown(node: str, *, within_s: float = WITHIN_S) -> UpsShutdown:
+def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:
     """Shut a node down as its UPS would, and measure that; it must be off within so many seconds.
 
+    By default that is ten minutes, or twice its ``stop_budget`` where that is more.
     Raises ``ScenarioError`` unless ``within_s`` is from one minute to one hour.
     """
-    if not isinstance(within_s, int | float) or not 60 <= within_s <= 3600:
+    if within_s is not None and not (isinstance(within_s, int | float) and 60 <= within_s <= 3600):
         raise scenario_error(f"within_s={within_s!r}: write a number of seconds from 60 to 3600")
-    return UpsShutdown(node, float(within_s))
+    return UpsShutdown(node, within_s)

@@ -131,6 +131,14 @@ def test_a_stop_that_was_not_seen_is_not_measured(
     assert detail in proof.detail
 
 
+@pytest.mark.parametrize(("stop_budget", "within_s"), [(None, 600), (60, 600), (900, 1800)])
+def test_a_node_that_is_declared_slow_gets_longer(stop_budget: float | None, within_s: int) -> None:
+    site = shared_site()
+    a2 = site.nodes["a2"].model_copy(update={"stop_budget": stop_budget})
+    world = World(site.model_copy(update={"nodes": {**site.nodes, "a2": a2}}))
+    assert ups_shutdown("a2").plan(site_of(world)).parameters["within_s"] == within_s
+
+
 def test_a_bound_out_of_range_is_a_mistake_of_the_scenario() -> None:
     with pytest.raises(ScenarioError, match="from 60 to 3600"):
         ups_shutdown("a2", within_s=5)
