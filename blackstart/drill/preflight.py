@@ -345,9 +345,11 @@ class Admission:
         return replace(plan, deadman=DeadMan(name[:60], plan.undo_host or plan.target, lease_s))
 
     def _show(self, plan: Plan) -> None:
-        """Show what goes down, how the fault ends, and the rescue commands."""
+        """Show what goes down, how the fault ends, what it foretells, and the rescue commands."""
         self.log.note(f"blast radius: {', '.join(plan.blast_radius) or 'nothing'}")
         self.log.note(f"ends: {plan.reversibility}")
+        for line in plan.parameters.get("foretold", ()):
+            self.log.note(line)
         if plan.deadman is not None:
             self.log.note(
                 f"dead-man: {plan.deadman.host} undoes it {plan.deadman.lease_s} s "

@@ -12,11 +12,16 @@ from blackstart.errors import Refusal, Rejected, ScenarioError, Unreachable
 from blackstart.faults.base import Stop
 from blackstart.faults.ups_shutdown import ups_shutdown
 from blackstart.invariants import guests_boot
+from blackstart.model.facts import SiteFacts
 from blackstart.reports.drill.earlier import measured_stops
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.drill.terminal import ending
+from blackstart.safety.guards.base import Pass, Request
+from blackstart.safety.guards.witness import Witnessed
+from blackstart.safety.terms import Terms
 from blackstart.simulation.drivers import SimulatedPower, simulated_site
 from blackstart.simulation.world import Lies, World
+from tests.shipped import RACK
 from tests.simulation.drilling import Harness
 from tests.simulation.families import fault_of, shared_site
 from tests.simulation.site import site_of
@@ -81,6 +86,13 @@ def test_a_simulated_drill_needs_no_person_and_says_that_a_real_one_does(tmp_pat
         drill.recovers(guests_boot())
     (reason,) = summarise(harness.drills / "one").not_permitted
     assert "--attended" in reason
+
+
+def test_a_machine_of_the_rack_needs_no_person() -> None:
+    site = site_of(World(RACK))
+    terms = Terms("test", 600.0, "rack", Path(), Path(), Path())
+    request = Request(site, terms, ups_shutdown("pve2").plan(site), SiteFacts(taken_at=0.0))
+    assert isinstance(Witnessed().refuse(request), Pass)
 
 
 def test_a_flag_that_appears_after_the_plan_stops_the_command() -> None:
