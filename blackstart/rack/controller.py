@@ -14,11 +14,12 @@ import signal
 import sys
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 
 from aiohttp import web
 
-from blackstart.rack import ipmi, redfish
+from blackstart.rack import ipmi, redfish, ups_ports
 from blackstart.rack.disks import seed_hash
 from blackstart.rack.doors import opened
 from blackstart.rack.errors import MachineError
@@ -27,6 +28,7 @@ from blackstart.rack.image import Image
 from blackstart.rack.power import MachinePower
 from blackstart.rack.qemu_command import Boot
 from blackstart.rack.topology import TOPOLOGIES, Topology
+from blackstart.rack.ups import Ups
 
 log = logging.getLogger("blackstart.rack.controller")
 
@@ -49,6 +51,8 @@ class Controller:
         self.machines = machines
         self.build = build
         self.kvm = kvm
+        self.ups: Ups | None = None
+        self.cable: ups_ports.Cable | None = None
 
     async def start(self, *, load: bool) -> None:
         """Switch all machines on; with ``load`` in the saved state, all resumed at once."""
@@ -59,7 +63,11 @@ class Controller:
 
     async def stop(self) -> None:
         """Cut the power of all machines."""
+        if self.ups is not None:
+            await self.ups.forget()
         await asyncio.gather(*(machine.off() for machine in self.machines.values()))
+        if self.cable is not None:
+            self.cable.hang_up()
 
     async def save(self) -> None:
         """Save the state of all machines at one moment, then resume them."""
@@ -118,6 +126,20 @@ def command_app(controller: Controller, topology: Topology) -> web.Application:
     return app
 
 
+async def _plug_in_ups(
+    controller: Controller, topology: Topology, home: Home
+) -> list[web.RouteDef]:
+    """Give the controller the topology's UPS, if it has one; returns its resources."""
+    if topology.ups is None:
+        return []
+    names = sorted(controller.machines, key=lambda name: name != topology.ups)
+    consoles = {name: home.machine(name).serial_log for name in names}
+    controller.ups = Ups(controller.machines, consoles, partial(ups_ports.rearm, home, topology))
+    controller.cable = ups_ports.Cable(controller.ups)
+    await controller.cable.plug(str(topology.controller))
+    return ups_ports.routes(controller.ups)
+
+
 async def serve(settings: Settings) -> None:
     """Switch the machines on and serve until SIGTERM."""
     topology = TOPOLOGIES[settings.topology]
@@ -133,7 +155,8 @@ async def serve(settings: Settings) -> None:
     ended = asyncio.Event()
     for sign in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(sign, ended.set)
-    runners = await redfish.serve(topology, controller.machines, home.secrets)
+    of_ups = await _plug_in_ups(controller, topology, home)
+    runners = await redfish.serve(topology, controller.machines, home.secrets, of_ups)
     ends: list[ipmi.End] = []
     try:
         await controller.start(load=settings.load)
@@ -150,6 +173,8 @@ async def serve(settings: Settings) -> None:
         for end in ends:
             await end()
         await controller.stop()
+        if controller.cable is not None:
+            controller.cable.unplug()
         for runner in runners:
             await runner.cleanup()
         CONTROLLER_SOCKET.unlink(missing_ok=True)

@@ -316,8 +316,10 @@ async def _body(request: web.Request) -> dict[str, Any]:
     return body
 
 
-def application(machine: PowerSwitch, password: str) -> web.Application:
-    """The web application of one machine's management controller."""
+def application(
+    machine: PowerSwitch, password: str, more: Sequence[web.RouteDef] = ()
+) -> web.Application:
+    """The web application of one machine's management controller, with ``more`` resources."""
     controller = ManagementController(machine)
     expected = f"{USER}:{password}".encode()
 
@@ -340,12 +342,16 @@ def application(machine: PowerSwitch, password: str) -> web.Application:
     app.router.add_post(f"{actions}/ComputerSystem.Reset", controller.reset)
     app.router.add_post(f"{actions}/Oem/Blackstart.TimedPowerOn", controller.timed_power_on)
     app.router.add_post(f"{faults}/Blackstart.SwallowNextPowerCommand", controller.swallow_next)
+    app.add_routes(more)
     app.router.add_get("/{path:.*}", controller.show)
     return app
 
 
 async def serve(
-    topology: Topology, machines: Mapping[str, PowerSwitch], secrets: Path
+    topology: Topology,
+    machines: Mapping[str, PowerSwitch],
+    secrets: Path,
+    of_ups: Sequence[web.RouteDef] = (),
 ) -> list[web.AppRunner]:
     """Serve every machine's management controller at its own address, port 443."""
     password = (secrets / "bmc-password").read_text("utf-8")
@@ -354,7 +360,8 @@ async def serve(
         tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         name = f"{machine.name}-bmc"
         tls.load_cert_chain(secrets / f"{name}.crt", secrets / f"{name}.key")
-        runner = web.AppRunner(application(machines[machine.name], password), access_log=None)
+        more = of_ups if machine.name == topology.ups else ()
+        runner = web.AppRunner(application(machines[machine.name], password, more), access_log=None)
         await runner.setup()
         await web.TCPSite(runner, str(machine.bmc_address), PORT, ssl_context=tls).start()
         runners.append(runner)

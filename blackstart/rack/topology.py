@@ -16,6 +16,8 @@ Role = Literal["hypervisor", "libvirt", "nas"]
 GuestKind = Literal["qemu", "lxc", "domain"]
 GuestRole = Literal["maas", "dns1", "dns2", "docker", "k3s", "app", "router"]
 Store = Literal["local", "nas"]
+UPS = "rackups"
+"""The name of the UPS in NUT."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +75,7 @@ class Topology:
     fit into a drill. ``bridge_mac`` is fixed: machines from a saved state remember it, and would
     answer a new one only after some ten seconds (arp(7)). ``shared`` is the address that the
     routers hold in turn (VRRP), ``packages`` those of Debian that only its machines need.
+    ``ups`` is the primary of a UPS that feeds every machine.
     """
 
     name: str
@@ -86,6 +89,7 @@ class Topology:
     lease_s: int = 240
     shared: IPv4Address | None = None
     packages: tuple[str, ...] = ()
+    ups: str | None = None
 
     def machine(self, name: str) -> Machine:
         """The machine of that name; ``KeyError`` when there is none."""
@@ -135,6 +139,7 @@ PVE = Topology(
         Guest(116, "k3s3", "qemu", "k3s", "pve2", _ip(73), "bc:24:11:77:00:49", 192, 3),
         Guest(120, "app1", "lxc", "app", "pve2", _ip(80), "bc:24:11:77:00:50", 192, 4),
     ),
+    ups="nas1",
 )
 
 LIBVIRT = Topology(

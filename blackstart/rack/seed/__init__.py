@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from blackstart.rack.seed import base, corosync, files, hypervisor, libvirt, nas
+from blackstart.rack.seed import base, corosync, files, hypervisor, libvirt, nas, nut
 from blackstart.rack.topology import Machine, Role, Topology
 
 # Not needed by a server without screen, TPM, encrypted disks or user sessions;
@@ -73,4 +73,5 @@ def compose(topology: Topology, machine: Machine, secrets: Path, dest: Path) -> 
         f"role={machine.role}\naddress={machine.address}\ndomain={topology.domain}\n"
         f"votes={corosync.votes(topology)}\ndata={base.DATA_MOUNT[machine.role]}\n",
     )
+    nut.compose(topology, machine, secrets, dest / "root")
     ROLES[machine.role](topology, machine, secrets, dest)

@@ -1,0 +1,306 @@
+"""The rack's UPS: a battery, and the management controllers as its outlets.
+
+It plays a whole history by itself and restores the site afterwards, so nothing depends on the
+harness. What the machines do is up to their own NUT; the UPS learns it from their consoles, which
+also carry the order to cut the outlets: by then a machine has no network.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from blackstart.model.power_history import Change, PowerStep
+from blackstart.model.practice_ups import Course, Order, Traits
+from blackstart.pace import paced
+from blackstart.rack.errors import MachineError
+from blackstart.rack.redfish import PowerSwitch
+from blackstart.rack.topology import UPS
+
+SUPPLY = f"ups/{UPS}"
+MARK = "blackstart-ups: "
+"""Begins the lines that are for the UPS: ``running``, ``stopping``, ``cut``."""
+TICK_S = 0.2
+POLLS_S = paced(15.0)
+"""Seconds in which every monitor has certainly read the UPS again."""
+STOP_S = paced(180.0)
+"""Seconds after which a machine that still stops or boots is cut while the site is restored."""
+RESTORE_S = paced(900.0)
+
+Rearm = Callable[[str], Awaitable[None]]
+"""Restarts NUT on a machine. Raises `MachineError`."""
+
+log = logging.getLogger(__name__)
+
+
+class _Console:
+    """The marked lines of a serial console, from now on."""
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        self._read = file.stat().st_size if file.exists() else 0
+
+    def words(self) -> list[str]:
+        with suppress(FileNotFoundError), self._file.open("rb") as file:
+            file.seek(self._read)
+            whole = file.read().rpartition(b"\n")[0]
+            self._read += len(whole)
+            lines = whole.decode(errors="replace").splitlines()
+            return [line.partition(MARK)[2].strip() for line in lines if MARK in line]
+        return []
+
+
+class Outage:
+    """One history on its way; ``now`` is always seconds since it began."""
+
+    def __init__(
+        self, order: Order, machines: Mapping[str, PowerSwitch], consoles: Mapping[str, Path]
+    ) -> None:
+        self.order = order
+        self.steps = list(order.history)
+        self.changes: list[Change] = []
+        self.states = {
+            name: "running" if machine.state == "On" else "off"
+            for name, machine in machines.items()
+        }
+        self.restarted: set[str] = set()
+        self.mains = self.lit = True
+        self.left_s = order.traits.runtime_s
+        self._machines = machines
+        self._consoles = {name: _Console(file) for name, file in consoles.items()}
+        self._now = self._stepped_at = self._light_at = 0.0
+        self._ordered_at: float | None = None
+        self._was_on: dict[str, bool] = {}
+
+    @property
+    def low(self) -> bool:
+        """Whether it signals a low battery."""
+        return not self.mains and self.left_s <= self.order.traits.low_s
+
+    async def advance(self, now: float) -> None:
+        """Everything that happens until now."""
+        was_low = self.low
+        if not self.mains and self.lit:
+            self.left_s = max(self.left_s - (now - self._now), 0.0)
+        self.watch(now)
+        while self.steps and self._is_due(self.steps[0]):
+            self._take(self.steps.pop(0))
+        if self.low and not was_low:
+            self._note(SUPPLY, "low")
+        await self._switch_outlets()
+
+    def watch(self, now: float) -> None:
+        """Follow the machines."""
+        self._now = now
+        for name, machine in self._machines.items():
+            for word in self._consoles[name].words():
+                if word == "cut":
+                    self._hear_order()
+                elif word in {"running", "stopping"} and self.states[name] != "dark":
+                    self.become(name, word)
+            if machine.state == "Off" and self.states[name] != "dark":
+                self.become(name, "off")
+
+    def become(self, name: str, state: str) -> None:
+        """Record a machine's state."""
+        if self.states[name] != state:
+            self.states[name] = state
+            self.restarted.add(name)
+            self._note(name, state)
+
+    def since(self, who: str | None = None) -> float:
+        """Seconds since the last change of one, or of anything."""
+        times = (it.at_s for it in self.changes if who in (None, it.who))
+        return self._now - max(times, default=0.0)
+
+    def is_over(self) -> bool:
+        """Whether nothing more will happen by itself."""
+        busy = {"stopping", "booting"} & set(self.states.values())
+        if self.steps or busy or not self.lit or self._ordered_at is not None:
+            return False
+        # Only a machine that has run all the time can have a delay or a timer pending.
+        quiet_s = self.order.quiet_s
+        if self.restarted == set(self.states) and self.states != dict.fromkeys(self.states, "off"):
+            quiet_s = min(quiet_s, POLLS_S)
+        elif self.restarted == set(self.states):
+            quiet_s = 0.0
+        return self.since() >= quiet_s
+
+    def _is_due(self, step: PowerStep) -> bool:
+        awaited = (step.while_stopping, "stopping") if step.while_stopping else None
+        awaited = (SUPPLY, "dark") if step.once_dark else awaited
+        times = [it.at_s for it in self.changes if (it.who, it.state) == awaited]
+        if awaited is not None and not times:
+            return False
+        return self._now >= max([self._stepped_at, *times[-1:]]) + step.after_s
+
+    def _take(self, step: PowerStep) -> None:
+        self._stepped_at = self._now
+        if step.what == "battery-low":
+            self.left_s = min(self.left_s, self.order.traits.low_s)
+        else:
+            self.mains = step.what == "mains-return"
+            self._note("mains", "on" if self.mains else "off")
+
+    def _hear_order(self) -> None:
+        self._note(SUPPLY, "ordered")
+        if self._obeys and self._ordered_at is None:
+            self._ordered_at = self._now
+
+    @property
+    def _obeys(self) -> bool:
+        return self.order.traits.cycles_on_mains or not self.mains
+
+    async def _switch_outlets(self) -> None:
+        traits, ordered_at = self.order.traits, self._ordered_at
+        cut = not self.mains and self.left_s == 0
+        if ordered_at is not None and self._now >= ordered_at + traits.off_delay_s:
+            self._ordered_at = None
+            if self._obeys:
+                cut, self._light_at = True, ordered_at + traits.on_delay_s
+        if cut and self.lit:
+            self.lit = False
+            self._note(SUPPLY, "dark")
+            for name, machine in self._machines.items():
+                self._was_on[name] = machine.state == "On"
+                await machine.off()
+                self.become(name, "dark")
+        elif not self.lit and self.mains and self._now >= self._light_at:
+            self.lit = True
+            self._note(SUPPLY, "lit")
+            for name, machine in self._machines.items():
+                policy = machine.restore_policy
+                starts = policy == "AlwaysOn" or (policy == "LastState" and self._was_on[name])
+                if starts:
+                    await machine.on()
+                self.become(name, "booting" if starts else "off")
+
+    def _note(self, who: str, state: str) -> None:
+        self.changes.append(Change(at_s=round(self._now, 1), who=who, state=state))
+        log.info("%6.1f s: %s %s", self._now, who, state)
+
+
+class Ups:
+    """The UPS of all machines. ``consoles`` names the primary first."""
+
+    def __init__(
+        self, machines: Mapping[str, PowerSwitch], consoles: Mapping[str, Path], rearm: Rearm
+    ) -> None:
+        self._machines = {name: machines[name] for name in consoles}
+        self._consoles = consoles
+        self._rearm = rearm
+        self._course = Course()
+        self._outage: Outage | None = None
+        self._asked = asyncio.Event()
+        self._task: asyncio.Task[None] | None = None
+
+    @property
+    def course(self) -> Course:
+        """How the last history went, or goes."""
+        if self._course.phase == "playing" and self._outage is not None:
+            return self._course.model_copy(update={"changes": tuple(self._outage.changes)})
+        return self._course
+
+    def variables(self) -> Mapping[str, object]:
+        """What its driver reads (nut-names.txt)."""
+        outage = self._outage if self._course.phase == "playing" else None
+        traits = outage.order.traits if outage else Traits()
+        left_s = outage.left_s if outage else traits.runtime_s
+        status = "OL" if outage is None or outage.mains else "OB LB" if outage.low else "OB"
+        return {
+            "battery.charge": round(100 * left_s / max(traits.runtime_s, 1.0)),
+            "battery.charge.low": 30,
+            "battery.charge.restart": 30,
+            "battery.runtime": round(left_s),
+            "battery.runtime.low": round(traits.low_s),
+            "ups.delay.shutdown": round(traits.off_delay_s),
+            "ups.delay.start": round(traits.on_delay_s),
+            "ups.mfr": "blackstart",
+            "ups.model": "rack",
+            "ups.status": status,
+        }
+
+    def play(self, order: Order) -> None:
+        """Begin a history. Raises `MachineError` while another is not over and restored."""
+        if self._course.phase != "idle":
+            raise MachineError(f"the UPS is still {self._course.phase}")
+        self._outage = Outage(order, self._machines, self._consoles)
+        self._course, self._asked = Course(phase="playing"), asyncio.Event()
+        self._task = asyncio.create_task(self._run(self._outage))
+
+    def restore(self) -> None:
+        """End the history now, and bring every machine back; no error when there is none."""
+        self._asked.set()
+
+    async def forget(self) -> None:
+        """Drop the history, for machines that return to their saved state or end."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.wait([self._task])
+        self._course, self._task = Course(), None
+
+    async def _run(self, outage: Outage) -> None:
+        time = asyncio.get_running_loop().time
+        began, trouble = time(), ""
+        try:
+            while not (outage.is_over() or self._asked.is_set()):
+                if time() - began > outage.order.bound_s:
+                    trouble = f"it had not ended after {outage.order.bound_s:.0f} s"
+                    break
+                await outage.advance(time() - began)
+                await asyncio.sleep(TICK_S)
+        except MachineError as error:
+            trouble = error.problem
+        self._course = Course(
+            phase="over",
+            changes=tuple(outage.changes),
+            ended=dict(outage.states),
+            unplayed=tuple(outage.steps),
+            trouble=trouble,
+        )
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._asked.wait(), outage.order.restore_after_s)
+        self._change(phase="restoring")
+        try:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._bring_back(outage, lambda: time() - began), RESTORE_S)
+        finally:
+            self._change(phase="idle")
+
+    async def _bring_back(self, outage: Outage, now: Callable[[], float]) -> None:
+        """Do what a person would: clear a shutdown that is still ordered, and press the buttons."""
+        outage.watch(now())
+        untouched = [name for name in self._machines if name not in outage.restarted]
+        if untouched and not outage.mains:
+            # A monitor that loses its server while it believes in the battery stops its machine.
+            await asyncio.sleep(POLLS_S)
+        for name in untouched:
+            try:
+                await self._rearm(name)
+            except MachineError as error:  # it has begun to stop meanwhile
+                log.warning("%s", error.problem)
+        needs_s = POLLS_S if untouched else 0.0
+        while set(outage.states.values()) != {"running"} or outage.since() < needs_s:
+            for name in self._machines:
+                await self._start(outage, name)
+            await asyncio.sleep(TICK_S)
+            outage.watch(now())
+
+    async def _start(self, outage: Outage, name: str) -> None:
+        """Switch a machine on that is off, or hangs."""
+        machine = self._machines[name]
+        hangs = outage.states[name] != "running" and outage.since(name) > STOP_S
+        if machine.state == "On" and not hangs:
+            return
+        with suppress(MachineError):  # it is tried again
+            await machine.off()
+            outage.become(name, "off")
+            await machine.on()
+            outage.become(name, "booting")
+            self._change(switched_on=tuple(dict.fromkeys((*self._course.switched_on, name))))
+
+    def _change(self, **fields: object) -> None:
+        self._course = self._course.model_copy(update=fields)
