@@ -18,6 +18,7 @@ from blackstart.faults.nas_cut_off import nas_cut_off
 from blackstart.faults.own import own_fault
 from blackstart.faults.own_restore import FilesAsked, restore_files
 from blackstart.faults.packet_loss import lose_packets
+from blackstart.faults.power_history import power_history
 from blackstart.faults.pressed_sync import sync_images_pressed
 from blackstart.faults.reboot import has_booted, power_cut, reboot
 from blackstart.faults.rehearsal import rehearse
@@ -45,6 +46,7 @@ from blackstart.invariants import (
 from blackstart.invariants.copies_well import copies_cut_off, copies_well
 from blackstart.invariants.files_restored import files_restored
 from blackstart.model.inventory import Inventory
+from blackstart.model.power_history import battery_low, mains_fail, mains_return
 from blackstart.model.rehearsal import Turn
 
 __all__ = [
@@ -63,6 +65,7 @@ __all__ = [
     "Turn",
     "Unproven",
     "addresses_stable",
+    "battery_low",
     "boot_order_as_predicted",
     "cold_start",
     "containers_run",
@@ -79,6 +82,8 @@ __all__ = [
     "kill_service",
     "load_cpu",
     "lose_packets",
+    "mains_fail",
+    "mains_return",
     "memory_share",
     "memory_until_oom",
     "mounts_answer",
@@ -93,6 +98,7 @@ __all__ = [
     "others_resolve",
     "own_fault",
     "power_cut",
+    "power_history",
     "reboot",
     "reboot_guest",
     "rehearse",

@@ -37,6 +37,7 @@ from blackstart.drivers.maas.api import MaasApi, parse_key
 from blackstart.drivers.maas.driver import Maas
 from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.power import PreferredPower
+from blackstart.drivers.practice_ups import RackUps
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.drivers.ssh.connection import SshTarget
@@ -126,6 +127,7 @@ def connect(
             reachability=reachability,
             record_console=IpmiConsoles(endpoints),
             made_at=made_at,
+            ups=_rack_ups(inventory, references),
         )
 
 
@@ -272,6 +274,13 @@ def _power(
 ) -> PowerControl:
     """Every node's management controllers; Redfish is preferred."""
     return PreferredPower((RedfishPower(_controllers(inventory, references)), IpmiPower(endpoints)))
+
+
+def _rack_ups(inventory: Inventory, references: _References) -> RackUps | None:
+    if inventory.rack is None or not inventory.supplies:
+        return None
+    first = next(iter(inventory.supplies.values()))
+    return RackUps(RedfishPower(_controllers(inventory, references)), first.host)
 
 
 def _endpoints(inventory: Inventory, references: _References) -> Mapping[str, Endpoint]:

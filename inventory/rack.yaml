@@ -50,6 +50,8 @@ nodes:
     api: proxmox
     # From the fault to the end of the boot.
     boot_budget: 5m
+    # How long its shutdown takes; a journal or a drill that has measured it counts first.
+    stop_budget: 35s
     # The way in when the machine itself is dead. A power cut needs it.
     out_of_band:
       url: https://10.77.0.111
@@ -70,6 +72,9 @@ nodes:
         reason: the rack exists to be broken
       # Every machine of the site at once. Each consents by itself, or nobody goes dark.
       cold-start:
+        until: 2099-12-31
+        reason: the rack exists to be broken
+      power-history:
         until: 2099-12-31
         reason: the rack exists to be broken
       # A guest may be killed for want of memory.
@@ -104,6 +109,7 @@ nodes:
     role: hypervisor
     api: proxmox
     boot_budget: 5m
+    stop_budget: 35s
     out_of_band:
       url: https://10.77.0.112
       system: pve2
@@ -119,6 +125,9 @@ nodes:
         until: 2099-12-31
         reason: the rack exists to be broken
       cold-start:
+        until: 2099-12-31
+        reason: the rack exists to be broken
+      power-history:
         until: 2099-12-31
         reason: the rack exists to be broken
       memory:
@@ -147,11 +156,12 @@ nodes:
       - management controller (Redfish over QEMU)
 
   # Storage and backups live here, and the third vote of the cluster. It may fail to serve
-  # in three ways; its power is cut in a cold start alone, with that of all the others.
+  # in three ways; its power is only cut with that of all the others.
   nas1:
     address: 10.77.0.20
     role: nas
     boot_budget: 5m
+    stop_budget: 35s
     out_of_band:
       url: https://10.77.0.120
       system: nas1
@@ -179,8 +189,23 @@ nodes:
       cold-start:
         until: 2099-12-31
         reason: the rack exists to be broken
+      power-history:
+        until: 2099-12-31
+        reason: the rack exists to be broken
     stand_ins:
       - management controller (Redfish over QEMU)
+
+# Who hangs on which power. NUT is real; the UPS is an imitation that behaves as declared here.
+power:
+  supplies:
+    rack:
+      host: nas1
+      name: rackups
+      feeds: [nas1, pve1, pve2, switch]
+      secondaries: [pve1, pve2]
+      # It cuts and restores its outlets when ordered, even if the mains are back by then.
+      cycles_on_mains: true
+  network: [switch]
 
 # Every guest that must come back, with the address and MAC it must come back with.
 # `budget` runs from the fault to the moment from which it is good and stays good.
@@ -498,10 +523,12 @@ real:
   - corosync quorum with a quorum device
   - ISC dhcpd and BIND, NFS server and client
   - Docker Engine and Compose, TLS certificates
+  - NUT (upsd, upsmon, dummy-ups and the shutdown hook)
 
 # What is no real product here; the report says so, too.
 stand_ins:
   - Proxmox VE API (qm, pvesm, pvecm, /etc/pve) on pve1 and pve2
   - MAAS API and image sync on maas (its DHCP and DNS servers are real)
   - k3s on k3s1, k3s2 and k3s3 (API, membership and quorum; its TLS is real, there are no pods)
+  - the UPS (its battery and outlets)
   - guests are systemd containers, shown by the API as QEMU or LXC

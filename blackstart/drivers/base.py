@@ -32,6 +32,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.k3s_facts import K3sNode
 from blackstart.model.maas_facts import MaasFacts
 from blackstart.model.observed import Observed
+from blackstart.model.practice_ups import Course, Order
 from blackstart.model.proxmox_facts import Volume
 from blackstart.model.readiness import Readiness
 from blackstart.model.rehearsal import ArchivedGuest
@@ -140,6 +141,19 @@ class PowerControl(Protocol):
 
     def restore_policy(self, host: str) -> str:
         """What the machine does when mains power returns, as a Redfish value."""
+
+
+class PracticeUps(Protocol):
+    """A UPS that plays histories of the mains: the rack's. Each call raises ``DriverError``."""
+
+    def course(self) -> Course:
+        """How the last history went, or goes."""
+
+    def play(self, order: Order) -> None:
+        """Begin a history, which goes on without the harness."""
+
+    def restore(self) -> None:
+        """End it, and begin to bring every machine back; no error when there is none."""
 
 
 class ConsoleRecording(Protocol):
@@ -418,3 +432,5 @@ class Site:
     fault was on others, and has ended with them."""
     simulated: bool = False
     """Whether it exists only in memory, so that its drills prove nothing."""
+    ups: PracticeUps | None = None
+    """Set on the rack alone: no order ever goes to an owner's UPS."""

@@ -136,6 +136,14 @@ class RedfishPower:
         """``AlwaysOn``, ``AlwaysOff`` or ``LastState``; ``NotOffered`` when it is not shown."""
         return self._do(host, lambda system: system.restore_policy())
 
+    def read(self, host: str, path: str) -> Mapping[str, Any]:
+        """Any resource of a controller."""
+        return self._do(host, lambda system: system.read(path))
+
+    def post(self, host: str, path: str, body: Mapping[str, object]) -> None:
+        """Any action of a controller, sent once."""
+        self._do(host, lambda system: system.command(path, body))
+
     def _do(self, host: str, act: Callable[[_System], T]) -> T:
         controller = self._controllers.get(host)
         if controller is None:
@@ -175,8 +183,8 @@ class _System:
         self._host, self._controller, self._api = host, controller, api
         self._until = time.monotonic() + OPERATION_S
         path = controller.system
-        self._read(f"{ROOT}/")
-        self._shown = self._read(path if path.startswith("/") else f"{ROOT}/Systems/{path}")
+        self.read(f"{ROOT}/")
+        self._shown = self.read(path if path.startswith("/") else f"{ROOT}/Systems/{path}")
 
     def shown(self, name: str) -> str:
         """One of its properties as text. Raises ``NotOffered`` when there is none."""
@@ -215,7 +223,7 @@ class _System:
         target = self._timer()
         if target is None:
             raise NotOffered(f"{self._host}: its controller offers no timed power-on ({TIMED})")
-        self._command(target, {"Seconds": seconds})
+        self.command(target, {"Seconds": seconds})
 
     def off(self) -> None:
         """Off, where it can also be switched on."""
@@ -245,7 +253,7 @@ class _System:
         info = action.get("@Redfish.ActionInfo")
         if not listed and isinstance(info, str):
             with suppress(Rejected):  # then it lists none
-                for parameter in _rows(self._read(info).get("Parameters")):
+                for parameter in _rows(self.read(info).get("Parameters")):
                     if parameter.get("Name") == "ResetType":
                         listed = parameter.get("AllowableValues")
         return frozenset(map(str, listed if isinstance(listed, list) else ()))
@@ -259,9 +267,10 @@ class _System:
         target = section(self._shown, "Actions", RESET).get("target")
         if not isinstance(target, str):
             raise NotOffered(f"{self._host}: its controller has no action {RESET}")
-        self._command(target, {"ResetType": kind})
+        self.command(target, {"ResetType": kind})
 
-    def _read(self, path: str) -> Mapping[str, Any]:
+    def read(self, path: str) -> Mapping[str, Any]:
+        """A resource of the same controller."""
         left_s = max(self._until - time.monotonic(), 0.0)
         answer = self._api.ask("GET", _path(path), Bounds(CONNECT_S, READ_S, left_s))
         self._require_success(answer)
@@ -273,7 +282,8 @@ class _System:
             raise self._not_redfish("a resource has an Id")
         return resource
 
-    def _command(self, target: str, body: Mapping[str, object]) -> None:
+    def command(self, target: str, body: Mapping[str, object]) -> None:
+        """An action of the same controller."""
         bounds = Bounds(CONNECT_S, READ_S, CONNECT_S + READ_S)
         self._require_success(self._api.ask("POST", _path(target), bounds, body=body))
 

@@ -76,6 +76,13 @@ SHIPPED: Mapping[str, FaultKind] = {
         fencing="orderly",
         reverted_by=f"{_FAULTS}.ups_shutdown:ups_shutdown",
     ),
+    "power-history": FaultKind(
+        _NODE,
+        needs="out-of-band",
+        reboots=True,
+        takes_all_down=True,
+        reverted_by=f"{_FAULTS}.power_history:PowerHistory",
+    ),
     "nas-stop": FaultKind(_NODE, module="nas", needs="mounts", fencing="never"),
     "nas-block": FaultKind(_NODE, module="nas", needs="mounts", fencing="never"),
     "nas-stale": FaultKind(_NODE, module="nas", needs="mounts", fencing="never"),
@@ -104,7 +111,7 @@ SHIPPED: Mapping[str, FaultKind] = {
 UNKNOWN = FaultKind(_HOST)
 """The row of an unknown fault: a journal may name one of another version."""
 
-YIELDING = frozenset({"service-kill", "cpu-load", "packet-loss", "nas-cut-off", "ups-shutdown"})
+YIELDING = frozenset({"service-kill", "cpu-load", "packet-loss", "nas-cut-off", "ups-shutdown", "power-history"})
 """Owners could give these names to their own faults before we did; theirs takes the place."""
 
 _own: dict[str, FaultKind] = {}

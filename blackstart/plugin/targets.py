@@ -54,7 +54,12 @@ def _nas_clients(inventory: Inventory) -> list[str]:
 def _with_ups(inventory: Inventory) -> list[str]:
     """Each node, if the inventory shows any sign of a UPS."""
     consents = any("ups-shutdown" in node.may_break for node in inventory.nodes.values())
-    return list(inventory.nodes) if inventory.ups or consents else []
+    return list(inventory.nodes) if inventory.supplies or consents else []
+
+
+def _with_practice_ups(inventory: Inventory) -> list[str]:
+    """The site, if it is a rack with a UPS."""
+    return [inventory.site] if inventory.rack is not None and inventory.supplies else []
 
 
 def _k3s_servers(inventory: Inventory) -> list[str]:
@@ -151,6 +156,7 @@ SERVING: Mapping[str, Callable[[Inventory], list[str]]] = {
     "corosync": _cluster_members,
     "libvirt": _outside_a_cluster,
     "ups": _with_ups,
+    "practice-ups": _with_practice_ups,
 }
 """The values of ``serving=...``: a drill leaves out targets without such a service."""
 

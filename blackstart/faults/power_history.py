@@ -1,0 +1,218 @@
+"""A history of the mains, played by the rack's UPS; the machines' own NUT decides what follows.
+
+Only the rack has a UPS that takes orders. It gets the whole history in one command, plays it
+without the harness, and afterwards switches on what stayed off, also when the harness is gone. What
+will stay off is foretold from the hosts' files before anything is touched.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import partial
+
+from blackstart.drivers.base import PracticeUps, Site
+from blackstart.drivers.bounded import observe
+from blackstart.errors import Rejected, scenario_error
+from blackstart.faults.base import Final, Plan, Proof, Reversibility, until
+from blackstart.faults.cold_start import in_order, on_by_hand
+from blackstart.faults.reboot import look_at
+from blackstart.model.power_history import Outcome, PowerStep, check_history, in_words
+from blackstart.model.power_setup import PowerSetup
+from blackstart.model.practice_ups import Course, Order, Traits
+from blackstart.model.subjects import subject
+from blackstart.pace import paced
+from blackstart.power.play import play
+from blackstart.power.setup import setup_of
+
+NOT_THE_RACK = (
+    "power-history needs the rack's UPS: no order ever goes to yours. `power` foretells the "
+    "histories of your site, and the fault ups-shutdown rehearses one node's part"
+)
+NOTICE_S = paced(15.0)
+"""What a busy machine may need beyond its timers to begin its shutdown."""
+ANSWER_S = paced(30.0)
+
+
+@dataclass(frozen=True, slots=True)
+class PowerHistory:
+    """The ``history`` on the whole site ``target``."""
+
+    target: str
+    history: tuple[PowerStep, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """``power-history``; every machine must consent to it."""
+        return "power-history"
+
+    def plan(self, site: Site) -> Plan:
+        """Read the hosts' NUT, and foretell the end. Raises ``DriverError``."""
+        inventory, machines = site.inventory, in_order(site.inventory)
+        if (phase := _ups(site).course().phase) != "idle":
+            raise Rejected(f"the rack's UPS is still {phase} after an earlier history; wait for it")
+        policies = {
+            host: observe(f"controller of {host}", partial(site.power.restore_policy, host))
+            for host in machines
+        }
+        setup = setup_of(inventory, site.host_boots(), policies)
+        try:
+            foretold = play(setup, self.history)
+        except ValueError as error:
+            raise Rejected(f"{in_words(self.history)}: {error}") from error
+        boot_s = max(node.boot_budget for node in inventory.nodes.values())
+        quiet_s = _longest_delay_s(setup) + NOTICE_S
+        order = Order(
+            history=self.history,
+            traits=_traits(setup),
+            quiet_s=quiet_s,
+            bound_s=max(it.at_s for it in foretold.changes) + quiet_s + boot_s,
+            restore_after_s=inventory.dead_man,
+        )
+        mounts = (subject("mount", name) for name in inventory.mounts)
+        return Plan(
+            fault=self.name,
+            target=self.target,
+            reversibility=Reversibility.REVERSIBLE,
+            blast_radius=(*machines, *inventory.guests, *mounts),
+            rescue=tuple(on_by_hand(inventory, host) for host in reversed(machines)),
+            needs_out_of_band=True,
+            nodes_down=machines,
+            consents=machines,
+            parameters={
+                "order": order.model_dump(mode="json"),
+                "lost": sorted(foretold.lost),
+                "unproven": sorted(foretold.unproven),
+                "foretold": [f"history: {in_words(self.history)}", *_told(foretold)],
+                "boot_budget_s": boot_s,
+                "back_on_by": dict.fromkeys(machines, "timer"),
+                "unwitnessed": {},
+            },
+            prior={"boot_id": {host: look_at(site, host).boot_id for host in machines}},
+        )
+
+    def inject(self, site: Site, plan: Plan) -> None:
+        """Hand the whole history to the UPS."""
+        _ups(site).play(Order.model_validate(plan.parameters["order"]))
+
+    def prove_active(self, site: Site, plan: Plan) -> Proof:
+        """Wait until the history is over; every step must have had its moment."""
+
+        def over() -> Proof:
+            course = _ups(site).course()
+            if course.phase == "playing":
+                return Proof(False, _story(course))
+            if course.unplayed:
+                return Final(False, f"it never came to: {course.unplayed[0]}; {_story(course)}")
+            if not course.ended:
+                return Final(False, "the UPS knows of no history")
+            return Proof(True, "; ".join(filter(None, [_story(course), course.trouble])))
+
+        bound_s = plan.parameters["order"]["bound_s"] + ANSWER_S
+        return until(site, over, bound_s=bound_s, otherwise=f"not over after {bound_s:.0f} s")
+
+    def prove_lasting(self, site: Site, plan: Plan) -> Proof:  # noqa: ARG002
+        """A history that is over cannot be undone early."""
+        return Proof(True, "it was played to its end")
+
+    def prove_healed(self, site: Site, plan: Plan) -> Proof:
+        """Every machine ran when the history was over; also says whether that was foretold."""
+        lost = _ups(site).course().lost
+        foretold, unproven = plan.parameters["lost"], plan.parameters["unproven"]
+        surprises = sorted(set(lost).symmetric_difference(foretold).difference(unproven))
+        score = f"foretold wrongly: {', '.join(surprises)}" if surprises else "as foretold"
+        if not surprises and unproven:
+            score = f"not foretold: {', '.join(unproven)}"
+        if lost:
+            return Proof(False, f"{', '.join(sorted(lost))} stayed off ({score})")
+        return Proof(True, f"every machine runs without anybody's help ({score})")
+
+    def revert(self, site: Site, plan: Plan) -> None:  # noqa: ARG002
+        """End the history; the UPS clears a forced shutdown and switches on what is off."""
+        _ups(site).restore()
+
+    def prove_reverted(self, site: Site, plan: Plan) -> Proof:
+        """The UPS has finished and is on mains, and every boot has ended."""
+        booted: set[str] = set()
+
+        def restored() -> Proof:
+            course = _ups(site).course()
+            if course.phase != "idle":
+                return Proof(False, f"the UPS is {course.phase}")
+            for host in (it for it in plan.nodes_down if it not in booted):
+                if not (seen := _boot_of(site, host)).holds:
+                    return seen
+                booted.add(host)
+            for supply in site.inventory.supplies.values():
+                status = site.circumstances.ups(supply.host, supply.name)
+                if status.value != "OL":
+                    return Proof(False, f"{status.source}: {status.value or status.error}")
+            helped = ", ".join(course.switched_on)
+            by_hand = f"; switched on afterwards, not by themselves: {helped}" if helped else ""
+            return Proof(True, f"the UPS is on mains, and every machine has booted{by_hand}")
+
+        bound_s = 2 * plan.parameters["boot_budget_s"]
+        return until(site, restored, bound_s=bound_s, otherwise=f"not back after {bound_s:.0f} s")
+
+
+def _boot_of(site: Site, host: str) -> Proof:
+    def settled() -> Proof:
+        seen = look_at(site, host)
+        return Proof(seen.settled, f"{host}: systemd says {seen.state}")
+
+    return until(site, settled, bound_s=ANSWER_S, host=host)
+
+
+def _ups(site: Site) -> PracticeUps:
+    if site.ups is None:
+        raise Rejected(NOT_THE_RACK)
+    return site.ups
+
+
+def _traits(setup: PowerSetup) -> Traits:
+    """The UPS behaves as its driver and the inventory describe it."""
+    if len(setup.supplies) != 1:
+        raise Rejected(f"the rack has one UPS, not {len(setup.supplies)}; correct `power:`")
+    (supply,) = setup.supplies.values()
+    facts = {name: getattr(supply, name) for name in Traits.model_fields}
+    if unknown := [f"{it.source}: {it.error}" for it in facts.values() if not it.known]:
+        raise Rejected(f"the UPS {supply.name} cannot be played: {'; '.join(unknown)}")
+    return Traits(**{name: it.value for name, it in facts.items()})
+
+
+def _longest_delay_s(setup: PowerSetup) -> float:
+    """For how long a monitor may show nothing, and then still stop its machine."""
+    delays = [0.0]
+    for monitor in (it.monitor for it in setup.machines.values() if it.monitor is not None):
+        waits = [monitor.alert_poll_s, monitor.host_sync_s, monitor.final_delay_s]
+        waits += [timer.after_s for timer in monitor.timers if not timer.cancelled]
+        delays.append(sum(it.value or 0.0 for it in waits))
+    return max(delays)
+
+
+def _told(foretold: Outcome) -> Iterator[str]:
+    by_fix: dict[tuple[str, str], list[str]] = {}
+    for name, loss in sorted(foretold.lost.items()):
+        by_fix.setdefault((loss.why, loss.fix), []).append(name)
+    for (why, fix), names in by_fix.items():
+        yield f"foretold to stay off: {', '.join(names)}: {why}"
+        yield f"fix: {fix}"
+    yield from (f"not foretold: {name}: {why}" for name, why in foretold.unproven.items())
+    if not foretold.lost and not foretold.unproven:
+        yield "foretold: nothing stays off"
+
+
+def _story(course: Course) -> str:
+    return ", ".join(f"{it.at_s:.0f} s {it.who} {it.state}" for it in course.changes)
+
+
+def power_history(site: str, *history: PowerStep) -> PowerHistory:
+    """What the mains do to the rack, step by step: ``mains_fail``, ``battery_low``,
+    ``mains_return``. Raises ``ScenarioError`` for steps that cannot follow each other."""
+    if not all(isinstance(step, PowerStep) for step in history):
+        raise scenario_error("power_history takes steps such as mains_fail(), one for each argument")
+    try:
+        check_history(history)
+    except ValueError as error:
+        raise scenario_error(f"power_history: {error}") from error
+    return PowerHistory(site, history)

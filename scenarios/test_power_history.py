@@ -1,0 +1,51 @@
+"""The mains fail and return, at a good moment or a bad one: does every machine come back by itself?
+
+These run on the rack alone, whose UPS takes orders. Budgets count from the end of the history.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from blackstart import Drill, battery_low, everything_well, mains_fail, mains_return, power_history
+
+on_the_rack = pytest.mark.drill(
+    fault="power-history", budget="12m", serving="practice-ups", optional=True
+)
+
+
+@on_the_rack
+def test_clean_power_cycle(drill: Drill, whole_site: str) -> None:
+    """Every machine stops, the UPS cuts its outlets, and the mains bring everything back."""
+    history = (mains_fail(), battery_low(after_s=5), mains_return(once_dark=True, after_s=5))
+    with drill.fault(power_history(whole_site, *history)):
+        drill.recovers(*everything_well(drill.inventory))
+
+
+@on_the_rack
+def test_mains_return_too_early(drill: Drill, whole_site: str) -> None:
+    """The shutdown cannot be called off any more, and the UPS never loses its mains again."""
+    history = (mains_fail(), battery_low(after_s=5), mains_return(while_stopping="pve1"))
+    with drill.fault(power_history(whole_site, *history)):
+        drill.recovers(*everything_well(drill.inventory))
+
+
+@on_the_rack
+def test_mains_fail_again(drill: Drill, whole_site: str) -> None:
+    """The mains are back for a moment in the middle of the shutdown."""
+    history = (
+        mains_fail(),
+        battery_low(after_s=5),
+        mains_return(while_stopping="pve1"),
+        mains_fail(after_s=10),
+        mains_return(once_dark=True, after_s=5),
+    )
+    with drill.fault(power_history(whole_site, *history)):
+        drill.recovers(*everything_well(drill.inventory))
+
+
+@on_the_rack
+def test_short_outage(drill: Drill, whole_site: str) -> None:
+    """The battery bridges it: nothing has a reason to stop."""
+    with drill.fault(power_history(whole_site, mains_fail(), mains_return(after_s=45))):
+        drill.recovers(*everything_well(drill.inventory))

@@ -1,0 +1,61 @@
+"""Our driver against the rack's UPS, over real HTTPS."""
+
+from __future__ import annotations
+
+import pytest
+
+from blackstart.drivers.practice_ups import RackUps
+from blackstart.drivers.time import SystemClock, wait_for
+from blackstart.errors import Rejected
+from blackstart.model.power_history import mains_fail, mains_return
+from blackstart.rack.redfish import application
+from blackstart.rack.ups import Ups
+from blackstart.rack.ups_ports import routes
+from tests.contract.pve_served import Served
+from tests.contract.test_redfish_driver import PASSWORD, driver
+from tests.unit.rack.test_redfish import RecordedMachine
+from tests.unit.rack.test_ups import order
+
+HISTORY = (mains_fail(), mains_return(after_s=3000))
+
+
+async def no_rearm(name):
+    pass
+
+
+@pytest.fixture
+def served(tmp_path, pve_secrets):
+    machine = RecordedMachine()
+    device = Ups({"one": machine}, {"one": tmp_path / "console"}, no_rearm)
+
+    def app(_):
+        made = application(machine, PASSWORD, routes(device))
+        made.on_cleanup.append(lambda _: device.forget())
+        return made
+
+    certificate = (pve_secrets / "pve1.crt", pve_secrets / "pve1.key")
+    with Served(app, "127.0.0.1", certificate) as server:
+        yield server.base_url
+
+
+def test_one_history_at_a_time(served, pve_secrets):
+    ups = RackUps(driver(served, pve_secrets), "one")
+    ups.restore()
+    assert ups.course().phase == "idle"
+    ups.play(order(HISTORY))
+    assert [(it.who, it.state) for it in ups.course().changes] == [("mains", "off")]
+    with pytest.raises(Rejected, match="409: the UPS is still playing"):
+        ups.play(order(HISTORY))
+    ups.restore()
+    unplayed = wait_for(SystemClock(), lambda: ups.course().unplayed or None, bound_s=60, poll_s=0.1)
+    assert unplayed == HISTORY[1:]
+
+
+def test_a_history_that_ends_in_the_dark_is_refused(served, pve_secrets):
+    with pytest.raises(Rejected, match=r"400: .*ends with mains_return"):
+        RackUps(driver(served, pve_secrets), "one").play(order((*HISTORY, mains_fail())))
+
+
+def test_it_needs_the_password(served, pve_secrets):
+    with pytest.raises(Rejected, match="refuses user"):
+        RackUps(driver(served, pve_secrets, "wrong"), "one").play(order(HISTORY))

@@ -1,0 +1,236 @@
+"""Power histories with the real NUT: what is foretold happens, and the printed fix prevents it."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from functools import cache
+
+import pytest
+import requests
+
+from blackstart import battery_low, mains_fail, mains_return, power_history
+from blackstart.incident.bench import declaring
+from blackstart.model.observed import Observed
+from blackstart.power.outlook import outlook
+from blackstart.power.setup import setup_of
+from blackstart.rack import client
+from blackstart.rack.topology import PVE
+from blackstart.reading.inventory import load
+from blackstart.safety.open_faults import open_faults
+from blackstart.wiring import connect
+from tests.rack.command import eventually, on, rack, slowness
+from tests.rack.drills import BOUND_S, INVENTORY, ROOT, DrillRoom
+
+FILE = "test_power_history.py"
+RESET_S = 120.0
+ALL = {"nas1", "pve1", "pve2"}
+LONG = (mains_fail(), battery_low(after_s=2), mains_return(once_dark=True, after_s=2))
+EARLY = (mains_fail(), battery_low(after_s=2), mains_return(while_stopping="pve1"))
+SHORT = (mains_fail(), mains_return(after_s=30))
+NEVER_CYCLES = {"power/supplies/rack/cycles_on_mains": False}
+UPSMON = "/etc/nut/upsmon.conf"
+RESTART = "systemctl restart nut-monitor"
+TIMER = f"""\
+printf '#!/bin/sh\\ncase $1 in\\n  early) shutdown -h now ;;\\nesac\\n' >/etc/nut/on-battery
+chmod 755 /etc/nut/on-battery
+printf '%s\\n' 'CMDSCRIPT /etc/nut/on-battery' 'PIPEFN /run/nut/upssched.pipe' \\
+  'LOCKFN /run/nut/upssched.lock' 'AT ONBATT * START-TIMER early 5' \\
+  'AT ONLINE * CANCEL-TIMER early' >/etc/nut/upssched.conf
+printf '%s\\n' 'RUN_AS_USER root' 'NOTIFYCMD /usr/sbin/upssched' \\
+  'NOTIFYFLAG ONBATT SYSLOG+EXEC' 'NOTIFYFLAG ONLINE SYSLOG+EXEC' >>{UPSMON}
+{RESTART}"""
+FIXES = {
+    r"on ([\w, ]+?) set (POWEROFF_WAIT=\d+) in (/etc/nut/nut.conf)": "echo {0} >>{1}",
+    rf"on (\w+) set (\w+) (.+?) in {UPSMON}": (
+        f"sed -i /^{{0}}/d {UPSMON}; echo '{{0}} {{1}}' >>{UPSMON}; {RESTART}"
+    ),
+    r"on (\w+) remove the (\S+) line from (\S+\.conf)": "sed -i /{0}/d {1}",
+    r"in the firmware of (\w+) set .* PowerRestorePolicy (\w+)": None,
+}
+"""How a person carries out each sentence of a fix."""
+
+pytestmark = pytest.mark.timeout(3 * BOUND_S)
+
+
+@dataclass(frozen=True)
+class Flaw:
+    history: tuple
+    lost: set
+    scripts: dict = field(default_factory=dict)
+    policies: dict = field(default_factory=dict)
+    declares: dict = field(default_factory=dict)
+
+
+FLAWS = {
+    "ups-ignores-the-cut": Flaw(EARLY, ALL, declares=NEVER_CYCLES),
+    "nobody-orders-the-cut": Flaw(
+        EARLY, ALL, {"nas1": f"sed -i /^POWERDOWNFLAG/d {UPSMON}; {RESTART}"}
+    ),
+    "firmware-remembers-off": Flaw(LONG, {"pve2"}, policies={"pve2": "LastState"}),
+    "timer-stops-alone": Flaw(SHORT, {"pve2"}, {"pve2": TIMER}),
+    "primary-stays-up": Flaw(
+        EARLY,
+        {"pve1", "pve2"},
+        {"nas1": f"sed -i 's|^SHUTDOWNCMD.*|SHUTDOWNCMD /bin/true|' {UPSMON}; {RESTART}"},
+    ),
+}
+
+
+def set_policy(secrets, name, policy):
+    with requests.Session() as session:
+        session.trust_env = False
+        session.patch(
+            f"https://{PVE.machine(name).bmc_address}/redfish/v1/Systems/{name}",
+            json={"PowerRestorePolicy": policy},
+            auth=("blackstart", (secrets / "bmc-password").read_text()),
+            verify=str(secrets / "ca.crt"),
+            timeout=30,
+        ).raise_for_status()
+
+
+@pytest.fixture
+def flawed(inside, secrets, tmp_path):
+    """Gives the rack as new, with a flaw and perhaps a fix; its hosts' files are read once."""
+
+    @contextmanager
+    def site_with(flaw, fixes=()):
+        rack("reset", timeout=RESET_S)
+        for host, script in flaw.scripts.items():
+            on(host, script)
+        for host, policy in flaw.policies.items():
+            set_policy(secrets, host, policy)
+        for sentence in (it for fix in fixes for it in re.split(r"; (?=on |in )", fix)):
+            carry_out(secrets, sentence)
+        inventory = load(declaring(INVENTORY, flaw.declares, tmp_path))
+        with connect(inventory, rack_secrets=secrets) as site:
+            yield replace(site, host_boots=cache(site.host_boots))
+
+    yield site_with
+    rack("reset", timeout=RESET_S)
+
+
+def carry_out(secrets, sentence):
+    ((match, script),) = ((m, it) for form, it in FIXES.items() if (m := re.match(form, sentence)))
+    hosts, *words = match.groups()
+    for host in re.split(r", | and ", hosts):
+        if script is None:
+            set_policy(secrets, host, *words)
+        else:
+            on(host, script.format(*words))
+
+
+def played(site, history, lost):
+    """Play it; what stays off was foretold before. Returns the printed fixes."""
+    fault = power_history(PVE.site, *history)
+    plan = fault.plan(site)
+    print(*plan.parameters["foretold"], sep="\n")
+    assert (set(plan.parameters["lost"]), plan.parameters["unproven"]) == (lost, [])
+    fault.inject(site, plan)
+    proof = fault.prove_active(site, plan)
+    print(proof.detail)
+    assert proof.holds
+    assert set(site.ups.course().lost) == lost
+    assert fault.prove_healed(site, plan).holds == (not lost)
+    lines = plan.parameters["foretold"]
+    return [line.removeprefix("fix: ") for line in lines if line.startswith("fix: ")]
+
+
+@pytest.mark.parametrize("name", FLAWS)
+def test_a_loss_is_foretold_and_its_fix_works(flawed, name):
+    flaw = FLAWS[name]
+    with flawed(flaw) as site:
+        fixes = played(site, flaw.history, flaw.lost)
+    with flawed(flaw, fixes) as site:
+        played(site, flaw.history, set())
+
+
+SMALL_BATTERY = Flaw(
+    (),
+    set(),
+    {
+        "nas1": "echo '    override.battery.runtime = 200' >>/etc/nut/ups.conf; "
+        "systemctl restart nut-driver@rackups; "
+        'timeout 50 sh -c \'until [ "$(upsc rackups battery.runtime)" = 200 ]; do sleep 1; done\''
+    },
+    declares=NEVER_CYCLES,
+)
+
+
+def test_the_dead_window_holds(flawed):
+    with flawed(SMALL_BATTERY) as site:
+        hosts = site.host_boots()
+    policies = dict.fromkeys(ALL, Observed(source="as the rack starts", value="AlwaysOn"))
+    (dead,) = (it for it in outlook(setup_of(site.inventory, hosts, policies)).windows if it.lost)
+    print(dead)
+    first, last = dead.start.at_s + dead.start.margin_s, dead.end.at_s - dead.end.margin_s
+    before = dead.start.at_s - dead.start.margin_s
+    # Stop times are declared budgets here, so real ones are shorter: the late part is left out.
+    inside = [first + 3, first + (last - first) / 4, first + (last - first) / 2]
+    outside = [before / 2, before - 3, dead.end.at_s + dead.end.margin_s + 10]
+    for moments, lost in ((inside, set(dead.lost)), (outside, set())):
+        for moment in moments:
+            with flawed(SMALL_BATTERY) as site:
+                history = (mains_fail(), mains_return(after_s=round(moment)))
+                played(replace(site, host_boots=lambda: hosts), history, lost)
+
+
+@pytest.fixture
+def room(tmp_path):
+    rack("reset", timeout=RESET_S)
+    yield DrillRoom(tmp_path)
+    rack("reset", timeout=RESET_S)
+
+
+def test_a_clean_cycle_returns_by_itself(room):
+    told = room.run("test_clean_power_cycle", PVE.site, file=FILE)
+    assert (told.exit_code, told.summary["verdict"]) == (0, "pass")
+    assert "without anybody's help (as foretold)" in told.terminal
+
+
+def test_killed_in_the_middle_everything_is_brought_back(room):
+    """The worst case: the secondaries stay off, and would stop again at the primary's order."""
+    on("nas1", FLAWS["primary-stays-up"].scripts["nas1"])
+    site = ["--inventory", str(INVENTORY), "--drills", str(room.drills)]
+    words = [f"scenarios/{FILE}", "-k", "too_early", "--arm", PVE.site, *site]
+    with (room.directory / "terminal").open("wb") as terminal:
+        harness = subprocess.Popen(
+            [sys.executable, "-m", "pytest", *words],
+            cwd=ROOT,
+            stdin=subprocess.DEVNULL,
+            stdout=terminal,
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
+        try:
+            eventually(lambda: harness.poll() is not None or power_of("pve2") == "Off", 400)
+            assert harness.poll() is None, (room.directory / "terminal").read_text()
+        finally:
+            if harness.poll() is None:
+                os.killpg(harness.pid, signal.SIGKILL)
+            harness.wait(10)
+    (fault,) = open_faults(room.drills, PVE.site)
+    assert fault.plan.fault == "power-history"
+    eventually(lambda: power_of("pve2") == "On", 400)
+    recovered = subprocess.run(
+        [sys.executable, "-m", "blackstart", "recover", *site],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        timeout=BOUND_S * slowness(),
+        check=False,
+    )
+    print(recovered.stdout)
+    assert recovered.returncode == 0, recovered.stdout + recovered.stderr
+    assert "not by themselves: pve1, pve2" in recovered.stdout
+    assert open_faults(room.drills, PVE.site) == ()
+    assert on("pve2", "upsc rackups@10.77.0.20 ups.status 2>/dev/null") == "OL"
+
+
+def power_of(name):
+    return client.call("GET", "/")["machines"][name]["power"]

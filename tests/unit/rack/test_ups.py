@@ -1,0 +1,194 @@
+"""The rack's UPS: its battery and outlets on a clock of the test, then its ports."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from blackstart.model.power_history import battery_low, mains_fail, mains_return
+from blackstart.model.practice_ups import Order, Traits
+from blackstart.rack import ups
+from blackstart.rack.errors import MachineError
+from blackstart.rack.ups import Outage, Ups
+from blackstart.rack.ups_ports import Cable
+from tests.unit.rack.test_redfish import RecordedMachine
+
+LONG = (mains_fail(), battery_low(after_s=5), mains_return(once_dark=True, after_s=5))
+EARLY = (mains_fail(), battery_low(after_s=5), mains_return(while_stopping="pve"))
+
+
+def order(history, restore_after_s=3600, quiet_s=60, bound_s=3600, **traits):
+    return Order(
+        history=history,
+        traits=Traits(**traits),
+        quiet_s=quiet_s,
+        bound_s=bound_s,
+        restore_after_s=restore_after_s,
+    )
+
+
+@dataclass
+class Bench:
+    machines: dict[str, RecordedMachine]
+    consoles: dict[str, Path]
+    now: int = 0
+
+    def says(self, name, word, end="\r\n"):
+        with self.consoles[name].open("a") as console:
+            console.write(f"[  1.0] noise {ups.MARK}{word}{end}")
+
+    def outage(self, history, **traits):
+        return Outage(order(history, **traits), self.machines, self.consoles)
+
+    async def until(self, outage, second):
+        for self.now in range(self.now, second + 1):  # noqa: B020
+            await outage.advance(self.now)
+
+    async def shuts_down(self, outage, *, orders=True):
+        """The secondary stops from 10 s to 20 s, the primary from 30 s to 40 s."""
+        for name, begin in (("pve", 10), ("nas", 30)):
+            await self.until(outage, begin)
+            self.says(name, "stopping")
+            await self.until(outage, begin + 10)
+            if name == "nas" and orders:
+                self.says(name, "cut")
+            self.machines[name].state = "Off"
+
+
+@pytest.fixture
+def bench(tmp_path):
+    names = ("nas", "pve")
+    return Bench({it: RecordedMachine(it) for it in names}, {it: tmp_path / it for it in names})
+
+
+def of(outage, who):
+    return [(it.at_s, it.state) for it in outage.changes if it.who == who]
+
+
+async def test_a_clean_cycle(bench):
+    outage = bench.outage(LONG)
+    await bench.shuts_down(outage)
+    await bench.until(outage, 100)
+    assert of(outage, ups.SUPPLY) == [(5, "low"), (40, "ordered"), (50, "dark"), (60, "lit")]
+    assert of(outage, "mains") == [(0, "off"), (55, "on")]
+    assert of(outage, "pve") == [(10, "stopping"), (20, "off"), (50, "dark"), (60, "booting")]
+    assert not outage.is_over()
+    for name in bench.machines:
+        bench.says(name, "running")
+    await bench.until(outage, 100 + 60)
+    assert outage.is_over()
+
+
+@pytest.mark.parametrize(("cycles", "state"), [(True, "booting"), (False, "off")])
+async def test_only_a_good_ups_cuts_on_mains(bench, cycles, state):
+    outage = bench.outage(EARLY, cycles_on_mains=cycles)
+    await bench.shuts_down(outage)
+    await bench.until(outage, 70)
+    assert of(outage, "mains") == [(0, "off"), (10, "on")]
+    assert set(outage.states.values()) == {state}
+
+
+async def test_mains_within_the_off_delay_drop_the_order_of_a_bad_ups(bench):
+    history = (mains_fail(), mains_return(after_s=45))
+    outage = bench.outage(history, cycles_on_mains=False)
+    await bench.shuts_down(outage)
+    await bench.until(outage, 49)
+    assert not outage.is_over()
+    await bench.until(outage, 51)
+    assert (outage.is_over(), outage.lit) == (True, True)
+
+
+async def test_without_an_order_the_battery_runs_flat(bench):
+    outage = bench.outage(LONG)
+    await bench.shuts_down(outage, orders=False)
+    await bench.until(outage, 200)
+    assert of(outage, ups.SUPPLY) == [(5, "low"), (185, "dark"), (190, "lit")]
+
+
+@pytest.mark.parametrize(
+    ("policy", "stops", "state"),
+    [("LastState", True, "off"), ("LastState", False, "booting"), ("AlwaysOff", False, "off")],
+)
+async def test_the_firmware_decides(bench, policy, stops, state):
+    bench.machines["pve"].restore_policy = policy
+    outage = bench.outage(LONG)
+    if stops:
+        await bench.shuts_down(outage)
+    await bench.until(outage, 200)
+    assert outage.states == {"nas": "booting", "pve": state}
+
+
+async def test_earlier_lines_and_half_lines_are_no_orders(bench):
+    bench.says("nas", "cut")
+    outage = bench.outage(LONG)
+    bench.says("nas", "cut", end="")
+    await bench.until(outage, 3)
+    assert of(outage, ups.SUPPLY) == []
+
+
+@pytest.fixture
+def hurried(monkeypatch):
+    monkeypatch.setattr(ups, "TICK_S", 0.001)
+    monkeypatch.setattr(ups, "POLLS_S", 0.0)
+
+
+async def reaches(condition):
+    async with asyncio.timeout(60):
+        while not condition():
+            await asyncio.sleep(0.001)
+
+
+@pytest.mark.parametrize("asked", [True, False])
+async def test_what_stayed_off_is_switched_on_with_or_without_the_harness(bench, hurried, asked):
+    rearmed = []
+
+    async def rearm(name):
+        rearmed.append(name)
+
+    device = Ups(bench.machines, bench.consoles, rearm)
+    history = (mains_fail(), mains_return(while_stopping="pve"))
+    device.play(order(history, quiet_s=0, restore_after_s=3600 if asked else 0))
+    await reaches(lambda: device.variables()["ups.status"] == "OB")
+    with pytest.raises(MachineError, match="still playing"):
+        device.play(order(history))
+    bench.says("pve", "stopping")
+    bench.machines["pve"].state = "Off"
+    await reaches(lambda: device.course.ended)
+    if asked:
+        assert (device.course.phase, bench.machines["pve"].state) == ("over", "Off")
+        device.restore()
+    await reaches(lambda: device.course.switched_on)
+    assert device.course.phase == "restoring"
+    bench.says("pve", "running")
+    await reaches(lambda: device.course.phase == "idle")
+    assert (device.course.lost, device.course.switched_on, rearmed) == (("pve",), ("pve",), ["nas"])
+
+
+async def test_a_step_that_never_comes_ends_on_mains(bench, hurried):
+    async def rearm(name):
+        raise MachineError(f"{name}: no answer")
+
+    device = Ups(bench.machines, bench.consoles, rearm)
+    device.play(order(EARLY[::2], bound_s=0.01, restore_after_s=0))
+    await reaches(lambda: device.course.phase == "idle")
+    assert device.course.unplayed[-1] == EARLY[-1]
+    assert "had not ended" in device.course.trouble
+    assert device.variables()["ups.status"] == "OL"
+
+
+async def test_the_cable_answers_as_a_server_of_nut(bench):
+    cable = Cable(Ups(bench.machines, bench.consoles, None))
+    reader, writer = await asyncio.open_connection("127.0.0.1", await cable.plug("127.0.0.1", 0))
+    writer.write(b"STARTTLS\nINSTCMD rackups load.off\nLIST VAR rackups\n")
+    lines = (await reader.readuntil(b"END LIST VAR rackups\n")).decode().splitlines()
+    cable.unplug()
+    writer.close()
+    assert lines[:3] == [
+        "ERR FEATURE-NOT-CONFIGURED",
+        "ERR UNKNOWN-COMMAND",
+        "BEGIN LIST VAR rackups",
+    ]
+    assert 'VAR rackups ups.status "OL"' in lines
