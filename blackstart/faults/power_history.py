@@ -111,7 +111,7 @@ class PowerHistory:
         bound_s = plan.parameters["order"]["bound_s"] + ANSWER_S
         return until(site, over, bound_s=bound_s, otherwise=f"not over after {bound_s:.0f} s")
 
-    def prove_lasting(self, site: Site, plan: Plan) -> Proof:  # noqa: ARG002
+    def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """A history that is over cannot be undone early."""
         return Proof(True, "it was played to its end")
 
@@ -127,7 +127,7 @@ class PowerHistory:
             return Proof(False, f"{', '.join(sorted(lost))} stayed off ({score})")
         return Proof(True, f"every machine runs without anybody's help ({score})")
 
-    def revert(self, site: Site, plan: Plan) -> None:  # noqa: ARG002
+    def revert(self, site: Site, plan: Plan) -> None:
         """End the history; the UPS clears a forced shutdown and switches on what is off."""
         _ups(site).restore()
 
@@ -210,7 +210,9 @@ def power_history(site: str, *history: PowerStep) -> PowerHistory:
     """What the mains do to the rack, step by step: ``mains_fail``, ``battery_low``,
     ``mains_return``. Raises ``ScenarioError`` for steps that cannot follow each other."""
     if not all(isinstance(step, PowerStep) for step in history):
-        raise scenario_error("power_history takes steps such as mains_fail(), one for each argument")
+        raise scenario_error(
+            "power_history takes steps such as mains_fail(), one for each argument"
+        )
     try:
         check_history(history)
     except ValueError as error:

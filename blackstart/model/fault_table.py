@@ -111,7 +111,9 @@ SHIPPED: Mapping[str, FaultKind] = {
 UNKNOWN = FaultKind(_HOST)
 """The row of an unknown fault: a journal may name one of another version."""
 
-YIELDING = frozenset({"service-kill", "cpu-load", "packet-loss", "nas-cut-off", "ups-shutdown", "power-history"})
+YIELDING = frozenset(
+    {"service-kill", "cpu-load", "packet-loss", "nas-cut-off", "ups-shutdown", "power-history"}
+)
 """Owners could give these names to their own faults before we did; theirs takes the place."""
 
 _own: dict[str, FaultKind] = {}

@@ -47,7 +47,9 @@ def test_one_history_at_a_time(served, pve_secrets):
     with pytest.raises(Rejected, match="409: the UPS is still playing"):
         ups.play(order(HISTORY))
     ups.restore()
-    unplayed = wait_for(SystemClock(), lambda: ups.course().unplayed or None, bound_s=60, poll_s=0.1)
+    unplayed = wait_for(
+        SystemClock(), lambda: ups.course().unplayed or None, bound_s=60, poll_s=0.1
+    )
     assert unplayed == HISTORY[1:]
 
 

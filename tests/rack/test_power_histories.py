@@ -156,7 +156,7 @@ SMALL_BATTERY = Flaw(
     {
         "nas1": "echo '    override.battery.runtime = 200' >>/etc/nut/ups.conf; "
         "systemctl restart nut-driver@rackups; "
-        'timeout 50 sh -c \'until [ "$(upsc rackups battery.runtime)" = 200 ]; do sleep 1; done\''
+        "timeout 50 sh -c 'until [ \"$(upsc rackups battery.runtime)\" = 200 ]; do sleep 1; done'"
     },
     declares=NEVER_CYCLES,
 )
