@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from blackstart.collect.circumstances import HostCircumstances
-from blackstart.collect.host.boot import HostBoots
+from blackstart.collect.host.boot import OF_POWER, HostBoots
 from blackstart.collect.leases import try_leases
 from blackstart.collect.readiness import ReadinessCollector
 from blackstart.collect.site import SiteCollector
@@ -128,6 +128,7 @@ def connect(
             record_console=IpmiConsoles(endpoints),
             made_at=made_at,
             ups=_rack_ups(inventory, references),
+            host_power=HostBoots(inventory, runner, only=tuple(inventory.nodes), sections=OF_POWER),
         )
 
 

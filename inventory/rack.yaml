@@ -81,10 +81,6 @@ nodes:
       memory:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # The shutdown command of its upsmon; the drill needs --attended.
-      ups-shutdown:
-        until: 2099-12-31
-        reason: the rack exists to be broken
       # It alone loses the NAS, on which nothing is changed.
       nas-cut-off:
         until: 2099-12-31
@@ -141,6 +137,10 @@ nodes:
         reason: the rack exists to be broken
       # It alone loses the NAS, on which nothing is changed.
       nas-cut-off:
+        until: 2099-12-31
+        reason: the rack exists to be broken
+      # The shutdown command of its upsmon.
+      ups-shutdown:
         until: 2099-12-31
         reason: the rack exists to be broken
       # Its uplink loses or delays packets, those of its guests too.

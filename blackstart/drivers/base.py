@@ -434,3 +434,5 @@ class Site:
     """Whether it exists only in memory, so that its drills prove nothing."""
     ups: PracticeUps | None = None
     """Set on the rack alone: no order ever goes to an owner's UPS."""
+    host_power: Callable[[], Mapping[str, HostBootFacts]] | None = None
+    """As ``host_boots``, but only what nodes do when the mains fail: it takes far less time."""

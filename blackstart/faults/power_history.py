@@ -55,7 +55,7 @@ class PowerHistory:
             host: observe(f"controller of {host}", partial(site.power.restore_policy, host))
             for host in machines
         }
-        setup = setup_of(inventory, site.host_boots(), policies)
+        setup = setup_of(inventory, (site.host_power or site.host_boots)(), policies)
         try:
             foretold = play(setup, self.history)
         except ValueError as error:
@@ -69,7 +69,10 @@ class PowerHistory:
             bound_s=max(it.at_s for it in foretold.changes) + quiet_s + boot_s,
             restore_after_s=inventory.dead_man,
         )
-        mounts = (subject("mount", name) for name in inventory.mounts)
+        stopped = {it.who for it in foretold.changes}
+        mounts = (
+            subject("mount", name) for name, it in inventory.mounts.items() if it.server in stopped
+        )
         return Plan(
             fault=self.name,
             target=self.target,
@@ -145,7 +148,8 @@ class PowerHistory:
                 booted.add(host)
             for supply in site.inventory.supplies.values():
                 status = site.circumstances.ups(supply.host, supply.name)
-                if status.value != "OL":
+                flags = (status.value or "").split()
+                if "OL" not in flags or "FSD" in flags:
                     return Proof(False, f"{status.source}: {status.value or status.error}")
             helped = ", ".join(course.switched_on)
             by_hand = f"; switched on afterwards, not by themselves: {helped}" if helped else ""

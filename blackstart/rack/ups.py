@@ -73,6 +73,7 @@ class Outage:
         self._consoles = {name: _Console(file) for name, file in consoles.items()}
         self._now = self._stepped_at = self._light_at = 0.0
         self._ordered_at: float | None = None
+        self._counts_from: float | None = None
         self._was_on: dict[str, bool] = {}
 
     @property
@@ -122,23 +123,22 @@ class Outage:
         if self.steps or busy or not self.lit or self._ordered_at is not None:
             return False
         # Only a machine that has run all the time can have a delay or a timer pending.
-        quiet_s = self.order.quiet_s
-        if self.restarted == set(self.states) and self.states != dict.fromkeys(self.states, "off"):
-            quiet_s = min(quiet_s, POLLS_S)
-        elif self.restarted == set(self.states):
-            quiet_s = 0.0
-        return self.since() >= quiet_s
+        if self.restarted != set(self.states):
+            return self.since() >= self.order.quiet_s
+        return "running" not in self.states.values() or self.since() >= POLLS_S
 
     def _is_due(self, step: PowerStep) -> bool:
-        awaited = (step.while_stopping, "stopping") if step.while_stopping else None
-        awaited = (SUPPLY, "dark") if step.once_dark else awaited
-        times = [it.at_s for it in self.changes if (it.who, it.state) == awaited]
-        if awaited is not None and not times:
-            return False
-        return self._now >= max([self._stepped_at, *times[-1:]]) + step.after_s
+        if self._counts_from is None:
+            runs = self.states.get(step.while_stopping or "") in {"running", "booting"}
+            if runs or (step.once_dark and self.lit):
+                return False
+            awaited = SUPPLY if step.once_dark else step.while_stopping
+            began_at = self._now - self.since(awaited) if awaited else 0.0
+            self._counts_from = max(self._stepped_at, began_at)
+        return self._now >= self._counts_from + step.after_s
 
     def _take(self, step: PowerStep) -> None:
-        self._stepped_at = self._now
+        self._stepped_at, self._counts_from = self._now, None
         if step.what == "battery-low":
             self.left_s = min(self.left_s, self.order.traits.low_s)
         else:

@@ -109,7 +109,7 @@ def flawed(inside, secrets, tmp_path):
             carry_out(secrets, sentence)
         inventory = load(declaring(INVENTORY, flaw.declares, tmp_path))
         with connect(inventory, rack_secrets=secrets) as site:
-            yield replace(site, host_boots=cache(site.host_boots))
+            yield replace(site, host_power=cache(site.host_power))
 
     yield site_with
     rack("reset", timeout=RESET_S)
@@ -164,7 +164,7 @@ SMALL_BATTERY = Flaw(
 
 def test_the_dead_window_holds(flawed):
     with flawed(SMALL_BATTERY) as site:
-        hosts = site.host_boots()
+        hosts = site.host_power()
     policies = dict.fromkeys(ALL, Observed(source="as the rack starts", value="AlwaysOn"))
     (dead,) = (it for it in outlook(setup_of(site.inventory, hosts, policies)).windows if it.lost)
     print(dead)
@@ -177,7 +177,7 @@ def test_the_dead_window_holds(flawed):
         for moment in moments:
             with flawed(SMALL_BATTERY) as site:
                 history = (mains_fail(), mains_return(after_s=round(moment)))
-                played(replace(site, host_boots=lambda: hosts), history, lost)
+                played(replace(site, host_power=lambda: hosts), history, lost)
 
 
 @pytest.fixture

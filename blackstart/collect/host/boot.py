@@ -35,7 +35,7 @@ from blackstart.collect.host.ups import UPS
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.reachability import Reachability
-from blackstart.drivers.sections import CUT_OFF, Answer, run
+from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Answer, Section, run
 from blackstart.errors import DriverError
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
@@ -58,6 +58,8 @@ SECTIONS = tuple(
     )
 )
 """Sections that cannot hang come first."""
+OF_POWER = tuple(it for it in SECTIONS if it in UPS.sections or it.name == "container")
+"""Enough to know what a host does when the mains fail."""
 GRACE_S = paced(3.0)
 DEADLINE_S = paced(45.0)
 """For one answer of a host."""
@@ -68,7 +70,7 @@ class HostBoots:
     """Reads hosts over one command runner, each within ``deadline_s`` seconds.
 
     A slow one that gets on has as long again for the rest, where no other host is away. ``only``
-    these hosts, where there is more than one reader.
+    these hosts, where there is more than one reader. Facts of other ``sections`` stay unknown.
     """
 
     inventory: Inventory
@@ -76,15 +78,17 @@ class HostBoots:
     deadline_s: float = DEADLINE_S
     reachability: Reachability = field(default_factory=Reachability)
     only: tuple[str, ...] | None = None
+    sections: tuple[Section, ...] = SECTIONS
 
     def __call__(self) -> Mapping[str, HostBootFacts]:
         """Facts of every node, and of every running guest into which the harness may log in."""
         bound_s = self.reachability.bound(self.deadline_s)
         whole_s = self.reachability.bound(self.deadline_s * (1 + times_as_long(self.inventory)))
         until = time.monotonic() + whole_s
+        look = partial(look_at_boot, timeout_s=bound_s, until=until, sections=self.sections)
         answers = gather(
             {
-                host: partial(look_at_boot, self.runner, host, timeout_s=bound_s, until=until)
+                host: partial(look, self.runner, host)
                 for host in (hosts_asked(self.inventory) if self.only is None else self.only)
             },
             workers=AT_ONCE,
@@ -99,7 +103,12 @@ class HostBoots:
 
 
 def look_at_boot(
-    runner: CommandRunner, host: str, *, timeout_s: float, until: float = 0.0
+    runner: CommandRunner,
+    host: str,
+    *,
+    timeout_s: float,
+    until: float = 0.0,
+    sections: tuple[Section, ...] = SECTIONS,
 ) -> HostBootFacts:
     """Read one host, within ``timeout_s`` seconds; without an answer, every fact is an error.
 
@@ -107,7 +116,7 @@ def look_at_boot(
     answer has something new. What was cut off comes last then: it may hang for good.
     """
     answers: dict[str, Answer] = {}
-    left = SECTIONS
+    left = sections
     try:
         while left:
             found = run(runner, host, left, timeout_s=timeout_s)
@@ -120,7 +129,7 @@ def look_at_boot(
     except DriverError as error:
         if not answers:
             return unread(HostBootFacts, f"ssh {host}", error)
-    return understand(host, answers)
+    return understand(host, {it.name: Answer(error=NOT_REACHED) for it in SECTIONS} | answers)
 
 
 def understand(host: str, answers: Mapping[str, Answer]) -> HostBootFacts:

@@ -121,6 +121,16 @@ async def test_the_firmware_decides(bench, policy, stops, state):
     assert outage.states == {"nas": "booting", "pve": state}
 
 
+async def test_a_second_failure_waits_for_a_second_shutdown(bench):
+    again = (mains_fail(after_s=30), mains_return(while_stopping="pve", after_s=3))
+    outage = bench.outage((*LONG, *again))
+    await bench.shuts_down(outage)
+    await bench.until(outage, 100)
+    bench.says("pve", "stopping")
+    await bench.until(outage, 110)
+    assert of(outage, "mains") == [(0, "off"), (55, "on"), (85, "off"), (103, "on")]
+
+
 async def test_earlier_lines_and_half_lines_are_no_orders(bench):
     bench.says("nas", "cut")
     outage = bench.outage(LONG)
