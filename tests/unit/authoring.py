@@ -190,6 +190,8 @@ def _consent(makes: Callable[..., object]) -> str:
     needed = [it for it in inspect.signature(makes).parameters.values() if it.default is it.empty]
     if makes is face.own_fault:
         return "its own"
+    if makes is face.power_history:
+        return f"`{face.power_history('a', face.mains_fail(), face.mains_return()).name}`"
     if {"inventory", "turn"} & {it.name for it in needed}:
         (kind,) = re.findall(r"[A-Z]\w+", str(inspect.signature(makes).return_annotation))
         return f"`{getattr(inspect.getmodule(makes), kind).__dataclass_fields__['name'].default}`"
