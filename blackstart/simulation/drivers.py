@@ -34,6 +34,7 @@ from blackstart.simulation.snapshot import (
     snapshot,
     unseen,
 )
+from blackstart.simulation.ups import SimulatedUps
 from blackstart.simulation.world import TICK_S, ArmedUndo, SimulatedClock, World
 
 NOT_SIMULATED = "cannot be simulated"
@@ -106,7 +107,7 @@ class SimulatedPower:
             self.world.boots_at(host, self.world.clock.now)
 
     def restore_policy(self, host: str) -> str:
-        return "LastState"
+        return self.world.restore_policy(host)
 
 
 @dataclass
@@ -350,4 +351,5 @@ def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> Site
         readiness=lambda: readiness(world),
         backups=partial(backups, world) if inventory.proxmox else None,
         simulated=True,
+        ups=SimulatedUps(world) if inventory.rack is not None and inventory.supplies else None,
     )

@@ -131,6 +131,12 @@ class Lies(BaseModel):
     """Nodes that the wake alarm of their clock does not switch on."""
     ups_flag: frozenset[Node] = frozenset()
     """Nodes with a flag file, for which their next shutdown would cut the outlets of the UPS."""
+    restore_policy: dict[Node, Literal["AlwaysOn", "LastState", "AlwaysOff"]] = {}
+    """What nodes do when their power returns; on a site with a UPS they all start, by default."""
+    ups_ignores_cut: bool = False
+    """Whether the rack's UPS leaves its outlets on when the mains are back before it cuts them."""
+    history_swallowed: bool = False
+    """Whether the rack's UPS accepts a power history and plays nothing."""
     controller_state: Literal["on", "off"] = "on"
     """What every controller says of its node before the drill."""
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandResult
@@ -24,6 +25,9 @@ from blackstart.simulation.host import SimulatedHost, Unit
 from blackstart.simulation.imports import Import
 from blackstart.simulation.leases import Leases
 from blackstart.simulation.lies import Lies
+
+if TYPE_CHECKING:
+    from blackstart.simulation.ups import Outage
 
 __all__ = ["TICK_S", "ArmedUndo", "Lies", "SimulatedClock", "World"]
 
@@ -173,6 +177,8 @@ class World:
         self.hosts = {name: self._host(name) for name in (*self.nodes, *self.guests)}
         self.leases = Leases.of(inventory, BEGAN_AT)
         self.image_import = Import(inventory.maas.guest if inventory.maas else None)
+        self.outage: Outage | None = None
+        """The last history that its UPS was given."""
         self.commands: list[tuple[str, str]] = []
         self.deadmen: dict[str, ArmedUndo] = {}
         self.bitten: list[str] = []
@@ -224,6 +230,11 @@ class World:
         """Whether a node has power, booted or not."""
         node = self.nodes[name]
         return not node.off_at <= self.clock.now < node.power_at
+
+    def restore_policy(self, name: str) -> str:
+        """What a node does when its power returns; with a UPS, a healthy one always starts."""
+        usual = "AlwaysOn" if self.inventory.supplies else "LastState"
+        return self.lies.restore_policy.get(name, usual)
 
     def node_up(self, name: str) -> bool:
         return self.clock.now >= self.nodes[name].up_at
@@ -281,6 +292,8 @@ class World:
             found += [f"{name}: {directory} was wiped" for directory in host.wiped]
             if host.exported != host.declared_exports:
                 found.append(f"{name} exports {sorted(host.exported)}")
+        if self.outage is not None and self.outage.course.phase != "idle":
+            found.append(f"the UPS is {self.outage.course.phase}")
         if self.data != INTACT:
             found.append("the sentinel has changed")
         return (*found, *self.left_behind())
@@ -405,7 +418,7 @@ class World:
 
     def boots_at(self, name: str, begins_at: float) -> None:
         """A node that is down gets its power then, and boots."""
-        node, boot_s = self.nodes[name], self._boot_s(name)
+        node, boot_s = self.nodes[name], self.boot_s(name)
         node.power_at = begins_at
         node.up_at = begins_at + boot_s
         node.settles_at = node.up_at + (10_000.0 if self.lies.never_settles else boot_s / 6)
@@ -418,7 +431,7 @@ class World:
             guest.up_at = None if lost else node.up_at + self._guest_boot_s(guest_name)
             self._address_at_boot(guest_name)
 
-    def _boot_s(self, node: str) -> float:
+    def boot_s(self, node: str) -> float:
         """Of a node that is well; its owner may expect a quicker one."""
         own = [it.budget for it in self.inventory.guests_of(node).values() if it.running]
         return min(self.BOOT_S, min([self.inventory.nodes[node].boot_budget, *own]) / 3)
@@ -486,6 +499,8 @@ class World:
                 del self.lies.guests_die[guest]
                 self.bitten.append(f"death of {guest}")
                 self.stop_guest(guest)
+        if self.outage is not None:
+            self.outage.tick(self)
         self.leases.tick(self)
         self.image_import.tick(self)
         for name, armed in tuple(self.deadmen.items()):

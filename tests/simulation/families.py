@@ -23,6 +23,7 @@ from blackstart.faults.nas_cut_off import nas_cut_off
 from blackstart.faults.own import own_fault
 from blackstart.faults.own_restore import restore_files
 from blackstart.faults.packet_loss import lose_packets
+from blackstart.faults.power_history import power_history
 from blackstart.faults.pressed_sync import sync_images_pressed
 from blackstart.faults.reboot import power_cut, reboot
 from blackstart.faults.rehearsal import Rehearsal
@@ -43,6 +44,7 @@ from blackstart.invariants import (
 )
 from blackstart.invariants.base import Invariant
 from blackstart.model.inventory import Inventory
+from blackstart.model.power_history import battery_low, mains_fail, mains_return
 from blackstart.model.rehearsal import Copy, Point, Turn
 from blackstart.reading.inventory import load
 
@@ -58,6 +60,8 @@ STOPPED = {
     "dns2": "isc-dhcp-server.service",
 }
 """All of MAAS is more than one unit: its servers are parts of it."""
+
+TOO_EARLY = (mains_fail(), battery_low(after_s=5), mains_return(while_stopping="a1"))
 
 mark = own_fault(
     "mark",
@@ -97,6 +101,7 @@ FAMILIES: Mapping[str, tuple[str, Callable[[str], Fault]]] = {
     "power-cut": ("a2", power_cut),
     "cold-start": ("lab", cold_start),
     "ups-shutdown": ("a2", lambda node: ups_shutdown(node, within_s=60)),
+    "power-history": ("lab", lambda site: power_history(site, *TOO_EARLY)),
     "nas-stop": ("nas1", nas_stop),
     "nas-block": ("nas1", nas_block),
     "nas-stale": ("nas1", nas_stale),
@@ -133,6 +138,11 @@ FAMILIES: Mapping[str, tuple[str, Callable[[str], Fault]]] = {
 def shared_site() -> Inventory:
     """The inventory of all cases that bring none of their own."""
     return load(CASES / "inventory.yaml")
+
+
+def site_for(family: str) -> Inventory:
+    """An inventory on which a family can be drilled."""
+    return load(CASES / "with-ups.yaml") if family == "power-history" else shared_site()
 
 
 def fault_of(family: str, target: str | None = None) -> Fault:

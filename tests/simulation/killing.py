@@ -34,7 +34,7 @@ from blackstart.simulation.world import World
 
 from .drilling import Watcher
 
-MUTATING_DRIVERS = ("runner", "power", "deadmen", "guests", "images")
+MUTATING_DRIVERS = ("runner", "power", "deadmen", "guests", "images", "ups")
 SHM = Path("/dev/shm")
 SHOWN = "showing"
 AGAIN = "again after"
@@ -256,7 +256,8 @@ class Reaper:
             yield
 
     def _watched(self, site: Site) -> Site:
-        named = {name: Watched(getattr(site, name), self) for name in MUTATING_DRIVERS}
+        drivers = {name: getattr(site, name) for name in MUTATING_DRIVERS}
+        named = {name: Watched(it, self) for name, it in drivers.items() if it is not None}
         return replace(site, **named)  # type: ignore[arg-type]
 
     def call(self, name: str, run: Callable[[], Any]) -> Any:
@@ -302,4 +303,4 @@ def _sizes(root: Path) -> list[int]:
 def fingerprint(world: World) -> str:
     """The whole state of a world, without its time."""
     imports = (world.image_import.began_at, world.image_import.whole)
-    return repr((world.hosts, world.nodes, world.guests, world.deadmen, imports))
+    return repr((world.hosts, world.nodes, world.guests, world.deadmen, imports, world.outage))

@@ -7,14 +7,17 @@ from dataclasses import replace
 from blackstart.drivers.base import Site
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.snapshot import SimulatedCircumstances
+from blackstart.simulation.ups import SimulatedUps
 from blackstart.simulation.world import World
 
 from .copying import ShellWithCopies
 
 
 def site_of(world: World, *, blind: frozenset[str] = frozenset()) -> Site:
-    """As ``simulated_site``, and taken for a real one; rehearsals are known, too."""
-    site = replace(simulated_site(world, blind=blind), simulated=False)
+    """As ``simulated_site``, and taken for a real one; rehearsals are known, too, and its UPS
+    takes orders as the rack's does."""
+    ups = SimulatedUps(world) if world.inventory.supplies else None
+    site = replace(simulated_site(world, blind=blind), simulated=False, ups=ups)
     world.run = ShellWithCopies(world).run
     return site
 

@@ -22,15 +22,15 @@ from blackstart.simulation.lines import example_patterns, patterns
 from blackstart.simulation.world import Lies, World
 
 from .drilling import Harness, promises
-from .families import fault_of, shared_site
+from .families import fault_of, shared_site, site_for
 from .killing import AGAIN, Kill, Reaper, Swept, fingerprint, scratch
 from .site import site_of
 
 HEALS_IN_S = 10.0
 """Seconds after the lease in which a dead-man must have undone the fault."""
 BOOTS_IN_S = 60.0
-OFF_S = {"cold-start": 180.0, "ups-shutdown": 420.0}
-"""Seconds until a controller's timer or a wake alarm has switched everything on."""
+OFF_S = {"cold-start": 180.0, "ups-shutdown": 420.0, "power-history": 300.0}
+"""Seconds until a controller's timer, a wake alarm or the UPS has switched everything on."""
 RECOVER_AT_ONCE = frozenset({"deadman.armed", "fault.injecting", "fault.active"})
 """After these, recover is run while the dead-man still waits, and is itself killed anywhere."""
 
@@ -51,7 +51,7 @@ def sweep(
     root: Path, family: str, lies: Lies | None = None, then: Sequence[tuple[str, str]] = ()
 ) -> Swept:
     """Kill a drill of one family, others following, at every point, and judge each death."""
-    world = World(shared_site(), lies)
+    world = World(site_for(family), lies)
     patterns()  # here once, and not in each process that is forked
     example_patterns()
 

@@ -1,0 +1,115 @@
+"""The rack's UPS on a simulated site: ``power.play`` decides a history, and the world follows it.
+
+Like the real one, it goes on without the harness and restores the site by itself.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+
+from blackstart.errors import Rejected
+from blackstart.model.power_history import Change
+from blackstart.model.power_setup import Machine, PowerSetup
+from blackstart.model.practice_ups import Course, Order
+from blackstart.power.play import play
+from blackstart.power.setup import setup_of
+from blackstart.simulation.snapshot import boots, seen
+from blackstart.simulation.world import TICK_S, World
+
+
+@dataclass
+class Outage:
+    """One history in the world. ``over_at`` and ``restores_at`` are in the world's seconds."""
+
+    waiting: list[Change]
+    began_at: float
+    over_at: float
+    restores_at: float
+    course: Course
+
+    def tick(self, world: World) -> None:
+        """Everything that happens until now."""
+        now = world.clock.now
+        while self.waiting and self.began_at + self.waiting[0].at_s <= now:
+            self._follow(world, self.waiting.pop(0))
+        if self.course.phase == "playing" and now >= self.over_at:
+            last = {change.who: change.state for change in self.course.changes}
+            self._set(phase="over", ended={name: last.get(name, "running") for name in world.nodes})
+        if self.course.phase == "over" and now >= self.restores_at:
+            down = tuple(name for name, node in world.nodes.items() if node.power_at == math.inf)
+            for name in down:
+                world.nodes[name].off_at = now
+                world.boots_at(name, now)
+            self._set(phase="restoring", switched_on=down)
+        if self.course.phase == "restoring" and all(map(world.node_up, world.nodes)):
+            self._set(phase="idle")
+
+    def end(self, world: World) -> None:
+        """Drop the rest of the history, and restore the site now."""
+        self.waiting.clear()
+        self.over_at = self.restores_at = world.clock.now
+        self.tick(world)
+
+    def _follow(self, world: World, change: Change) -> None:
+        self._set(changes=(*self.course.changes, change))
+        node = world.nodes.get(change.who)
+        if node is None or change.state == "running":
+            return
+        if node.power_at != math.inf:
+            world.restart(change.who, math.inf)
+        node.off_at = math.inf if change.state in ("stopping", "waiting") else world.clock.now
+        if change.state == "booting":
+            world.boots_at(change.who, world.clock.now)
+
+    def _set(self, **fields: object) -> None:
+        self.course = self.course.model_copy(update=fields)
+
+
+@dataclass
+class SimulatedUps:
+    """``PracticeUps`` of one world."""
+
+    world: World
+
+    def course(self) -> Course:
+        self.world.clock.sleep(TICK_S)
+        outage = self.world.outage
+        return Course() if outage is None else outage.course
+
+    def play(self, order: Order) -> None:
+        if (phase := self.course().phase) != "idle":
+            raise Rejected(f"the UPS is still {phase}")
+        if self.world.lies.history_swallowed:
+            return
+        try:
+            changes = play(self._setup(), order.history).changes
+        except ValueError as error:
+            raise Rejected(f"the simulated UPS cannot play this: {error}") from error
+        if unknown := [change.who for change in changes if change.state == "unknown"]:
+            raise Rejected(f"what becomes of {', '.join(unknown)} cannot be simulated")
+        now = self.world.clock.now
+        over_at = now + changes[-1].at_s
+        restores_at = over_at + order.restore_after_s
+        self.world.outage = Outage([*changes], now, over_at, restores_at, Course(phase="playing"))
+
+    def restore(self) -> None:
+        if self.world.outage is not None:
+            self.world.outage.end(self.world)
+
+    def _setup(self) -> PowerSetup:
+        """What is really so in this world; a drill foretells from what it can read."""
+        world = self.world
+        policies = {name: seen(world.restore_policy(name)) for name in world.nodes}
+        setup = setup_of(world.inventory, boots(world), policies)
+        machines = {name: self._timed(name, it) for name, it in setup.machines.items()}
+        traits: dict[str, object] = {"waits_for_charge": False}  # the rack's UPS never does
+        if world.lies.ups_ignores_cut:
+            traits["cycles_on_mains"] = seen(False)
+        supplies = {name: it.model_copy(update=traits) for name, it in setup.supplies.items()}
+        return setup.model_copy(update={"machines": machines, "supplies": supplies})
+
+    def _timed(self, name: str, machine: Machine) -> Machine:
+        stop_s = self.world.lies.stops_in.get(name, machine.stop_s.value or World.STOP_S)
+        times = {"stop_s": seen(stop_s), "boot_s": seen(self.world.boot_s(name))}
+        return machine.model_copy(update=times)

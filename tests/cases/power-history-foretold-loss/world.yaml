@@ -1,0 +1,1 @@
+restore_policy: {a1: LastState}

@@ -1,0 +1,1 @@
+ups_ignores_cut: true

@@ -1,0 +1,84 @@
+"""``power-history`` on a simulated site: what it refuses, and what it foretells."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from blackstart.errors import Rejected, ScenarioError
+from blackstart.faults.power_history import power_history
+from blackstart.model.power_history import PowerStep, battery_low, mains_fail, mains_return
+from blackstart.simulation.drivers import simulated_site
+from blackstart.simulation.world import Lies, World
+from tests.simulation.drilling import Harness
+from tests.simulation.families import fault_of, site_for
+from tests.simulation.site import site_of
+
+FAMILY = "power-history"
+
+
+@pytest.fixture
+def world() -> World:
+    return World(site_for(FAMILY))
+
+
+def test_an_owners_ups_gets_no_order(world: World) -> None:
+    with pytest.raises(Rejected, match="needs the rack's UPS"):
+        fault_of(FAMILY).plan(simulated_site(world))
+
+
+@pytest.mark.parametrize(
+    ("history", "reason"),
+    [
+        ((), "begins with mains_fail"),
+        ((mains_fail(),), "ends with mains_return"),
+        ((battery_low(), mains_return()), "step 1 .* while the mains are on"),
+        (([mains_fail(), mains_return()],), "one for each argument"),
+    ],
+)
+def test_wrong_steps_are_a_mistake_of_the_scenario(
+    history: tuple[PowerStep, ...], reason: str
+) -> None:
+    with pytest.raises(ScenarioError, match=reason):
+        power_history("lab", *history)
+
+
+def test_a_step_that_waits_for_no_machine_of_the_site_is_refused(world: World) -> None:
+    fault = power_history("lab", mains_fail(), mains_return(while_stopping="a9"))
+    with pytest.raises(Rejected, match="a machine that this site does not have"):
+        fault.plan(site_of(world))
+
+
+def test_it_is_refused_until_an_earlier_history_is_restored(world: World) -> None:
+    site, fault = site_of(world), fault_of(FAMILY)
+    plan = fault.plan(site)
+    fault.inject(site, plan)
+    with pytest.raises(Rejected, match="still playing"):
+        fault.plan(site)
+    fault.revert(site, plan)
+    assert fault.plan(site).parameters["lost"] == []
+
+
+def test_a_ups_whose_numbers_are_not_known_is_not_played(world: World) -> None:
+    site = site_of(world)
+    hosts = {name: facts for name, facts in site.host_boots().items() if name == "box"}
+    fault = power_history("lab", mains_fail(), mains_return(after_s=5))
+    with pytest.raises(Rejected, match="the UPS ups cannot be played"):
+        fault.plan(replace(site, host_boots=lambda: hosts))
+
+
+def test_a_loss_and_its_fix_are_shown_before_anything_is_touched(tmp_path: Path) -> None:
+    harness = Harness(tmp_path, World(site_for(FAMILY), Lies(restore_policy={"a1": "LastState"})))
+    assert harness.run(fault_of(FAMILY)) == "fail"
+    notes = harness.watcher.notes
+    before = notes[: notes.index("inject: power-history lab")]
+    assert any(note.startswith("foretold to stay off: a1: ") for note in before)
+    assert any(note.startswith("fix: ") for note in before)
+
+
+def test_an_outage_that_the_battery_bridges_stops_nothing(tmp_path: Path, world: World) -> None:
+    fault = power_history("lab", mains_fail(), mains_return(after_s=45))
+    assert Harness(tmp_path, world).run(fault) == "pass"
+    assert not world.bitten
