@@ -13,7 +13,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.redundancy import groups
 from blackstart.safety.guard import NEVER_WAIVED, names
 
-OF_EVERY_DRILL = ("reverted", "never-down", "stop-condition")
+OF_EVERY_DRILL = ("reverted", "healed", "never-down", "stop-condition")
 """A drill's own judgements, beside its invariants (``blackstart/drill/run.py``, ``judging.py``)."""
 CLUSTER = "k3s"
 """The target of judgements about all k3s nodes together."""

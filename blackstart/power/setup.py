@@ -249,6 +249,8 @@ def _policy(inventory: Inventory, name: str, policy: Observed[str] | None) -> Ob
 
 def _stop_time(site: PowerSite, name: str, drilled: Seconds | None) -> Seconds:
     facts, key = site.hosts.get(name), f"nodes.{name}.stop_budget"
+    if drilled is not None and not drilled.known:  # its shutdown hung
+        return drilled
     measured = [(drilled.value, drilled.source)] if drilled and drilled.value else []
     if facts is not None and (past := facts.shutdowns.value):
         which = f"the longest of {len(past)} shutdowns" if len(past) > 1 else "its last shutdown"

@@ -236,9 +236,15 @@ def test_the_stop_time_is_the_longest_measured_then_the_budget(
 ) -> None:
     nodes = document()["nodes"]
     nodes = nodes | {"a1": nodes["a1"] | ({"stop_budget": budget} if budget else {})}
-    stops = {"a1": Observed[float](source="drill", value=drilled)}
+    stops = {} if drilled is None else {"a1": Observed[float](source="drill", value=drilled)}
     made = setup_of(site(nodes=nodes), {"a1": but(shutdowns=journal)}, {}, stops)
     assert made.machines["a1"].stop_s.value == seconds
+
+
+def test_after_a_shutdown_that_hung_no_shorter_time_is_promised() -> None:
+    hung = Observed[float](source="drill", error="a1 was not off after 10m00s")
+    made = setup_of(site(), {"a1": but(shutdowns=(40.0,))}, {}, {"a1": hung})
+    assert made.machines["a1"].stop_s == hung
 
 
 def test_a_shutdown_that_did_not_reach_its_end_is_not_measured() -> None:

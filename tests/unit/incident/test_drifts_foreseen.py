@@ -42,7 +42,13 @@ OF_HOSTS = {
     }
 }
 ALL: dict[str, Callable[..., None]] = {**ASKED, **OF_HOSTS}
-OTHERS = ("dynamic-host-entry", "restart-policy", "records-lost", "copy-old-and-partial")
+OTHERS = (
+    "dynamic-host-entry",
+    "restart-policy",
+    "records-lost",
+    "copy-old-and-partial",
+    "no-cut-order",
+)
 ON_FILES = [case for case in CASES if case.name not in OTHERS]
 
 
@@ -115,7 +121,7 @@ def test_a_drift_turns_red_what_it_names_and_nothing_else(
 def test_most_drifts_are_shown_here_already() -> None:
     shown = {claim.check for case in ON_FILES for claim in case.drift.red}
     assert shown <= ALL.keys()
-    assert len(ON_FILES) == len(CASES) - 4
+    assert len(ON_FILES) == len(CASES) - len(OTHERS)
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.id)

@@ -1,0 +1,29 @@
+# The format: docs/incidents.md. Commands are the rack's: its stores, guests and paths.
+title: The mains returned during a shutdown, the outlets never cycled, and everything stayed off
+seen: 2026-05-24
+
+drifts:
+  no-cut-order:
+    changes: the primary's upsmon.conf names no flag file, so its shutdown hook does nothing
+    apply:
+      - host: nas1
+        run: |
+          set -eu
+          sed -i 's/^POWERDOWNFLAG/#&/' /etc/nut/upsmon.conf
+          systemctl restart nut-monitor.service
+    before: cold-start
+    # Findings about a UPS are warnings (docs/power.md).
+    decision: go
+    red:
+      - {check: ups_is_told_to_cut_its_outlets, target: nas1}
+      - {check: power_failure_has_no_dead_window, target: rack}
+    drill:
+      scenario: test_power_history.py::test_mains_return_too_early[rack]
+      red:
+        - {promise: healed, target: rack}
+    fix:
+      - host: nas1
+        run: |
+          set -eu
+          sed -i 's/^#POWERDOWNFLAG/POWERDOWNFLAG/' /etc/nut/upsmon.conf
+          systemctl restart nut-monitor.service
