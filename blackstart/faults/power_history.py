@@ -120,12 +120,15 @@ class PowerHistory:
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
         """Every machine ran when the history was over; also says whether that was foretold."""
-        lost = _ups(site).course().lost
+        course = _ups(site).course()
+        lost = course.lost
         foretold, unproven = plan.parameters["lost"], plan.parameters["unproven"]
         surprises = sorted(set(lost).symmetric_difference(foretold).difference(unproven))
         score = f"foretold wrongly: {', '.join(surprises)}" if surprises else "as foretold"
         if not surprises and unproven:
             score = f"not foretold: {', '.join(unproven)}"
+        if course.hard_cut:
+            score += f"; cut before it was off: {', '.join(course.hard_cut)}"
         if lost:
             return Proof(False, f"{', '.join(sorted(lost))} stayed off ({score})")
         return Proof(True, f"every machine runs without anybody's help ({score})")

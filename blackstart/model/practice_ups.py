@@ -20,7 +20,7 @@ class Traits(Record):
     """What kind of UPS it is; see ``power_setup.Supply``."""
 
     runtime_s: Seconds = 600.0
-    low_s: Seconds = 180.0
+    low_s: Seconds = 300.0
     off_delay_s: Seconds = 10.0
     on_delay_s: Seconds = 20.0
     cycles_on_mains: bool = True
@@ -58,3 +58,13 @@ class Course(Record):
     def lost(self) -> tuple[str, ...]:
         """The machines that did not run when it was over."""
         return tuple(name for name, state in self.ended.items() if state != "running")
+
+    @property
+    def hard_cut(self) -> tuple[str, ...]:
+        """The machines that lost their power before they were off."""
+        states, cut = dict.fromkeys(self.ended, "running"), []
+        for change in (it for it in self.changes if it.who in states):
+            if change.state == "dark" and states[change.who] != "off":
+                cut.append(change.who)
+            states[change.who] = change.state
+        return tuple(dict.fromkeys(cut))

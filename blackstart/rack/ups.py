@@ -212,8 +212,7 @@ class Ups:
         status = "OL" if outage is None or outage.mains else "OB LB" if outage.low else "OB"
         return {
             "battery.charge": round(100 * left_s / max(traits.runtime_s, 1.0)),
-            "battery.charge.low": 30,
-            "battery.charge.restart": 30,
+            "battery.charge.low": round(100 * traits.low_s / max(traits.runtime_s, 1.0)),
             "battery.runtime": round(left_s),
             "battery.runtime.low": round(traits.low_s),
             "ups.delay.shutdown": round(traits.off_delay_s),

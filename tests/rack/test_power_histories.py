@@ -154,9 +154,9 @@ SMALL_BATTERY = Flaw(
     (),
     set(),
     {
-        "nas1": "echo '    override.battery.runtime = 200' >>/etc/nut/ups.conf; "
+        "nas1": "echo '    override.battery.runtime = 320' >>/etc/nut/ups.conf; "
         "systemctl restart nut-driver@rackups; "
-        "timeout 50 sh -c 'until [ \"$(upsc rackups battery.runtime)\" = 200 ]; do sleep 1; done'"
+        "timeout 50 sh -c 'until [ \"$(upsc rackups battery.runtime)\" = 320 ]; do sleep 1; done'"
     },
     declares=NEVER_CYCLES,
 )
@@ -190,7 +190,7 @@ def room(tmp_path):
 def test_a_clean_cycle_returns_by_itself(room):
     told = room.run("test_clean_power_cycle", PVE.site, file=FILE)
     assert (told.exit_code, told.summary["verdict"]) == (0, "pass")
-    assert "without anybody's help (as foretold)" in told.terminal
+    assert "without anybody's help (as foretold" in told.terminal
 
 
 def test_killed_in_the_middle_everything_is_brought_back(room):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.power_history import battery_low, mains_fail, mains_return
-from blackstart.model.practice_ups import Order, Traits
+from blackstart.model.practice_ups import Course, Order, Traits
 from blackstart.rack import ups
 from blackstart.rack.errors import MachineError
 from blackstart.rack.ups import Outage, Ups
@@ -104,8 +104,8 @@ async def test_mains_within_the_off_delay_drop_the_order_of_a_bad_ups(bench):
 async def test_without_an_order_the_battery_runs_flat(bench):
     outage = bench.outage(LONG)
     await bench.shuts_down(outage, orders=False)
-    await bench.until(outage, 200)
-    assert of(outage, ups.SUPPLY) == [(5, "low"), (185, "dark"), (190, "lit")]
+    await bench.until(outage, 320)
+    assert of(outage, ups.SUPPLY) == [(5, "low"), (305, "dark"), (310, "lit")]
 
 
 @pytest.mark.parametrize(
@@ -117,8 +117,10 @@ async def test_the_firmware_decides(bench, policy, stops, state):
     outage = bench.outage(LONG)
     if stops:
         await bench.shuts_down(outage)
-    await bench.until(outage, 200)
+    await bench.until(outage, 320)
     assert outage.states == {"nas": "booting", "pve": state}
+    course = Course(changes=tuple(outage.changes), ended=outage.states)
+    assert course.hard_cut == (() if stops else ("nas", "pve"))
 
 
 async def test_a_second_failure_waits_for_a_second_shutdown(bench):
