@@ -97,7 +97,7 @@ class Look:
     def given(self) -> dict[str, Any]:
         """The arguments of a check that asks for more than one host's boot."""
         fixtures = inspect.signature(self._function()).parameters
-        if power.applies(self.parts):
+        if power.applies(self.parts) and not {"incus_host", "libvirt_host"} & {*fixtures}:
             return powered(self.parts)
         if "incus_host" in fixtures:
             return incus.site(self.parts)

@@ -152,10 +152,11 @@ def test_ours_are_held_to_the_names_that_there_are(kind: str) -> None:
         load_all(ROOT / "incidents", without)
 
 
-def test_the_five_outages_are_there_with_their_stories() -> None:
+def test_the_outages_are_there_with_their_stories() -> None:
     assert set(OURS) == {
         *("2025-07-27-addresses-moved", "2025-07-29-maas-killed", "2025-12-07-missing-efi-disk"),
         *("2026-04-13-nas-mounts-after-power-loss", "hypervisor-down"),
+        "2026-05-24-outlets-never-cycled",
     }
     for name, incident in OURS.items():
         story = ROOT.joinpath("incidents", name, "README.md").read_text()
