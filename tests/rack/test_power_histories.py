@@ -95,7 +95,7 @@ def set_policy(secrets, name, policy):
 
 
 @pytest.fixture
-def flawed(inside, secrets, tmp_path):
+def flawed(pristine_again, inside, secrets, tmp_path):
     """Gives the rack as new, with a flaw and perhaps a fix; its hosts' files are read once."""
 
     @contextmanager
@@ -111,8 +111,7 @@ def flawed(inside, secrets, tmp_path):
         with connect(inventory, rack_secrets=secrets) as site:
             yield replace(site, host_power=cache(site.host_power))
 
-    yield site_with
-    rack("reset", timeout=RESET_S)
+    return site_with
 
 
 def carry_out(secrets, sentence):
@@ -181,10 +180,9 @@ def test_the_dead_window_holds(flawed):
 
 
 @pytest.fixture
-def room(tmp_path):
+def room(pristine_again, tmp_path):
     rack("reset", timeout=RESET_S)
-    yield DrillRoom(tmp_path)
-    rack("reset", timeout=RESET_S)
+    return DrillRoom(tmp_path)
 
 
 def test_a_clean_cycle_returns_by_itself(room):
