@@ -161,7 +161,7 @@ nodes:
     address: 10.77.0.20
     role: nas
     boot_budget: 5m
-    stop_budget: 35s
+    stop_budget: 5s
     out_of_band:
       url: https://10.77.0.120
       system: nas1

@@ -198,12 +198,9 @@ def _longest_delay_s(setup: PowerSetup) -> float:
 
 
 def _told(foretold: Outcome) -> Iterator[str]:
-    by_fix: dict[tuple[str, str], list[str]] = {}
     for name, loss in sorted(foretold.lost.items()):
-        by_fix.setdefault((loss.why, loss.fix), []).append(name)
-    for (why, fix), names in by_fix.items():
-        yield f"foretold to stay off: {', '.join(names)}: {why}"
-        yield f"fix: {fix}"
+        yield f"foretold to stay off: {name}: {loss.why}"
+    yield from dict.fromkeys(f"fix: {loss.fix}" for loss in foretold.lost.values())
     yield from (f"not foretold: {name}: {why}" for name, why in foretold.unproven.items())
     if not foretold.lost and not foretold.unproven:
         yield "foretold: nothing stays off"

@@ -169,9 +169,8 @@ def test_the_dead_window_holds(flawed):
     print(dead)
     first, last = dead.start.at_s + dead.start.margin_s, dead.end.at_s - dead.end.margin_s
     before = dead.start.at_s - dead.start.margin_s
-    # Stop times are declared budgets here, so real ones are shorter: the late part is left out.
-    inside = [first + 3, first + (last - first) / 4, first + (last - first) / 2]
-    outside = [before / 2, before - 3, dead.end.at_s + dead.end.margin_s + 10]
+    inside = [first + 3, (first + last) / 2, last - 5]
+    outside = [before / 2, before - 3, dead.end.at_s + dead.end.margin_s + 5 * slowness()]
     for moments, lost in ((inside, set(dead.lost)), (outside, set())):
         for moment in moments:
             with flawed(SMALL_BATTERY) as site:
