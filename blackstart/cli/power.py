@@ -11,8 +11,7 @@ import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.cli.output import console, put
-from blackstart.collect.looking import HOSTS, READINESS, look_at_all
-from blackstart.errors import DriverError, Unproven
+from blackstart.collect.looking import HOSTS, READINESS, require_all
 from blackstart.invocation import command_line
 from blackstart.locate import entered
 from blackstart.model.inventory import Inventory
@@ -73,9 +72,6 @@ def power(
 def _forecast(inventory: Inventory, drills: Path) -> Forecast:
     """Read the site. Raises ``Unproven`` without any answer."""
     with connect(inventory, rack_secrets=entered(inventory).secrets) as site:
-        looks = look_at_all(site, only=(HOSTS, READINESS))
-    for answer in looks.values():
-        if isinstance(answer, DriverError):
-            raise Unproven(f"the site could not be looked at: {answer}")
+        looks = require_all(site, only=(HOSTS, READINESS))
     stops = measured_stops(inventory.site, drills)
     return site_forecast(inventory, looks[HOSTS], looks.get(READINESS, Readiness()), stops)

@@ -70,6 +70,15 @@ def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
         )
 
 
+def require_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
+    """As ``look_at_all``. Raises ``Unproven`` when a whole snapshot failed."""
+    found = look_at_all(site, only)
+    for answer in found.values():
+        if isinstance(answer, DriverError):
+            raise Unproven(f"the site could not be looked at: {answer}")
+    return found
+
+
 def boot_inputs_of(site: Site) -> BootInputs:
     """Everything that the boot graph is built from.
 
@@ -80,10 +89,7 @@ def boot_inputs_of(site: Site) -> BootInputs:
 
 def boot_inputs_and_readiness(site: Site) -> tuple[BootInputs, Readiness]:
     """The same, and the facts for checks that are read with it."""
-    found = look_at_all(site)
-    for answer in found.values():
-        if isinstance(answer, DriverError):
-            raise Unproven(f"the site could not be looked at: {answer}")
+    found = require_all(site)
     readiness = found.get(READINESS, Readiness())
     return boot_inputs(site.inventory, found[FACTS], found[HOSTS], readiness.proxmox), readiness
 

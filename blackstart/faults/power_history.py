@@ -91,7 +91,6 @@ class PowerHistory:
                 "back_on_by": dict.fromkeys(machines, "timer"),
                 "unwitnessed": {},
             },
-            prior={"boot_id": {host: look_at(site, host).boot_id for host in machines}},
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
@@ -99,7 +98,10 @@ class PowerHistory:
         _ups(site).play(Order.model_validate(plan.parameters["order"]))
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Wait until the history is over; every step must have had its moment."""
+        """Wait until the history is over; every step must have happened, and NUT have answered.
+
+        A machine that stays off is a result, also where the history never came to rest.
+        """
 
         def over() -> Proof:
             course = _ups(site).course()
@@ -109,7 +111,11 @@ class PowerHistory:
                 return Final(False, f"it never came to: {course.unplayed[0]}; {_story(course)}")
             if not course.ended:
                 return Final(False, "the UPS knows of no history")
-            return Proof(True, "; ".join(filter(None, [_story(course), course.trouble])))
+            story = "; ".join(filter(None, [_story(course), course.trouble]))
+            if course.unwarned and not course.lost:
+                silent = ", ".join(course.unwarned)
+                return Final(False, f"no shutdown began on {silent} before the cut; {story}")
+            return Final(bool(course.lost) or not course.trouble, story)
 
         bound_s = plan.parameters["order"]["bound_s"] + ANSWER_S
         return until(site, over, bound_s=bound_s, otherwise=f"not over after {bound_s:.0f} s")

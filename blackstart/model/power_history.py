@@ -8,7 +8,7 @@ from typing import Annotated, Literal, Self
 from pydantic import Field, model_validator
 
 from blackstart.model.observed import Record
-from blackstart.model.quantities import format_duration
+from blackstart.model.quantities import whole_duration
 
 LONGEST_WAIT_S = 86400.0
 Happening = Literal["mains-fail", "battery-low", "mains-return"]
@@ -36,7 +36,7 @@ class PowerStep(Record):
 
     def __str__(self) -> str:
         """As one reads it aloud: ``mains return while pve1 stops``."""
-        what, later = _WORDS[self.what], format_duration(self.after_s).replace(".0s", "s")
+        what, later = _WORDS[self.what], whole_duration(self.after_s)
         if self.while_stopping is not None:
             if self.after_s:
                 return f"{what} {later} after {self.while_stopping} begins to stop"
@@ -130,9 +130,9 @@ class Loss(Record):
 class Outcome(Record):
     """How a history ends.
 
-    ``lost``: machines that stay off until somebody comes. ``hard_cut``: machines that lose their
-    power before they have stopped. ``unproven``: machines whose end depends on something that is
-    not known, and what that is; they are in neither of the others.
+    ``lost``: machines that stay off until they are switched on by hand. ``hard_cut``: machines that
+    lose their power before they have stopped. ``unproven``: machines whose end depends on something
+    that is not known, and what that is; they are in neither of the others.
     """
 
     changes: tuple[Change, ...] = ()

@@ -6,11 +6,7 @@ from collections.abc import Mapping
 
 from blackstart.model.observed import Record
 from blackstart.model.power_history import Change, Loss, Outcome, PowerStep
-from blackstart.model.quantities import format_duration
-
-
-def _time(seconds: float) -> str:
-    return format_duration(seconds).replace(".0s", "s")
+from blackstart.model.quantities import whole_duration
 
 
 def _listed(names: list[str], one: str, several: str) -> str:
@@ -48,12 +44,12 @@ class Window(Record):
     @property
     def when(self) -> str:
         """``between 2m10s and 3m40s after they fail``."""
-        start = _time(self.start.at_s)
+        start = whole_duration(self.start.at_s)
         if self.end is None:
             return f"{start} or more after they fail" if self.start.at_s else "at any time"
         if not self.start.at_s:
-            return f"within {_time(self.end.at_s)} after they fail"
-        return f"between {start} and {_time(self.end.at_s)} after they fail"
+            return f"within {whole_duration(self.end.at_s)} after they fail"
+        return f"between {start} and {whole_duration(self.end.at_s)} after they fail"
 
     def __str__(self) -> str:
         off, cut = "off until somebody presses a button", "power without a clean shutdown"
@@ -86,8 +82,8 @@ class Need(Record):
         return self.needs_s is not None and self.gives_s is not None and self.needs_s > self.gives_s
 
     def __str__(self) -> str:
-        needs = "an unknown time" if self.needs_s is None else _time(self.needs_s)
-        gives = "an unknown time" if self.gives_s is None else _time(self.gives_s)
+        needs = "an unknown time" if self.needs_s is None else whole_duration(self.needs_s)
+        gives = "an unknown time" if self.gives_s is None else whole_duration(self.gives_s)
         return f"{self.machine} needs {needs} to stop, the battery gives {gives}."
 
 

@@ -64,7 +64,13 @@ class Course(Record):
         """The machines that lost their power before they were off."""
         states, cut = dict.fromkeys(self.ended, "running"), []
         for change in (it for it in self.changes if it.who in states):
-            if change.state == "dark" and states[change.who] != "off":
+            if change.state == "dark" and states[change.who] not in {"off", "waiting"}:
                 cut.append(change.who)
             states[change.who] = change.state
         return tuple(dict.fromkeys(cut))
+
+    @property
+    def unwarned(self) -> tuple[str, ...]:
+        """Those of them that never began a shutdown."""
+        stopped = {it.who for it in self.changes if it.state == "stopping"}
+        return tuple(name for name in self.hard_cut if name not in stopped)

@@ -44,6 +44,11 @@ def format_duration(seconds: float) -> str:
     return f"{whole // 3600}h{whole % 3600 // 60:02d}m"
 
 
+def whole_duration(seconds: float) -> str:
+    """The same without a needless decimal: ``5s`` for ``5.0s``."""
+    return format_duration(seconds).replace(".0s", "s")
+
+
 def within(least: str, most: str) -> BeforeValidator:
     """Reads a duration from ``least`` to ``most``, both included.
 

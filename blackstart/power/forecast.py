@@ -16,7 +16,7 @@ from blackstart.model.observed import Observed, Record
 from blackstart.model.power_history import Loss, in_words
 from blackstart.model.power_outlook import Number, PowerOutlook, Race
 from blackstart.model.power_setup import PowerSetup
-from blackstart.model.quantities import format_duration
+from blackstart.model.quantities import whole_duration
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
 from blackstart.power.outlook import outlook
@@ -26,11 +26,6 @@ NO_UPS = "the inventory declares no UPS (`ups:`)"
 Kind = Literal["window", "battery", "cut", "nas", "history"]
 """A dead window; a battery that is empty, outlets that are cut, or a NAS that is gone before a
 machine has stopped; the shortest history that leaves something off."""
-
-
-def duration(seconds: float) -> str:
-    """``5s``, ``2m10s``."""
-    return format_duration(seconds).replace(".0s", "s")
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +158,7 @@ def _problems(told: PowerOutlook) -> Iterator[Problem]:
             yield Problem("battery", str(need), (need.machine,), (Remedy("", fix),))
     for kind, race in _races(told):
         if not race.unproven:
-            margin = f" ({duration(race.late_s)} too early)" if race.late_s else ""
+            margin = f" ({whole_duration(race.late_s)} too early)" if race.late_s else ""
             text = re.sub(r"^the ", "The ", f"{race.why}{margin}.")
             fix = race.fix or f"let {race.machine} begin to stop earlier, or stop faster"
             machines = (race.machine, race.other) if kind == "nas" else (race.machine,)

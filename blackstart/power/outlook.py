@@ -18,7 +18,7 @@ from blackstart.model.power_history import (
 )
 from blackstart.model.power_outlook import Edge, Losing, Need, Number, PowerOutlook, Race, Window
 from blackstart.model.power_setup import PowerSetup
-from blackstart.model.quantities import format_duration
+from blackstart.model.quantities import whole_duration
 from blackstart.power.play import USUAL_PHASE, course, outcome
 from blackstart.power.remedies import CAUSES, Remedies
 from blackstart.power.rules import Plan, Run, run
@@ -57,7 +57,7 @@ def _number(fact: Fact) -> Number:
     if isinstance(value, bool):
         value = "yes" if value else "no"
     elif fact.is_time and not fact.problem:
-        value = format_duration(value).replace(".0s", "s")
+        value = whole_duration(value)
     missing = fact.missing if fact.problem else ""
     return Number(of=fact.of, what=fact.kind.what, value=value, source=fact.source, missing=missing)
 

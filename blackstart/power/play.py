@@ -17,10 +17,10 @@ USUAL_PHASE = 0.5
 def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL_PHASE) -> Outcome:
     """How a history ends, once nothing happens any more.
 
-    Nobody knows when the programs poll: with ``phase`` 0 every shutdown comes as early as it can,
-    with 1 as late. A step ``while_stopping`` or ``once_dark`` counts from the step before it if its
-    machine has begun to stop and has not started again, or the outlets of any UPS are off, by then;
-    otherwise from when that next comes about.
+    The moments at which the programs poll are not known: with ``phase`` 0 every shutdown comes as
+    early as it can, with 1 as late. A step ``while_stopping`` or ``once_dark`` counts from the step
+    before it if its machine has begun to stop and has not started again, or the outlets of any UPS
+    are off, by then; otherwise from when that next comes about.
 
     Raises ``ValueError`` for a site without a UPS, for steps that cannot follow each other, and for
     a step that waits for something that never happens.

@@ -368,8 +368,9 @@ class _Advice:
         text = "; ".join(texts)
         if early := [name for name, gap in gaps.items() if gap >= seconds]:
             text += (
-                f" (systemd allows no longer wait, so in a long outage {_and(early)} will be "
-                "booting when the outlets go off; only a UPS that cycles on mains avoids both)"
+                f" (this is the longest wait that systemd allows, so in a long outage "
+                f"{_and(early)} will be booting when the outlets go off; only a UPS that cycles on "
+                "mains avoids both)"
             )
         values: dict[str, bool | float] = {"runs_hook": True, "reboots_after_s": seconds}
         edits = (

@@ -6,9 +6,11 @@ import itertools
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -78,6 +80,26 @@ class DrillRoom:
     def drills(self) -> Path:
         """Where they keep their evidence: a fault that one leaves open blocks the next."""
         return self.directory / "drills"
+
+    @contextmanager
+    def under_way(self, *chosen: str) -> Iterator[subprocess.Popen[bytes]]:
+        """The chosen drill in a process group of its own; killed at the end."""
+        words = [*chosen, "--inventory", str(self.inventory), "--arm", load(self.inventory).site]
+        with (self.directory / "terminal").open("wb") as terminal:
+            harness = subprocess.Popen(
+                [sys.executable, "-m", "pytest", *words, "--drills", str(self.drills)],
+                cwd=ROOT,
+                stdin=subprocess.DEVNULL,
+                stdout=terminal,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
+            try:
+                yield harness
+            finally:
+                if harness.poll() is None:
+                    os.killpg(harness.pid, signal.SIGKILL)
+                harness.wait(10)
 
     def run(
         self,

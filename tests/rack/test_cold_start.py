@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -47,27 +44,6 @@ def test_one_controller_that_swallows_its_command_is_named(room: DrillRoom) -> N
     assert open_faults(room.drills, PVE.site) == ()
 
 
-@contextmanager
-def drilling(room: DrillRoom) -> Iterator[subprocess.Popen[bytes]]:
-    """The drill under way, in a process group of its own; killed at the end."""
-    words = ["scenarios/" + FILE, "--inventory", str(INVENTORY), "--arm", PVE.site]
-    words += ["--drills", str(room.drills)]
-    with (room.directory / "terminal").open("wb") as terminal:
-        harness = subprocess.Popen(
-            [sys.executable, "-m", "pytest", *words],
-            cwd=ROOT,
-            stdin=subprocess.DEVNULL,
-            stdout=terminal,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-        )
-        try:
-            yield harness
-        finally:
-            os.killpg(harness.pid, signal.SIGKILL)
-            harness.wait(10)
-
-
 def powers() -> set[str]:
     """What the machines' controllers say."""
     return {machine["power"] for machine in status()["machines"].values()}
@@ -76,7 +52,7 @@ def powers() -> set[str]:
 def test_killed_in_the_dark_every_machine_comes_back_without_the_harness(room: DrillRoom) -> None:
     names = [machine.name for machine in PVE.machines]
     before = {name: boot_id(name) for name in names}
-    with drilling(room):
+    with room.under_way(f"scenarios/{FILE}"):
         eventually(lambda: powers() == {"Off"}, BEGIN_S)
     (fault,) = open_faults(room.drills, PVE.site)
     assert fault.plan.fault == "cold-start"

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import os
 import re
-import signal
 import subprocess
 import sys
 from contextlib import contextmanager
@@ -15,7 +13,7 @@ import pytest
 import requests
 
 from blackstart import battery_low, mains_fail, mains_return, power_history
-from blackstart.incident.bench import declaring
+from blackstart.incident.bench import READY, declaring
 from blackstart.model.observed import Observed
 from blackstart.power.outlook import outlook
 from blackstart.power.setup import setup_of
@@ -69,9 +67,7 @@ class Flaw:
 
 FLAWS = {
     "ups-ignores-the-cut": Flaw(EARLY, ALL, declares=NEVER_CYCLES),
-    "nobody-orders-the-cut": Flaw(
-        EARLY, ALL, {"nas1": f"sed -i /^POWERDOWNFLAG/d {UPSMON}; {RESTART}"}
-    ),
+    "no-cut-order": Flaw(EARLY, ALL, {"nas1": f"sed -i /^POWERDOWNFLAG/d {UPSMON}; {RESTART}"}),
     "firmware-remembers-off": Flaw(LONG, {"pve2"}, policies={"pve2": "LastState"}),
     "timer-stops-alone": Flaw(SHORT, {"pve2"}, {"pve2": TIMER}),
     "primary-stays-up": Flaw(
@@ -194,26 +190,15 @@ def test_killed_in_the_middle_everything_is_brought_back(room):
     """The worst case: the secondaries stay off, and would stop again at the primary's order."""
     on("nas1", FLAWS["primary-stays-up"].scripts["nas1"])
     site = ["--inventory", str(INVENTORY), "--drills", str(room.drills)]
-    words = [f"scenarios/{FILE}", "-k", "too_early", "--arm", PVE.site, *site]
-    with (room.directory / "terminal").open("wb") as terminal:
-        harness = subprocess.Popen(
-            [sys.executable, "-m", "pytest", *words],
-            cwd=ROOT,
-            stdin=subprocess.DEVNULL,
-            stdout=terminal,
-            stderr=subprocess.STDOUT,
-            start_new_session=True,
-        )
-        try:
-            eventually(lambda: harness.poll() is not None or power_of("pve2") == "Off", 400)
-            assert harness.poll() is None, (room.directory / "terminal").read_text()
-        finally:
-            if harness.poll() is None:
-                os.killpg(harness.pid, signal.SIGKILL)
-            harness.wait(10)
+    with room.under_way(f"scenarios/{FILE}", "-k", "too_early") as harness:
+        eventually(lambda: harness.poll() is not None or power_of("pve2") == "Off", 400)
+        assert harness.poll() is None, (room.directory / "terminal").read_text()
     (fault,) = open_faults(room.drills, PVE.site)
     assert fault.plan.fault == "power-history"
     eventually(lambda: power_of("pve2") == "On", 400)
+    # `recover` looks for leftovers in every guest, and one that still boots is unproven.
+    for name in ("pve1", "pve2"):
+        eventually(lambda name=name: is_ready(name), 400)
     recovered = subprocess.run(
         [sys.executable, "-m", "blackstart", "recover", *site],
         cwd=ROOT,
@@ -227,6 +212,10 @@ def test_killed_in_the_middle_everything_is_brought_back(room):
     assert "not by themselves: pve1, pve2" in recovered.stdout
     assert open_faults(room.drills, PVE.site) == ()
     assert on("pve2", "upsc rackups@10.77.0.20 ups.status 2>/dev/null") == "OL"
+
+
+def is_ready(name):
+    return rack("ssh", name, "--", READY, timeout=120, check=False).returncode == 0
 
 
 def power_of(name):

@@ -13,7 +13,8 @@ from itertools import accumulate, pairwise
 from textwrap import shorten, wrap
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from blackstart.power.forecast import Forecast, duration
+from blackstart.model.quantities import whole_duration
+from blackstart.power.forecast import Forecast
 from blackstart.reports.power.text import headline, sentences
 from blackstart.reports.web import printable
 
@@ -79,7 +80,7 @@ def _lanes(forecast: Forecast) -> Iterator[Lane]:
     notes = {name: "has no UPS" for name, its in forecast.machines.items() if its is None}
     for need in told.needs:
         if need.needs_s is not None and need.gives_s is not None:
-            times = f"needs {duration(need.needs_s)} of {duration(need.gives_s)}"
+            times = f"needs {whole_duration(need.needs_s)} of {whole_duration(need.gives_s)}"
             notes[need.machine] = times + ", TOO LONG" * need.short
     for name in forecast.machines:
         windows = [
@@ -195,7 +196,7 @@ def _axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int:
         lines[line].append(x)
         place, bottom = f"{x:.2f}%", top + 5 + line * LINE
         SubElement(svg, "line", {"class": "grid"}, x1=place, x2=place, y1=f"{top}", y2=f"{bottom}")
-        label = _text(svg, duration(at_s) if at_s else "0", place, bottom + 12, "faint")
+        label = _text(svg, whole_duration(at_s) if at_s else "0", place, bottom + 12, "faint")
         label.set("text-anchor", "middle" if x > TICK_GAP / 2 else "start")
     for x in axis.breaks:
         _text(svg, "//", f"{x:.2f}%", top + 5, "name").set("text-anchor", "middle")

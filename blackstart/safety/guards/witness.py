@@ -41,7 +41,7 @@ class Witnessed:
         if request.terms.attended:
             return Pass(f"a person attends, who can switch on {nodes}")
         if request.site.inventory.rack is not None:
-            return Pass(f"{nodes} is a machine of the rack, on which nobody depends")
+            return Pass(f"{nodes} is a practice machine of the rack")
         return AsksOwner(
             f"if the harness dies, nothing is sure to switch {nodes} on again; "
             "stay within reach of its power button and add --attended"

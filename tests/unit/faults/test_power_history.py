@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from blackstart.errors import Rejected, ScenarioError
 from blackstart.faults.power_history import power_history
-from blackstart.model.power_history import PowerStep, battery_low, mains_fail, mains_return
+from blackstart.model.power_history import Change, PowerStep, battery_low, mains_fail, mains_return
+from blackstart.model.practice_ups import Course
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.world import Lies, World
 from tests.simulation.drilling import Harness
@@ -76,6 +78,26 @@ def test_a_loss_and_its_fix_are_shown_before_anything_is_touched(tmp_path: Path)
     before = notes[: notes.index("inject: power-history lab")]
     assert any(note.startswith("foretold to stay off: a1: ") for note in before)
     assert any(note.startswith("fix: ") for note in before)
+
+
+@pytest.mark.parametrize(
+    ("states", "trouble", "holds"),
+    [
+        ("stopping off dark booting running", "", True),
+        ("dark booting running", "", False),
+        ("running", "it had not ended after 500 s", False),
+        ("stopping", "it had not ended after 500 s", True),
+    ],
+    ids=["orderly", "the monitor slept", "never came to rest", "a hung shutdown is a loss"],
+)
+def test_a_history_counts_only_if_nut_answered_and_it_ended(
+    world: World, states: str, trouble: str, holds: bool
+) -> None:
+    site, fault = site_of(world), fault_of(FAMILY)
+    changes = tuple(Change(at_s=at, who="a1", state=it) for at, it in enumerate(states.split()))
+    course = Course(phase="over", changes=changes, ended={"a1": changes[-1].state}, trouble=trouble)
+    ended = replace(site, ups=SimpleNamespace(course=lambda: course))
+    assert fault.prove_active(ended, fault.plan(site)).holds is holds
 
 
 def test_an_outage_that_the_battery_bridges_stops_nothing(tmp_path: Path, world: World) -> None:
