@@ -23,12 +23,13 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.past_boots import PastBoots
 from blackstart.model.subjects import subjects_of
 
-RETURNS = Spread(variance=0.08**2, freedom=2.0, offset_s=5.0)
-DEPARTURES = Spread(variance=0.2**2, freedom=3.0, offset_s=5.0)
-OWN_TIMES = Spread(variance=0.12**2, freedom=3.0, offset_s=2.0)
+RETURNS = Spread(variance=0.1**2, uncertainty=1.4, offset_s=5.0)
+DEPARTURES = Spread(variance=0.2**2, uncertainty=0.7, offset_s=5.0)
+OWN_TIMES = Spread(variance=0.12**2, uncertainty=0.7, offset_s=2.0)
 """The priors: of whole returns, of the instants at which subjects go, and of single steps."""
-MOST_FROM_BOOTS = 4.0
-"""Degrees of freedom: a drill's boot is in the journal too, and must not count twice."""
+RELATED = 0.8
+"""How much the spread of past boots says of a node's return, and that of one class of acts of the
+other's."""
 
 OTHER_ACT, OTHER_WAY, WAITED, JOURNAL = 0.15, 0.45, 0.3, 0.1
 """Standard deviations of logarithms, for a sample that is of another act; of a start with its node
@@ -146,7 +147,7 @@ class Sources:
 
     def variation(self, occasion: Occasion) -> Variation:
         """Of acts that boot a node, or of all others: a few seconds of a guest or a service may
-        double, while the many steps of a boot even out."""
+        double, while the many steps of a boot even out. Each is only the prior of the other."""
         return self._variations[occasion.fault in BOOTS_NODES]
 
     @cached_property
@@ -154,21 +155,14 @@ class Sources:
         series: dict[bool, list[list[Sample]]] = {True: [], False: []}
         for (fault, *_), replays in self.replays.items():
             series[fault in BOOTS_NODES] += [returns_of(replays, it) for it in replays[-1].back]
-        return {
-            True: _variation(series[True], self._of_boots),
-            False: _variation(series[False], RETURNS),
-        }
-
-    @cached_property
-    def _of_boots(self) -> Spread:
-        """The prior of a node's return: how much the past boots of all nodes varied."""
+        priors = {it: pooled(series[not it], RETURNS, RELATED) for it in series}
         boots = (
             [Sample(it.finished_s, event_of(it)) for it in past.ordinary if it.finished_s]
             for host, past in self.boots.items()
             if host in self.inventory.nodes
         )
-        prior = pooled(boots, RETURNS)
-        return prior._replace(freedom=min(prior.freedom, MOST_FROM_BOOTS))
+        priors[True] = pooled(boots, priors[True], RELATED)
+        return {it: _variation(series[it], priors[it]) for it in series}
 
     @cached_property
     def departure_spread(self) -> Spread:

@@ -245,11 +245,25 @@ def test_two_slow_drills_are_the_new_usual_and_one_warns_other_acts():
     assert not holds(changed, REBOOT)
 
 
-def test_a_guest_that_was_slow_once_says_nothing_of_a_nodes_boot():
-    usual = [drill(REBOOT), drill(GUEST_STOP)] * 3
+def test_a_guest_that_was_slow_once_says_little_of_a_nodes_boot():
+    usual = [drill(REBOOT), drill(GUEST_STOP)] * 5
     calm, odd = (sources(drills=[*usual, drill(GUEST_STOP, took=it)]) for it in (float, slow))
-    assert returns(odd, REBOOT) == returns(calm, REBOOT)
+    before, after = (returns(it, REBOOT)["dns/maas"].back for it in (calm, odd))
+    assert after.likely_s == before.likely_s
+    assert after.width_s < 1.5 * before.width_s
     assert holds(odd, GUEST_STOP, took=slow)
+
+
+def test_an_act_that_was_drilled_once_is_as_steady_as_the_other_acts_until_it_shows_its_own():
+    def width(paces, reboots):
+        stops = [drill(GUEST_STOP, took=lambda it, pace=pace: it * pace) for pace in paces]
+        back = returns(sources(drills=stops + [drill(REBOOT)] * reboots), REBOOT)["dns/maas"].back
+        return back.width_s / back.likely_s
+
+    steady, restless = [1, 1.01, 0.99, 1], [1, 1.5, 0.8, 1.3]
+    assert width(steady, 1) < width([], 1) / 2
+    assert width(restless, 1) > 1.5 * width([], 1)
+    assert width(restless, 8) < 0.15
 
 
 def test_a_guest_starts_faster_alone_than_with_all_of_its_node():
@@ -284,13 +298,19 @@ def test_past_misses_widen_it():
     assert often.width_s > 2 * never.width_s
 
 
-def history(seed: int, drift: float, spread: float = 0.04, stalls: float = 0.04):
+BOOTS = [REBOOT, POWER_CUT, GUEST_STOP, OTHER_REBOOT, COLD_START]
+AS_ON_THE_RACK = [
+    *(GUEST_STOP.model_copy(update={"target": it}) for it in ("app1", "app3", "maas")),
+    *(REBOOT, POWER_CUT),
+]
+
+
+def history(seed: int, drift=0.0, spread=0.04, stalls=0.04, kinds=BOOTS):
     """The forecasts of 20 drills of five kinds after a cold start, each with what was measured.
 
     All steps of a drill are slow together, each has a long tail, and some drills stall.
     """
     random, past, scored = Random(seed), [], []
-    kinds = [REBOOT, POWER_CUT, GUEST_STOP, OTHER_REBOOT, COLD_START]
     for number, occasion in enumerate([COLD_START, *kinds * 4]):
         pace = (1 + drift) ** number * random.lognormvariate(0, spread)
         pace *= 1.4 if random.random() < stalls else 1
@@ -315,10 +335,13 @@ def test_nine_of_ten_returns_lie_within_and_too_narrow_is_noticed():
         assert calibration(score(narrowed(made, 8), seen) for made, seen in one).too_narrow
 
 
-def test_on_steady_machines_the_width_is_a_third_of_the_outage():
-    whole = calibration(score(*pair) for pair in history(0, 0.0, spread=0.01, stalls=0.0))
+@pytest.mark.parametrize("kinds", [BOOTS, AS_ON_THE_RACK], ids=["boots", "as on the rack"])
+@pytest.mark.parametrize(("spread", "width"), [(0.01, 1 / 3), (0.25, 1.6)])
+def test_the_width_follows_how_well_a_site_repeats_itself(kinds, spread, width):
+    histories = (history(seed, spread=spread, stalls=0.0, kinds=kinds) for seed in range(6))
+    whole = calibration(score(*pair) for one in histories for pair in one)
     assert whole.coverage >= 0.9
-    assert whole.width <= 1 / 3
+    assert whole.width <= width
 
 
 # --- Scores.
