@@ -28,6 +28,8 @@ OWN_BOUND_S = paced(1.0)
 """Seconds that a probe may exceed its own bound before it counts as broken."""
 SPREAD_S = 2.0
 """The most seconds over which first questions are spread: steady state waits for all answers."""
+SECOND_S = 3.0
+"""The most seconds from a probe's first question to its second: steady state needs both."""
 BREATH_S = 0.001
 """Seconds from one look for due questions to the next: those of many targets are asked together."""
 BEAT_S = 0.1
@@ -245,11 +247,15 @@ class ProbeRunner:
         turns = [0] * len(firsts)
         due = [(first, place) for place, first in enumerate(firsts)]
         heapify(due)
+        grids = [
+            first - max(0.0, track.period_s - SECOND_S)
+            for first, track in zip(firsts, self._tracks, strict=True)
+        ]
         while due:
             await asyncio.sleep(max(BREATH_S, due[0][0] - loop.time()))
             while due[0][0] <= (now := loop.time()):
                 place = due[0][1]
-                track, first = self._tracks[place], firsts[place]
+                track, first = self._tracks[place], grids[place]
                 missed = max(0, int((now - first) / track.period_s) - turns[place])
                 turns[place] += missed + 1
                 heapreplace(due, (first + turns[place] * track.period_s, place))

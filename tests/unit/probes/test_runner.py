@@ -133,6 +133,16 @@ def test_late_question_does_not_shift_the_ones_after_it() -> None:
     assert len(late) >= 15
 
 
+def test_slow_probe_is_asked_a_second_time_within_the_steady_state() -> None:
+    probes = [Scripted("mount", good, max_rate_hz=0.1), Scripted("dhcp", good, max_rate_hz=0.5)]
+    seen = watch(probes, for_s=24.0, clock=VirtualTime())
+    mount, dhcp = (
+        [round(other.at - one.at) for one, other in pairwise(seen[name].samples)]
+        for name in ("mount", "dhcp")
+    )
+    assert (mount, {*dhcp}, seen["mount"].skipped) == ([3, 10, 10], {2}, 0)
+
+
 def test_samples_are_in_the_order_of_asking_whatever_order_answers_come_in() -> None:
     waits = iter([0.5, 0.0] * 100)
 
@@ -324,10 +334,10 @@ def test_two_probes_of_one_name_are_refused() -> None:
 
 
 def test_what_was_there_before_is_no_work_for_the_collector_meanwhile() -> None:
-    before = gc.get_freeze_count()
+    before, made = gc.get_freeze_count(), [[] for _ in range(2000)]
     runner = ProbeRunner([Scripted("quick", good)], CLOCK, 20.0)
     runner.start()
-    assert gc.get_freeze_count() > before + 1000
+    assert gc.get_freeze_count() > before + len(made) / 2
     runner.stop()
     assert gc.get_freeze_count() <= before
 
