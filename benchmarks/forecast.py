@@ -9,7 +9,8 @@ Every drill is kept below ``reports/forecast/``. Ctrl-C reverts the running one,
 command continues. A limited rack needs longer time limits: start it with ``BLACKSTART_SLOWNESS``.
 
 Two alternatives are scored on the same drills: the declared budgets, and as long as the last drill
-of the kind, give or take a sixth. The results are written as JSON and as ``docs/speed.md``.
+of the kind, give or take a sixth. Hindsight shows whether the site repeats itself well enough for
+the goal at all. The results are written as JSON and as ``docs/speed.md``.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 import page
@@ -251,6 +253,24 @@ def as_last_time(drill: PastDrill, last: PastDrill | None) -> Score:
     return _scored(drill, intervals)
 
 
+def in_hindsight(drills: Sequence[PastDrill]) -> int:
+    """The most returns that intervals of the goal's width can hold: one for each subject and kind,
+    placed when all its returns are known."""
+    returns: dict[tuple[str, str], list[tuple[float, float]]] = {}
+    for each in drills:
+        held_s = each.measured.held_s
+        for subject, seen in each.measured.seen.items():
+            if seen.upper_s is not None:
+                one = (seen.back_s - held_s, abs(seen.upper_s - max(seen.gone_s, held_s)))
+                returns.setdefault((each.occasion.scenario, subject), []).append(one)
+    hits = 0
+    for of_one in returns.values():
+        times, outages = zip(*of_one, strict=True)
+        width_s = 2 * GIVE_OR_TAKE * median(outages)
+        hits += max(sum(first <= it <= first + width_s for it in times) for first in times)
+    return hits
+
+
 def figures(scores: Sequence[Score]) -> dict[str, Any]:
     """``counted`` returns had an interval; ``width`` is the median share of the outage."""
     whole = calibration(scores)
@@ -286,6 +306,7 @@ def result_of(series: Series, *, replay: bool) -> dict[str, Any] | None:
         "drills": len(drills),
         "returns": sum(len(it.measured.seen) for it in drills),
         **{name: figures(each) for name, each in scores.items()},
+        "hindsight": in_hindsight(drills),
         "kinds": {kind: figures(each) for kind, each in ours.items()},
     }
 
