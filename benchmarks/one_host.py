@@ -18,7 +18,7 @@ from tests import programs
 from tests.machine.machine import Machine, machine, set_quota
 
 ADDRESS, HARNESS = "10.78.0.11", "10.78.0.1"
-STARTS_S = 5
+STARTS_S, HOLD_S = 5, 10
 DATABASE_PORT = 5432
 SCENARIO = """\
 import pytest
@@ -138,7 +138,7 @@ def one_host(
             "ssh": {"key": f"file:{keys}/id", "known_hosts": f"file:{keys}/known_hosts"},
             "nodes": {"host1": {"address": ADDRESS, "role": "host", "may_break": consent}},
             "services": services,
-            "hold": "10s",
+            "hold": f"{HOLD_S}s",
         }
         (site / "site.yaml").write_text(json.dumps(inventory))
         (site / "test_web.py").write_text(SCENARIO)

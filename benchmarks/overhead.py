@@ -5,8 +5,11 @@
 ``DRILLS`` is a folder with the evidence of past drills (``reports/drills``); those count that broke
 something and passed. Beside them, a service of a host as fast as this computer is restarted, which
 needs root. The outage lasts from the fault until the last subject was back; the time for which
-everything must then hold is the site's own and does not count. The results are written as JSON and
-as the page ``docs/speed.md``.
+everything must then hold is the site's own and does not count.
+
+The alternative restarts the same service, in turns with our drill: a test written by hand with
+fabric and tenacity, which has no guard, no undo and no evidence. Both are timed as whole commands.
+The results are written as JSON and as the page ``docs/speed.md``.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ import argparse
 import json
 import subprocess
 import sys
+import time
 from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
@@ -22,13 +26,35 @@ from statistics import median
 from typing import Any
 
 import results
-from one_host import one_host
+from one_host import ADDRESS, HOLD_S, STARTS_S, one_host
 
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.summary import Summary, stored_summary
 
 GOAL_S = 3.0
 ROUNDS = 5
+BOUND_S = 600
+BY_HAND = f"""\
+from urllib.request import urlopen
+
+from fabric import Connection
+from paramiko import RejectPolicy
+from tenacity import retry, stop_after_delay, wait_fixed
+
+
+@retry(wait=wait_fixed(1), stop=stop_after_delay(180))
+def answers():
+    urlopen("http://{ADDRESS}/", timeout=2).close()
+
+
+def test_web():
+    answers()
+    with Connection("root@{ADDRESS}", connect_kwargs={{"key_filename": "keys/id"}}) as host:
+        host.client.load_host_keys("keys/known_hosts")
+        host.client.set_missing_host_key_policy(RejectPolicy)
+        host.run("systemctl restart web", in_stream=False)
+    answers()
+"""
 
 
 def beyond(drill: Summary, hold_s: float) -> dict[str, float]:
@@ -70,17 +96,30 @@ def of(directories: Sequence[Path]) -> dict[str, Any] | None:
     }
 
 
+def elapsed_s(prefix: Sequence[str], *words: str) -> float:
+    """Of ``python -m WORDS``, which must succeed."""
+    command, began = [*prefix, sys.executable, "-m", *words], time.monotonic()
+    done = subprocess.run(command, capture_output=True, text=True, timeout=BOUND_S, check=False)
+    if done.returncode:
+        sys.exit(f"{words[0]} ended with {done.returncode}:\n{done.stdout}{done.stderr}")
+    return time.monotonic() - began
+
+
 def of_one_host() -> dict[str, Any]:
-    """The same of a host as fast as this computer."""
+    """The same of a host as fast as this computer, and what the whole commands take beyond it."""
+    ours, by_hand = [], []
     with one_host() as (site, prefix):
-        words = [sys.executable, "-m", "blackstart", "drill", "test_web.py"]
-        words += ["--inventory", "site.yaml", "--arm", "bench"]
+        (site / "test_by_hand.py").write_text(BY_HAND)
+        drill = ("blackstart", "drill", "test_web.py", "--inventory=site.yaml", "--arm=bench")
         for _ in range(ROUNDS):
-            done = subprocess.run([*prefix, *words], capture_output=True, text=True, check=False)
+            ours.append(elapsed_s(prefix, *drill) - STARTS_S - HOLD_S)
+            by_hand.append(
+                elapsed_s(prefix, "pytest", "-pno:blackstart", "test_by_hand.py") - STARTS_S
+            )
         result = of(sorted((site / "reports/drills").iterdir()))
     if result is None:
-        sys.exit(f"no drill broke the service:\n{done.stdout}{done.stderr}")
-    return result
+        sys.exit("no drill broke the service")
+    return result | {"command_s": round(median(ours), 1), "by_hand_s": round(median(by_hand), 1)}
 
 
 def main() -> None:

@@ -138,7 +138,11 @@ def overhead(result: dict[str, Any]) -> Iterator[str]:
         longest = sorted(of["phases"].items(), key=lambda phase: -phase[1])[:3]
         phases = ", ".join(f"{phase} {took:.0f} s" for phase, took in longest if took >= 1)
         yield f"| {dated(name, of)} | {of['drills']} | {median(of['rounds']):.0f} s | {phases} |"
-    host = median(result["one host"]["rounds"])
+    one = result["one host"]
+    yield f"\nOn the one host, the whole command adds {one['command_s']} s with its start and its"
+    yield f"report. A test by hand (fabric, tenacity) in the same run adds {one['by_hand_s']} s,"
+    yield "without guards, undo or evidence."
+    host = median(one["rounds"])
     why = f"{host:.0f} s on a normal host. 3 s of it are the steady state that a drill must see"
     why += " before its fault; the rest are the guards and the wait for the next sample"
     yield goal("at most 3 s, or 5%", host <= result["goal_s"], why)
