@@ -11,7 +11,14 @@ from typing import NamedTuple
 
 from blackstart.graph.drill_times import Replay
 from blackstart.graph.intervals import Sample, Spread, between, interval, level_of, pooled
-from blackstart.graph.journal_times import GAP, Logged, event_of, journal_times, start_times
+from blackstart.graph.journal_times import (
+    GAP,
+    Logged,
+    answers_s,
+    event_of,
+    journal_times,
+    start_times,
+)
 from blackstart.graph.scoring import score
 from blackstart.graph.timing import BOOTS_A_GUEST, BOOTS_NODES, Layout, Scene
 from blackstart.model.boot_graph import BootGraph, Part, PartKind
@@ -35,8 +42,9 @@ OTHER_ACT, OTHER_WAY, WAITED, JOURNAL = 0.15, 0.45, 0.3, 0.1
 """Standard deviations of logarithms, for a sample that is of another act; of a start with its node
 where one without is wanted, or the reverse; of a part that waited; of a journal and not a probe."""
 
-CROWD = log(2.5)
-"""How much longer a guest may take when it starts with all others of its node, and not alone."""
+CROWD, TOGETHER = log(2.5), log(1.5)
+"""How much longer a guest may take when it starts with all others of its node, and not alone; and
+any step when more nodes boot at once, which share storage and servers."""
 
 NOTHING = between(0, 0, 0)
 LAG = between(0, 1, 15)
@@ -72,6 +80,13 @@ class Variation(NamedTuple):
     spread: Spread
     newest: int
     shift: float
+
+
+class Wanted(NamedTuple):
+    """The act that a time is for: the events of its own drills, and how many nodes it boots."""
+
+    same: frozenset[int] = frozenset()
+    nodes: int = 0
 
 
 AT_ONCE = Estimate(NOTHING, Basis.DRILLS)
@@ -156,8 +171,9 @@ class Sources:
         for (fault, *_), replays in self.replays.items():
             series[fault in BOOTS_NODES] += [returns_of(replays, it) for it in replays[-1].back]
         priors = {it: pooled(series[not it], RETURNS, RELATED) for it in series}
+        # Not the end of a boot: that waits for a late NAS, and for units that nothing needs.
         boots = (
-            [Sample(it.finished_s, event_of(it)) for it in past.ordinary if it.finished_s]
+            [Sample(seconds, event_of(it)) for it in past.ordinary if (seconds := answers_s(it))]
             for host, past in self.boots.items()
             if host in self.inventory.nodes
         )
@@ -224,29 +240,30 @@ class Sources:
 
     def estimates(self, scene: Scene) -> dict[str, Estimate]:
         """Of every part and shutdown of a scene."""
-        same = {replay.event for replay in self.same_act(scene.occasion)}
+        same = frozenset(replay.event for replay in self.same_act(scene.occasion))
+        wanted = Wanted(same, len(scene.nodes))
         estimates = {
-            name: self._estimate(part, same, booting=part.host in scene.nodes)
+            name: self._estimate(part, wanted, booting=part.host in scene.nodes)
             for name, part in scene.down.items()
         }
         for stop in scene.stops.values():
-            measured = self._from_drills(stop, same) or self.from_journal(stop)
+            measured = self._from_drills(stop, wanted) or self.from_journal(stop)
             estimates[stop] = measured or _usual("shutdown", "a usual shutdown")
         return estimates
 
-    def _estimate(self, part: Part, same: set[int], *, booting: bool) -> Estimate:
+    def _estimate(self, part: Part, wanted: Wanted, *, booting: bool) -> Estimate:
         if part.kind is PartKind.START:
             return (self.from_journal(part.id) if booting else None) or AT_ONCE
         if part.kind is PartKind.BOOT:
-            return self._from_drills(part.id, same) or self.from_journal(part.id) or UNMEASURED
+            return self._from_drills(part.id, wanted) or self.from_journal(part.id) or UNMEASURED
         if part.id not in self.budgets:
             return AT_ONCE
-        measured = self._measured(part, same, booting=booting)
+        measured = self._measured(part, wanted, booting=booting)
         return measured or self._similar.get(self._likeness(part)) or self._assumed(part)
 
-    def _measured(self, part: Part, same: set[int], *, booting: bool) -> Estimate | None:
+    def _measured(self, part: Part, wanted: Wanted, *, booting: bool) -> Estimate | None:
         depends = part.kind in (PartKind.GUEST, PartKind.MOUNT)
-        drilled = self._from_drills(part.id, same, (part.host, booting) if depends else None)
+        drilled = self._from_drills(part.id, wanted, (part.host, booting) if depends else None)
         logged = None if drilled else self.from_journal(part.id)
         if logged is None:
             return drilled
@@ -258,12 +275,12 @@ class Sources:
         return logged._replace(lag=LAG)
 
     def _from_drills(
-        self, part: str, same: set[int], way: tuple[str | None, bool] | None = None
+        self, part: str, wanted: Wanted, way: tuple[str | None, bool] | None = None
     ) -> Estimate | None:
         """From the drills that are most like this one. ``way``: its node, and whether it boots."""
 
         def doubt(replay: Replay) -> float:
-            if replay.event in same:
+            if replay.event in wanted.same:
                 return 0.0
             if way is not None and (way[0] in replay.scene.nodes) != way[1]:
                 return OTHER_WAY
@@ -281,7 +298,11 @@ class Sources:
             for it in replays
         ]
         spread, widen = self._drilled_spread, self.widening[False]
-        shift = (CROWD if way[1] else -CROWD) if way and least == OTHER_WAY else 0.0
+        shift, then = 0.0, len(replays[-1].scene.nodes)
+        if way and least == OTHER_WAY:
+            shift = CROWD if way[1] else -CROWD
+        elif then and wanted.nodes and then != wanted.nodes:
+            shift = TOGETHER if wanted.nodes > then else -TOGETHER
         seconds = interval(level_of(samples, spread), spread, doubt=least, widen=widen, shift=shift)
         if least and any(part in it.held_up for it in replays):
             seconds = between(0.0, seconds.likely_s, seconds.upper_s)
@@ -316,7 +337,7 @@ class Sources:
             part = self.graph.by_id.get(name)
             if part is None or part.kind is PartKind.NODE:
                 continue
-            if estimate := self._measured(part, set(), booting=True):
+            if estimate := self._measured(part, Wanted(), booting=True):
                 known.setdefault(self._likeness(part), []).append(estimate.seconds)
         plural = {"qemu": "virtual machines", "lxc": "containers", "dns": "name servers"}
         plural |= {"dhcp": "DHCP servers"}

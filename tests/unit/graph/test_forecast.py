@@ -18,6 +18,7 @@ from tests.unit.graph.outages import (
     POWER_CUT,
     REBOOT,
     SITE,
+    at,
     drill,
     journal_of_maas,
     journal_of_pve1,
@@ -266,8 +267,30 @@ def test_an_act_that_was_drilled_once_is_as_steady_as_the_other_acts_until_it_sh
     assert width(restless, 8) < 0.15
 
 
+def test_past_boots_say_how_steady_a_node_is_however_late_they_ended():
+    def width_s(*changes):
+        past = journal_of_pve1()
+        boots = (it.model_copy(update=new) for it, new in zip(past.boots, changes, strict=True))
+        known = sources(drills=[drill(REBOOT)], pve1=past.model_copy(update={"boots": (*boots,)}))
+        return returns(known, REBOOT)["dns/maas"].back.width_s
+
+    steady_s = width_s({}, {}, {}, {})
+    assert steady_s < returns(sources(drills=[drill(REBOOT)]), REBOOT)["dns/maas"].back.width_s / 3
+    assert width_s(*({"finished_s": it} for it in (70, 190, 70, 120))) == steady_s
+    assert width_s(*({"units": {"network.target": at(it)}} for it in (9, 16, 7, 13))) > 3 * steady_s
+
+
 def test_a_guest_starts_faster_alone_than_with_all_of_its_node():
     assert holds(sources(drills=[drill(COLD_START)]), GUEST_STOP, took=lambda it: it / 4)
+
+
+def test_a_node_may_boot_faster_alone_than_with_all_others_and_not_the_reverse():
+    alone, together = (sources(drills=[drill(it)] * 3) for it in (POWER_CUT, COLD_START))
+    assert holds(together, POWER_CUT, took=lambda it: it * 0.6)
+    assert not holds(together, POWER_CUT, took=lambda it: it / 0.6)
+    node = returns(alone, COLD_START)["node/pve2"].back
+    assert node.likely_s * 0.6 < node.lower_s
+    assert node.likely_s / 0.6 < node.upper_s
 
 
 def test_what_was_back_only_after_a_machine_that_was_kept_off_may_have_waited_for_it():
