@@ -174,13 +174,15 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
 
 def forecast(result: dict[str, Any]) -> Iterator[str]:
     """Whether returns lie within their forecast."""
-    yield "Returns within their interval, and its median width as a share of the outage.\n"
-    yield "| site | drills | returns | forecast | declared budgets | as long as last time |"
-    yield "|---|---|---|---|---|---|"
+    yield "Returns within their interval, and its median width as a share of the outage. Hindsight:"
+    yield "the most that a fixed interval of a third holds, placed after the drills.\n"
+    yield "| site | drills | returns | forecast | budgets | as long as last time | hindsight |"
+    yield "|---" * 7 + "|"
     short = []
     for name, of in result["sites"].items():
         ways = (of[way] for way in ("forecast", "budgets", "last time"))
-        cells = (f"{it['hits']} of {it['counted']}, {it['width']:.2f}" for it in ways)
+        cells = [f"{it['hits']} of {it['counted']}, {it['width']:.2f}" for it in ways]
+        cells.append(f"{of['hindsight']} of {of['returns']}")
         site = name + " (replayed)" * bool(of["replayed"])
         yield f"| {site} | {of['drills']} | {of['returns']} | {' | '.join(cells)} |"
         if of["forecast"]["coverage"] < 0.9 or of["forecast"]["width"] > 1 / 3:
