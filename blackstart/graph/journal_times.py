@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from statistics import median
 
 from blackstart.graph.intervals import Sample
@@ -18,6 +19,8 @@ GONE = "gone/"
 """Before the id of a guest: from the start of its node's shutdown until it is off."""
 LOADER_S = {"qemu": 5.0, "lxc": 1.0}
 """From a guest's start until its own clock runs, where no boot of its host tells."""
+LATE_MOUNT_S = 30.0
+"""A mount that is there so long after its node began to start guests has waited for its server."""
 STARTERS = ("pve-guests.service", "libvirtd.service", "virtqemud.service", "incus.service")
 UNITS = {
     PartKind.DNS: (
@@ -103,6 +106,7 @@ class _Journals:
         self._first_s = {
             id(boot): guests_from_s(boot) for past in boots.values() for boot in past.boots
         }
+        self._with_storage = cache(self._with_storage_of)
         self.times: dict[str, Logged] = {}
 
     def _add(
@@ -119,6 +123,18 @@ class _Journals:
             samples = tuple(Sample(max(0.0, it), event_of(boot)) for boot, it in known)
             present = what == "boot" and known[0][0] is self._boots[host].boots[-1]
             self.times[key] = Logged(samples, host, what, present, rough)
+
+    def _with_storage_of(self, host: str) -> Sequence[Boot]:
+        """Its boots but those that waited for a NAS, as after a power failure; unless all did."""
+        parts = self._layout.on_host.get(host, ())
+        units = [_mount_unit(it.label) for it in parts if it.kind is PartKind.MOUNT]
+
+        def waited(boot: Boot) -> bool:
+            late = (_less(boot.ready_s(unit), self._first_s[id(boot)]) for unit in units)
+            return any(seconds is not None and seconds > LATE_MOUNT_S for seconds in late)
+
+        boots = self._boots[host].ordinary
+        return [boot for boot in boots if not waited(boot)] or boots
 
     def add_ends(self, host: str) -> None:
         """The shutdowns of a host and of its guests, and the gaps of its reboots."""
@@ -137,7 +153,7 @@ class _Journals:
     def add_start(self, part: Part) -> None:
         """How long after the first guest it is started; the turn of one in order tells that."""
         node, guest = part.host or "", part.label
-        boots = self._boots[node].ordinary if node in self._boots else ()
+        boots = self._with_storage(node) if node in self._boots else ()
         if guest not in self._layout.in_turn:
             started = ((it, it.guests[guest].begun_s) for it in boots if guest in it.guests)
             self._add(part.id, node, ((it, _less(at, self._first_s[id(it)])) for it, at in started))
@@ -155,7 +171,8 @@ class _Journals:
             )
         elif part.kind is PartKind.MOUNT:
             unit = _mount_unit(part.label)
-            self._add(part.id, host, ((it, _less(it.ready_s(unit), answers_s(it))) for it in boots))
+            mounted = ((it, it.ready_s(unit)) for it in self._with_storage(host))
+            self._add(part.id, host, ((it, _less(at, answers_s(it))) for it, at in mounted))
         elif part.kind in (PartKind.DNS, PartKind.DHCP, PartKind.SERVICE):
             units = [f"{name}.service" for name in UNITS.get(part.kind, (part.label,))]
             ready = [(it, _less(it.ready_s(*units), answers_s(it))) for it in boots]

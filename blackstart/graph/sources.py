@@ -291,6 +291,9 @@ class Sources:
             return None
         least = min(it for it, _ in doubts)
         replays = [replay for it, replay in doubts if it == least]
+        held_up = least and any(part in it.held_up for it in replays)
+        if held_up and part in self.logged:
+            return None
         samples = [
             Sample(
                 it.own[part].seconds, it.event, it.back[part].resolution_s if part in it.back else 0
@@ -304,7 +307,7 @@ class Sources:
         elif then and wanted.nodes and then != wanted.nodes:
             shift = TOGETHER if wanted.nodes > then else -TOGETHER
         seconds = interval(level_of(samples, spread), spread, doubt=least, widen=widen, shift=shift)
-        if least and any(part in it.held_up for it in replays):
+        if held_up:
             seconds = between(0.0, seconds.likely_s, seconds.upper_s)
         lag_s = median(it.own[part].lag_s for it in replays)
         lag = Interval(lower_s=min(lag_s, 0), likely_s=lag_s, upper_s=lag_s + LAG.upper_s)

@@ -14,8 +14,9 @@ from blackstart.model.observed import Record
 
 LATE_S = 180.0
 """What starts later than this after the end of a boot was not started by it."""
-LOADER_S = 120.0
-"""The most seconds from the start of a guest by its host to the start of its own boot."""
+LOADER_S, CONTAINER_S = 120.0, 30.0
+"""The most seconds from the start of a guest by its host to the start of its own boot. A container
+has no firmware: a later boot of it is a restart."""
 CLOCKS_DIFFER_S = 5.0
 
 Ending = Literal["reboot", "poweroff", "abrupt", "unknown"]
@@ -140,9 +141,10 @@ def boots_with_host(host: PastBoots, name: str, guest: PastBoots) -> Iterator[Gu
     They are matched by the time of day: LXC and systemd-nspawn give a container a boot id of its
     own, and a virtual machine has its own monotonic clock, too.
     """
+    loader_s = CONTAINER_S if guest.container else LOADER_S
     for boot in host.boots:
         if started := boot.guests.get(name):
-            first_s, last_s = started.begun_s - CLOCKS_DIFFER_S, started.done_s + LOADER_S
+            first_s, last_s = started.begun_s - CLOCKS_DIFFER_S, started.done_s + loader_s
         elif boot.finished_s is not None:
             first_s, last_s = 0.0, boot.finished_s + LATE_S
         else:

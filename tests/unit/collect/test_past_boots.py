@@ -290,6 +290,9 @@ def test_a_guest_s_boots_are_tied_to_those_of_its_host() -> None:
     assert ties(boots(0, HOUR, 2 * HOUR, dns=span(20, 22)), guest) == [(0, 26), (2 * HOUR, 20)]
     assert ties(boots(0, HOUR), guest) == [(0, 26)]
     assert ties(boots(0, 60), boots(90)) == [(60, 30)]
+    host, slow = boots(0, dns=span(20, 22)), boots(100)
+    assert ties(host, slow) == [(0, 100)]
+    assert ties(host, slow.model_copy(update={"container": True})) == [], "it was restarted"
 
 
 @pytest.mark.parametrize(

@@ -299,6 +299,27 @@ def test_what_was_back_only_after_a_machine_that_was_kept_off_may_have_waited_fo
     assert holds(sources(drills=[measuring(cold, guest_app1=late, service_app1=late)]), GUEST_STOP)
 
 
+def test_the_journal_of_a_guest_goes_before_a_drill_in_which_it_may_have_waited():
+    cold = drill(COLD_START.model_copy(update={"later_s": {"node/nas1": 200.0}}))
+    late = measuring(cold, guest_app1=Seen(gone_s=0, lower_s=300, upper_s=300.5))
+    back = returns(sources(drills=[late], app1=journal_of_maas()), GUEST_STOP)["guest/app1"].back
+    assert back.lower_s < 16 < back.upper_s < 30
+
+
+def test_a_boot_that_waited_for_its_nas_is_not_a_slow_mount():
+    def mounted_s(*times):
+        past = journal_of_pve1(len(times))
+        boots = (
+            boot.model_copy(update={"units": {**boot.units, "mnt-nas-vms.mount": at(it)}})
+            for boot, it in zip(past.boots, times, strict=True)
+        )
+        known = sources(pve1=past.model_copy(update={"boots": (*boots,)}))
+        return returns(known, REBOOT)["mount/pve1-vms"].back.upper_s
+
+    assert mounted_s(14, 14, 140) == pytest.approx(mounted_s(14, 14, 14), abs=3)
+    assert mounted_s(140, 140, 140) > mounted_s(14, 14, 14) + 120
+
+
 def narrowed(made: Forecast, by: float) -> Forecast:
     def narrow(back):
         lower_s, upper_s = (
