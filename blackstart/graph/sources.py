@@ -37,6 +37,8 @@ OWN_TIMES = Spread(variance=0.12**2, uncertainty=0.7, offset_s=2.0)
 RELATED = 0.8
 """How much the spread of past boots says of a node's return, and that of one class of acts of the
 other's."""
+MIXED = 0.35
+"""The same for past boots that differ: they may be a first boot, a cold start and a reboot."""
 
 OTHER_ACT, OTHER_WAY, WAITED, JOURNAL = 0.15, 0.45, 0.3, 0.1
 """Standard deviations of logarithms, for a sample that is of another act; of a start with its node
@@ -171,14 +173,18 @@ class Sources:
         for (fault, *_), replays in self.replays.items():
             series[fault in BOOTS_NODES] += [returns_of(replays, it) for it in replays[-1].back]
         priors = {it: pooled(series[not it], RETURNS, RELATED) for it in series}
-        # Not the end of a boot: that waits for a late NAS, and for units that nothing needs.
-        boots = (
+        priors[True] = self._with_past_boots(priors[True])
+        return {it: _variation(series[it], priors[it]) for it in series}
+
+    def _with_past_boots(self, prior: Spread) -> Spread:
+        """By when nodes answered: the end of a boot waits for units that nothing needs."""
+        boots = [
             [Sample(seconds, event_of(it)) for it in past.ordinary if (seconds := answers_s(it))]
             for host, past in self.boots.items()
             if host in self.inventory.nodes
-        )
-        priors[True] = pooled(boots, priors[True], RELATED)
-        return {it: _variation(series[it], priors[it]) for it in series}
+        ]
+        related = pooled(boots, prior, RELATED)
+        return related if related.variance <= prior.variance else pooled(boots, prior, MIXED)
 
     @cached_property
     def departure_spread(self) -> Spread:

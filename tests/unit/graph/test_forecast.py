@@ -268,16 +268,19 @@ def test_an_act_that_was_drilled_once_is_as_steady_as_the_other_acts_until_it_sh
 
 
 def test_past_boots_say_how_steady_a_node_is_however_late_they_ended():
-    def width_s(*changes):
+    def width_s(*changes, drills=1):
         past = journal_of_pve1()
         boots = (it.model_copy(update=new) for it, new in zip(past.boots, changes, strict=True))
-        known = sources(drills=[drill(REBOOT)], pve1=past.model_copy(update={"boots": (*boots,)}))
+        past = past.model_copy(update={"boots": (*boots,)})
+        known = sources(drills=[drill(REBOOT)] * drills, pve1=past)
         return returns(known, REBOOT)["dns/maas"].back.width_s
 
     steady_s = width_s({}, {}, {}, {})
     assert steady_s < returns(sources(drills=[drill(REBOOT)]), REBOOT)["dns/maas"].back.width_s / 3
     assert width_s(*({"finished_s": it} for it in (70, 190, 70, 120))) == steady_s
-    assert width_s(*({"units": {"network.target": at(it)}} for it in (9, 16, 7, 13))) > 3 * steady_s
+    mixed = [{"units": {"network.target": at(it)}} for it in (40, 20, 9, 14)]
+    assert width_s(*mixed) > 3 * steady_s
+    assert width_s(*mixed, drills=3) < steady_s, "drills that agree soon outweigh them"
 
 
 def test_a_guest_starts_faster_alone_than_with_all_of_its_node():
