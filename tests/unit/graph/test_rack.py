@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
+from blackstart.graph.forecast import forecast
 from blackstart.graph.growing import BootInputs, HostNames
 from blackstart.graph.outlook import Outlook, outlook
+from blackstart.graph.scoring import calibration, score
 from blackstart.model.boot_graph import LinkKind
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import ClusterFacts, SiteFacts
+from blackstart.model.forecast import PastDrill
 from blackstart.model.host_boot import FstabLine
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.model.verdict import Verdict
@@ -15,6 +20,7 @@ from blackstart.rack.topology import PVE, Guest
 from tests.shipped import RACK
 
 from . import sites
+from .outages import sources
 from .sites import seen
 
 HYPERVISORS = ("pve1", "pve2")
@@ -37,8 +43,8 @@ def mounts() -> tuple[FstabLine, ...]:
     )
 
 
-def rack() -> Outlook:
-    given = BootInputs(
+def inputs() -> BootInputs:
+    return BootInputs(
         inventory=RACK,
         facts=SiteFacts(
             taken_at=0.0,
@@ -62,7 +68,10 @@ def rack() -> Outlook:
         ),
         high_availability=seen(HighAvailability(managed=(), maintenance=(), disarmed=False)),
     )
-    return outlook(sites.graph(given), RACK)
+
+
+def rack() -> Outlook:
+    return outlook(sites.graph(inputs()), RACK)
 
 
 def test_everything_starts_and_nothing_is_unknown() -> None:
@@ -98,3 +107,17 @@ def test_turns_are_as_the_topology_orders_them() -> None:
     ]
     assert ("start/maas", "start/docker1", 5.0) in turns
     assert ("start/k3s3", "start/app1", 0.0) in turns
+
+
+def test_nine_of_ten_returns_of_its_recorded_drills_lie_within_their_forecast() -> None:
+    """From benchmarks/forecast.py on shared processors: a power cut took 35 s, the next 62."""
+    given, past, scores = inputs(), [], []
+    for line in Path(__file__).with_name("rack_drills.jsonl").read_text().splitlines():
+        drill = PastDrill.model_validate_json(line)
+        made = forecast(sources(given, past), drill.occasion)
+        scores.append(score(made, drill.measured))
+        past.append(drill.model_copy(update={"forecast": made}))
+    whole = calibration(scores[1:])
+    assert whole.counted > 100
+    assert whole.coverage >= 0.9
+    assert calibration(scores[-5:]).width < 1.3
