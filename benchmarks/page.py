@@ -187,7 +187,7 @@ def forecast(result: dict[str, Any]) -> Iterator[str]:
         yield f"| {site} | {of['drills']} | {of['returns']} | {' | '.join(cells)} |"
         if of["forecast"]["coverage"] < 0.9 or of["forecast"]["width"] > 1 / 3:
             short.append(name)
-    why = f"see {', '.join(short)}"
+    why = f"see {'; '.join(short)}"
     yield goal("90% within, at most a third as wide as the outage", not short, why)
 
 
