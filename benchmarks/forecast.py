@@ -9,8 +9,9 @@ Every drill is kept below ``reports/forecast/``. Ctrl-C reverts the running one,
 command continues. A limited rack needs longer time limits: start it with ``BLACKSTART_SLOWNESS``.
 
 Two alternatives are scored on the same drills: the declared budgets, and as long as the last drill
-of the kind, give or take a sixth. Hindsight shows whether the site repeats itself well enough for
-the goal at all. The results are written as JSON and as ``docs/speed.md``.
+of the kind, give or take a sixth. Hindsight shows how well the site repeats itself; it is no strict
+bound, as the goal is for the median width. The results are written as JSON and as
+``docs/speed.md``.
 """
 
 from __future__ import annotations

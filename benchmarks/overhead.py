@@ -117,8 +117,7 @@ def of_one_host() -> dict[str, Any]:
                 elapsed_s(prefix, "pytest", "-pno:blackstart", "test_by_hand.py") - STARTS_S
             )
         result = of(sorted((site / "reports/drills").iterdir()))
-    if result is None:
-        sys.exit("no drill broke the service")
+    assert result is not None, "every drill has passed"
     return result | {"command_s": round(median(ours), 1), "by_hand_s": round(median(by_hand), 1)}
 
 
