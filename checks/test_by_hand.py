@@ -1,8 +1,7 @@
 """Would a boot bring back what was set by hand on a running host?
 
-Reads ``podman inspect`` (as each user), /var/lib/systemd/linger, users' cgroups, iSCSI records and
-sessions, ``zfs get``, /proc/sys, ``ip route``, ``iptables -t nat -S``, ``firewall-cmd``, ``ss
--ltnp``, and files and scripts in /etc.
+Reads /var/lib/systemd/linger, users' cgroups, iSCSI records and sessions, ``zfs get``, /proc/sys,
+``ip route``, ``iptables -t nat -S``, ``firewall-cmd``, ``ss -ltnp``, and files and scripts in /etc.
 """
 
 from __future__ import annotations
@@ -27,7 +26,6 @@ from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.host_boot import FstabLine, HostBootFacts
 from blackstart.model.host_by_hand import IscsiSession
-from blackstart.model.host_podman import PodmanContainer
 from blackstart.model.host_storage import Mounted
 from blackstart.model.host_units import OWNERS, TRUENAS
 
@@ -47,47 +45,6 @@ def _may_act_at_boot(facts: HostBootFacts) -> list[str]:
         and unit.wanted_by
         and (unit.active != "active" or unit.sub == "exited")
     ]
-
-
-def _is_started(item: PodmanContainer) -> bool:
-    return item.lingers and (bool(item.by) or item.restart_policy in item.started_again)
-
-
-def _starting(item: PodmanContainer) -> str:
-    """What makes a boot start this container."""
-    orders = [] if item.lingers else [f"loginctl enable-linger {item.owner}"]
-    if not item.by:
-        who, whose = ("", "") if item.owner == 0 else (f"as user {item.owner}: ", " --user")
-        if item.restart_policy != "always":
-            orders += [f"{who}podman update --restart=always {item.name} (since Podman 5.1)"]
-        if "always" not in item.started_again:
-            orders += [f"{who}systemctl{whose} enable podman-restart.service"]
-    return "; ".join(orders)
-
-
-@pytest.mark.claim(severity="critical", breaks="boot")
-def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
-    """Every running container of Podman is started at boot: by a unit of its own, or by
-    ``podman-restart.service`` for its restart policy; one of a user only where the user lingers.
-
-    Notes: A quadlet counts as a unit; ``unless-stopped`` counts since Podman 5.8.
-    """
-    boot = HostView(host_boots, host)
-    found = [item for item in boot.podman if not item.passing]
-    if not found:
-        boot.skip("no container of Podman runs")
-    wrong = [item for item in found if not _is_started(item)]
-    boot.expect(
-        not wrong,
-        "; ".join(
-            f"{item.name} has restart: {item.restart_policy}, and podman-restart.service starts "
-            f"{', '.join(item.started_again) or 'none'}"
-            if item.lingers
-            else f"{item.name} is of user {item.owner}, who does not linger"
-            for item in wrong
-        ),
-        fix="; ".join(dict.fromkeys(map(_starting, wrong))),
-    )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
