@@ -1,15 +1,18 @@
-"""Runs commands on this machine itself, without ssh and as the user of this process."""
+"""Runs commands on this machine itself, without ssh."""
 
 from __future__ import annotations
 
 import math
+import os
 import subprocess
 import time
 from collections.abc import Collection
 from dataclasses import dataclass
+from functools import partial
 
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.bounded import TIMEOUT_EXITS, bounded
+from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
 from blackstart.errors import TimedOut
 
 GRACE_S = 4.0
@@ -20,11 +23,12 @@ GRACE_S = 4.0
 class LocalRunner:
     """``CommandRunner`` for the hosts in ``here``, which are this machine; ``others`` has the rest.
 
-    Thread-safe.
+    Commands run as the user of this process, or as root through ``sudo``. Thread-safe.
     """
 
     here: Collection[str]
     others: CommandRunner
+    sudo: Sudo | None = None
 
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
@@ -32,6 +36,19 @@ class LocalRunner:
         """As over ssh, with the same bound and the same errors."""
         if host not in self.here:
             return self.others.run(host, command, timeout_s=timeout_s, stdin=stdin)
+        if self.sudo is None:
+            return self._as_user(host, command, timeout_s, stdin)
+        return self.sudo.run(partial(self._as_user, host), host, command, timeout_s, stdin)
+
+    def privilege(self, host: str, *, timeout_s: float) -> Privilege:
+        """Return how this process becomes root."""
+        if self.sudo is None:
+            return Privilege.ROOT if os.geteuid() == 0 else Privilege.NONE
+        return self.sudo.privilege(partial(self._as_user, host), timeout_s)
+
+    def _as_user(
+        self, host: str, command: str, timeout_s: float, stdin: str | None
+    ) -> CommandResult:
         bound_s = math.ceil(max(timeout_s, 1))
         began = time.monotonic()
         late = f"{host}: the command had not ended after {bound_s} s"
@@ -42,6 +59,9 @@ class LocalRunner:
                 capture_output=True,
                 timeout=bound_s + GRACE_S,
                 check=False,
+                env={name: value for name, value in os.environ.items() if name != PASSWORDS},
+                # With a terminal, sudo would switch it to raw mode for as long as it runs.
+                start_new_session=self.sudo is not None,
             )
         except subprocess.TimeoutExpired as error:
             said = [(it or b"").decode(errors="replace") for it in (error.stdout, error.stderr)]

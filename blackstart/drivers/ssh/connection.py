@@ -9,15 +9,15 @@ file.
 from __future__ import annotations
 
 import logging
-import re
+import shlex
 import socket
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from fabric import Config, Connection
-from paramiko import PKey, RejectPolicy, SSHClient, SSHConfig, Transport
+from paramiko import Channel, PKey, RejectPolicy, SSHClient, SSHConfig, Transport
 from paramiko.ssh_exception import (
     AuthenticationException,
     BadHostKeyException,
@@ -26,7 +26,9 @@ from paramiko.ssh_exception import (
 )
 
 from blackstart.drivers.ssh import known_hosts
+from blackstart.drivers.ssh.keys import KeyLogin
 from blackstart.drivers.ssh.known_hosts import KnownHosts
+from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
@@ -41,9 +43,6 @@ LOG = "blackstart.ssh"
 IDLE_S = 1.0
 """Seconds from one look of an idle connection at its keepalive to the next. With the tenth of a
 second that is paramiko's own, a thousand open connections take half of a processor."""
-# paramiko tries a key file as each kind of key in turn, and keeps only the last error: it hides
-# that an RSA key was refused.
-_OTHER_KIND = re.compile(r"^encountered \w+ key, expected|^Invalid key")
 # Python, and pytest for a drill that did not pass, would print paramiko's own tracebacks to the
 # terminal; our errors have the relevant part. Disabling propagation is not enough:
 # pytest 9 also listens to such loggers.
@@ -52,10 +51,16 @@ logging.getLogger(LOG).disabled = True
 
 @dataclass(frozen=True, slots=True)
 class SshTarget:
-    """Where and how one host is reached. Without ``key`` the agent and default keys are tried.
+    """Where and how one host is reached.
 
-    ``names``: under these known_hosts may have its key, too. ssh(1) keeps the name that was typed,
-    and no address beside it.
+    ``key`` and ``more_keys`` are offered first. The agent's keys follow if there is no ``key`` or
+    if ``any_key`` is set; ``agent`` is its socket, where that is not ``SSH_AUTH_SOCK``.
+
+    known_hosts may have the host key under ``alias`` (HostKeyAlias), the address, or one of
+    ``names``: ssh(1) stores the name that was typed, and no address beside it.
+
+    ``SshRunner`` connects through ``jump`` and runs commands through ``sudo``. ``connect`` replaces
+    the TCP connection: it takes a timeout in seconds and returns a socket or a channel.
     """
 
     address: str
@@ -64,6 +69,13 @@ class SshTarget:
     key: Path | None
     known_hosts: Path
     names: tuple[str, ...] = ()
+    alias: str | None = None
+    more_keys: tuple[Path, ...] = ()
+    any_key: bool = False
+    agent: Path | None = None
+    jump: SshTarget | None = None
+    sudo: Sudo | None = None
+    connect: Callable[[float], socket.socket | Channel] | None = None
 
     @property
     def place(self) -> str:
@@ -71,9 +83,11 @@ class SshTarget:
         return self._as_known(self.address)
 
     def keys_in(self, known: KnownHosts) -> list[PKey]:
-        """The keys of its address, else those of the first of its names that has any."""
-        found = (known.keys_of(self._as_known(name)) for name in (self.address, *self.names))
-        return next(filter(None, found), [])
+        """Return the keys of the alias and the address, else of the first name that has any."""
+        # OpenSSH stores an alias without the port.
+        aliases = dict.fromkeys([self.alias, self._as_known(self.alias)]) if self.alias else ()
+        own = [key for name in (*aliases, self.place) for key in known.keys_of(name)]
+        return own or next(filter(None, map(known.keys_of, map(self._as_known, self.names))), [])
 
     def _as_known(self, name: str) -> str:
         return name if self.port == 22 else f"[{name}]:{self.port}"
@@ -94,6 +108,8 @@ def dial(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
     address that drops packets. Raises ``LoginRefused`` for an unknown or changed host key and for a
     refused login, otherwise ``TimedOut`` or ``Unreachable``.
     """
+    files = (target.key, *target.more_keys) if target.key else target.more_keys
+    login = KeyLogin(target.user, files, target.any_key or not target.key, target.agent, timeout_s)
     connection = Connection(
         target.address,
         user=target.user,
@@ -103,9 +119,7 @@ def dial(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
             # Not fabric's connect_timeout: it is cut to whole seconds, and 0.9 s would mean no
             # bound.
             "timeout": timeout_s,
-            "key_filename": [str(target.key)] if target.key else [],
-            "allow_agent": target.key is None,
-            "look_for_keys": target.key is None,
+            "auth_strategy": login,
             "banner_timeout": timeout_s,
             "auth_timeout": timeout_s,
             "channel_timeout": timeout_s,
@@ -149,7 +163,9 @@ def _transport(sock: socket.socket, **settings: Any) -> Transport:
     return transport
 
 
-def _reach(target: SshTarget, timeout_s: float) -> socket.socket:
+def _reach(target: SshTarget, timeout_s: float) -> socket.socket | Channel:
+    if target.connect is not None:
+        return target.connect(timeout_s)
     return socket.create_connection((target.address, target.port), timeout_s)
 
 
@@ -167,7 +183,11 @@ def _client(name: str, keys: Iterable[PKey]) -> SSHClient:
     client = SSHClient()
     client.set_missing_host_key_policy(RejectPolicy())
     client.set_log_channel(LOG)
+    # paramiko keeps the last key of each type, and asks the host for the type that it got first.
+    first: dict[str, PKey] = {}
     for key in keys:
+        first.setdefault(key.get_name(), key)
+    for key in first.values():
         client.get_host_keys().add(name, key.get_name(), key)
     return client
 
@@ -181,7 +201,8 @@ def _notice_dead_peer(connection: Connection) -> None:
     connection.transport.set_keepalive(KEEPALIVE_S)
     raw = connection.transport.sock
     raw.settimeout(IDLE_S)
-    raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, PEER_SILENCE_S * 1000)
+    if isinstance(raw, socket.socket) and raw.family != socket.AF_UNIX:
+        raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, PEER_SILENCE_S * 1000)
 
 
 def _how_to_know(target: SshTarget) -> str:
@@ -206,14 +227,11 @@ def explain(host: str, target: SshTarget, error: Exception) -> DriverError:
             )
             fix = f"{_how_to_know(target)} and remove the old line"
         case PasswordRequiredException():
-            words = f"the key {target.key} has a passphrase, and there is no prompt for it"
-            fix = "load it into ssh-agent and leave `key:` out of the inventory"
+            words = f"the key {error} has a passphrase, and there is no prompt for it"
+            fix = f"load it into ssh-agent: ssh-add {shlex.quote(str(error))}"
         case AuthenticationException():
             kind = KeyRefused
             words = f"refuses {target.user} with {target.key or 'the keys of the agent'}: {error}"
-        case SSHException() if _OTHER_KIND.search(str(error)):
-            kind = KeyRefused
-            words = f"refuses {target.user} with {target.key or 'the keys of the agent'}"
         case TimeoutError():
             kind, words = Unreachable, "no answer there, not even a refusal"
         case OSError() if error.filename is not None:

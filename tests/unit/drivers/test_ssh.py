@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.ssh import runner as exchange
-from blackstart.drivers.ssh import runner as ssh
+from blackstart.drivers.ssh import exchange
+from blackstart.drivers.ssh import link as ssh
 from blackstart.drivers.ssh.runner import SshRunner, bounded
 from blackstart.drivers.testinfra_host import as_testinfra
 from blackstart.errors import DriverError, TimedOut, Unreachable

@@ -16,7 +16,7 @@ from paramiko.hostkeys import HostKeyEntry
 
 from blackstart.drivers.ssh import connection as ssh_connection
 from blackstart.drivers.ssh import known_hosts
-from blackstart.drivers.ssh import runner as ssh
+from blackstart.drivers.ssh import link as ssh
 from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, explain
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, TimedOut, Unreachable

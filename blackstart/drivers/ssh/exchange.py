@@ -1,0 +1,116 @@
+"""Run one command on one ssh channel, and collect its output and exit status within a timeout."""
+
+from __future__ import annotations
+
+import time
+
+from paramiko import Channel
+
+from blackstart.drivers.base import CommandResult
+from blackstart.errors import DriverError, TimedOut, Unreachable
+
+MAX_OUTPUT_BYTES = 8 * 1024 * 1024
+POLL_S = 0.1
+QUIET_POLL_S = 0.5
+"""At most, while a command prints nothing: hundreds of hosts are waited for at once."""
+GRACE_S = 1.0
+# A daemon started by the command keeps the output open after the command has ended.
+LINGER_S = 1.0
+_CHUNK = 65536
+
+
+class _Output:
+    """The output so far, on both streams."""
+
+    def __init__(self, channel: Channel) -> None:
+        self._channel = channel
+        self.stdout = bytearray()
+        self.stderr = bytearray()
+        self.open = True
+        self._wait_s = POLL_S
+
+    def pump(self, *, sending: bool) -> None:
+        """Read what is available, waiting a moment for more: longer while nothing comes or goes."""
+        self._channel.settimeout(POLL_S if sending else self._wait_s)
+        try:
+            data = self._channel.recv(_CHUNK)
+            self.open = bool(data)
+            self.stdout += data
+            self._wait_s = POLL_S
+        except TimeoutError:
+            # Nothing on stdout now; stderr may have something.
+            self._wait_s = min(2 * self._wait_s, QUIET_POLL_S)
+        while self._channel.recv_stderr_ready():
+            self.stderr += self._channel.recv_stderr(_CHUNK)
+            self._check_size()
+        self._check_size()
+
+    def _check_size(self) -> None:
+        if len(self.stdout) + len(self.stderr) > MAX_OUTPUT_BYTES:
+            raise DriverError(
+                f"the command prints more than {MAX_OUTPUT_BYTES // 1024 // 1024} MiB; "
+                "bound it, as with tail or head"
+            )
+
+
+class _Input:
+    """The input still to be sent, then the end of input."""
+
+    def __init__(self, channel: Channel, text: str | None) -> None:
+        self._channel = channel
+        self._pending = memoryview((text or "").encode())
+        self.ended = False
+
+    def pump(self) -> None:
+        """Send as much as possible without waiting."""
+        try:
+            while self._pending and self._channel.send_ready():
+                sent = self._channel.send(bytes(self._pending[:_CHUNK]))
+                self._pending = self._pending[sent:]
+        except OSError:
+            # The command ended without reading all of it, which is no error.
+            self._pending = memoryview(b"")
+        if not self._pending and not self.ended:
+            self._channel.shutdown_write()
+            self.ended = True
+
+
+def exchange(channel: Channel, command: str, stdin: str | None, deadline: float) -> CommandResult:
+    """Run ``command``; ``deadline`` on ``time.monotonic``, with one second of grace.
+
+    Input and output alternate, so that a command which prints before it has read all its input
+    cannot deadlock. Raises ``TimedOut``, ``Unreachable`` when the connection broke meanwhile,
+    ``DriverError`` when it prints too much.
+    """
+    channel.exec_command(command)
+    channel.settimeout(POLL_S)
+    output = _Output(channel)
+    feed = _Input(channel, stdin)
+    ended_at: float | None = None
+    while True:
+        feed.pump()
+        if not output.open:
+            channel.status_event.wait(POLL_S)
+        output.pump(sending=not feed.ended)
+        now = time.monotonic()
+        if channel.exit_status_ready():
+            ended_at = ended_at or now
+            if not output.open or now - ended_at > LINGER_S:
+                break
+        if now > deadline + GRACE_S:
+            raise TimedOut(
+                "the command had not ended within the bound",
+                stdout=_text(output.stdout),
+                stderr=_text(output.stderr),
+            )
+    if channel.exit_status < 0:
+        raise Unreachable("the connection broke while the command ran")
+    return CommandResult(
+        exit_code=channel.exit_status,
+        stdout=_text(output.stdout),
+        stderr=_text(output.stderr),
+    )
+
+
+def _text(data: bytearray) -> str:
+    return data.decode(errors="replace")

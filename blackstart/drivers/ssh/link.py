@@ -1,0 +1,167 @@
+"""The persistent ssh connection to one host, on which sessions and TCP forwardings are opened."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import closing, contextmanager
+
+from fabric import Connection
+from paramiko import Channel, ChannelException
+from paramiko.common import OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
+from paramiko.ssh_exception import SSHException
+from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_fixed
+
+from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, dial
+from blackstart.errors import DriverError, TimedOut, Unreachable
+from blackstart.pace import paced
+
+SESSIONS_PER_HOST = 8  # sshd's default for MaxSessions is 10
+# On an established connection. A new one may take its whole bound: while a machine boots,
+# pam_systemd delays the first session until logind answers (measured: more than 5 s).
+OPEN_CHANNEL_S = paced(5.0)
+FREED_WITHIN_S = paced(5.0)
+"""sshd counts a session until it has buried its command, which a busy host does later."""
+# sshd since 9.8 adds 5 s of penalty for a failed login and refuses the address at 15 s
+# (sshd_config(5), PerSourcePenalties): one failure every 6 s never reaches that.
+REFUSED_PAUSE_S = 6.0
+FORWARD_GIVEN_UP_S = 140.0
+"""Longer than a Linux jump host retries a TCP connection (tcp(7), tcp_syn_retries)."""
+
+
+class ForwardingRefused(LoginRefused):
+    """A jump host's sshd does not allow the TCP forwarding."""
+
+
+class Link:
+    """The connection to one host, shared by all threads that run commands there."""
+
+    def __init__(self, host: str, target: SshTarget) -> None:
+        self.host = host
+        self.target = target
+        self._lock = threading.Lock()
+        self._sessions = threading.BoundedSemaphore(SESSIONS_PER_HOST)
+        self._connection: Connection | None = None
+        self._refused: LoginRefused | None = None
+        self._refused_until = 0.0
+
+    @contextmanager
+    def channel(self, deadline: float) -> Iterator[Channel]:
+        """A channel on the existing connection, or on a new one.
+
+        A dead connection is replaced once: nothing has been sent yet.
+        """
+        if not self._sessions.acquire(timeout=self.left(deadline)):
+            raise TimedOut(f"{self.host}: {SESSIONS_PER_HOST} commands are running there already")
+        try:
+            connection, fresh = self._connected(deadline)
+            left = self.left(deadline)
+            try:
+                channel = self._open(connection, left if fresh else min(left, OPEN_CHANNEL_S))
+            except (Unreachable, TimedOut):
+                self.drop(connection)
+                if fresh:
+                    raise
+                channel = self._open(self._connected(deadline)[0], self.left(deadline))
+            with closing(channel):
+                yield channel
+        finally:
+            self._sessions.release()
+
+    def forward(self, address: str, port: int, timeout_s: float) -> Channel:
+        """Have this host open a TCP connection, as ``ssh -W`` does.
+
+        Raises ``OSError`` if the destination is at fault, and ``DriverError`` if this host is.
+        """
+        deadline = time.monotonic() + timeout_s
+        transport = self._connected(deadline)[0].transport
+        opened: Future[Channel] = Future()
+
+        def open_channel() -> None:
+            try:
+                opened.set_result(
+                    transport.open_channel(
+                        "direct-tcpip",
+                        (address, port),
+                        ("127.0.0.1", 0),
+                        timeout=FORWARD_GIVEN_UP_S,
+                    )
+                )
+            except (SSHException, EOFError, OSError) as error:
+                opened.set_exception(error)
+
+        threading.Thread(target=open_channel, daemon=True).start()
+        try:
+            return opened.result(max(deadline - time.monotonic(), 0))
+        except TimeoutError:
+            # A late connection must not stay open: sshd penalises one that never logs in.
+            opened.add_done_callback(_close_late)
+            raise
+        except (SSHException, EOFError) as error:
+            if getattr(error, "code", None) == OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED:
+                raise ForwardingRefused(
+                    f"{self.host} does not forward connections to {address} port {port}; "
+                    "allow that with AllowTcpForwarding and PermitOpen in its sshd_config"
+                ) from error
+            raise ConnectionError(f"{self.host} cannot connect to it") from error
+
+    def _open(self, connection: Connection, timeout_s: float) -> Channel:
+        again = Retrying(
+            retry=retry_if_exception_type(ChannelException),  # refused, so nothing has run
+            stop=stop_after_delay(min(timeout_s, FREED_WITHIN_S)),
+            wait=wait_fixed(0.1),
+            reraise=True,
+        )
+        try:
+            channel: Channel = again(connection.transport.open_session, timeout=timeout_s)
+        except ChannelException as error:
+            raise DriverError(
+                f"{self.host}: sshd refuses another session on the connection ({error.text}); "
+                "see MaxSessions in its sshd_config"
+            ) from error
+        except (SSHException, EOFError, OSError) as error:
+            if "Timeout opening channel" in str(error):
+                raise TimedOut(f"{self.host}: logged in, but no session in time") from error
+            raise Unreachable(f"{self.host}: the connection is dead: {error}") from error
+        return channel
+
+    def _connected(self, deadline: float) -> tuple[Connection, bool]:
+        if not self._lock.acquire(timeout=self.left(deadline)):
+            raise TimedOut(f"{self.host}: still connecting for another command")
+        try:
+            if self._connection is not None and self._connection.is_connected:
+                return self._connection, False
+            if self._refused is not None and time.monotonic() < self._refused_until:
+                raise self._refused
+            try:
+                self._connection = dial(self.host, self.target, timeout_s=self.left(deadline))
+            except LoginRefused as error:
+                self._refused, self._refused_until = error, time.monotonic() + REFUSED_PAUSE_S
+                raise
+            self._refused = None
+            return self._connection, True
+        finally:
+            self._lock.release()
+
+    def left(self, deadline: float) -> float:
+        """Seconds until the deadline, or ``TimedOut``."""
+        left = deadline - time.monotonic()
+        if left <= 0:
+            raise TimedOut(f"{self.host}: no answer within the bound")
+        return left
+
+    def drop(self, connection: Connection | None = None) -> None:
+        """Close the connection, unless another one has replaced ``connection``; never waits."""
+        current = self._connection
+        if current is None or (connection is not None and connection is not current):
+            return
+        self._connection = None
+        # Closing joins paramiko's thread, which may be stuck in a dead socket.
+        threading.Thread(target=current.client.close, daemon=True).start()
+
+
+def _close_late(opened: Future[Channel]) -> None:
+    if opened.exception() is None:
+        opened.result().close()

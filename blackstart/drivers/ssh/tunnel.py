@@ -1,0 +1,32 @@
+"""Present an ssh forwarding as a real socket, which TLS, asyncio and dnspython need."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from contextlib import suppress
+
+from paramiko import Channel
+
+_CHUNK = 65536
+
+
+def as_socket(channel: Channel, timeout_s: float) -> socket.socket:
+    """Return a socket that is relayed to ``channel``. Closing it closes the channel."""
+    ours, theirs = socket.socketpair()
+
+    def receive() -> None:
+        with suppress(OSError):
+            while data := channel.recv(_CHUNK):
+                ours.sendall(data)
+            ours.shutdown(socket.SHUT_WR)
+
+    def send() -> None:
+        with ours, suppress(OSError, EOFError), channel:
+            while data := ours.recv(_CHUNK):
+                channel.sendall(data)
+
+    for relay in (receive, send):
+        threading.Thread(target=relay, name="ssh tunnel", daemon=True).start()
+    theirs.settimeout(timeout_s)
+    return theirs

@@ -1,0 +1,160 @@
+"""Run commands as root through sudo(8) when the login is not root.
+
+A password travels only on standard input. The root shell prints a marker before the command
+starts, so that a refusal by sudo is never mistaken for the command's own exit status.
+"""
+
+from __future__ import annotations
+
+import enum
+import math
+import shlex
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from blackstart.drivers.base import CommandResult
+from blackstart.drivers.bounded import bounded
+from blackstart.errors import DriverError, TimedOut
+
+STARTED = "@blackstart: root shell started@\n"
+END_OF_PASSWORD = "@blackstart: end of password@"  # noqa: S105 - a separator
+PASSWORDS = "BLACKSTART_SUDO_SESSION"
+"""The environment variable in which typed passwords reach the pytest process of a command."""
+RECHECK_S = 60.0
+"""How long a host on which sudo is unavailable is used without it, before sudo is tried again."""
+
+# sudo drops SSH_CONNECTION, and without secure_path it keeps a PATH that lacks sbin.
+_AS_ROOT_LOGIN = (
+    f"echo '{STARTED.strip()}'; echo '{STARTED.strip()}' >&2; "
+    '[ -z "$1" ] || export SSH_CONNECTION="$1"; '
+    'export PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"; cd 2>/dev/null || cd /; '
+)
+# Should sudo not read the password, the command must not get it as input.
+_SKIP_PASSWORD = f"while IFS= read -r line && [ \"$line\" != '{END_OF_PASSWORD}' ]; do :; done; "
+_PROBE = 'if [ "$(id -u)" = 0 ]; then echo root; else LC_ALL=C sudo -n -H -- sh -c "echo sudo"; fi'
+_PASSWORD_PROBE = 'LC_ALL=C sudo -k -S -p "" -H -- sh -c "echo sudo"'  # noqa: S105 - a command
+# The words of sudo, and of sudo-rs.
+_ASKS_FOR_PASSWORD = ("password is required", "authentication is required")
+
+Run = Callable[[str, float, str | None], CommandResult]
+"""Runs a command as the login user, given a timeout in seconds and standard input."""
+
+
+class Privilege(enum.Enum):
+    """How a login gets root privileges, or why it does not."""
+
+    ROOT = "is root"
+    SUDO = "uses sudo"
+    SUDO_WITH_PASSWORD = "uses sudo with a password"  # noqa: S105 - a description
+    NEEDS_PASSWORD = "needs a password for sudo"  # noqa: S105
+    WRONG_PASSWORD = "has a password that sudo rejects"  # noqa: S105
+    NONE = "cannot use sudo"
+
+    @property
+    def uses_sudo(self) -> bool:
+        """Whether commands are wrapped in sudo."""
+        return self in (Privilege.SUDO, Privilege.SUDO_WITH_PASSWORD)
+
+
+class SudoRefused(DriverError):
+    """sudo did not start the command, although it worked before."""
+
+
+@dataclass(slots=True, eq=False)
+class Sudo:
+    """The sudo state of one login on one host. Thread-safe.
+
+    A rejected password is never sent again: repeated failures would lock the account.
+    """
+
+    password: str | None = field(default=None, repr=False)
+    _privilege: Privilege | None = field(default=None, init=False)
+    _checked_at: float = field(default=0.0, init=False)
+    _rejected: bool = field(default=False, init=False)
+    _lock: threading.Lock = field(default_factory=threading.Lock, init=False, repr=False)
+
+    def use_password(self, password: str) -> None:
+        """Use another password from the next command on."""
+        self.password, self._rejected, self._privilege = password, False, None
+
+    def privilege(self, run: Run, timeout_s: float) -> Privilege:
+        """Return how the login becomes root. The first call tests it on the host."""
+        if not self._lock.acquire(timeout=timeout_s):
+            raise TimedOut(f"sudo did not answer within {timeout_s:.0f} s")
+        try:
+            known = self._privilege
+            stale = time.monotonic() - self._checked_at > RECHECK_S
+            if known is None or (stale and not known.uses_sudo and known is not Privilege.ROOT):
+                known = self._privilege = self._probe(run, time.monotonic() + timeout_s)
+                self._checked_at = time.monotonic()
+            return known
+        finally:
+            self._lock.release()
+
+    def _probe(self, run: Run, deadline: float) -> Privilege:
+        result = run(_PROBE, _left(deadline), None)
+        if _last_line(result) == "root":
+            return Privilege.ROOT
+        if _last_line(result) == "sudo":
+            return Privilege.SUDO
+        if not any(words in result.stderr for words in _ASKS_FOR_PASSWORD):
+            return Privilege.NONE
+        if self.password is None:
+            return Privilege.NEEDS_PASSWORD
+        if not self._rejected:
+            result = run(_PASSWORD_PROBE, _left(deadline), f"{self.password}\n")
+            self._rejected = _last_line(result) != "sudo"
+        return Privilege.WRONG_PASSWORD if self._rejected else Privilege.SUDO_WITH_PASSWORD
+
+    def wrap(self, command: str, privilege: Privilege) -> tuple[str, str]:
+        """Return the command line that runs ``command`` through sudo, and the input to send first.
+
+        Both output streams of that command line have ``STARTED`` before the command's own output.
+        """
+        options, script, first = "-n", _AS_ROOT_LOGIN + command, ""
+        if privilege is Privilege.SUDO_WITH_PASSWORD:
+            options, script = '-k -S -p ""', _SKIP_PASSWORD + script
+            first = f"{self.password}\n{END_OF_PASSWORD}\n"
+        return f'sudo {options} -H -- sh -c {shlex.quote(script)} sh "${{SSH_CONNECTION-}}"', first
+
+    def run(
+        self, run: Run, host: str, command: str, timeout_s: float, stdin: str | None
+    ) -> CommandResult:
+        """Run a command as root if the login can, and as the login user otherwise."""
+        deadline = time.monotonic() + timeout_s
+        privilege = self.privilege(run, timeout_s)
+        left = _left(deadline)
+        if not privilege.uses_sudo:
+            return run(command, left, stdin)
+        # The login user's own timeout(1) may not signal root's processes.
+        line, first = self.wrap(bounded(command, math.ceil(max(left, 1))), privilege)
+        try:
+            result = run(line, left, first + (stdin or ""))
+        except TimedOut as error:
+            error.stdout, error.stderr = _own(error.stdout), _own(error.stderr)
+            raise
+        if STARTED not in result.stdout:
+            raise self.refused(host, result.stderr)
+        return CommandResult(result.exit_code, _own(result.stdout), _own(result.stderr))
+
+    def refused(self, host: str, stderr: str) -> SudoRefused:
+        """Return the error for a command that sudo did not start, and test sudo again next time."""
+        self._privilege = None
+        reason = "; ".join(stderr.strip().splitlines()) or "no reason given"
+        return SudoRefused(f"{host}: sudo did not run the command ({reason})")
+
+
+def _left(deadline: float) -> float:
+    return max(deadline - time.monotonic(), 0.001)
+
+
+def _last_line(result: CommandResult) -> str:
+    """Return the last line of output; a shell's startup files may print before it."""
+    return result.stdout.strip().rpartition("\n")[2]
+
+
+def _own(output: str) -> str:
+    """Drop what sudo and PAM printed before the command started."""
+    return output.partition(STARTED)[2]
