@@ -151,11 +151,12 @@ class Bounds(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """What a server answered, whatever its status."""
+    """A server's response, whatever its status. ``location`` is the target of a redirect."""
 
     status: int
     reason: str
     body: bytes
+    location: str = ""
 
     @property
     def text(self) -> str:
@@ -261,7 +262,8 @@ class JsonApi:
         finally:
             if fresh:
                 connections.close()
-        return Answer(response.status_code, response.reason, response.content)
+        location = response.headers.get("Location", "")
+        return Answer(response.status_code, response.reason, response.content, location)
 
 
 def _broke(error: Exception) -> bool:

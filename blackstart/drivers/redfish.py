@@ -1,7 +1,8 @@
 """Power through a management controller that speaks Redfish (DMTF DSP0266, DSP0268).
 
 A power command is sent once, whatever becomes of its answer: a second one would cut a machine again
-while it boots.
+while it boots. Redirects are followed only within the controller's origin, because every request
+carries the password.
 """
 
 from __future__ import annotations
@@ -13,8 +14,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, TypeVar
-from urllib.parse import urlsplit
+from typing import Any, Literal, TypeVar
+from urllib.parse import urljoin, urlsplit
 
 from blackstart.drivers.base import BackOn, PowerState
 from blackstart.drivers.https import Answer, Bounds, JsonApi, Trust
@@ -50,6 +51,15 @@ _UNSUPPORTED = frozenset(
     }
 )
 """Messages which say that nothing was done, because the controller lacks a feature or a licence."""
+MAX_REDIRECTS = 5
+_REPEAT_AT = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
+"""The request was not processed, and is to be repeated unchanged (RFC 9110, 15.4). After any other
+redirect a command may have been carried out, so only a GET follows it."""
+_FOLLOWED = {
+    "GET": (*_REPEAT_AT, HTTPStatus.MOVED_PERMANENTLY, HTTPStatus.FOUND, HTTPStatus.SEE_OTHER),
+    "POST": _REPEAT_AT,
+}
+_FOREIGN_REDIRECT = "redirects, and the password is not sent there; correct `url:`"
 _SEE = "see whether it has power and network; else correct nodes.{}.out_of_band"
 # Some controllers fail with connections that are kept, and some with compression.
 _HEADERS = {"Connection": "close", "Accept-Encoding": "identity", "OData-Version": "4.0"}
@@ -270,9 +280,8 @@ class _System:
         self.command(target, {"ResetType": kind})
 
     def read(self, path: str) -> Mapping[str, Any]:
-        """A resource of the same controller."""
-        left_s = max(self._until - time.monotonic(), 0.0)
-        answer = self._api.ask("GET", _path(path), Bounds(CONNECT_S, READ_S, left_s))
+        """Fetch a resource of the same controller."""
+        answer = self._request("GET", path, self._until)
         self._require_success(answer)
         try:
             resource = answer.json()
@@ -283,9 +292,29 @@ class _System:
         return resource
 
     def command(self, target: str, body: Mapping[str, object]) -> None:
-        """An action of the same controller."""
-        bounds = Bounds(CONNECT_S, READ_S, CONNECT_S + READ_S)
-        self._require_success(self._api.ask("POST", _path(target), bounds, body=body))
+        """Invoke an action of the same controller."""
+        until = time.monotonic() + CONNECT_S + READ_S
+        self._require_success(self._request("POST", target, until, body))
+
+    def _request(
+        self, method: Literal["GET", "POST"], link: str, until: float, body: object = None
+    ) -> Answer:
+        """Send a request and follow same-origin redirects: iLO redirects to add a final slash.
+
+        Raises ``NotOffered`` for a redirect that cannot be followed and has had no effect, so that
+        another protocol may be tried.
+        """
+        path, who = _path(link), f"{self._host}: its controller"
+        for _ in range(MAX_REDIRECTS + 1):
+            bounds = Bounds(CONNECT_S, READ_S, max(until - time.monotonic(), 0.0))
+            answer = self._api.ask(method, path, bounds, body=body)
+            if answer.status not in _FOLLOWED[method]:
+                return answer
+            target = _same_origin_path(self._controller.url, path, answer.location)
+            if target is None:
+                raise NotOffered(f"{who} {_FOREIGN_REDIRECT}")
+            path = target
+        raise NotOffered(f"{who} redirects more than {MAX_REDIRECTS} times; check `system:`")
 
     def _require_success(self, answer: Answer) -> None:
         status, said = answer.status, f"{self._host}: its controller"
@@ -294,7 +323,12 @@ class _System:
         if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
             raise Rejected(f"{said} refuses user {self._controller.user}")
         if HTTPStatus.MULTIPLE_CHOICES <= status < HTTPStatus.BAD_REQUEST:
-            raise Rejected(f"{said} redirects, and the password is not sent there; correct `url:`")
+            if _same_origin_path(self._controller.url, "/", answer.location) is None:
+                raise Rejected(f"{said} {_FOREIGN_REDIRECT}")
+            raise Rejected(
+                f"{said} answers {status} {answer.reason}; the command may have been carried out, "
+                "so it is not sent again"
+            )
         if status >= HTTPStatus.BAD_REQUEST:
             raise Rejected(f"{said} answers {status}: {_reason(answer)}")
 
@@ -307,6 +341,19 @@ class _System:
 def _path(target: str) -> str:
     """Where a link leads on this controller: some write whole URLs, with names of their own."""
     return urlsplit(target)._replace(scheme="", netloc="").geturl()
+
+
+def _same_origin_path(url: str, path: str, location: str) -> str | None:
+    """Resolve a redirect from ``path``; ``None`` unless scheme, host and port are as in ``url``."""
+    try:
+        own = urlsplit(url)
+        target = urlsplit(urljoin(f"{own.scheme}://{own.netloc}/{path.lstrip('/')}", location))
+        origins = {(it.scheme, it.hostname, it.port or 443) for it in (own, target)}
+    except ValueError:
+        return None
+    if not location or len(origins) > 1:
+        return None
+    return target._replace(scheme="", netloc="", fragment="").geturl()
 
 
 def _rows(listed: object) -> list[Mapping[str, object]]:

@@ -289,6 +289,55 @@ def test_no_redirect_is_followed_with_the_password(
     assert posted(controller) == [{"ResetType": "PowerCycle"}]
 
 
+@pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
+@pytest.mark.parametrize("location", [f"{SYSTEM}/", "pve1/", f"https://127.0.0.1:PORT{SYSTEM}/"])
+def test_a_read_follows_a_redirect_within_the_origin(
+    status: int, location: str, controller: Server, authority: Authority
+) -> None:
+    location = location.replace("PORT", str(controller.port))
+    controller.answers[f"GET {SYSTEM}/"] = controller.answers[f"GET {SYSTEM}"]
+    controller.answers[f"GET {SYSTEM}"] = Reply(status, "Moved", location=location)
+    assert power(controller, authority.ca).state("pve1") == "on"
+
+
+@pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
+def test_a_command_is_repeated_only_if_the_redirect_says_it_was_not_processed(
+    status: int, controller: Server, authority: Authority
+) -> None:
+    controller.answers[f"POST {ACTION}"] = Reply(status, "Moved", location=f"{ACTION}/")
+    controller.answers[f"POST {ACTION}/"] = Reply(204, "No Content")
+    repeated, ipmi = status in (307, 308), Way("ipmi", hosts=("pve1",))
+    with nullcontext() if repeated else pytest.raises(Rejected, match="not sent again"):
+        PreferredPower((power(controller, authority.ca), ipmi)).power_cycle("pve1")
+    assert posted(controller) == [{"ResetType": "PowerCycle"}] * (1 + repeated)
+    assert ipmi.done == []
+
+
+@pytest.mark.parametrize(
+    "location",
+    [
+        "http://127.0.0.1:PORT/other",
+        "https://127.0.0.2:PORT/other",
+        "//127.0.0.2:PORT/other",
+        "https://127.0.0.1:PORT@127.0.0.2:PORT/other",
+        "https://127.0.0.1:nonsense/other",
+        "",
+        SYSTEM,
+    ],
+)
+def test_a_foreign_or_endless_redirect_leaves_the_command_to_ipmi(
+    location: str, controller: Server, authority: Authority
+) -> None:
+    location = location.replace("PORT", str(controller.port))
+    controller.answers[f"GET {SYSTEM}"] = Reply(308, "Moved", location=location)
+    redfish, ipmi = power(controller, authority.ca), Way("ipmi", hosts=("pve1",))
+    with pytest.raises(NotOffered, match="redirects"):
+        redfish.state("pve1")
+    PreferredPower((redfish, ipmi)).power_cycle("pve1")
+    assert {*controller.lines()} == {f"GET {ROOT}/", f"GET {SYSTEM}"}
+    assert ipmi.done == ["state", "power_cycle"]
+
+
 def test_the_login_is_the_declared_one_whatever_the_environment_has(
     controller: Server, authority: Authority, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
