@@ -1,7 +1,7 @@
 """The Kubernetes API of a k3s cluster: verified TLS, a bearer token, several servers.
 
 Three paths are read. Any server answers for the whole cluster while a majority is up, so one that
-is down, or has lost its datastore, is skipped for the next.
+is down, is starting, or has lost its datastore, is skipped for the next.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import ssl
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from http import HTTPStatus
 from pathlib import Path
 from typing import TypeVar
@@ -31,7 +31,30 @@ CONNECT_S = paced(5.0)
 """Includes the TLS handshake."""
 READ_S = paced(5.0)
 CALL_S = paced(10.0)
+RETRY_PAUSES_S = (paced(0.5), paced(1.0), paced(1.5))
+"""Between the attempts after a refusal that may be temporary."""
 _OUR_FAULT, _SERVERS_FAULT = range(400, 500), range(500, 600)
+_MAY_BE_TEMPORARY = (HTTPStatus.FORBIDDEN, HTTPStatus.TOO_MANY_REQUESTS)
+"""A starting apiserver answers 403 to a valid token until it has loaded the roles."""
+_BUSY = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+
+
+class _TryAgain(Exception):
+    """A refusal that may be temporary; ``error`` is raised if it lasts."""
+
+    def __init__(self, error: DriverError) -> None:
+        super().__init__(error)
+        self.error = error
+
+
+def _attempts(deadline: float) -> Iterator[None]:
+    """Yield at once, and again after each pause that ends before ``deadline``."""
+    yield
+    for pause_s in RETRY_PAUSES_S:
+        if time.monotonic() + pause_s >= deadline:
+            return
+        time.sleep(pause_s)
+        yield
 
 
 class K3sServers:
@@ -81,7 +104,7 @@ class K3sServers:
         Not from a cache: without a resource version the answer needs the datastore's quorum
         (Kubernetes API concepts, "Resource versions"), so that an isolated server cannot return
         stale data. Raises ``Unreachable`` or ``TimedOut`` when no server answered, ``Rejected``
-        with the API's own message when one refused.
+        with the API's own message when a refusal outlasts the retries.
         """
         return self._ask_around("/api/v1/nodes", _nodes)
 
@@ -90,7 +113,12 @@ class K3sServers:
 
         Raises ``DriverError`` without an answer.
         """
-        return self._ask(server, "/readyz", _failing, ill=True)
+        for _ in _attempts(time.monotonic() + CALL_S):
+            try:
+                return self._ask(server, "/readyz", _failing, ill=True)
+            except _TryAgain as refusal:
+                error = refusal.error
+        raise error
 
     def close(self) -> None:
         """Close all idle connections."""
@@ -98,33 +126,52 @@ class K3sServers:
             api.close()
 
     def _ask_around(self, path: str, read: Callable[[Answer], T]) -> T:
+        """Return the answer of the first server that gives one, and prefer that server from now on.
+
+        The servers that refused are tried again after each pause. Their refusal is raised only if
+        no server has answered by then.
+        """
         deadline = time.monotonic() + CALL_S
-        failures: list[DriverError] = []
+        failures: dict[str, DriverError] = {}
         with self._lock:
-            order = list(self._order)
-        for server in order:
-            if time.monotonic() >= deadline:
+            pending = list(self._order)
+        for _ in _attempts(deadline):
+            refusing = []
+            for server in pending:
+                if time.monotonic() >= deadline:
+                    break
+                try:
+                    answer = self._ask(server, path, read)
+                except _TryAgain as refusal:
+                    failures[server] = refusal.error
+                    refusing.append(server)
+                except Rejected:
+                    raise
+                except DriverError as error:
+                    failures[server] = error
+                else:
+                    with self._lock:
+                        self._order.remove(server)
+                        self._order.insert(0, server)
+                    return answer
+            if not (pending := refusing):
                 break
-            try:
-                answer = self._ask(server, path, read)
-            except Rejected:
-                raise
-            except DriverError as error:
-                failures.append(error)
-                continue
-            with self._lock:
-                self._order.remove(server)
-                self._order.insert(0, server)
-            return answer
-        lost = combine_errors(failures)
-        lost.because = common(failure.because for failure in failures)
+        if rejected := [it for it in failures.values() if isinstance(it, Rejected)]:
+            raise rejected[0]
+        lost = combine_errors(list(failures.values()))
+        lost.because = common(failure.because for failure in failures.values())
         raise lost
 
     def _ask(self, server: str, path: str, read: Callable[[Answer], T], *, ill: bool = False) -> T:
-        """What ``read`` finds in the answer; with ``ill`` also in that of a server's own error."""
+        """Send one request and parse the response; with ``ill``, a 5xx response too.
+
+        Raises ``_TryAgain`` or ``DriverError``.
+        """
         bounds = Bounds(CONNECT_S, READ_S, CONNECT_S + READ_S)
         try:
             answer = self._apis[server].ask("GET", path, bounds)
+            if answer.status in _MAY_BE_TEMPORARY:
+                raise _TryAgain(self._refusal(server, answer))
             if answer.status != HTTPStatus.OK and not (ill and answer.status in _SERVERS_FAULT):
                 raise self._refusal(server, answer)
             return read(answer)
@@ -140,7 +187,9 @@ class K3sServers:
 
     def _refusal(self, server: str, answer: Answer) -> DriverError:
         """The meaning of an answer, with the API's own message where there is one."""
-        kind = Rejected if answer.status in _OUR_FAULT else Unreachable
+        kind = (
+            Rejected if answer.status in _OUR_FAULT and answer.status not in _BUSY else Unreachable
+        )
         words = f"{server}: {answer.status} {_own_words(answer)}"
         if answer.status == HTTPStatus.UNAUTHORIZED:
             words += f"; the {self._login} is wrong or has expired, see {self._source}"

@@ -24,6 +24,11 @@ from .sshd import free_port
 from .tls_server import Authority, Reply, Server, serving
 
 
+@pytest.fixture(autouse=True)
+def short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "RETRY_PAUSES_S", (0.01, 0.01))
+
+
 @pytest.fixture
 def api(node: Server, authority: Authority) -> Iterator[K3sServers]:
     """A cluster with one server."""
@@ -256,6 +261,48 @@ def test_a_no_is_final(node: Server, authority: Authority) -> None:
     endpoint = ("127.0.0.1", node.port)
     assert isinstance(refused(cluster(authority, one=endpoint, two=endpoint)), Rejected)
     assert len(node.asked) == 1
+
+
+def in_turn(*replies: Reply):
+    pending = iter(replies)
+    return lambda _: next(pending)
+
+
+@pytest.mark.parametrize("status", [403, 429])
+def test_a_starting_or_busy_server_is_skipped(
+    status: int, node: Server, authority: Authority, tmp_path: Path
+) -> None:
+    node.answers[NODES] = answers.refusal(status, FORBIDDEN)
+    with serving(authority.issue(tmp_path, "127.0.0.1")) as ready:
+        ready.answers[NODES] = answers.nodes()
+        api = cluster(authority, one=("127.0.0.1", node.port), two=("127.0.0.1", ready.port))
+        assert api.nodes() == ()
+    assert len(node.asked) == 1
+
+
+@pytest.mark.parametrize("status", [403, 429])
+def test_the_only_server_is_retried(status: int, api: K3sServers, node: Server) -> None:
+    refusal = answers.refusal(status, FORBIDDEN)
+    node.answers[NODES] = in_turn(refusal, refusal, answers.nodes())
+    node.answers[READYZ] = in_turn(refusal, Reply(body=b"ok"))
+    assert (api.nodes(), api.failing("one")) == ((), ())
+
+
+def test_a_lasting_403_names_the_role_even_if_another_server_is_down(
+    node: Server, authority: Authority
+) -> None:
+    node.answers[NODES] = node.answers[READYZ] = answers.refusal(403, FORBIDDEN)
+    api = cluster(authority, gone=("127.0.0.1", free_port()), one=("127.0.0.1", node.port))
+    for call in (api.nodes, lambda: api.failing("one")):
+        with pytest.raises(Rejected, match="what its role needs"):
+            call()
+    assert len(node.asked) == 6
+
+
+def test_a_lasting_429_is_not_blamed_on_the_login(api: K3sServers, node: Server) -> None:
+    node.answers[NODES] = answers.refusal(429, "Too many requests")
+    error = refused(api)
+    assert (type(error), str(error)) == (Unreachable, "one: 429 Too many requests")
 
 
 NOT_READY = b"[+]ping ok\n[-]etcd failed: reason withheld\n[+]log ok\nreadyz check failed\n"
