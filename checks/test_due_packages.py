@@ -23,6 +23,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_due import UNMANAGED, Change, HostDue, Plan, UsedModule, listed
 from blackstart.model.inventory import Inventory
 from blackstart.model.next_kernel import next_kernel
+from blackstart.model.versions import series, version_key
 
 pytestmark = pytest.mark.check
 
@@ -320,10 +321,6 @@ def _due_kernel(plan: Plan, boot: HostBootFacts) -> str:
     return release
 
 
-def _series(release: str) -> tuple[int, ...]:
-    return tuple(map(int, re.findall(r"\d+", release)[:2]))
-
-
 def _headers(plan: Plan, release: str) -> str:
     """The package of headers for this kernel, if it is neither installed nor due."""
     there = [*plan.for_kernels]
@@ -354,7 +351,9 @@ def _missing(module: UsedModule, plan: Plan, now: str, release: str) -> str | No
         return ""
     if now in package:
         wanted = package.replace(now, release)
-        merged = "-modules-extra-" in package and _series(now) < _series(release) >= EXTRA_MERGED
+        merged = (
+            "-modules-extra-" in package and series(now, 2) < series(release, 2) >= EXTRA_MERGED
+        )
         # Ubuntu moves users of an old branch of NVIDIA's driver to a newer one.
         comes = any(BRANCH.sub("", it) == BRANCH.sub("", wanted) for it in due)
         return "" if comes else None if merged else wanted
@@ -560,7 +559,7 @@ def test_upgrade_keeps_containers_up(
 
 
 def _format(version: str, numbers: int) -> str:
-    return ".".join(re.findall(r"\d+", version.rpartition(":")[2])[:numbers])
+    return ".".join(map(str, series(version, numbers)))
 
 
 @pytest.mark.claim(severity="critical", breaks="data", harms=("upgrade",))
@@ -585,7 +584,8 @@ def test_upgrade_keeps_the_database_format(
         old = {_format(it.old, numbers): it.name for it in changes if it.old}
         new = {_format(it.new, numbers) for it in changes if it.new} - {*old}
         if new and any(re.fullmatch(service, it) for it in units):
-            changing |= {it: f"{it} would go from {now} to {max(new)}" for now, it in old.items()}
+            newest = max(new, key=version_key)
+            changing |= {it: f"{it} would go from {now} to {newest}" for now, it in old.items()}
     expect(
         not changing,
         "; ".join(changing.values()),

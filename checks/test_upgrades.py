@@ -14,34 +14,28 @@ from blackstart.checking.docker import engine, running, touched
 from blackstart.errors import Unproven
 from blackstart.model.host_boot import EngineClient
 from blackstart.model.inventory import Inventory
+from blackstart.model.versions import at_least, series
 
 pytestmark = pytest.mark.check
 
 CONTAINERD = "containerd.io"
-NEW_RUNC = (1, 7, 28, 2)
+NEW_RUNC = "1.7.28-2"
 """From this containerd.io on, older AppArmor profiles of LXC refuse runc (CVE-2025-52881)."""
 FIXED_LXC = {(6, 0, 0): "6.0.0-2", (6, 0, 5): "6.0.5-2"}
 """The lxc-pve with the new profile, for Proxmox VE 8 and 9."""
-NEW_API, LOWERED_API = (29,), (29, 3)
+NEW_API, LOWERED_API = "29", "29.3"
 """Docker 29 refuses clients below API 1.44; from 29.3 on, those below 1.40."""
 RELEASED = "2025-11-12"
 """Clients were adapted to Docker 29 after this day."""
 OLD_CLIENT = re.compile(r"(^|/)(traefik|containrrr/watchtower|portainer/[\w-]+)([:@]|$)")
 
 
-def _numbers(version: str) -> tuple[int, ...]:
-    """``5:29.0.1-1~debian.12`` as (29, 0, 1, 1)."""
-    return tuple(
-        map(int, re.findall(r"\d+", version.rsplit(":", maxsplit=1)[-1].partition("~")[0]))
-    )
-
-
 def _is_refused(client: EngineClient, version: str) -> bool:
     """Whether this Docker refuses the fixed API version of the client."""
-    if "portainer/" in client.image and _numbers(version) >= LOWERED_API:
+    if "portainer/" in client.image and at_least(version, LOWERED_API):
         return False
     old = OLD_CLIENT.search(client.image) is not None and client.built < RELEASED
-    return old and _numbers(version) >= NEW_API
+    return old and at_least(version, NEW_API)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
@@ -67,7 +61,7 @@ def test_due_packages_keep_containers_running(
             touches=touched(inventory, host),
         )
     now, due = upgrades.installed.get(CONTAINERD, ""), upgrades.due.get(CONTAINERD, "")
-    if not (upgrades.confined and _numbers(now) < NEW_RUNC <= _numbers(due)):
+    if not (upgrades.confined and at_least(due, NEW_RUNC) and not at_least(now, NEW_RUNC)):
         return
     node = inventory.guests[host].node if host in inventory.guests else ""
     lxc = value_of(boot_facts(host_boots, node).upgrades).installed.get("lxc-pve") if node else None
@@ -75,9 +69,9 @@ def test_due_packages_keep_containers_running(
         raise Unproven(
             f"{CONTAINERD} {due} is due; whether the LXC of its node allows it is not seen"
         )
-    fixed = FIXED_LXC.get(_numbers(lxc)[:3], FIXED_LXC[max(FIXED_LXC)])
+    fixed = FIXED_LXC.get(series(lxc, 3), FIXED_LXC[max(FIXED_LXC)])
     expect(
-        _numbers(lxc) >= _numbers(fixed),
+        at_least(lxc, fixed),
         f"{CONTAINERD} {due} is due, and starts no container under lxc-pve {lxc} of {node}",
         evidence=(facts.upgrades.source, host_boots[node].upgrades.source),
         fix=f"first upgrade {node} to lxc-pve {fixed} and restart {host}; until then: "

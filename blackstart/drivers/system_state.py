@@ -32,6 +32,7 @@ from blackstart.model.system_state import (
     Units,
     module_name,
 )
+from blackstart.model.versions import version_key
 
 MAX_BYTES = 4 << 20
 """Of the output: a quarter of what qemu-guest-agent passes on. A server prints about 300 KiB."""
@@ -68,10 +69,10 @@ SECTIONS = (
     shell("modules", 30, _SH("modules"), source="/proc/modules, /sys/bus, modules.dep"),
     shell("files", 90, _SH("files"), statuses=(0, 1), source="sha256sum of the files in /etc"),
 )
-_TOKEN = "system-state"  # noqa: S105 - it marks sections
+TOKEN = "system-state"  # noqa: S105 - it marks sections
 STATE_SCRIPT = (
     'timeout -k 1 9 true 2>/dev/null </dev/null || timeout() { shift 3; "$@"; }\n'
-    f"{{\n{sections.script(SECTIONS, _TOKEN)}}} 2>/dev/null | head -c {MAX_BYTES}\n"
+    f"{{\n{sections.script(SECTIONS, TOKEN)}}} 2>/dev/null | head -c {MAX_BYTES}\n"
 )
 """For ``sh -s`` or ``sh -c``, as root."""
 STATE_S = sections.longest(SECTIONS)
@@ -107,7 +108,7 @@ def read_state(text: str) -> SystemState:
     """The state from the output of ``STATE_SCRIPT``. A part that is missing, cut off or not
     understood is unknown; nothing is raised."""
     text = _UNPRINTABLE.sub("?", text.replace("\r\n", "\n"))
-    answers = sections.read(SECTIONS, _TOKEN, text, "")
+    answers = sections.read(SECTIONS, TOKEN, text, "")
     sources = {section.name: section.source for section in SECTIONS}
 
     def part(name: str, parse: Callable[[Lines], T]) -> Observed[T]:
@@ -165,7 +166,9 @@ def _packages(lines: Lines) -> Packages:
     if not versions:
         raise _Unknown("the package manager lists no package")
     return Packages(
-        versions={name: ", ".join(sorted(each)) for name, each in versions.items()},
+        versions={
+            name: ", ".join(sorted(each, key=version_key)) for name, each in versions.items()
+        },
         unfinished=tuple(sorted(unfinished)),
     )
 

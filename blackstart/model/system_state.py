@@ -16,6 +16,7 @@ from typing import Any, Literal
 from pydantic import Field
 
 from blackstart.model.observed import Observed, Record
+from blackstart.model.versions import kernel_key, series, version_key
 
 Part = Literal["system", "packages", "modules", "units", "ports", "containers", "files"]
 PARTS: Mapping[Part, str] = {
@@ -165,11 +166,15 @@ class SystemState(Record):
 
 
 class Problem(Record):
-    """A loss or an open question in one part; ``fix`` is typed on the system itself."""
+    """A loss or an open question in one part; ``fix`` is typed on the system itself.
+
+    ``subject`` is the unit, port (``53/udp``), container key or module that it concerns.
+    """
 
     part: Part
     text: str
     fix: str = ""
+    subject: str = Field(default="", exclude=True)
 
 
 class StateChanges(Record):
@@ -245,11 +250,6 @@ def module_name(file: str) -> str:
     return file.rpartition("/")[2].partition(".ko")[0].replace("-", "_")
 
 
-def release_order(release: str) -> list[int]:
-    """Sort key for kernel releases."""
-    return [int(number) for number in re.findall(r"\d+", release)]
-
-
 def compare(before: SystemState, after: SystemState) -> StateChanges:
     """What has changed, what is lost, and what cannot be told."""
     found = _Comparison(before, after)
@@ -308,18 +308,18 @@ class _Comparison:
         units = self.after.units.value
         return units is not None and units.booting and units.age_s < LONGEST_BOOT_S
 
-    def lose(self, part: Part, text: str, fix: str) -> None:
-        self.lost.append(Problem(part=part, text=text, fix=fix))
+    def lose(self, part: Part, text: str, fix: str, subject: str = "") -> None:
+        self.lost.append(Problem(part=part, text=text, fix=fix, subject=subject))
 
-    def wait(self, part: Part, text: str) -> None:
-        self.pending.append(Problem(part=part, text=text))
+    def wait(self, part: Part, text: str, subject: str = "") -> None:
+        self.pending.append(Problem(part=part, text=text, subject=subject))
 
-    def miss(self, part: Part, text: str, fix: str) -> None:
+    def miss(self, part: Part, text: str, fix: str, subject: str = "") -> None:
         """Something is absent: a loss, unless the boot may still bring it."""
         if self.booting:
-            self.wait(part, f"{text}, but the boot has not ended")
+            self.wait(part, f"{text}, but the boot has not ended", subject)
         else:
-            self.lose(part, text, fix)
+            self.lose(part, text, fix, subject)
 
     def note(self, what: str, names: Iterable[str]) -> None:
         if text := some(names):
@@ -339,8 +339,8 @@ def _compare_systems(found: _Comparison, old: System, new: System) -> None:
         return
     if old.kernel != new.kernel:
         found.fields["kernel"] = (old.kernel, new.kernel)
-    newest = max({*new.kernels} - {*old.kernels}, key=release_order, default="")
-    if release_order(newest) > release_order(new.kernel):
+    newest = max({*new.kernels} - {*old.kernels}, key=kernel_key, default="")
+    if kernel_key(newest) > kernel_key(new.kernel):
         found.fields["waiting_kernel"] = newest
     found.fields["wants_reboot"] = new.wants_reboot
 
@@ -457,11 +457,11 @@ def _compare_units(found: _Comparison, old: Mapping[str, Unit], after: Units) ->
             ended.append(name)
         elif (file := (now or was).file) not in ("disabled", "masked"):
             what = "is no longer mounted" if name.endswith(".mount") else "no longer runs"
-            found.miss("units", f"{name} {what}", _look_at(name))
+            found.miss("units", f"{name} {what}", _look_at(name), name)
         else:
             verb = "unmask" if file == "masked" else "enable --now"
             text = f"{name} no longer runs: it is {file}"
-            found.miss("units", text, f"systemctl {verb} -- {shlex.quote(name)}")
+            found.miss("units", text, f"systemctl {verb} -- {shlex.quote(name)}", name)
     found.note("units that no longer apply", ended)
 
 
@@ -477,13 +477,15 @@ def _judge_present(
         if unit.active == "failed":
             found.notes.append(f"the job {name} has failed")
     elif unit.active == "failed":
-        found.lose("units", f"{name} has failed", _look_at(name))
+        found.lose("units", f"{name} has failed", _look_at(name), name)
     elif _is_looping(unit, earlier):
-        found.lose("units", f"{name} restarts in a loop ({unit.restarts} times)", _look_at(name))
+        found.lose(
+            "units", f"{name} restarts in a loop ({unit.restarts} times)", _look_at(name), name
+        )
     elif ran and unit.active in ("activating", "deactivating"):
-        found.wait("units", f"{name} is still {unit.active}")
+        found.wait("units", f"{name} is still {unit.active}", name)
     elif unit.is_up and unit.restarts > earlier and _is_young(unit.age_s):
-        found.wait("units", f"{name} has just been restarted by systemd")
+        found.wait("units", f"{name} has just been restarted by systemd", name)
 
 
 # --- Ports.
@@ -531,18 +533,18 @@ def _port(key: str, listener: Listener) -> str:
 
 def _compare_ports(found: _Comparison, old: Ports, new: Ports) -> None:
     closed = []
-    for key, was in sorted(old.listeners.items(), key=lambda item: release_order(item[0])):
+    for key, was in sorted(old.listeners.items(), key=lambda item: version_key(item[0])):
         now = new.listeners.get(key)
         if now is not None and (was.loopback or not now.loopback):
             continue
         if _is_service(key, old) and not _comes_and_goes(was, found.before.units.value):
             what = "no longer listens" if now is None else "now listens on loopback only"
             fix = _look_at(was.unit) if was.unit.endswith(".service") else "ss -lntup"
-            found.miss("ports", f"port {_port(key, was)} {what}", fix)
+            found.miss("ports", f"port {_port(key, was)} {what}", fix, key)
         elif key.endswith("/tcp") and int(key[:-4]) < RANDOM_PORTS:
             closed.append(_port(key, was))
     opened = [key for key in new.listeners if key not in old.listeners and _is_service(key, new)]
-    opened.sort(key=release_order)
+    opened.sort(key=version_key)
     found.note("new ports", (_port(key, new.listeners[key]) for key in opened))
     found.note("closed ports of sessions or on loopback", closed)
 
@@ -555,10 +557,10 @@ _LENT = ("vfio-pci", "pci-stub", "usbfs")
 """Drivers that hold a device while a guest or a program uses it."""
 
 
-def _series(state: SystemState) -> list[int]:
+def _series(state: SystemState) -> tuple[int, ...]:
     """Kernels of one series have the same modules. Enterprise Linux begins one with each build."""
     release = state.system.value.kernel if state.system.value else ""
-    return release_order(release)[: 4 if ".el" in release else 2]
+    return series(release, 4 if ".el" in release else 2)
 
 
 def _compare_modules(found: _Comparison, old: Modules, new: Modules) -> None:
@@ -572,10 +574,10 @@ def _compare_modules(found: _Comparison, old: Modules, new: Modules) -> None:
             continue  # nothing says that it could not be loaded again
         if name in (new.available or ()):
             if name in new.wanted:
-                found.miss("modules", f"module {name} is no longer loaded at boot", fix)
+                found.miss("modules", f"module {name} is no longer loaded at boot", fix, name)
         elif module.foreign or name in new.wanted or (same_series and not module.helper):
             fix = "dkms autoinstall" if module.foreign else "install the package that has it"
-            found.lose("modules", f"module {name} is gone: the running kernel lacks it", fix)
+            found.lose("modules", f"module {name} is gone: the running kernel lacks it", fix, name)
         elif not module.helper:
             dropped.append(name)
     found.note("modules that the new kernel does not have under this name", dropped)
@@ -603,7 +605,9 @@ def _compare_containers(
             continue
         if now is None:
             text = f"container {key} is gone{'' if new else ', or Docker does not run'}"
-            found.miss("containers", text, "docker ps -a" if new else _look_at("docker.service"))
+            found.miss(
+                "containers", text, "docker ps -a" if new else _look_at("docker.service"), key
+            )
         else:
             _judge_container(found, key, was, now)
     started = (key for key, it in new.items() if it.status == "running" and not it.temporary)
@@ -616,15 +620,17 @@ def _judge_container(found: _Comparison, key: str, was: Container, now: Containe
     restarts = now.restarts - (was.restarts if kept else 0)
     unsteady = now.status == "restarting" or (restarts > 0 and _is_young(now.age_s))
     if now.status not in ("running", "restarting"):
-        found.miss("containers", f"container {key} no longer runs: it is {now.status}", fix)
+        found.miss("containers", f"container {key} no longer runs: it is {now.status}", fix, key)
     elif unsteady and restarts >= LOOP:
-        found.lose("containers", f"container {key} restarts in a loop ({now.restarts} times)", fix)
+        found.lose(
+            "containers", f"container {key} restarts in a loop ({now.restarts} times)", fix, key
+        )
     elif unsteady:
-        found.wait("containers", f"container {key} has just been restarted by Docker")
+        found.wait("containers", f"container {key} has just been restarted by Docker", key)
     elif was.health == "healthy" and now.health == "unhealthy":
-        found.miss("containers", f"container {key} is unhealthy", fix)
+        found.miss("containers", f"container {key} is unhealthy", fix, key)
     elif was.health == "healthy" and now.health == "starting":
-        found.wait("containers", f"container {key} has not passed its health check yet")
+        found.wait("containers", f"container {key} has not passed its health check yet", key)
 
 
 _OFFERED = (".dpkg-dist", ".dpkg-new", ".ucf-dist", ".ucf-new", ".rpmnew")

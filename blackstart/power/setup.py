@@ -13,6 +13,7 @@ from blackstart.model.host_power import UpsSoftware, WatchedUps, machine_meant, 
 from blackstart.model.inventory import Inventory, PowerSupply
 from blackstart.model.observed import Observed
 from blackstart.model.power_setup import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
+from blackstart.model.versions import at_least
 from blackstart.power.readings import Readings, number
 
 Hosts = Mapping[str, HostBootFacts]
@@ -291,7 +292,7 @@ def _monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -
         program=software.program,
         version=software.version,
         **_times(software, file, primary=watched.primary),
-        stays_logged_in=software.version >= "2.8.1"
+        stays_logged_in=at_least(software.version, "2.8.1")
         and (exits in ("no", "off", "false") or exits.startswith("-")),
         stops=_stops(software, file),
         runs_hook=_runs_hook(host, facts, software, watched),

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from blackstart.model.observed import Observed, lost
 from blackstart.model.power_setup import Machine, Monitor, PowerSetup
+from blackstart.model.versions import at_least
 from blackstart.power.rules import (
     APCUPSD_FAST_POLL_S,
     MachinePlan,
@@ -144,9 +145,10 @@ def _fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any]) -> F
     return Fact(of, field, kind, host, seen.source, None if problem else value, problem)
 
 
-def _version(text: str) -> tuple[int, ...]:
-    match = re.search(r"(\d+)\.(\d+)\.(\d+)", text)
-    return tuple(map(int, match.groups())) if match else ()
+def _version(text: str) -> str:
+    """Extract ``X.Y.Z`` from a program's banner; empty if there is none."""
+    match = re.search(r"\d+\.\d+\.\d+", text)
+    return match[0] if match else ""
 
 
 def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
@@ -165,10 +167,11 @@ def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
         if timer.action == "unknown":
             unseen = lost(timer.after_s.source, "its script was not understood")
             yield _fact(name, f"action {number}", _ACTION, name, unseen)
-    if nut and not _version(monitor.version):
+    version = _version(monitor.version)
+    if nut and not version:
         yield _fact(name, "version", _VERSION, name, lost("upsmon -V", "it was not read"))
-    if nut and monitor.stays_logged_in and not (0,) < _version(monitor.version) < (2, 8, 1):
-        if _version(monitor.version) < (2, 8, 5):
+    if nut and monitor.stays_logged_in and (not version or at_least(version, "2.8.1")):
+        if not at_least(version, "2.8.5"):
             unseen = lost("upsmon.conf", "before NUT 2.8.5 upsmon may log out all the same")
             yield _fact(name, "stays_logged_in", _LOGIN, name, unseen)
         else:
@@ -273,7 +276,7 @@ class Possible:
             monitor.supply,
             monitor.primary,
             apcupsd=not nut,
-            impatient=(2, 8, 1) <= _version(own.get("version", monitor.version)) < (2, 8, 3),
+            impatient=_version(own.get("version", monitor.version)) in ("2.8.1", "2.8.2"),
             stays_logged_in=own.get("stays_logged_in", False),
             reboots_after_s=monitor.reboots_after_s,
             timers=tuple(timers),

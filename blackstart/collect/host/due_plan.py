@@ -23,6 +23,7 @@ from blackstart.model.host_due import (
     listed,
 )
 from blackstart.model.system_state import module_name
+from blackstart.model.versions import version_key
 from blackstart.redaction import mask
 
 KIB = 1024
@@ -303,7 +304,7 @@ def _dnf(rows: Rows) -> Plan:
     download, growth = _DOWNLOAD.search(text), _GROWTH.search(text)
     return Plan(
         changes=tuple(changes),
-        releases=tuple(sorted({it.release or own for it in changes if it.new})),
+        releases=tuple(sorted({it.release or own for it in changes if it.new}, key=version_key)),
         held=tuple(dict.fromkeys(held)),
         download=_bytes(*download.groups()) if download else 0,
         growth=_bytes(*growth.groups()) if growth else added * ("be freed" not in text),

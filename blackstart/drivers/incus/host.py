@@ -7,7 +7,6 @@ hold secrets (cloud-init, environment), and ``blackstart look`` saves what is le
 from __future__ import annotations
 
 import json
-import re
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime
@@ -34,6 +33,7 @@ from blackstart.drivers.sections import HIDDEN, Answer, Section, ShellFile, prog
 from blackstart.errors import DriverError
 from blackstart.model.host_units import TRUENAS
 from blackstart.model.observed import Observed, Record
+from blackstart.model.versions import at_least
 from blackstart.pace import paced
 
 T = TypeVar("T")
@@ -182,8 +182,7 @@ def _server(server: Any) -> Lines:
 
 def _starts_all_in_turn(version: str) -> bool:
     """From 6.0.6 and 6.21 on, instances without priority and delay start first, in no order."""
-    release = tuple(map(int, re.findall(r"\d+", version)))
-    return release < (6, 0, 6) or (6, 1) <= release < (6, 21)
+    return not at_least(version, "6.21" if at_least(version, "6.1") else "6.0.6")
 
 
 def _instance(row: Any, *, in_turn: bool) -> Instance:
