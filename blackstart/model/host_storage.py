@@ -114,3 +114,22 @@ class Exports(Record):
 
     now: tuple[str, ...]
     written: tuple[str, ...]
+
+
+class PoolImport(Record):
+    """What limits the import of ZFS pools at boot, apart from the contents of the cache.
+
+    ``scan_skipped``: ``zfs-import-scan.service`` does not run, because the cache is not empty.
+    ``not_in_proxmox``: pools that no Proxmox VE storage names, so that it does not import them.
+    """
+
+    scan_skipped: bool = False
+    not_in_proxmox: tuple[str, ...] = ()
+
+
+class MountOption(Record):
+    """An option in ``line`` of fstab that the kernel rejects, or that could not be validated."""
+
+    line: int
+    name: str
+    rejected: bool
