@@ -53,6 +53,19 @@ def inventory_file() -> str | None:
     return str(Path(file).absolute()) if Path(file).exists() else file  # or it is a shipped one
 
 
+def module_command(module: str, *arguments: str) -> list[str]:
+    """Return ``python -m MODULE`` without the working directory on the module search path."""
+    return [sys.executable, "-P", "-m", module, *arguments]
+
+
+def pytest_command(*arguments: str) -> list[str]:
+    """Return the command line of a pytest child; see ``blackstart.plugin.child``.
+
+    Start it with ``signals.child_environment()``, so that it does not outlive this process.
+    """
+    return module_command("pytest", "-pblackstart.plugin.child", *arguments)
+
+
 def program(name: str = "blackstart") -> str:
     """What starts a program of this installation in the user's shell."""
     own, on_path = Path(sys.executable).with_name(name), shutil.which(name)

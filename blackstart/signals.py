@@ -10,6 +10,7 @@ that it receives.
 
 from __future__ import annotations
 
+import os
 import signal
 import subprocess
 import threading
@@ -22,6 +23,9 @@ from types import FrameType
 ENDS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 ONE_WISH_S = 2.0
 """Seconds in which further signals count as part of the first one."""
+PARENT = "BLACKSTART_PARENT"
+"""Environment variable with the id of the process that a child must not outlive."""
+PARENT_POLL_S = 0.25
 Handler = Callable[[int, FrameType | None], None]
 
 
@@ -97,9 +101,10 @@ def _handled_by(handler: Handler) -> Iterator[None]:
 
 
 def run_to_its_end(words: Sequence[str], environment: Mapping[str, str] | None = None) -> int:
-    """Run a command until it ends by itself, without a time limit; its exit code.
+    """Run a command without a timeout and return its exit code.
 
-    Signals are passed on to it; ``KeyboardInterrupt`` is raised once it has rolled back and ended.
+    Signals are forwarded to it; ``KeyboardInterrupt`` is raised once it has rolled back and ended.
+    If this process is killed, a blackstart or pytest child rolls back and ends, too.
     """
     heard: list[int] = []
     child: subprocess.Popen[bytes] | None = None
@@ -110,10 +115,44 @@ def run_to_its_end(words: Sequence[str], environment: Mapping[str, str] | None =
             child.send_signal(number)
 
     with _handled_by(pass_on):
-        child = subprocess.Popen(words, env=environment)
+        child = subprocess.Popen(words, env=child_environment(environment))
         for number in tuple(heard):  # signals from before the child existed
             child.send_signal(number)
         code = child.wait()
     if heard:
         raise _received(heard[0])
     return code
+
+
+def child_environment(base: Mapping[str, str] | None = None) -> dict[str, str]:
+    """Return ``base`` (default: our environment) for a child that must end with this process."""
+    return {**(os.environ if base is None else base), PARENT: str(os.getpid())}
+
+
+def end_with_parent() -> None:
+    """Send SIGTERM to this process once the parent named by ``child_environment`` is gone.
+
+    A parent cannot forward SIGKILL. On SIGTERM a drill reverts its faults and ends. The parent is
+    polled because PR_SET_PDEATHSIG is specific to Linux and does not reach through sudo.
+    """
+    named = os.environ.get(PARENT, "")
+    if named.isdecimal():
+        threading.Thread(target=_watch, args=(int(named),), name="parent", daemon=True).start()
+
+
+def _watch(parent: int) -> None:
+    direct = os.getppid() == parent
+    # A killed process exists until it is reaped, but its children are adopted at once.
+    while os.getppid() == parent if direct else _exists(parent):
+        time.sleep(PARENT_POLL_S)
+    main = threading.main_thread().ident
+    assert main is not None
+    signal.pthread_kill(main, signal.SIGTERM)
+
+
+def _exists(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except OSError as error:
+        return isinstance(error, PermissionError)
+    return True

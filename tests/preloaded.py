@@ -64,8 +64,9 @@ SHARED = "BLACKSTART_TESTS_PYTHON"
 """Where the workers of one run find the stand-in that they share."""
 COMMAND = """\
 #!/bin/sh
-case "$1 $2" in
-"-m pytest" | "-m blackstart" | "-mpytest "*) exec {python} -I -S {client} {home}/commands "$@" ;;
+case "$1 $2 $3 " in
+"-m pytest "* | "-m blackstart "* | "-mpytest "* | "-P -m pytest " | "-P -m blackstart ")
+    exec {python} -I -S {client} {home}/commands "$@" ;;
 *) exec {python} "$@" ;;
 esac
 """
@@ -81,9 +82,11 @@ if os.readlink("/proc/self/ns/net") != {network!r}:  # a fork would be in anothe
 with socket.socket(socket.AF_UNIX) as server:
     server.connect(sys.argv[1])
     words = sys.argv[2:]
+    safe_path = words[0] == "-P"
+    words = words[safe_path:]
     if words[0] == "-m":
         words = [words[0] + words[1], *words[2:]]
-    asked = dict(words=words, cwd=os.getcwd(), environment=dict(os.environ))
+    asked = dict(words=words, cwd=os.getcwd(), environment=dict(os.environ), safe_path=safe_path)
     asked["hangup"] = signal.getsignal(signal.SIGHUP)
     text = json.dumps(asked).encode()
     socket.send_fds(server, [len(text).to_bytes(4, "big")], [0, 1, 2])
@@ -298,6 +301,8 @@ def main(home: Path, tests: Sequence[str]) -> None:
     os.environ.update(asked["environment"])
     paths = os.environ.get("PYTHONPATH", "").split(os.pathsep)
     sys.path[:] = [asked["cwd"], *filter(None, paths), *(it for it in usual if it not in own)]
+    if asked["safe_path"]:
+        del sys.path[0]
     if serving is commands:
         sys.executable = str(home / "python")
     sys.argv = asked["words"]

@@ -18,7 +18,7 @@ from blackstart.cli.options import INVENTORY
 from blackstart.cli.telling import DRILLS as REAL_DRILLS
 from blackstart.cli.telling import drills_in
 from blackstart.errors import BlackstartError, Refusal, UsageError
-from blackstart.invocation import program
+from blackstart.invocation import module_command, program, pytest_command
 from blackstart.locate import MAIN_RACK, location_of
 from blackstart.location import HERE, Location, give_to_caller
 from blackstart.model.inventory import Inventory
@@ -96,8 +96,8 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         arm = arm or inventory.site
     if arm is not None:
         words.append(f"--arm={arm}")
-    words = [sys.executable, "-m", "pytest", *choice(extent, pytest_args), *words]
-    if any(word.startswith(str(PACKAGE)) for word in (*words[3:], *pytest_args)):
+    words = [*choice(extent, pytest_args), *words]
+    if any(word.startswith(str(PACKAGE)) for word in (*words, *pytest_args)):
         words.append(f"--rootdir={Path.cwd()}")  # reports are written here, not beside the package
     if MAIN_JOB in words and module_of(Path(MAIN_JOB).absolute()) is None:
         click.echo(f"{MAIN_JOB} is yours and runs in place of blackstart's", err=True)
@@ -109,11 +109,9 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     with telling.told(inventory, pytest_args):
         if inventory.rack is None and not _own_choice(pytest_args) and not _by_name(pytest_args):
             require_consent(inventory, as_typed(inventory_file))
-        code = location.run(words, keep=keep)
+        code = location.run(pytest_command(*words), keep=keep)
     if code != UsageError.exit_code and not planned:
-        HERE.run(
-            [sys.executable, "-m", "blackstart", "report", f"--results={RESULTS}", "--open-hint"]
-        )
+        HERE.run(module_command("blackstart", "report", f"--results={RESULTS}", "--open-hint"))
         say_overdue(inventory, pytest_args)
         monitoring.tell_declared(inventory, telling.drills_in(pytest_args))
     if brief:
@@ -232,7 +230,7 @@ def simulate(
     what the site does wrong.
     """
     own = ["--simulated", f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}"]
-    command = [sys.executable, "-m", "pytest", *chosen, *own, "-pno:cacheprovider"]
+    command = pytest_command(*chosen, *own, "-pno:cacheprovider")
     if world is not None:
         command.append(f"--world={world}")
     brief, planned = not says_more(pytest_args), "--plan" in pytest_args

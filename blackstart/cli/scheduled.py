@@ -98,7 +98,7 @@ class Schedule(BaseModel):
     def command(self, python: str, *, unattended: bool = True) -> list[str]:
         """The drill itself."""
         own = [f"--inventory={self.inventory}", f"--arm={self.site}", *self.words]
-        return [python, "-m", "blackstart", "drill", *own, *["--unattended"] * unattended]
+        return [python, "-P", "-m", "blackstart", "drill", *own, *["--unattended"] * unattended]
 
 
 def service(schedule: Schedule, python: str, state: str = "") -> str:
@@ -117,7 +117,7 @@ Wants=network-online.target
 [Service]
 Type=oneshot
 WorkingDirectory={_percent(schedule.directory)}
-{environment}ExecStart={_quoted(python)} -m blackstart schedule run {schedule.name} --timed
+{environment}ExecStart={_quoted(python)} -P -m blackstart schedule run {schedule.name} --timed
 KillMode=mixed
 TimeoutStopSec={STOP_S}
 

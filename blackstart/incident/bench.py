@@ -8,7 +8,6 @@ import shlex
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
@@ -24,13 +23,14 @@ from ruamel.yaml import YAML
 from blackstart.errors import Unproven, UsageError
 from blackstart.incident.model import Changes, DrillOf, Step
 from blackstart.incident.records import Drilled, Verified
+from blackstart.invocation import module_command, pytest_command
 from blackstart.model.drift_mark import MARK, look_for
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory
 from blackstart.model.saved_text import decode
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.shipped import shipped_argument
-from blackstart.signals import undisturbed
+from blackstart.signals import child_environment, undisturbed
 
 # --- Runs one of our commands as a child process, and ends it gracefully if possible.
 #
@@ -56,10 +56,11 @@ def run(
     """
     child: subprocess.Popen[bytes] | None = None
     late = False
+    command = pytest_command(*words) if module == "pytest" else module_command(module, *words)
     with TemporaryFile() as out, TemporaryFile() as err:
         try:
             with undisturbed():  # otherwise a signal could leave an unknown child
-                child = _start([sys.executable, "-m", module, *words], directory, out, err)
+                child = _start(command, directory, out, err)
             try:
                 child.wait(timeout_s)
             except subprocess.TimeoutExpired:
@@ -86,7 +87,7 @@ def _start(
     return subprocess.Popen(
         command,
         cwd=directory,
-        env={key: text for key, text in os.environ.items() if key not in COLOURING},
+        env={key: text for key, text in child_environment().items() if key not in COLOURING},
         stdin=subprocess.DEVNULL,
         stdout=out,
         stderr=err,

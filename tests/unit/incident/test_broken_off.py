@@ -62,7 +62,7 @@ except KeyboardInterrupt:
 %s
 """
 REPLAY = """
-import pathlib, sys
+import os, pathlib, sys
 from blackstart.cli import main as cli
 from blackstart.cli import incidents as cli_incidents
 from blackstart.incident.bench import RackBench
@@ -71,6 +71,7 @@ record.read = lambda: None  # whatever runs on this computer
 cli_incidents.RackBench = lambda file, inventory, checkout, log: RackBench(
     file, inventory, pathlib.Path.cwd(), log
 )
+os.environ["PYTHONPATH"] = os.getcwd()  # its children are the fakes
 cli.main()
 """
 WORDS = ("incidents", "run", "--inventory", str(ROOT / "inventory/rack.yaml"), "--results", "kept")
@@ -80,7 +81,8 @@ BOUND_S = 120.0
 
 
 @pytest.fixture
-def home(tmp_path: Path) -> Path:
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     for path, text in (
         ("blackstart/__init__.py", ""),
         ("blackstart/__main__.py", VERIFY),

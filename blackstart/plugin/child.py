@@ -1,0 +1,50 @@
+"""The plugin of every pytest process that blackstart starts (``invocation.pytest_command``).
+
+It ends the run when the parent is killed, and keeps the user's files from shadowing installed
+modules: pytest puts the directory of each test file and ``conftest.py`` first on ``sys.path``, so
+a ``secrets.py`` there would replace the standard library's.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from importlib.machinery import ModuleSpec, PathFinder
+from pathlib import Path
+
+import pytest
+
+from blackstart.shipped import PACKAGE
+from blackstart.signals import end_with_parent
+
+OWN_DIRECTORIES = ("checks", "scenarios")
+_INSTALLED = tuple(sys.path)
+
+
+class InstalledFirst:
+    """Import finder that prefers the search path with which pytest started."""
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, _: object = None
+    ) -> ModuleSpec | None:
+        """Find a top-level module; submodules and namespace packages are left to Python."""
+        spec = PathFinder.find_spec(name, _INSTALLED) if path is None else None
+        return spec if spec is not None and spec.origin is not None else None
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(args: list[str]) -> None:
+    """Set up the process before any of the user's code is imported."""
+    end_with_parent()
+    sys.meta_path.insert(sys.meta_path.index(PathFinder), InstalledFirst())
+    if _has_own_tests(args):
+        sys.path.append(str(Path.cwd()))  # they may import helpers from the working directory
+
+
+def _has_own_tests(arguments: Sequence[str]) -> bool:
+    """Return whether the working directory has the user's tests, or the arguments name some."""
+    named = (Path(it.partition("::")[0]) for it in arguments if not it.startswith("-"))
+    return any(Path(name).is_dir() for name in OWN_DIRECTORIES) or any(
+        (path.suffix == ".py" or path.is_dir()) and not path.absolute().is_relative_to(PACKAGE)
+        for path in named
+    )
