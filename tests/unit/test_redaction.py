@@ -10,7 +10,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from blackstart.collect.rescue import SECTIONS, text_of, without_private
+from blackstart.collect.rescue import SECTIONS, text_of
 from blackstart.drill import Drill, DrillFailed, DrillUnproven
 from blackstart.drivers.base import Site
 from blackstart.drivers.proxmox.answers import config_strings
@@ -19,7 +19,7 @@ from blackstart.errors import Rejected
 from blackstart.faults.nas import nas_block
 from blackstart.invariants import mounts_answer
 from blackstart.model.facts import Mount, SiteFacts
-from blackstart.redaction import mask, without_secrets
+from blackstart.redaction import mask, without_private, without_secrets
 from blackstart.safety.journal import Reading, read
 from blackstart.safety.terms import Terms
 from blackstart.simulation.snapshot import seen

@@ -10,10 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from blackstart.collect import rescue
-from blackstart.collect.rescue import LEFT_OUT, NEEDED, SECTIONS, by_hand, text_of, without_private
+from blackstart.collect.rescue import NEEDED, SECTIONS, by_hand, text_of
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Unreachable
+from blackstart.redaction import LEFT_OUT, without_private
 
 from .local import LocalRunner, ScriptedRunner
 

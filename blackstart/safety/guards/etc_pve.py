@@ -1,0 +1,78 @@
+"""The guard that requires a copy of ``/etc/pve`` before a Proxmox VE node goes down."""
+
+from __future__ import annotations
+
+import shlex
+
+from blackstart.errors import DriverError
+from blackstart.faults.base import by_hand
+from blackstart.model.inventory import Backup, Inventory
+from blackstart.model.quantities import format_duration
+from blackstart.safety import etc_pve
+from blackstart.safety.guards.base import Pass, Request, Said, unseen
+
+CLOCKS_APART_S = 120.0
+"""Seconds by which a file may be newer than its host's clock, for coarse file systems."""
+DECLARE = (
+    "add backups: {etc_pve: {host: HOST, path: /DIRECTORY}} to the inventory, "
+    "or waive etc-pve-backup with a reason"
+)
+
+
+class EtcPveBackedUp:
+    """Requires a fresh declared backup, or else that the drill can save a copy itself."""
+
+    name = "etc-pve-backup"
+
+    def refuse(self, request: Request) -> Said:
+        """Refuse if the declared backup is missing or old, or no usable copy can be made."""
+        if not request.members_down:
+            return Pass("no Proxmox node goes down")
+        declared = request.site.inventory.backups.etc_pve
+        return _own_copy(request) if declared is None else _declared(request, declared)
+
+
+def _own_copy(request: Request) -> Said:
+    for node in () if request.site.simulated else request.members_down:
+        try:
+            encrypted = etc_pve.read(request.site.runner, node).encrypted
+        except DriverError as error:
+            return f"the drill cannot copy /etc/pve of {node} ({error}); {DECLARE}"
+        if encrypted:
+            return (
+                f"backups on {', '.join(encrypted)} cannot be restored without their key in "
+                f"/etc/pve/priv, and the drill's own copy of /etc/pve has no keys; {DECLARE}"
+            )
+    return Pass("the drill first saves a copy of /etc/pve, without keys and passwords")
+
+
+def _declared(request: Request, declared: Backup) -> Said:
+    seen = request.site.circumstances.newest_file(declared.host, declared.path)
+    where = f"{declared.host}:{declared.path}"
+    command = backup_command(request.site.inventory, request.members_down[0], declared)
+    if seen.value is None:
+        return f"{unseen('the backup of /etc/pve', seen)}; make one before the drill: {command}"
+    age_s = seen.value.age_s
+    if age_s < -CLOCKS_APART_S:
+        return f"the newest backup of /etc/pve in {where} is from the future; set its clock"
+    if age_s > declared.max_age:
+        return (
+            f"the newest backup of /etc/pve in {where} is {age_s / 86400:.1f} days old and "
+            f"may be {declared.max_age / 86400:.1f}; make one before the drill: {command}"
+        )
+    return Pass(f"the newest in {where} is {format_duration(max(age_s, 0.0))} old")
+
+
+def backup_command(inventory: Inventory, node: str, declared: Backup) -> str:
+    """Return a shell command that adds a complete archive of a node's ``/etc/pve`` to a backup.
+
+    The archive stays hidden until it is verified, so a failed copy never counts as fresh. It
+    travels as base64 because a login with sudo uses a terminal.
+    """
+    path = shlex.quote(str(declared.path))
+    store = (
+        f"umask 077 && mkdir -p {path} && cd {path} && base64 -di >.part && gzip -t <.part && "
+        "mv .part etc-pve-$(date +%Y%m%d-%H%M%S).tar.gz"
+    )
+    read = by_hand(inventory, node, "tar -C / -czf - etc/pve | base64")
+    return f"{read} | {by_hand(inventory, declared.host, store)}"
