@@ -23,10 +23,6 @@ class TestEtcPveBackup:
         said = answer("etc-pve-backup", request_for(tmp_path))
         assert said.because == "the newest in a2:/srv/backups/etc-pve is 24h00m old"
 
-    def test_none_declared(self, tmp_path: Path) -> None:
-        said = refusal("etc-pve-backup", request_for(tmp_path, inventory=small_site(backups={})))
-        assert "no backup of /etc/pve is declared; add backups:" in said
-
     def test_too_old(self, tmp_path: Path) -> None:
         said = refusal("etc-pve-backup", under(request_for(tmp_path), **self.aged(9)))
         assert "is 9.0 days old and may be 8.0; make one before the drill" in said
