@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any, Literal
 
 from blackstart.model.host_acts import BootAct
+from blackstart.model.host_boot_files import BootFile, GrubImage
 from blackstart.model.host_by_hand import ByHand, IscsiSession, Routing, Unwritten
 from blackstart.model.host_docker import DockerFacts, Starter
 from blackstart.model.host_network import Bridging, Card, GeneratedNetwork, OwnName, Stanza
@@ -20,7 +21,9 @@ from blackstart.model.host_storage import (
     Dataset,
     Exports,
     Mounted,
+    MountOption,
     Pool,
+    PoolImport,
     Room,
 )
 from blackstart.model.host_units import Unit
@@ -114,7 +117,8 @@ class TypedKey(Record):
 class BoundService(Located):
     """A unit that is told to listen at a single address, and the line that says so.
 
-    ``lasts``: it starts without that address, and never listens there.
+    ``lasts``: it starts without that address, and never listens there. ``address`` may also be the
+    name of an interface.
     """
 
     unit: str
@@ -425,3 +429,11 @@ class HostBootFacts(Record):
     """How NUT or apcupsd is set up, what its UPS says, and Wake-on-LAN."""
     shutdowns: Observed[tuple[float, ...]] = _NOT_RECORDED
     """Seconds that its last shutdowns took; read only where a UPS monitor runs."""
+    boot_files: Observed[tuple[BootFile, ...]] = _NOT_RECORDED
+    """Kernel images and initrds, and whether each is intact."""
+    grub_images: Observed[tuple[GrubImage, ...]] = _NOT_RECORDED
+    """GRUB's core image on each disk of a BIOS host whose modules changed since the boot."""
+    mount_options: Observed[tuple[MountOption, ...]] = _NOT_RECORDED
+    """Options in fstab that the kernel rejects, or that could not be validated."""
+    pool_import: Observed[PoolImport] = _NOT_RECORDED
+    """What limits the import of ZFS pools at boot."""

@@ -27,6 +27,7 @@ act() {
             program=mount; break ;;
         mount|cryptsetup|docker|docker-compose|podman|systemctl|service|swapon|cd) break ;;
         zfs|zpool|ifup|nmcli) break ;;
+        mv|cp) case $* in *zpool.cache*) printf 'act %s %s zpool.cache\n' "$file" "$program"; return 0 ;; esac ;;
         ip) [ "$2" = netns ] || break ;;
         esac
         shift
@@ -48,7 +49,9 @@ act() {
         */login|*/exec) return 0 ;;
         ip/[0-9]*.*.*.*) continue ;;
         zfs/load-key|zfs/mount|zpool/import|z*/-[a-zA-Z]*) ;;
-        zfs/*|zpool/*) continue ;;
+        zpool/cachefile=none|zpool/-ocachefile=none) kept="$kept cachefile=none"; continue ;;
+        zpool/*) case $kept in *import*) ;; *) continue ;; esac ;;
+        zfs/*) continue ;;
         docker*/run|podman/run) run=yes; kept="$kept run" ;;
         mount/-a) ;;
         mount/[!/]*) continue ;;

@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from blackstart.collect.host.addresses import ADDRESSES
 from blackstart.collect.host.by_hand import PLACES
 from blackstart.collect.host.hooks import not_set_again
 from blackstart.collect.host.subject import Lines, Reader, Subject
@@ -18,7 +19,7 @@ from blackstart.model.host_by_hand import SETTINGS, Unwritten
 from blackstart.model.observed import Observed
 
 _SH = ShellFile(__file__)
-_UNWRITTEN = PLACES + _SH("unwritten")
+_UNWRITTEN = PLACES + _SH("unwritten", ADDRESSES=ADDRESSES)
 _ZONE = re.compile(r"^(\S+)(?: \(.*\))?$")
 _OPENED = ("services", "ports", "forward-ports", "source-ports")
 

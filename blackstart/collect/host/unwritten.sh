@@ -19,28 +19,7 @@ setting() {
     setting vm.nr_hugepages /vm/nr_hugepages 0
     setting net.ipv4.ip_unprivileged_port_start /net/ipv4/ip_unprivileged_port_start 1024
 }
-leased=no
-for file in /var/lib/dhcp/*.leases /var/lib/dhclient/*.leases /var/lib/dhcpcd/*.lease; do
-    [ ! -s "$file" ] || leased=yes
-done
-# The kernel itself may have its address, as for a root on the network.
-read -r line </proc/cmdline; case " $line" in *' ip='*) leased=yes ;; esac
-[ $leased = yes ] || ip -4 route show proto boot | while read -r where via gateway dev card rest; do
-    [ "$via/$dev" = via/dev ] && [ -e "/sys/class/net/$card" ] || continue
-    case $card in en*|eth*|vmbr*|br0|bond*|wl*) ;; *) continue ;; esac
-    sign=${where%/*}; [ "$where" != default ] || sign=$gateway
-    written route "$where via $gateway" -w -e "$sign"
-done
-# Addresses of DHCP end, and those of VRRP stand alone (a prefix of 32 bits).
-[ $leased = yes ] || [ -d /var/lib/kubelet ] || [ -d /var/lib/pacemaker ] ||
-    ip -4 -o addr show scope global permanent | while read -r number card family address rest; do
-        case $address/$card in
-        */32/*) continue ;;
-        */en*|*/eth*|*/vmbr*|*/br0|*/bond*) ;;
-        *) continue ;;
-        esac
-        written address "$address on $card" -w -e "${address%/*}"
-    done
+@ADDRESSES@
 engine=/var/lib/docker/network/files/local-kv.db
 for path in /sys/devices/virtual/net/*; do
     card=${path##*/} kind=''

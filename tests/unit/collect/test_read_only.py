@@ -125,6 +125,15 @@ ALLOWED["apt-get"] = (
 )
 ALLOWED["sed"] += "|" + re.escape("-E s,://[^ /]*@,://,g")
 ALLOWED["apt-get"] += rf"|{NO_CACHE} .*archives=/dev/null/ .* (indextargets .*|-s dist-upgrade)"
+# Boot files are decompressed to standard output; perl only lets the kernel parse mount options.
+ALLOWED |= dict.fromkeys(("zstd", "bzip2", "lz4", "lzop"), r"-dc")
+ALLOWED |= {"xz": r"-dc --single-stream", "perl": r"-e \$probe -- .*"}
+ALLOWED["gzip"] += r"|-dc"
+ALLOWED["sort"] += r"|-ruV"
+ALLOWED["cmp"] = ANY
+ALLOWED["find"] += r"|.* -exec grep -[A-Za-z]+ -e \S+ \{\} \+"
+ALLOWED["podman"] += r"|info --format \S+"
+ALLOWED["runuser"] += r"|-u \S+ -- env \S+ \S+ podman info --format \S+"
 MAKERS = {"program", "shell", "builtin", "Section"}
 RAW = {("circumstances", "newest_file"), ("circumstances", "ups")}
 """Commands that are no sections: by module and function."""

@@ -61,7 +61,8 @@ def test_what_stands_in_no_file(tmp_path: Path) -> None:
 def test_what_a_file_names_is_written(tmp_path: Path) -> None:
     files = {
         "sysctl.d/9.conf": "vm.max_map_count = 262144\nnet.ipv4.ip_unprivileged_port_start=53\n",
-        "interfaces": "up ip route add 10.20.0.0/16 via 192.0.2.5\nup ip link add shim link eno1\n",
+        "network/interfaces": "up ip route add 10.20.0.0/16 via 192.0.2.5\n"
+        "up ip link add shim link eno1\n",
         "rules.v4": "-A POSTROUTING -s 10.10.10.0/24 -o vmbr0 -j MASQUERADE\n",
     }
     assert unwritten(tmp_path, **files) == ()
