@@ -197,9 +197,7 @@ def test_kubelet_starts_without_swap(host: str, host_boots: HostBoots) -> None:
     swaps = [
         unit for name, unit in units.items() if name.endswith(".swap") or name == "swap.target"
     ]
-    lines = [
-        it for it in value_of(facts.fstab) if mounting.is_swap(it) and mounting.at_boot(it)
-    ]
+    lines = [it for it in value_of(facts.fstab) if mounting.is_swap(it) and mounting.at_boot(it)]
     off = any(unit.load == "masked" for unit in swaps)
     on = any(unit.active == "active" for unit in swaps if unit.name != "swap.target")
     expect(

@@ -67,7 +67,8 @@ exec systemctl show --all -p @PROPERTIES@ -- '*.service' '*.socket' '*.timer' '*
     '*.automount'
 
 #: ports
-read -r low _ </proc/sys/net/ipv4/ip_local_port_range && printf 'range %s\n' "$low"
+# The shell's `read` gets only the first digit of a number in /proc/sys.
+low=$(cut -f 1 /proc/sys/net/ipv4/ip_local_port_range) && printf 'range %s\n' "$low"
 cd /proc/net || exit
 set -- tcp udp
 [ ! -e tcp6 ] || set -- "$@" tcp6 udp6

@@ -10,9 +10,16 @@ written() {
     grep -rqsIF "$@" $places
     [ $? -ne 1 ] || printf '%s %s\n' "$kind" "$text"
 }
+# The shell's `read` takes one byte at a time, and a number in /proc/sys ends after the first read.
+# A comment does not set it, nor does a line with another number.
 setting() {
-    [ -r "/proc/sys$2" ] && read -r value <"/proc/sys$2" || return 0
-    [ "$value" = "$3" ] || written sysctl "$1=$value" -e "${1##*.}"
+    value=$(cat "/proc/sys$2" 2>/dev/null) && [ "$value" != "$3" ] || return 0
+    lines=$(grep -rhsIE "^[^#]*${1##*.}" $places)
+    [ $? -le 1 ] || [ -n "$lines" ] || return 0
+    printf '%s\n' "$lines" | grep -vE '^[[:space:]]*(;|$)' |
+        grep -qvE "${1##*.}[[:space:]]*=[[:space:]]*[0-9]+[[:space:]]*\$" ||
+        printf '%s\n' "$lines" | grep -qE "^[^;]*=[[:space:]]*${value}[[:space:]]*\$" ||
+        printf 'sysctl %s\n' "$1=$value"
 }
 [ -d /var/lib/kubelet ] || [ -d /run/k3s ] || [ -d /etc/pve ] || {
     setting vm.max_map_count /vm/max_map_count 65530
