@@ -6,6 +6,7 @@ import posixpath
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import Literal
 
 from blackstart.checking import value_of
@@ -24,7 +25,12 @@ _OF_THE_SYSTEM = re.compile(
     r"|current-system|booted-system|wrappers|opengl-driver|agenix|nvidia|screen)([/.]|$)"
 )
 """Made early in a boot, by programs whose units do not say so."""
-_DIRECTORIES = ("WorkingDirectory", "ReadWritePaths", "ReadWriteDirectories", "ReadOnlyPaths")
+_SANDBOX = (
+    *("ReadWritePaths", "ReadWriteDirectories", "ReadOnlyPaths", "ReadOnlyDirectories"),
+    *("InaccessiblePaths", "ExecPaths", "NoExecPaths"),
+)
+"""Settings that do not apply to a command with the prefix ``+`` (systemd.service(5))."""
+_DIRECTORIES = ("WorkingDirectory", *_SANDBOX)
 _FILES = ("EnvironmentFile", "LoadCredential", "ConditionPathExists", "AssertPathExists")
 _TESTED = ("ConditionPathIsDirectory", "AssertPathIsDirectory")
 _BOUND = ("BindPaths", "BindReadOnlyPaths")
@@ -152,9 +158,19 @@ def _needs(uses: list[VolatileUse]) -> Iterator[tuple[VolatileUse, str]]:
             if use.key in _OUTPUTS:
                 yield use, posixpath.dirname(path)
             elif use.key in _NEEDS:
-                yield use, path
+                if use.key not in _SANDBOX or not _is_prepared(path, uses):
+                    yield use, path
             elif user and not prepared and path.startswith("/run/") and _is_written(use, path):
                 yield use, _top(path if "mkdir" in use.flags else posixpath.dirname(path))
+
+
+def _is_prepared(path: str, uses: list[VolatileUse]) -> bool:
+    """Whether a command outside the sandbox creates a path before the first command inside it."""
+    all_outside = any(it.key == "PermissionsStartOnly" and "unconfined" in it.flags for it in uses)
+    commands = (it for it in uses if it.key == "ExecStartPre")
+    outside = [*takewhile(lambda it: all_outside or "unconfined" in it.flags, commands)]
+    scripts = [it for it in uses if it.key == "script"] if outside else []
+    return any(_within(made, path) for it in (*outside, *scripts) for made in it.paths)
 
 
 def _is_written(use: VolatileUse, path: str) -> bool:

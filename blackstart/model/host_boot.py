@@ -144,7 +144,8 @@ class VolatileUse(Record):
     """A line about paths that a boot empties, in a unit, in tmpfiles.d or in a boot script.
 
     ``key`` is the unit's setting, ``tmpfiles`` or ``script``. ``flags``: ``mkdir`` (it makes
-    directories), ``root`` (it runs as root), ``optional``, ``reset``, or the type of tmpfiles.d(5).
+    directories), ``root`` (it runs as root), ``unconfined`` (outside the unit's sandbox),
+    ``optional``, ``reset``, or the type of tmpfiles.d(5).
     """
 
     file: str

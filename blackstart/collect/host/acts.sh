@@ -169,7 +169,8 @@ for line in $told; do
     case $key=$line in
     *=) kept=' reset' ;;
     User=root|User=0|DynamicUser=no|DynamicUser=false) kept=' root' ;;
-    PermissionsStartOnly=[ty1]*|Exec*=[+!]*|Exec*=-[+!]*) kept=' root' ;;
+    PermissionsStartOnly=[ty1]*|Exec*=+*|Exec*=-+*) kept=' root unconfined' ;;
+    Exec*=!*|Exec*=-!*) kept=' root' ;;
     esac
     IFS=" 	=:;,<>&|()$one$two"
     for word in $line; do
