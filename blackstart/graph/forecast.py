@@ -13,12 +13,13 @@ from typing import Literal
 
 from blackstart.graph.drill_times import Replay
 from blackstart.graph.intervals import between, interval, level_of
-from blackstart.graph.journal_times import GONE
+from blackstart.graph.journal_times import GONE, answers_s
 from blackstart.graph.sources import NOTHING, Estimate, Sources, counted, returns_of, worst
 from blackstart.graph.timing import Own, Scene, Settings, Walk
 from blackstart.model.act import COLD_START, REBOOT, UPGRADE
 from blackstart.model.boot_graph import PartKind
 from blackstart.model.forecast import Basis, Forecast, Interval, Occasion, Origin, Return
+from blackstart.model.quantities import format_duration
 from blackstart.model.upgrade_order import upgrade_order
 
 __all__ = ["Calculation", "Sources", "calculations", "forecast"]
@@ -130,7 +131,34 @@ class Calculation:
     @cached_property
     def returns(self) -> tuple[Return, ...]:
         """The earliest first, those without an interval last."""
-        return tuple(sorted(map(self._return, self._subjects()), key=_lateness))
+        returns = (self._without_useless(self._return(it)) for it in self._subjects())
+        return tuple(sorted(returns, key=_lateness))
+
+    def _without_useless(self, item: Return) -> Return:
+        """Replace an interval that is too wide with "not known" and the last measured time."""
+        if item.back is None or not item.back.is_too_wide:
+            useless = item.gone is not None and item.gone.is_too_wide
+            return item.model_copy(update={"gone": None}) if useless else item
+        return Return(
+            subject=item.subject,
+            basis=Basis.UNKNOWN,
+            source=self._last_time(item) or f"from {item.source}",
+            counted_from=item.counted_from,
+            too_wide=True,
+        )
+
+    def _last_time(self, item: Return) -> str | None:
+        """Describe the subject's last return in a drill, or else the last boot of its host."""
+        for replay in reversed(self.replays):
+            if sample := replay.back.get(item.subject):
+                return f"in the last drill it took {format_duration(sample.seconds)}"
+        part = self.scene.down.get(item.subject)
+        for host in (part.guest, part.host) if part is not None else ():
+            past = self.sources.boots.get(host or "")
+            for boot in reversed(past.boots if past is not None else ()):
+                if (seconds := boot.finished_s or answers_s(boot)) is not None:
+                    return f"the last boot of {host} took {format_duration(seconds)}"
+        return None
 
     def _subjects(self) -> list[str]:
         """What the graph or the plan takes down and what usually went down in its drills, without

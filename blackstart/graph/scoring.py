@@ -24,6 +24,7 @@ ALARM = 0.02
 """Misses less probable than this are a finding."""
 VAGUE = 2.0
 """A measurement so many times as wide as the forecast cannot decide it."""
+_UNSCORED = (Outcome.NOT_MEASURED, Outcome.NO_FORECAST)
 
 
 def score(forecast: Forecast, measured: Measured) -> Score:
@@ -49,7 +50,7 @@ def _scored(expected: Return, measured: Measured) -> Scored:
     if seen is not None and seen.upper_s is not None:
         back_s = round(seen.back_s - origin_s, 3)
         away_s = seen.upper_s - max(seen.gone_s, origin_s)
-        if expected.back is not None and outcome is not Outcome.NOT_MEASURED and away_s > 0:
+        if expected.back is not None and outcome not in _UNSCORED and away_s > 0:
             width = round(expected.back.width_s / away_s, 3)
     return Scored(
         subject=expected.subject,
@@ -62,7 +63,7 @@ def _scored(expected: Return, measured: Measured) -> Scored:
 
 
 def _outcome(expected: Return, seen: Seen | None, origin_s: float) -> Outcome:
-    if expected.back is None:
+    if expected.back is None or expected.back.is_too_wide:  # a stored forecast may have one
         return Outcome.NO_FORECAST
     if seen is None:
         return Outcome.NOT_MEASURED

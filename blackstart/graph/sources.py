@@ -48,6 +48,10 @@ CROWD, TOGETHER = log(2.5), log(1.5)
 """How much longer a guest may take when it starts with all others of its node, and not alone; and
 any step when more nodes boot at once, which share storage and servers."""
 
+BUSY = 10.0
+"""How much slower than usual the only boot on record may have been: it may be the first after the
+installation, or one on an overloaded hypervisor."""
+
 NOTHING = between(0, 0, 0)
 LAG = between(0, 1, 15)
 """From a lease or a server being there until its client has asked again."""
@@ -329,6 +333,8 @@ class Sources:
             return None
         spread, widen = self._logged_spread, self.widening[False]
         seconds = interval(level_of(logged.samples, spread), spread, doubt=JOURNAL, widen=widen)
+        if len(logged.samples) == 1:
+            seconds = between(seconds.likely_s / BUSY, seconds.likely_s, seconds.upper_s)
         if logged.rough:
             seconds = _loosely([seconds])
         basis = Basis.PRESENT_BOOT if logged.only_present else Basis.BOOTS

@@ -15,6 +15,8 @@ from blackstart.model.quantities import format_duration
 
 COVERAGE = 0.9
 """The share of returns that a forecast promises to contain."""
+WIDE_S, WIDE_RATIO = 600.0, 5.0
+"""An interval is useless if it exceeds both this width and this ratio of its ends."""
 STEP = "forecast"
 """The step of a drill's journal whose data is its ``Forecast``."""
 
@@ -56,6 +58,11 @@ class Interval(Record):
         """Seconds between its ends."""
         return self.upper_s - self.lower_s
 
+    @property
+    def is_too_wide(self) -> bool:
+        """Whether the interval is too wide to plan with, so that it is neither given nor scored."""
+        return self.width_s > WIDE_S and self.upper_s > WIDE_RATIO * self.lower_s
+
     def __str__(self) -> str:
         lower, upper = format_duration(self.lower_s), format_duration(self.upper_s)
         return lower if lower == upper else f"{lower} to {upper}"
@@ -88,7 +95,8 @@ class Return(Record):
     counts from ``counted_from``. ``source`` says in words what it rests on, or why there is no
     interval. With only a budget, ``budget_s`` is what the subject may take, which is no forecast,
     and ``not_before_s`` is when what it waits for is back at the earliest. ``during``: in an
-    upgrade, the node from whose reboot the seconds count.
+    upgrade, the node from whose reboot the seconds count. ``too_wide``: there was an interval, but
+    a useless one.
     """
 
     subject: str
@@ -100,6 +108,7 @@ class Return(Record):
     budget_s: float | None = None
     not_before_s: float | None = None
     during: str | None = None
+    too_wide: bool = False
 
     @property
     def away_s(self) -> float | None:

@@ -21,6 +21,7 @@ FEW = 3
 NOTE = "forecast: "
 """Begins the note in which a drill gives the whole of it."""
 NOT_KNOWN = "for how long is not known"
+TOO_WIDE = "past times are too few or too different"
 Line = tuple[str, str]
 """The label to search for, and the text."""
 
@@ -51,6 +52,8 @@ def headline(expectation: Expectation) -> str:
     if not timed:
         if never == len(returns):
             return lost.removeprefix("; ")
+        if wide := next((item for item in returns if item.too_wide), None):
+            return f"{NOT_KNOWN}: {TOO_WIDE}; {wide.source}{lost}"
         return f"{NOT_KNOWN}: nothing on record has measured it{lost}"
     last = _longest_first(forecast, timed)[0]
     unknown = len(returns) - len(timed) - never
@@ -83,16 +86,21 @@ def _back(item: Return) -> str:
 
 def in_words(item: Return) -> str:
     """From when until when one subject is away, and where that comes from."""
-    gone = f"gone after {item.gone}, " if item.gone and item.gone.upper_s >= 1 else ""
     if item.back is not None:
         when = _back(item)
     elif item.basis is Basis.NEVER:
         when = "would not come back"
+    elif item.too_wide:
+        when = f"return not known: {TOO_WIDE}"
     else:
         limits = (("not before {}", item.not_before_s), ("may take {}", item.budget_s))
         known = [text.format(whole_duration(limit)) for text, limit in limits if limit]
         when = ", ".join(["return not known", *known])
-    return f"{item.subject}: {gone}{when} ({item.source})"
+    return f"{item.subject}: {_gone(item)}{when} ({item.source})"
+
+
+def _gone(item: Return) -> str:
+    return f"gone after {item.gone}, " if item.gone and item.gone.upper_s >= 1 else ""
 
 
 def returns(expectation: Expectation, most: int | None) -> list[Line]:
@@ -101,6 +109,8 @@ def returns(expectation: Expectation, most: int | None) -> list[Line]:
     if forecast is None:
         return []
     shown: Sequence[Return] = forecast.returns
+    if len(shown) == 1 and shown[0].back is not None:  # the headline has its interval
+        return [("", f"  {shown[0].subject}: {_gone(shown[0])}from {shown[0].source}")]
     if most is not None and len(shown) > most:
         shown = [it for it in _longest_first(forecast, shown)[:most] if it.back][::-1]
     lines = [("", f"  {in_words(item)}") for item in shown]

@@ -1,0 +1,99 @@
+"""A forecast is given only where it is useful, and one from a single boot allows for a slow one."""
+
+from __future__ import annotations
+
+import pytest
+
+from blackstart.graph.forecast import forecast
+from blackstart.graph.scoring import score
+from blackstart.graph.shortening import longest_chain
+from blackstart.model.expectation import Expectation
+from blackstart.model.forecast import Basis, Forecast, Interval, Return
+from blackstart.model.past_boots import Shutdown
+from blackstart.reports import forecast as report
+from tests.unit.graph.outages import (
+    COLD_START,
+    GUEST_STOP,
+    REBOOT,
+    at,
+    drill,
+    journal_of_maas,
+    journal_of_pve1,
+    sources,
+)
+
+
+def slowed(boot, factor):
+    def scaled(spans):
+        return {name: at(it.done_s * factor, it.begun_s * factor) for name, it in spans.items()}
+
+    changes = {"units": scaled(boot.units), "guests": scaled(boot.guests)}
+    return boot.model_copy(update={**changes, "finished_s": boot.finished_s * factor})
+
+
+def with_boots(past, *boots):
+    return past.model_copy(update={"boots": boots})
+
+
+def one_slow_boot():
+    past = journal_of_pve1(2)
+    return with_boots(past, slowed(past.boots[0], 100), past.boots[1])
+
+
+def one_slow_shutdown():
+    past = journal_of_pve1(3)
+    slow = past.boots[1].model_copy(update={"shutdown": Shutdown(took_s=3000)})
+    return with_boots(past, past.boots[0], slow, past.boots[2])
+
+
+def only(*returns):
+    return Forecast(occasion=REBOOT, counted_from="start", returns=returns)
+
+
+@pytest.mark.parametrize("journal", [one_slow_boot, one_slow_shutdown])
+def test_a_useless_interval_is_not_known_and_not_scored(journal):
+    known = sources(pve1=journal())
+    made = forecast(known, REBOOT)
+    node = next(it for it in made.returns if it.subject == "node/pve1")
+    assert (node.basis, node.back, node.gone) == (Basis.UNKNOWN, None, None)
+    assert report.lines(Expectation(forecast=made), everything=False) == [
+        ("down", f"{report.NOT_KNOWN}: {report.TOO_WIDE}; the last boot of pve1 took 70s")
+    ]
+    assert score(made, drill(REBOOT).measured).counted == 0
+    assert longest_chain(known, REBOOT) is None
+
+
+def test_drills_that_differ_widely_give_the_time_of_the_last():
+    drills = [drill(GUEST_STOP, took=lambda it: it * 100), drill(GUEST_STOP)]
+    guest = next(it for it in forecast(sources(drills=drills), GUEST_STOP).returns)
+    assert (guest.back, guest.source) == (None, "in the last drill it took 16s")
+
+
+@pytest.mark.parametrize(
+    ("lower_s", "upper_s", "counted"), [(36, 2813, 0), (0, 12660, 0), (2, 240, 1), (900, 2400, 1)]
+)
+def test_a_stored_forecast_is_scored_only_if_it_was_useful(lower_s, upper_s, counted):
+    back = Interval(lower_s=lower_s, likely_s=lower_s, upper_s=upper_s)
+    made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
+    scored = score(made, drill(REBOOT).measured)
+    assert (scored.counted, len(scored.widths)) == (counted, counted)
+
+
+@pytest.mark.parametrize("everything", [False, True])
+def test_a_single_return_is_printed_once(everything):
+    back = Interval(lower_s=36, likely_s=40, upper_s=50)
+    made = only(Return(subject="node/pve1", basis=Basis.BOOTS, source="2 boots", back=back))
+    lines = report.lines(Expectation(forecast=made), everything=everything)
+    assert "".join(text for _, text in lines).count("36s to 50s") == 1
+
+
+@pytest.mark.parametrize("occasion", [REBOOT, COLD_START], ids=lambda it: it.fault)
+@pytest.mark.parametrize("factor", [1, 2, 4, 7])
+def test_a_forecast_from_one_boot_under_load_holds_or_is_not_given(occasion, factor):
+    journals = {
+        host: with_boots(past, slowed(past.boots[0], factor))
+        for host, past in {"pve1": journal_of_pve1(1), "maas": journal_of_maas(1)}.items()
+    }
+    scored = score(forecast(sources(**journals), occasion), drill(occasion).measured)
+    assert not scored.misses
+    assert scored.hits or factor > 1
