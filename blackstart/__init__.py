@@ -4,8 +4,9 @@ By itself, in time, at the same addresses.
 """
 
 from importlib import import_module
-from typing import TYPE_CHECKING
 
+# Not from typing: ``python -m blackstart`` imports this with the working directory on sys.path.
+TYPE_CHECKING = False
 if TYPE_CHECKING:
     from blackstart.face import *  # noqa: F403
 

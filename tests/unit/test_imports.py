@@ -50,7 +50,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "simulation": {"errors", "model", "reading", "drivers", "faults", "safety", "power"},
     "location": {"signals"},
     "rack": {"errors", "model", "location", "signals", "drivers"},
-    "locate": {"model", "location", "rack"},
+    "locate": {"invocation", "model", "location", "rack"},
 }
 for allowed in MAY_IMPORT.values():
     if "errors" in allowed:  # what can fail has a bound that follows the computer, and a remedy
