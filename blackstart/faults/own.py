@@ -67,6 +67,7 @@ def own_fault(  # noqa: PLR0913 - a line each
     undone_if: str,
     possible_if: str | None = None,
     on: Sequence[Literal["node", "guest"]] = ("node", "guest"),
+    cuts_network: bool = False,
 ) -> Callable[[str], OwnFault]:
     """A fault of your own; call what this returns with the target's name.
 
@@ -75,6 +76,9 @@ def own_fault(  # noqa: PLR0913 - a line each
     back and can be repeated, ``undone_if`` exits with 0 once all is as before. ``possible_if``
     (``undone_if`` without one) is asked first: a no refuses the drill. Targets consent to it
     under ``name`` in ``may_break:``.
+
+    A fault that changes a node's network needs its management controller. The usual commands are
+    recognised; for any other, or for a script, pass ``cuts_network=True``.
 
     Raises ``ValueError`` for a name that is taken or no name, and for what is no single line.
     """
@@ -90,6 +94,7 @@ def own_fault(  # noqa: PLR0913 - a line each
             active_if=active_if,
             back=undo,
             back_proven_by=undone_if,
+            network=bool(cuts_network),
         )
     except ValidationError as error:
         raise ValueError(

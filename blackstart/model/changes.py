@@ -5,6 +5,8 @@ from __future__ import annotations
 import shlex
 from typing import Literal
 
+from pydantic import Field
+
 from blackstart.model.guest_tools import TOOLS, GuestId, Tool
 from blackstart.model.network_changes import changes_network, is_network_unit
 from blackstart.model.parts import Mac
@@ -83,7 +85,10 @@ class StopGuest(Change):
 
 
 class RunOwn(Change):
-    """Run the line with which an owner's own fault breaks something."""
+    """Run the line with which a user's own fault breaks something.
+
+    ``network`` is the author's declaration that it cuts the network.
+    """
 
     kind: Literal["run-own"] = "run-own"
     line: ShellLine
@@ -91,9 +96,10 @@ class RunOwn(Change):
     active_if: ShellLine
     back: ShellLine
     back_proven_by: ShellLine
+    network: bool = Field(default=False, exclude_if=lambda declared: not declared)
 
     def cuts_network(self) -> bool:
-        return changes_network(self.line)
+        return self.network or changes_network(self.line) or changes_network(self.back)
 
     def possible(self) -> str:
         """Exits with 0 when the undo would restore the present state."""

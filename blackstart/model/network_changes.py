@@ -1,47 +1,81 @@
-"""Whether an owner's line of shell, or stopping a unit, changes the network of a host.
+"""Decides whether a user's line of shell, or stopping a unit, changes the network of a host.
 
-Such a change may cut every way in but the management controller. Questions (``ip addr show``) and
-packet filters do not count: the dead-man undoes the latter on the host itself.
+Such a change may cut every way in but the management controller. Queries (``ip addr show``) and
+packet filters do not count: the dead-man undoes the latter on the host itself. No pattern can see
+into a script, so an own fault can also declare ``cuts_network=True``.
 """
 
 from __future__ import annotations
 
 import re
 
+
+def _prefixes(*words: str) -> str:
+    """Return a pattern for the words and their abbreviations, as iproute2 and nmcli accept them."""
+    prefixes = {word[:end] for word in words for end in range(1, len(word) + 1)}
+    return f"({'|'.join(sorted(prefixes))})"
+
+
 _UNITS = (
-    r"(networking|network|NetworkManager|systemd-networkd|openvswitch(-switch)?|ovs-vswitchd"
-    r"|dhcpcd|connman|wickedd?|iwd|wpa_supplicant|(ifup|dhcpcd|wpa_supplicant)@\S+)"
+    r"(networking|network|NetworkManager|network-manager|systemd-networkd|openvswitch(-switch)?"
+    r"|ovs-vswitchd|dhcpcd|connman|wickedd?|iwd|wpa_supplicant|tailscaled|frr"
+    r"|(ifup|dhcpcd|wpa_supplicant|wg-quick)@[^\s;&|]+)"
 )
-_CHANGES = rf"""(?x)
-    \b(
-        bridge \s (-\S+\s)* (vlan|link|fdb) \s (add|del|delete|set)
-      | ip \s (-\S+\s)* (l|li|link|a|addr|address|r|ro|route|ru|rule) \s
-            (a|add|append|change|del|delete|flush|replace|set) \b
-      | tc \s (-\S+\s)* (q|qd|qdisc|c|class|f|filter) \s (a|add|change|del|delete|replace) \b
-      | (ip|tc|bridge) \s (-\S+\s)* -b(atch)? \s
-      | ifconfig \s [\w.:@$"'-]+ \s (up|down|mtu|hw|inet|[0-9]+\.)
-      | route \s (-\S+\s)* (add|del) \b
-      | ethtool \s (-s|--change|-r|--negotiate) \s
-      | dhclient \s (-\S+\s)* -r \b
-      | brctl \s (addbr|delbr|addif|delif|stp|setfd)
-      | ovs-vsctl \s (-\S+\s)* (add|del|set|clear|remove)
-      | ifup | ifdown | ifreload
-      | netplan \s (apply|try)
-      | nmcli \s (-\S+\s)* (c|con|connection) \s (up|down|modify|mod|delete|reload|load|add)
-      | nmcli \s (-\S+\s)* (d|dev|device) \s (connect|disconnect|reapply|modify|delete|set)
-      | nmcli \s (-\S+\s)* (n|networking) \s off
-      | networkctl \s (up|down|reload|reconfigure|renew|delete)
-      | systemctl \s (-\S+\s)* (stop|restart|reload|try-restart|kill|(disable|mask)\s--now)
-            \s ([^\s;&|]+\s)* ['"]* {_UNITS} (\.service)? (?![\w-])
-    )"""
+_UNIT = rf"{_UNITS} (\.service|\.socket)?"
+_DAEMONS = r"(dhclient|dhcpcd|NetworkManager|systemd-network\w*|wpa_supplicant|ovs-vswitchd)"
+_DRIVERS = (
+    r"(bonding|bridge|8021q|openvswitch|e1000e?|igb|igc|ixgbe|i40e|ice|r81\d\d|tg3|bnx\w+|mlx\w+"
+    r"|atlantic|virtio[_-]net|vmxnet3|iwl\w+|brcmfmac)"
+)
+_STOP = r"(stop|condstop|(try-|cond|force-|reload-or-)*(restart|reload)|kill|freeze)"
+_OPTIONS = r"(-\S+\s([^-\s;&|]+\s)?)*"
+"""Options before a subcommand, each with at most one value."""
+_ARGUMENTS = r"([^\s;&|]+\s)*"
+_EDIT = _prefixes("add", "append", "change", "delete", "replace")
+_COMMANDS = (
+    rf"ip \s {_OPTIONS} {_prefixes('link')} \s ({_EDIT}|{_prefixes('set')})",
+    rf"ip \s {_OPTIONS} {_prefixes('address', 'route', 'rule', 'nexthop')} \s"
+    rf" ({_EDIT}|{_prefixes('flush', 'prepend')})",
+    rf"ip \s {_OPTIONS} {_prefixes('neighbor', 'neighbour')} \s {_EDIT}",
+    rf"bridge \s {_OPTIONS} {_prefixes('link')} \s {_prefixes('set')}",
+    rf"bridge \s {_OPTIONS} {_prefixes('vlan', 'fdb')} \s ({_EDIT}|set?)",
+    rf"tc \s {_OPTIONS} {_prefixes('qdisc', 'class', 'filter')} \s {_EDIT}",
+    rf"(ip|tc|bridge) \s {_OPTIONS} --?(b|batch)",
+    rf"ifconfig \s {_OPTIONS} [^-\s;&|]\S* \s (up|down|mtu|hw|inet6?|add|del|netmask|-arp|\d\S*)",
+    rf"route \s {_OPTIONS} (add|del|delete)",
+    r"ethtool \s (-s|--change|-r|--negotiate|--reset)",
+    rf"dhclient \s {_ARGUMENTS} -[rx]",
+    rf"dhcpcd \s {_ARGUMENTS} (-[kx]|--release|--exit)",
+    r"brctl \s (addbr|delbr|addif|delif|stp|setfd)",
+    rf"ovs-(vsctl|ofctl) \s {_OPTIONS} (add|del|set|clear|remove|mod)[\w-]*",
+    r"ifup | ifdown | ifreload | ifenslave",
+    rf"netplan \s {_OPTIONS} (apply|try)",
+    rf"nmcli \s {_OPTIONS} {_prefixes('connection')} \s"
+    rf" ({_prefixes('up', 'down', 'modify', 'delete', 'reload', 'add')}|load)",
+    rf"nmcli \s {_OPTIONS} {_prefixes('device')} \s"
+    rf" ({_prefixes('connect', 'disconnect', 'reapply', 'modify', 'delete', 'down', 'up')}|set)",
+    rf"nmcli \s {_OPTIONS} {_prefixes('networking', 'radio')} \s (\w+\s)? off",
+    rf"networkctl \s {_OPTIONS} (up|down|reload|reconfigure|renew|delete)",
+    r"(wg-quick|tailscale) \s down | rfkill \s block | iw \s (dev\s)? \S+ \s (disconnect|del)",
+    rf"systemctl \s {_OPTIONS} {_STOP} \s {_ARGUMENTS} {_UNIT}",
+    rf"systemctl \s (?=[^;&|]*--now\b) {_OPTIONS} (disable|mask) \s {_ARGUMENTS} {_UNIT}",
+    rf"systemctl \s {_OPTIONS} (isolate|rescue|emergency)",
+    rf"((service|invoke-rc\.d|rc-service) \s {_OPTIONS} | init\.d/) {_UNIT} \s {_STOP}",
+    rf"(pkill|killall) \s {_ARGUMENTS} {_DAEMONS}",
+    rf"(rmmod | modprobe \s {_OPTIONS} (-\w*r\w*|--remove)) \s {_ARGUMENTS} {_DRIVERS}",
+    rf"sysctl \s {_ARGUMENTS} net\S+disable_ipv6=1",
+)
+_SYSFS_WRITE = rf"(>\s?|\btee\s{_OPTIONS}) /sys/(class/net/|bus/\w+/drivers/{_DRIVERS}/unbind)"
+_CHANGES = rf"(?x) \b({'|'.join(_COMMANDS)})(?![\w-]) | {_SYSFS_WRITE}"
 """``re`` compiles it at its first use: every inventory imports this module."""
 
 
 def changes_network(line: str) -> bool:
-    """Whether one of its commands reconfigures interfaces, bridges, VLANs, routes or queues."""
-    return re.search(_CHANGES, " ".join(line.split())) is not None
+    """Return whether a command in the line reconfigures interfaces, routes or their services."""
+    unquoted = re.sub(r"""["'\\]""", "", line)
+    return re.search(_CHANGES, " ".join(unquoted.split())) is not None
 
 
 def is_network_unit(unit: str) -> bool:
-    """Whether the unit configures the interfaces of its host."""
-    return re.fullmatch(rf"{_UNITS}(\.service|\.socket)?", unit) is not None
+    """Return whether the unit configures the interfaces of its host."""
+    return re.fullmatch(f"(?x){_UNIT}", unit) is not None

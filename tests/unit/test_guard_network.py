@@ -61,6 +61,18 @@ def test_a_bridge_is_touched_only_with_a_controller_that_answers(tmp_path: Path)
     )
 
 
+@pytest.mark.parametrize(
+    ("given", "needed"),
+    [({}, False), ({"cuts_network": True}, True), ({"undo": "ifreload -a"}, True)],
+)
+def test_a_script_needs_a_controller_if_declared_or_undone_by_a_network_change(
+    given: dict[str, object], needed: bool
+) -> None:
+    lines = {"breaks": "/root/cut", "active_if": "true", "undo": "/root/fix", "undone_if": "true"}
+    plan = own_fault("cut", **lines | given)("a1").plan(scripted({"": 0})[0])
+    assert plan.needs_out_of_band is needed
+
+
 def test_a_guest_has_the_console_of_its_hypervisor(tmp_path: Path) -> None:
     assert answer("out-of-band", asked(tmp_path, vlan_off("box"))).because == "it is not needed"
 
@@ -95,6 +107,27 @@ def test_restarting_a_service_needs_one_where_it_is_the_network(tmp_path: Path) 
         "nmcli connection modify br0 bridge.vlan-filtering no",
         "systemctl restart 'networking.service'",
         "systemctl stop --no-block NetworkManager",
+        "service networking stop",
+        "/etc/init.d/networking restart",
+        "invoke-rc.d --force networking force-reload",
+        "ip l s eno1 down",
+        "ip lin se dev eno1 down",
+        "ip -f inet a f dev eno1",
+        "ip ro d default",
+        "ip 'link' \"set\" eno1 down",
+        "bridge v d dev eno1 vid 100",
+        "tc q r dev eno1 root netem loss 99%",
+        "nmcli -w 5 con do lan",
+        "nmcli r all off",
+        "systemctl --now mask systemd-networkd.socket",
+        "systemctl -s KILL kill NetworkManager",
+        "systemctl isolate rescue.target",
+        "ifconfig eth0 0",
+        "modprobe -r e1000e",
+        "pkill -9 dhclient",
+        "wg-quick down wg0",
+        "ovs-vsctl del-port vmbr0 eno1",
+        "echo 1 > /sys/class/net/eno1/device/remove",
     ],
 )
 def test_what_changes_the_network(line: str) -> None:
@@ -118,6 +151,16 @@ def test_what_changes_the_network(line: str) -> None:
         "nmcli connection show",
         "nft add table inet blackstart",
         "docker network disconnect web box",
+        "ip a s",
+        "ip l sh eno1",
+        "ip r g 192.0.2.1",
+        "bridge v s",
+        "nmcli d s",
+        "service networking status",
+        "service cron stop",
+        "systemctl disable networking",
+        "modprobe -r usb_storage",
+        "cat /sys/class/net/eno1/carrier",
     ],
 )
 def test_what_does_not(line: str) -> None:
