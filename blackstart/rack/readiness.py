@@ -20,6 +20,7 @@ from blackstart.invocation import command_line
 from blackstart.rack import client, record, ssh
 from blackstart.rack.doors import doors
 from blackstart.rack.errors import MachineError
+from blackstart.rack.failed_units import FailedUnits
 from blackstart.rack.home import Home
 from blackstart.rack.phases import Say
 from blackstart.rack.topology import Guest, Machine, Topology
@@ -156,6 +157,8 @@ WHY_S = 60.0
 WHY_MOST_S = 180.0
 """Without a new answer for this long, the machines are asked for the reason, and again after it;
 slow computers get more time, up to the second."""
+FAILED_S = 25.0
+"""Without a new answer for this long, the machines of silent guests are asked for failed units."""
 NAMED = 3
 LACKING_CHARACTERS = 100
 CLOCK_LIMIT_S = 60.0
@@ -176,9 +179,9 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
 
     Raises `MachineError` that names who is missing, and why, when a machine makes no progress, when
     a guest is off and nothing will start it, when there was no new answer for 15 min (times
-    ``slowness``), and at once for a kernel panic.
+    ``slowness``), and at once for a kernel panic or a failed unit that a restart does not fix.
     """
-    watch = _Watch(home, topology, slowness)
+    watch, failed = _Watch(home, topology, slowness), FailedUnits(home, topology, say)
     waiting = list(doors(topology))
     count = len(waiting)
     while waiting:
@@ -186,6 +189,7 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
         opened = client.call("GET", f"/doors?{query}", timeout=slowness * client.SHORT_S)["open"]
         waiting = [name for name in waiting if name not in opened]
         watch.saw(waiting)
+        watch.restart_failed(waiting, failed)
         watch.ask_why(waiting)
         if waiting:
             answering = f"{count - len(waiting)} of {count} answer"
@@ -200,7 +204,7 @@ def wait(home: Home, topology: Topology, slowness: float, say: Say) -> None:
         first, lacking = next(iter(missing.items()))
         lacking = lacking[:LACKING_CHARACTERS]
         say(f"all {count} answer, waiting for {first} ({lacking}){watch.estimate()}")
-        if watch.is_over():
+        if not failed.restart(missing) and watch.is_over():
             raise watch.unready(missing)
         time.sleep(POLL_S)
         left = [machine for machine in topology.machines if machine.name in missing]
@@ -259,6 +263,8 @@ class _Watch:
     _asked_at: float = 0.0
     _off: frozenset[str] = frozenset()
     _lost: bool = False
+    _polled_at: float = 0.0
+    _restarted: bool = False
 
     def saw(self, lacking: Collection[str] | Mapping[str, str]) -> None:
         """Record what is still missing; raises `MachineError` for a panic."""
@@ -273,13 +279,31 @@ class _Watch:
             if log.exists() and "Kernel panic" in log.read_text("utf-8", errors="replace"):
                 raise MachineError(f"{machine.name}: its kernel panicked", f"read the end of {log}")
 
+    def restart_failed(self, silent: Collection[str], failed: FailedUnits) -> None:
+        """Restart failed units on the machines of silent guests, once every machine answers."""
+        machines = self.topology.machines
+        if not silent or any(machine.name in silent for machine in machines):
+            return
+        if time.monotonic() - max(self._news_at, self._polled_at) < FAILED_S:
+            return
+        asked = [
+            machine
+            for machine in machines
+            if machine.role == "nas"
+            or any(guest.name in silent for guest in self.topology.guests_of(machine.name))
+        ]
+        self._restarted |= failed.restart(_say_so(self.home, asked, ASK_S))
+        self._polled_at = time.monotonic()
+
     def ask_why(self, silent: Sequence[str]) -> None:
         """Ask the machines for the reason, if there was nothing new for a while.
 
         A guest that is off both times, while every machine answers, will not come any more.
         """
         since = time.monotonic() - max(self._news_at, self._asked_at)
-        if not silent or since < min(self.slowness * WHY_S, WHY_MOST_S):
+        # A guest whose storage was missing at its turn stays off, and needs no long wait.
+        patience_s = FAILED_S if self._restarted else min(self.slowness * WHY_S, WHY_MOST_S)
+        if not silent or since < patience_s:
             return
         self._reasons = self._ask(silent)
         self._asked_at = time.monotonic()

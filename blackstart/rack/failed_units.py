@@ -1,0 +1,88 @@
+"""Restarts the failed units of a rack's machine, or ends the start with their journal.
+
+systemd leaves a failed unit failed, so waiting cannot help. An NFS mount fails at boot when a busy
+computer makes the NAS late.
+"""
+
+from __future__ import annotations
+
+import subprocess
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from blackstart.invocation import command_line
+from blackstart.rack import ssh
+from blackstart.rack.errors import MachineError
+from blackstart.rack.home import Home
+from blackstart.rack.phases import Say
+from blackstart.rack.topology import Machine, Topology
+
+DEGRADED = "degraded:"
+"""Begins a machine's status once its boot has ended with failed units, which follow."""
+BOOTING = ("initializing:", "starting:")
+ROUNDS = 2
+"""How often the units of one machine are restarted; one that fails again is broken."""
+START_S, PAUSE_S, TIMEOUT_S = 30, 3, 90
+"""For each of two attempts, between them, and in all. Not scaled: nothing else is waited for."""
+RESTART = """
+units=$(systemctl --failed --plain --no-legend | cut -d' ' -f1)
+[ -n "$units" ] || exit 0
+start() {{ systemctl reset-failed -- $units; timeout {start_s} systemctl start -- $units; }}
+if {retry}; then
+    start && exit 0
+    sleep {pause_s}
+    start && exit 0
+fi
+for unit in $units; do
+    systemctl --quiet is-active -- "$unit" && continue
+    echo "$unit:"
+    journalctl --boot --quiet --output=cat --lines=8 --unit="$unit" | sed 's/^/  /'
+done
+exit 1
+"""
+
+
+@dataclass
+class FailedUnits:
+    """Restarts failed units, a limited number of times for each machine."""
+
+    home: Home
+    topology: Topology
+    say: Say
+    _rounds: Counter[str] = field(default_factory=Counter)
+
+    def restart(self, statuses: Mapping[str, str]) -> bool:
+        """Restart the units of each degraded machine, and return whether there was one.
+
+        ``statuses`` has what each machine that is not ready reports. The NAS goes first, and
+        nothing is restarted while it boots. Raises `MachineError` if a unit does not start.
+        """
+        machines = sorted(self.topology.machines, key=lambda it: it.role != "nas")
+        if any(
+            it.role == "nas" and statuses.get(it.name, "").startswith(BOOTING) for it in machines
+        ):
+            return False
+        degraded = [it for it in machines if statuses.get(it.name, "").startswith(DEGRADED)]
+        for machine in degraded:
+            self._restart(machine, statuses[machine.name].removeprefix(DEGRADED).strip())
+        return bool(degraded)
+
+    def _restart(self, machine: Machine, units: str) -> None:
+        self.say(f"restarting {units} on {machine.name}")
+        self._rounds[machine.name] += 1
+        retry = "true" if self._rounds[machine.name] <= ROUNDS else "false"
+        script = RESTART.format(start_s=START_S, pause_s=PAUSE_S, retry=retry)
+        try:
+            done = ssh.run(self.home, machine.address, script, timeout=TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            journal = f"no answer within {TIMEOUT_S} s"
+        else:
+            if done.returncode == 0:
+                return
+            journal = done.stdout or done.stderr
+        lines = "".join(f"\n  {line}" for line in journal.splitlines())
+        raise MachineError(
+            f"{machine.name}: {units} failed, and a restart did not help{lines}",
+            command_line(f"rack ssh {machine.name} -- journalctl -b -p warning"),
+        )

@@ -1,0 +1,32 @@
+"""A rack with a failed NFS mount becomes ready, or its start ends with the cause."""
+
+from __future__ import annotations
+
+import pytest
+
+from blackstart.rack import readiness, record
+from blackstart.rack.errors import MachineError
+from blackstart.rack.topology import TOPOLOGIES
+from tests.rack.command import on
+
+UNIT = "mnt-nas-backups.mount"
+DROP_IN = f"/run/systemd/system/{UNIT}.d"
+BREAK = f"""
+systemctl stop {UNIT} && mkdir -p {DROP_IN} &&
+printf '[Mount]\\nType=nosuchfs\\n' >{DROP_IN}/broken.conf && systemctl daemon-reload &&
+! systemctl start {UNIT}
+"""
+REMOVE_CAUSE = f"rm -r {DROP_IN} && systemctl daemon-reload && systemctl is-failed {UNIT}"
+
+
+@pytest.mark.usefixtures("pristine_again", "inside")
+def test_a_failed_mount_is_reported_or_restarted() -> None:
+    entry = record.read()
+    assert entry is not None
+    waiting = (entry.files(), TOPOLOGIES[entry.topology], entry.slowness, print)
+    on("pve1", BREAK)
+    with pytest.raises(MachineError, match=rf"(?s)pve1: {UNIT} failed.*nosuchfs"):
+        readiness.wait(*waiting)
+    assert on("pve1", REMOVE_CAUSE) == "failed"
+    readiness.wait(*waiting)
+    assert on("pve1", f"systemctl is-active {UNIT}") == "active"
