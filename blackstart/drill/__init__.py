@@ -128,8 +128,8 @@ class Drill:
                 run.wait(lambda: answer(over), seconds)
 
     def note(self, text: str, /, **data: object) -> None:
-        """Write a line into the drill's log, and with ``data`` (plain values) into its journal;
-        only within the block of ``fault``."""
+        """Write a line into the drill's log and journal, with plain values as keywords:
+        ``drill.note("queue drained", jobs=3)``; only within the block of ``fault``."""
         with self._remembered():
             run = self._running("note", "")
             if run is not None:

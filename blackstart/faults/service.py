@@ -33,6 +33,12 @@ LIBVIRT = ("virtqemud.service", "libvirtd.service")
 """Names of one service in different products and releases, the newest first. From MAAS 3 on a snap
 has one unit for all of MAAS, its DHCP and DNS parts included (``snap.maas.pebble``)."""
 
+UNIT_TYPES = frozenset(
+    {"service", "socket", "timer", "mount", "scope"}
+    | {"target", "path", "device", "swap", "slice", "automount"}
+)
+"""The suffixes of systemd.unit(5)."""
+
 BITE_S = paced(90.0)
 """A stop may take as long as ``DefaultTimeoutStopSec`` (systemd-system.conf(5))."""
 
@@ -102,14 +108,28 @@ def invocation(site: Site, host: str, unit: str) -> str:
 
 
 def named(units: tuple[str, ...]) -> tuple[str, ...]:
-    """The same units. Raises ``ScenarioError`` for none, and for what is not the name of one."""
+    """Return the full names of the units: as for systemctl(1), ``.service`` is the default.
+
+    Raises ``ScenarioError`` if there is none, or for an invalid name.
+    """
     if not units:
         raise scenario_error("name at least one unit, such as docker.service")
     wrong = next((unit for unit in units if type(unit) is not str), None)
     if wrong is not None:
         said = f"{wrong!r}: a unit is text, as docker.service"
         raise scenario_error(f"{said}; write a * before several, as in *DOCKER")
-    return units
+    return tuple(map(_full_name, units))
+
+
+def _full_name(unit: str) -> str:
+    name = unit if unit.rpartition(".")[2] in UNIT_TYPES and "." in unit else f"{unit}.service"
+    try:
+        return _UNIT.validate_python(name)
+    except ValidationError:
+        raise scenario_error(
+            f"{unit!r} is not the name of a service, socket, timer, mount or scope; "
+            "write it as docker.service"
+        ) from None
 
 
 def restart_service(host: str, *units: str) -> ServiceRestart:

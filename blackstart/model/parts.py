@@ -79,8 +79,26 @@ def hostname(text: str) -> str:
 
 def _path(text: str) -> str:
     if not _PATH.fullmatch(text):
-        raise ValueError(f"{text!r} is not an absolute path; write it as /mnt/nas, without spaces")
+        raise ValueError(f"{text!r} {_path_problem(text)}")
     return text
+
+
+def _path_problem(text: str) -> str:
+    """Name the reason why a path is refused, and the remedy."""
+    if not text.startswith("/"):
+        return "is not an absolute path; write it as /mnt/nas, without spaces"
+    if odd := re.search(r"[^A-Za-z0-9._/-]", text):
+        what = "a space" if odd[0] == " " else repr(odd[0])
+        allowed = "letters, digits, dots, hyphens and underscores"
+        return f"contains {what}, which is not supported here; use a path of {allowed}"
+    if not text.strip("/"):
+        return "is the root directory, which is not supported here; name a directory below it"
+    if text.endswith("/") or "//" in text:
+        plain = "".join(f"/{part}" for part in text.split("/") if part)
+        return f"has a trailing or double slash; write it as {plain}"
+    return (
+        "has a part that begins with a dot, hyphen or underscore; begin it with a letter or digit"
+    )
 
 
 def _fqdn(text: str) -> str:

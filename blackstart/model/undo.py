@@ -23,9 +23,12 @@ Unit = Annotated[
 OwnUnit = Annotated[str, Field(pattern=r"^blackstart-[a-z0-9-]{1,60}\.service$")]
 OwnTable = Annotated[str, Field(pattern=r"^blackstart_[a-z0-9_]{1,40}$")]
 HostName = Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9-]{0,62}$")]
-ServiceName = Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$")]
+SERVICE_NAME = r"^[A-Za-z0-9._][A-Za-z0-9._-]{0,254}$"
+"""What Compose accepts, without a leading hyphen, which a command would take for an option."""
+ServiceName = Annotated[str, Field(pattern=SERVICE_NAME)]
 ProjectName = Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9_-]{0,100}$")]
-ComposePath = Annotated[str, Field(pattern=r"^/[^\x00-\x1f\x7f]{0,400}$")]
+COMPOSE_PATH = r"^/[^\x00-\x1f\x7f]{0,400}$"
+ComposePath = Annotated[str, Field(pattern=COMPOSE_PATH)]
 COMPOSE = "label=com.docker.compose"
 """Prefix of the labels that Compose sets on its containers; for ``--filter`` of docker-ps(1)."""
 START_BOUND_S = 2400

@@ -99,14 +99,16 @@ def _plain(text: str) -> str:
 def _signed(function: Callable[..., object], name: str) -> str:
     """A function as it is called."""
     shown: list[str] = []
-    for item in inspect.signature(function).parameters.values():
-        if item.name == "self":
-            continue
+    parameters = [it for it in inspect.signature(function).parameters.values() if it.name != "self"]
+    positional_only = [it.name for it in parameters if it.kind is it.POSITIONAL_ONLY]
+    for item in parameters:
         if item.kind is item.KEYWORD_ONLY and not any(text.startswith("*") for text in shown):
             shown.append("*")
-        star = "*" if item.kind is item.VAR_POSITIONAL else ""
+        star = {item.VAR_POSITIONAL: "*", item.VAR_KEYWORD: "**"}.get(item.kind, "")
         default = "" if item.default is item.empty else f"={item.default!r}"
         shown.append(f"{star}{item.name}{default}")
+        if [item.name] == positional_only[-1:]:
+            shown.append("/")
     return f"`{name}({_plain(', '.join(shown))})`"
 
 
