@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import UsageError
+from blackstart.plugin.outcome import IN_WORDS
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
@@ -97,6 +98,15 @@ class Simulated:
         for item in items:
             if item.get_closest_marker("check") is not None:
                 item.add_marker(pytest.mark.skip(reason=NO_CHECK))
+
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        """List what the simulation assumed beyond the inventory, if a drill ran."""
+        from blackstart.simulation.assumptions import assumptions
+
+        outcomes = ("passed", "failed", IN_WORDS)
+        if any(terminalreporter.stats.get(outcome) for outcome in outcomes):
+            for text in assumptions(self.world):
+                terminalreporter.write_line(f"{'assumed':<9} {text}")
 
     @pytest.hookimpl(trylast=True)
     def pytest_unconfigure(self, config: pytest.Config) -> None:

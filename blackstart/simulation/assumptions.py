@@ -1,0 +1,22 @@
+"""Lists what a simulated site has although its inventory does not say so."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from blackstart.simulation.world import World
+
+
+def assumptions(world: World) -> Iterator[str]:
+    """Yield each assumption that decides a guard or verdict, with the key that overrides it."""
+    inventory, lies = world.inventory, world.lies
+    votes = sum(world.votes_by_node().values())
+    if votes and lies.votes is None and world.votes > votes:
+        yield (
+            f"a quorum device beside the {votes} votes of the nodes; "
+            f"if there is none, write `votes: {votes}` in --world FILE"
+        )
+    if inventory.guests and not lies.not_onboot:
+        yield "every guest starts with its node; if not, write `not_onboot:` in --world FILE"
+    if inventory.supplies and not lies.restore_policy:
+        yield "every node starts when power returns; if not, use `restore_policy:` in --world FILE"
