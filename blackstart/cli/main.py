@@ -11,6 +11,7 @@ from typing import Any
 
 import click
 
+from blackstart.drivers.terminal import filter_streams
 from blackstart.errors import BlackstartError, Unproven, UsageError, not_installed
 
 COMMANDS: Mapping[str, tuple[str, str]] = {
@@ -149,6 +150,7 @@ def blackstart() -> None:
 def main() -> None:
     """Run a command, and exit with the code of its error."""
     _escape_what_cannot_be_shown()
+    filter_streams()
     try:
         blackstart()
     except BlackstartError as error:

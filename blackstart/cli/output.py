@@ -15,8 +15,8 @@ from types import TracebackType
 from typing import Self, TextIO
 
 import click
-from rich.console import Console
 
+from blackstart.drivers.terminal.console import Console
 from blackstart.errors import UsageError
 
 STDOUT = Path("-")

@@ -17,17 +17,18 @@ from typing import Any
 
 import click
 from click.core import ParameterSource
-from rich.console import Console
 from rich.text import Text
 
 from blackstart.cli import monitoring
 from blackstart.cli.keeping import kept
 from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.cli.output import console, free_name, new_file, put, write_new
+from blackstart.cli.progress import last_step, showing_progress
 from blackstart.cli.verify_hosts import RECORDS, Named, read_named
 from blackstart.cli.verify_upgrade import CLAIMS, Upgrading
+from blackstart.drivers.terminal.console import Console
 from blackstart.errors import Unproven, UsageError
-from blackstart.invocation import command_line, program
+from blackstart.invocation import command_line, program, pytest_command
 from blackstart.model.act import ACTS, UPGRADE, Act, parse_act
 from blackstart.model.applicability import declared
 from blackstart.model.expectation import Expectation
@@ -50,6 +51,7 @@ from blackstart.reports import verify as told
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.safety.private import private_directory, write_private
 from blackstart.shipped import PACKAGE, as_typed
+from blackstart.signals import child_environment
 
 CHECKS = (Path("checks"), PACKAGE / "checks")
 """An owner's checks in the current directory, beside which those of this package run."""
@@ -57,6 +59,10 @@ BOUND_S = paced(600.0)
 """Longer than any snapshot: every question in it has its own bound."""
 BEFORE, AFTER = "before", "after"
 NOT_BY_WORKERS = "the workers of --engine do not read the state of hosts"
+INCOMPLETE = (
+    "the checks said nothing, because pytest did not run all of them. If it deselected some, "
+    "remove -k, -m and --deselect from PYTEST_ADDOPTS and from addopts. Its output ends with:"
+)
 NAMED = 2
 """Copies that are named; the others are counted."""
 _KEPT_FROM_BEGINNING = re.compile(
@@ -356,9 +362,13 @@ def _checked(  # noqa: PLR0913 - a keyword each
     """
     with tempfile.TemporaryDirectory() as scratch:
         file, states, due = (Path(scratch, f"{it}.json") for it in ("findings", "states", "due"))
-        words = ["pytest", str(checks), *site.words(Path(scratch)), "--findings", str(file)]
+        words = [str(checks), *site.words(Path(scratch)), "--findings", str(file)]
         # A line for each: pytest's longer forms take time with the square of the findings.
-        words += ["-q", "-p", "no:cacheprovider", "--no-header", "--tb=line", "--together"]
+        words += ["-q", "--no-header", "--tb=line", "--color=no", "--together"]
+        # An empty cache keeps --lf and --ff valid, and without effect.
+        words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
+        if own_checks(checks) is None:  # the user's settings are for other tests
+            words += ["-o", "addopts=", "-o", "python_files=test_*.py"]
         words += ["--engine", engine] if engine is not None else []
         words += [f"--drills={drills}", "--keep-forecast"] if site.named is None else []
         words.append(f"--shipped={'none' if only_own else 'checks'}")
@@ -378,22 +388,12 @@ def _checked(  # noqa: PLR0913 - a keyword each
             words += ["-p", "blackstart.plugin.forecast", f"--forecast-of={ahead}"]
             words += [f"--forecast={forecast}", *([f"--drills={drills}"] if site.named else [])]
         bound_s *= times_as_long(site.inventory)
-        try:
-            done = subprocess.run(
-                [sys.executable, "-m", *words],
-                stdin=subprocess.DEVNULL,
-                capture_output=True,
-                text=True,
-                timeout=bound_s,
-                check=False,
-            )
-        except subprocess.TimeoutExpired:
-            raise Unproven(f"the checks did not end within {bound_s:.0f} s") from None
+        done = _run_pytest(words, Path(scratch, "progress"), bound_s)
         if done.returncode == UsageError.exit_code:
             said = _broken(done.stdout) or _mistake(done.stdout)
             raise UsageError(said or done.stderr.strip() or done.stdout.strip())
         if not file.exists():
-            raise Unproven(f"the checks said nothing: {(done.stdout + done.stderr)[-2000:]}")
+            raise Unproven(f"{INCOMPLETE}\n{(done.stdout + done.stderr)[-2000:].strip()}")
         hosts = {}
         if states.exists():
             hosts = READINGS.validate_json(states.read_bytes())
@@ -403,6 +403,28 @@ def _checked(  # noqa: PLR0913 - a keyword each
         lines = json.loads(due.read_bytes()) if due.exists() else {}
         expected = None if ahead is None else _expected(forecast)
         return _Read(FINDINGS.validate_json(file.read_bytes()), hosts, lines, expected)
+
+
+def _run_pytest(
+    arguments: Iterable[str], progress: Path, timeout_s: float
+) -> subprocess.CompletedProcess[str]:
+    """Run pytest and show its progress. Raises ``Unproven`` after the timeout."""
+    plugin = ("-p", "blackstart.plugin.verify", f"--progress-file={progress}")
+    try:
+        with showing_progress(progress):
+            return subprocess.run(
+                pytest_command(*arguments, *plugin),
+                env=child_environment(),
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                errors="replace",
+                timeout=timeout_s,
+                check=False,
+            )
+    except subprocess.TimeoutExpired:
+        step = last_step(progress)
+        raise Unproven(f"the checks did not end within {timeout_s:.0f} s, while {step}") from None
 
 
 def _expected(file: Path) -> Expectation:

@@ -10,6 +10,7 @@ where they are used, here and in the modules that this one imports.
 from __future__ import annotations
 
 import gc
+import os
 import sys
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -20,9 +21,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from blackstart.drivers.terminal import filter_streams
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.invocation import command_line, started_with
 from blackstart.model.cause import Cause
+from blackstart.model.printable import printable
 from blackstart.pace import SLOWNESS, paced
 from blackstart.plugin.looking import (
     boot_graph,
@@ -93,6 +96,8 @@ UNASKED = pytest.StashKey[bool]()
 SIMULATED = pytest.StashKey[Simulated]()
 """Only of a run with ``--simulated``."""
 DRILLS = "reports/drills"
+PYTEST_SEQUENCES = r"\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\|^\r"
+"""What pytest itself sends to a terminal: colours, a tab's progress, and a redrawn line."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -196,10 +201,16 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
     given = early_config.known_args_namespace
     if given.together:
         gc.set_threshold(YOUNG)
+    if given.inventory is not None:
+        forced = given.color == "yes" or any(map(os.environ.get, ("FORCE_COLOR", "PY_COLORS")))
+        styled = forced or sys.stdout.isatty()
+        early_config.add_cleanup(filter_streams(PYTEST_SEQUENCES) if styled else filter_streams())
     try:
         early_config.stash[WAIVED] = _waived(given.waive)
         check_options(given)
         if given.inventory is not None:
+            # At module level pytest would take it for a hook.
+            from blackstart.invocation import pytest_command
             from blackstart.locate import location_of
             from blackstart.location import HERE
             from blackstart.model.pacing import at_pace
@@ -218,11 +229,11 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
             early_config.stash[UNASKED] = given.plan and not location.is_up
             if not early_config.stash[UNASKED]:
                 words = [str(word) for word in early_config.invocation_params.args]
-                location.enter([sys.executable, "-m", "pytest", *words])
+                location.enter(pytest_command(*words))
                 if inventory.rack is not None and not given.simulated:
                     early_config.stash[INVENTORY] = at_pace(inventory, SLOWNESS)
     except BlackstartError as error:
-        sys.stderr.write(f"{error}\n")
+        sys.stderr.write(printable(f"{error}\n"))
         sys.exit(error.exit_code)
     yield
 
@@ -252,9 +263,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
         config.pluginmanager.register(Own(config), "blackstart-own")
     if file or inventory is not None:
+        from blackstart.plugin.accounting import Accounting
         from blackstart.plugin.checks import Findings
 
-        collected = Findings(inventory, Path(file) if file else None)
+        accounting = Accounting(config)
+        config.pluginmanager.register(accounting, "blackstart-accounting")
+        collected = Findings(inventory, Path(file) if file else None, accounting)
         config.pluginmanager.register(collected, "blackstart-findings")
     if config.getoption("together"):
         config.pluginmanager.register(AllTargets(), "blackstart-together")
@@ -449,9 +463,8 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
 
 def _observers(config: pytest.Config, clock: Clock) -> Together:
     """Live terminal output, files, Allure, and the summary, in this order."""
-    from rich.console import Console
-
     from blackstart.drill.observers import Progress, Together, Uncaptured
+    from blackstart.drivers.terminal.console import Console
     from blackstart.plugin.unblocked import Unblocked
     from blackstart.reports.drill.allure_live import AllureObserver
     from blackstart.reports.drill.files import EvidenceFiles
@@ -463,7 +476,7 @@ def _observers(config: pytest.Config, clock: Clock) -> Together:
     def show(line: str) -> None:
         with capture.global_and_fixture_disabled():
             reporter.ensure_newline()
-            reporter.write_line(line)
+            reporter.write_line(printable(line))
             reporter.flush()  # so that a log shows it immediately, too
 
     write = Unblocked(show)

@@ -11,14 +11,15 @@ from typing import Any
 
 import pytest
 
-from blackstart.errors import BlackstartError, Found
+from blackstart.errors import BlackstartError, Found, Unproven
 from blackstart.model.act import REBOOT, Act
 from blackstart.model.applicability import reasons_of, seen_by_clients
 from blackstart.model.finding import FINDINGS, Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
+from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
+from blackstart.plugin.accounting import SUPPRESSED, Accounting, is_shipped, verified_endings
 from blackstart.plugin.targets import TARGETS
-from blackstart.plugin.together import endings
 from blackstart.redaction import mask
 from blackstart.shipped import module_of
 
@@ -34,10 +35,14 @@ class Findings:
     listed at the end, so that it is neither a failure nor forgotten.
     """
 
-    def __init__(self, inventory: Inventory | None, file: Path | None) -> None:
+    def __init__(
+        self, inventory: Inventory | None, file: Path | None, accounting: Accounting
+    ) -> None:
         self.found: list[Finding] = []
         self._inventory = inventory
         self._file = file
+        self._accounting = accounting
+        self._suppressed: list[Finding] = []
         self._chosen = 0
         self._ended = 0
         self._accepted: list[str] = []
@@ -62,9 +67,10 @@ class Findings:
         if not ended or self._inventory is None or item.get_closest_marker("check") is None:
             return report
         error = call.excinfo.value if call.excinfo else None
+        endings = verified_endings(item, error) if is_shipped(item) else [(None, error)]
         found = [
             finding_of(item, raised, self._inventory.site, self._names, target)
-            for target, raised in endings(item, error)
+            for target, raised in endings
         ]
         self.found += found
         self._ended += 1
@@ -99,18 +105,36 @@ class Findings:
         return None if leave is None else f"accepted until {leave.until}: {leave.reason}"
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        """One line for each accepted finding."""
+        """List the accepted findings, and count the shipped checks that did not run."""
+        if self._suppressed:
+            count = len({finding.check for finding in self._suppressed})
+            terminalreporter.write_line(f"UNPROVEN: {SUPPRESSED.problem} ({count} of them)")
         if self._accepted:
             terminalreporter.section("accepted by the owner")
             for text in self._accepted:
-                terminalreporter.write_line(text)
+                terminalreporter.write_line(printable(text))
 
-    def pytest_sessionfinish(self) -> None:
-        """Write the findings, completely or not at all: some of the checks prove nothing."""
-        if self._file is not None and self._ended == self._chosen:
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        """Add the shipped checks that did not run, and write the findings.
+
+        An interrupted run, or one with deselected checks, writes none: a part proves nothing.
+        """
+        if self._ended != self._chosen or _is_distributed(session.config):
+            return
+        if self._inventory is not None and not session.config.getoption("collectonly"):
+            self.found += [*self._accounting.missing(self.found, self._inventory.site)]
+        self._suppressed = [finding for finding in self.found if finding.because == SUPPRESSED]
+        if self._suppressed and session.exitstatus == pytest.ExitCode.OK:
+            session.exitstatus = Unproven.exit_code
+        if self._file is not None:
             part = self._file.with_name(self._file.name + ".part")
             part.write_bytes(FINDINGS.dump_json(tuple(self.found), indent=1) + b"\n")
             part.replace(self._file)
+
+
+def _is_distributed(config: pytest.Config) -> bool:
+    """Return whether pytest-xdist spreads the run, so that no process sees all of it."""
+    return hasattr(config, "workerinput") or config.pluginmanager.hasplugin("dsession")
 
 
 def _checks_among(items: Sequence[pytest.Item]) -> int:
@@ -150,6 +174,8 @@ def finding_of(
         "touches": elsewhere,
         "own": None if module_of(item.path) else item.nodeid.partition("::")[0],
     }
+    if isinstance(error, Unproven) and error.because == SUPPRESSED:  # concerns every act
+        said |= {"severity": Severity.CRITICAL, "harms": (), "touches": (site,)}
     if error is None:
         return Finding(verdict=Verdict.PASS, **said)
     if isinstance(error, pytest.skip.Exception):

@@ -18,6 +18,7 @@ from blackstart.graph.growing import boot_inputs
 from blackstart.model.act import parse_act
 from blackstart.model.expectation import Expectation
 from blackstart.model.forecast import Occasion
+from blackstart.plugin.verify import report_step
 from blackstart.redaction import mask
 from blackstart.reports.drill.earlier import past_drills
 
@@ -45,6 +46,7 @@ def _expectation(request: pytest.FixtureRequest) -> Expectation:
     inventory, facts = fixture("inventory"), fixture("facts")
     given = boot_inputs(inventory, facts, fixture("host_boots"), fixture("readiness").proxmox)
     occasion = Occasion.of(parse_act(config.getoption("forecast_of"), inventory))
+    report_step(config, "reading past boots for the forecast")
     # With workers, this machine may not reach the site.
     boots = {} if config.getoption("engine") else read_boots(fixture("site"), facts, occasion)
     drills = config.invocation_params.dir / str(config.getoption("drills"))

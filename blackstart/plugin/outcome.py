@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Generator
 from dataclasses import dataclass
@@ -9,10 +10,12 @@ from dataclasses import dataclass
 import pytest
 
 from blackstart.errors import BlackstartError, Refusal, Unproven, UsageError
+from blackstart.model.printable import printable
 from blackstart.redaction import redact
 
 IN_WORDS = "in_words"
 """The attribute of a failed report whose reason blackstart prints itself."""
+COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 
 @dataclass(eq=False)
@@ -43,8 +46,15 @@ class Outcomes:
         self.passed += report.passed and report.when == "call"
         self.skipped += report.skipped
         report.sections = [(name, redact(text)) for name, text in report.sections]
+        on_site = item.config.getoption("inventory") is not None
+        if on_site:
+            report.sections = [(name, printable(text)) for name, text in report.sections]
+        if on_site and isinstance(report.longrepr, tuple):
+            report.longrepr = (*report.longrepr[:2], printable(report.longrepr[2]))
         if report.failed:
             shown = redact(str(error) if ours else report.longreprtext)
+            if on_site and printable(message := f"{error}") != message:
+                shown = printable(COLOUR.sub("", shown))  # pytest may have highlighted it
             if shown != report.longreprtext:  # people need the reason, not the trace
                 report.longrepr = shown
             setattr(report, IN_WORDS, _is_printed(report, error))

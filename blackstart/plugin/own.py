@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -15,6 +15,8 @@ from blackstart.shipped import PACKAGE, TESTS, beside, module_of
 WITH: Mapping[str, tuple[str, ...]] = {"none": (), "checks": ("checks",), "all": TESTS}
 """The values of ``--shipped``: beside which of an owner's directories blackstart's own run."""
 
+PREFIX = "test_"
+"""Begins the names of the shipped files and functions, whatever pytest's settings say."""
 PLACED = pytest.mark.check(placed=True)
 
 
@@ -27,12 +29,20 @@ class Shipped(pytest.Module):
     def _getobj(self) -> ModuleType:
         return import_module(str(module_of(self.path)))
 
+    def funcnamefilter(self, name: str) -> bool:
+        """Ignore ``python_functions``, which describes the user's tests."""
+        return name.startswith(PREFIX)
+
+    def classnamefilter(self, name: str) -> bool:  # noqa: ARG002 - pytest's
+        """Ignore ``python_classes``: no shipped test is in a class."""
+        return False
+
 
 class Own:
     """Registered where there is a site."""
 
     def __init__(self, config: pytest.Config) -> None:
-        self._added = _added(config)
+        self._added = added_directories(config, config.getoption("shipped"), config.args)
         self._twice: dict[str, list[str]] = {}
 
     def pytest_report_header(self) -> list[str]:
@@ -54,7 +64,7 @@ class Own:
         report = yield
         if isinstance(collector, pytest.Session) and report.passed:
             for ours in self._added:
-                for file in sorted(ours.glob("test_*.py")):
+                for file in sorted(ours.glob(f"{PREFIX}*.py")):
                     nodeid = f"{PACKAGE.name}/{ours.name}/{file.name}"
                     report.result.append(Shipped.from_parent(collector, path=file, nodeid=nodeid))
         return report
@@ -111,10 +121,12 @@ class Own:
         ]
 
 
-def _added(config: pytest.Config) -> tuple[Path, ...]:
-    """The shipped directories that run beside those of the owner's that were named."""
-    wanted = WITH[config.getoption("shipped")]
-    named = [config.invocation_params.dir / word for word in config.args]
+def added_directories(
+    config: pytest.Config, shipped: str, paths: Iterable[str]
+) -> tuple[Path, ...]:
+    """Return the shipped directories that ``--shipped`` adds to the user's ``paths``."""
+    wanted = WITH[shipped]
+    named = [config.invocation_params.dir / path for path in paths]
     directories = [path.resolve() if path.name == ".." else path for path in named if path.is_dir()]
     found = dict.fromkeys(beside(path) for path in directories if path.name in wanted)
     return tuple(

@@ -12,6 +12,7 @@ import pytest
 
 from blackstart.collect.system_states import read_hosts
 from blackstart.model.way_back import READINGS
+from blackstart.plugin.verify import report_step
 from blackstart.safety.private import write_private
 
 
@@ -24,4 +25,5 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def _states(request: pytest.FixtureRequest) -> Iterator[None]:
     site = request.getfixturevalue("site")
     yield
+    report_step(request.config, "reading the state of each host")
     write_private(Path(request.config.getoption("states")), READINGS.dump_json(read_hosts(site)))

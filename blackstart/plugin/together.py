@@ -8,8 +8,9 @@ hook, an unknown plugin or an option such as ``-k`` works on single items.
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 import pytest
 
@@ -34,6 +35,8 @@ YOUNG = 50_000
 
 Ending = tuple[str | None, BaseException | None]
 """A target, and what its check raised. Without a target it is the item's own."""
+EXPECTED_TARGETS = pytest.StashKey[dict[str, Sequence[str]]]()
+"""The targets of each shipped check, by the name of its function."""
 _ALLOWED = pytest.StashKey[bool]()
 _ENDINGS = pytest.StashKey[list[Ending]]()
 
@@ -48,6 +51,8 @@ class _Targets:
 
 def parameters(metafunc: pytest.Metafunc, fixture: str, names: Sequence[str]) -> Sequence[object]:
     """The parameters of a check for these targets: one for each, or one for all."""
+    if module_of(metafunc.definition.path) is not None:
+        metafunc.config.stash.setdefault(EXPECTED_TARGETS, {})[metafunc.definition.name] = names
     if len(names) < 2 or not _may_join(metafunc, fixture):
         return names
     return [pytest.param(_Targets(fixture, tuple(names)), id="all")]
@@ -94,40 +99,50 @@ def _targets_of(item: pytest.Item) -> _Targets | None:
     return next((it for it in given if isinstance(it, _Targets)), None)
 
 
-def endings(item: pytest.Item, error: BaseException | None) -> Iterator[Ending]:
-    """How the check ended for each target of an item that ended with ``error``."""
+def arguments(function: Callable[..., Any]) -> tuple[str, ...]:
+    """Return the names of a function's positional parameters."""
+    return function.__code__.co_varnames[: function.__code__.co_argcount]
+
+
+def call_check(item: pytest.Function) -> None:
+    """Call a shipped check for each target of its item, and record the results for ``endings``.
+
+    Raises the error that decides the exit code.
+    """
+    function = getattr(item.module, item.originalname)
+    given = {name: item.funcargs[name] for name in arguments(function)}
     targets = _targets_of(item)
-    if targets is None:
-        yield None, error
-        return
+    calls: Mapping[str | None, Mapping[str, object]] = (
+        {name: given | {targets.fixture: name} for name in targets.names}
+        if targets is not None
+        else {None: given}
+    )
+    ended = item.stash[_ENDINGS] = []
+    for name, values in calls.items():
+        try:
+            function(**values)
+        except (Exception, pytest.skip.Exception) as error:
+            ended.append((name, error))
+        else:
+            ended.append((name, None))
+    if wrong := [error for _, error in ended if isinstance(error, Exception)]:
+        raise min(wrong, key=lambda it: it.exit_code if isinstance(it, BlackstartError) else 1)
+    if targets is None and (skip := ended[0][1]) is not None:
+        raise skip
+
+
+def endings(item: pytest.Item, error: BaseException) -> Iterator[Ending]:
+    """Yield what ``call_check`` recorded, and ``error`` for each target that it did not reach."""
+    targets = _targets_of(item)
+    names = (None,) if targets is None else targets.names
     ended = item.stash.get(_ENDINGS, [])
     yield from ended
-    yield from ((name, error) for name in targets.names[len(ended) :])
+    yield from ((name, error) for name in names[len(ended) :])
     ended.clear()  # their tracebacks keep much alive
 
 
 class AllTargets:
     """Registered with ``--together``."""
-
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> bool | None:
-        """Ask the check about each target. Raises the error that decides the exit code."""
-        targets = _targets_of(pyfuncitem)
-        if targets is None:
-            return None
-        code = pyfuncitem.function.__code__
-        given = {name: pyfuncitem.funcargs[name] for name in code.co_varnames[: code.co_argcount]}
-        ended = pyfuncitem.stash[_ENDINGS] = []
-        for name in targets.names:
-            try:
-                pyfuncitem.function(**given | {targets.fixture: name})
-            except (Exception, pytest.skip.Exception) as error:
-                ended.append((name, error))
-            else:
-                ended.append((name, None))
-        if wrong := [error for _, error in ended if isinstance(error, Exception)]:
-            raise min(wrong, key=lambda it: it.exit_code if isinstance(it, BlackstartError) else 1)
-        return True
 
     def pytest_unconfigure(self) -> None:
         """The process ends: neither pytest nor Python needs to look for garbage any more."""

@@ -22,6 +22,7 @@ from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
 from blackstart.model.expectation import Expectation
 from blackstart.model.finding import Decision, Finding
+from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
 from blackstart.reports import forecast
 
@@ -260,11 +261,8 @@ def rows(text: str) -> int:
 
 def _lines(told: Report, room: LineLimits, details: Sequence[forecast.Line]) -> Iterator[Line]:
     decision = told.decision
-    yield (
-        decision.word.upper(),
-        _cut(_headline(decision, "" if told.hosts else told.site, after=told.after), room),
-        _STYLES[decision.verdict],
-    )
+    headline = _cut(_headline(decision, "" if told.hosts else told.site, after=told.after), room)
+    yield decision.word.upper(), headline + _meaning_of_go(told), _STYLES[decision.verdict]
     if told.own_checks is not None:
         text = (
             f"those of {told.own_checks} alone, and none of blackstart's own, so this is never a go"
@@ -300,8 +298,17 @@ def _lines(told: Report, room: LineLimits, details: Sequence[forecast.Line]) -> 
     yield "next", _next(told), ""
 
 
+def _meaning_of_go(told: Report) -> str:
+    """Return the end of a GO line, which limits the verdict to what was done."""
+    if told.decision.verdict is not Verdict.PASS:
+        return ""
+    besides = " besides the accepted findings" * bool(told.decision.accepted)
+    return f"; no known cause of failure was found{besides}, and nothing was booted"
+
+
 def _cut(text: str, room: LineLimits) -> str:
-    """The text within its rows; an ellipsis stands for the rest."""
+    """Return the text as one line that fits its rows; an ellipsis replaces the rest."""
+    text = printable(text).replace("\r\n", " ").replace("\n", " ")
     if room.rows is None or rows(text) <= room.rows:
         return text
     width = room.rows * WIDTH - LABEL_WIDTH - 1

@@ -72,4 +72,5 @@ def test_an_owners_hook_still_sees_each_target(pytester: pytest.Pytester, site: 
     pytester.syspathinsert()
     items, _, found = ran(pytester, site, "--together", "-p", "repairs")
     assert items == len(found)
-    assert {it.target for it in found if it.not_applicable == "being repaired"} == {"pve2"}
+    skipped = {(it.target, it.verdict) for it in found if "being repaired" in it.problem}
+    assert skipped == {("pve2", "unproven")}

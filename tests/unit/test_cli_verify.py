@@ -17,6 +17,7 @@ from unittest.mock import patch
 
 import pytest
 
+from blackstart.cli import progress
 from blackstart.cli.main import main
 from blackstart.cli.verify import CHECKS, _beside, _mistake, checks_directory, own_checks
 from blackstart.errors import UsageError
@@ -92,7 +93,8 @@ class Home:
         )
 
     def verify(self, *words: str) -> subprocess.CompletedProcess[str]:
-        return self.run("verify", "--inventory", "lab.yaml", *words)
+        with patch.object(progress, "LINE_S", inner.BOUND_S):  # none, however slow this machine is
+            return self.run("verify", "--inventory", "lab.yaml", *words)
 
     def document(self, *words: str) -> dict[str, Any]:
         self.verify("--json", "out.json", *words)
@@ -116,6 +118,7 @@ def test_a_healthy_site_is_go(home: Home) -> None:
     assert done.returncode == 0, done.stderr
     first, *rest = done.stdout.splitlines()
     assert first.startswith("GO        reboot:a1 on lab: 20 claims hold")
+    assert first.endswith("; no known cause of failure was found, and nothing was booted")
     assert any(line.startswith("down      for how long is not known") for line in rest)
 
 
@@ -146,6 +149,7 @@ def test_no_go_names_the_guest_its_evidence_and_its_fix(home: Home) -> None:
     done = home.verify("--before", "reboot:a1")
     assert done.returncode == 1
     assert done.stdout.startswith("NO-GO")
+    assert "no known cause" not in done.stdout
     assert "#1 guest_starts_with_its_node [box]: box would stay off" in done.stdout
     assert "fix: qm set 102 --onboot 1" in done.stdout
     elsewhere = home.verify("--before", "reboot:a2")
@@ -190,6 +194,7 @@ def test_an_accepted_ill_is_shown_with_its_end(home: Home) -> None:
     done = home.verify()
     assert done.returncode == 0
     assert "accepted  guest_starts_with_its_node [box] (until 2099-12-31: on loan)" in done.stdout
+    assert "no known cause of failure was found besides the accepted findings" in done.stdout
     document["accept"] = [{**entry, "until": "2020-12-31"}]
     home.site("not_onboot=frozenset({'box'})", json.dumps(document))
     late = home.verify()

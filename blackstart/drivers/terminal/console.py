@@ -1,0 +1,30 @@
+"""The rich console for all styled output."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import IO
+
+import rich.console
+from rich.segment import Segment
+
+from blackstart.drivers.terminal import unfiltered
+from blackstart.model.printable import printable
+
+
+class Console(rich.console.Console):
+    """Escapes control characters in text, and writes its own styles past the stream's filter."""
+
+    @property
+    def file(self) -> IO[str]:
+        """The unfiltered output stream."""
+        return unfiltered(super().file)
+
+    @file.setter
+    def file(self, new_file: IO[str]) -> None:
+        self._file = new_file
+
+    def _render_buffer(self, buffer: Iterable[Segment]) -> str:
+        return super()._render_buffer(
+            it if it.control else Segment(printable(it.text), it.style) for it in buffer
+        )

@@ -1,0 +1,132 @@
+"""Accounts for every shipped check, whatever pytest's settings, hooks and plugins do.
+
+The expected checks come from their modules, not from pytest's collection. One counts only if its
+function was called here, or if blackstart itself skipped it. Any other is unproven.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from importlib import import_module
+from inspect import isfunction
+from pathlib import Path
+from traceback import walk_tb
+from typing import Any
+
+import pytest
+
+from blackstart.errors import Unproven
+from blackstart.model.cause import Cause
+from blackstart.model.finding import Breaks, Finding, Severity
+from blackstart.model.verdict import Verdict
+from blackstart.plugin.own import PREFIX, added_directories
+from blackstart.plugin.targets import NOT_APPLICABLE
+from blackstart.plugin.together import EXPECTED_TARGETS, Ending, arguments, call_check, endings
+from blackstart.shipped import PACKAGE, module_of
+
+SHIPPED = PACKAGE / "checks"
+SUPPRESSED = Cause(
+    "pytest",
+    "a pytest setting, hook or plugin kept shipped checks from running",
+    "look in conftest.py, pytest's ini file, PYTEST_ADDOPTS and installed plugins, and limit "
+    "what skips or removes tests to your own checks",
+)
+_NO_TARGET = NOT_APPLICABLE.partition("{")[0]
+
+
+def is_shipped(item: pytest.Item) -> bool:
+    """Return whether the item is one of blackstart's checks."""
+    return (module_of(item.path) or "").startswith(f"{PACKAGE.name}.{SHIPPED.name}.")
+
+
+class Accounting:
+    """Calls the shipped checks, and finds those that are missing from a run."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self._config = config
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> bool | None:
+        """Call a shipped check, so that its result is recorded before any other hook sees it."""
+        if not is_shipped(pyfuncitem):
+            return None
+        call_check(pyfuncitem)
+        return True
+
+    def missing(self, found: Iterable[Finding], site: str) -> Iterator[Finding]:
+        """Yield an unproven finding for each expected check and target that has no finding."""
+        if not self._expects_all():
+            return
+        reported: dict[str, set[str]] = {}
+        for finding in found:
+            if finding.own is None:
+                reported.setdefault(finding.check, set()).add(finding.target)
+        targets = self._config.stash.get(EXPECTED_TARGETS, {})
+        due = self._config.known_args_namespace.due
+        for function in shipped_checks():
+            if "host_dues" in arguments(function) and not due:
+                continue
+            check = function.__name__.removeprefix(PREFIX)
+            seen = reported.get(check, set())
+            for target in targets.get(function.__name__) or ([] if seen else [site]):
+                if target not in seen:
+                    yield _not_run(check, target, site)
+
+    def _expects_all(self) -> bool:
+        """Return whether the command line asks for all shipped checks.
+
+        ``known_args_namespace`` has the options as they were before any conftest.py was loaded.
+        """
+        config, given = self._config, self._config.known_args_namespace
+        paths = given.file_or_dir or config.args
+        if SHIPPED in added_directories(config, given.shipped, paths):
+            return True
+        named = (Path(config.invocation_params.dir, path).resolve() for path in paths)
+        return given.findings is not None and SHIPPED.resolve() in named
+
+
+def shipped_checks() -> Iterator[Callable[..., Any]]:
+    """Yield the function of every shipped check."""
+    for file in sorted(SHIPPED.glob(f"{PREFIX}*.py")):
+        members = vars(import_module(str(module_of(file))))
+        yield from (
+            it for name, it in members.items() if name.startswith(PREFIX) and isfunction(it)
+        )
+
+
+def verified_endings(item: pytest.Item, error: BaseException | None) -> Iterator[Ending]:
+    """Yield the result for each target of a shipped check; unproven where it was suppressed."""
+    for target, raised in endings(item, error or _suppressed("it was not called")):
+        skipped = isinstance(raised, pytest.skip.Exception | pytest.xfail.Exception)
+        if skipped and raised is not None and not _is_our_skip(item, raised):
+            yield target, _suppressed(f"it was skipped ({str(raised) or 'no reason given'})")
+        else:
+            yield target, raised
+
+
+def _is_our_skip(item: pytest.Item, skip: BaseException) -> bool:
+    """Return whether blackstart skipped the item: in its code, or for lack of a target."""
+    modules = (frame.f_globals.get("__name__", "") for frame, _ in walk_tb(skip.__traceback__))
+    callers = [name for name in modules if name != "_pytest.outcomes"]
+    if callers and callers[-1].startswith(f"{PACKAGE.name}."):
+        return True
+    marks = item.callspec.marks if hasattr(item, "callspec") else ()
+    return any(str(mark.kwargs.get("reason")).startswith(_NO_TARGET) for mark in marks)
+
+
+def _suppressed(how: str) -> Unproven:
+    return Unproven(f"{SUPPRESSED.problem}: {how}", because=SUPPRESSED)
+
+
+def _not_run(check: str, target: str, site: str) -> Finding:
+    return Finding(
+        check=check,
+        target=target,
+        verdict=Verdict.UNPROVEN,
+        severity=Severity.CRITICAL,
+        breaks=Breaks.BOOT,
+        claim=f"{check.replace('_', ' ').capitalize()}.",
+        problem=str(_suppressed("it was not collected, or was removed")),
+        touches=(site,),
+        because=SUPPRESSED,
+    )
