@@ -7,11 +7,12 @@ not surface during a drill.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from blackstart import access
 from blackstart.collect.circumstances import HostCircumstances
 from blackstart.collect.host.boot import OF_POWER, HostBoots
 from blackstart.collect.leases import try_leases
@@ -26,6 +27,7 @@ from blackstart.drivers.base import (
     PowerControl,
     ProbeSession,
     Site,
+    Tunnel,
 )
 from blackstart.drivers.dhcp.client import DhcpLeases, DhcpOffers
 from blackstart.drivers.hypervisor import Wires
@@ -41,8 +43,6 @@ from blackstart.drivers.power import PreferredPower
 from blackstart.drivers.practice_ups import RackUps
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.redfish import Controller, RedfishPower
-from blackstart.drivers.ssh.connection import SshTarget
-from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsLook
 from blackstart.model.families import endpoint_parts
@@ -68,18 +68,24 @@ def connect(
 ) -> Iterator[Site]:
     """The site's drivers, disconnected at the end. No connection is opened yet.
 
+    The exception is a run on a terminal, where logins are tested for a sudo password prompt.
+
     ``rack_secrets`` is the directory that ``rack:`` references name; ``made_at`` as in ``Site``.
     The hosts in ``here`` are this machine, which is read without ssh.
     Raises ``UsageError`` for a reference that cannot be resolved.
     """
     references = _References(rack_secrets)
     clock, reachability = SystemClock(), Reachability()
-    names, certificates = DnsLookup(), TlsLook()
     with ExitStack() as stack:
-        targets = _ssh_targets(inventory, references, here)
-        over_network = SshRunner(targets, _closed(inventory), reachability)
-        stack.callback(over_network.close)
-        runner: CommandRunner = LocalRunner(here, over_network) if here else over_network
+        over_ssh = stack.enter_context(
+            access.ssh_runner(inventory, rack_secrets, here, reachability)
+        )
+        runner: CommandRunner = over_ssh
+        if here:
+            login = inventory.ssh_of(next(iter(here))) or SshAccess()
+            runner = LocalRunner(here, over_ssh, access.local_sudo(login))
+        tunnels = access.tunnels(inventory, over_ssh)
+        names, certificates = DnsLookup(tunnels=tunnels), TlsLook(tunnels=tunnels)
         hypervisors = connect_all(Wires(inventory, runner, clock, references, stack, reachability))
         guests, cluster = hypervisors.guests, hypervisors.cluster
         maas = _maas(inventory, references, stack)
@@ -113,7 +119,7 @@ def connect(
             names=names,
             certificates=certificates,
             facts=facts,
-            probes=lambda: _probes(inventory, references, clock, runner),
+            probes=lambda: _probes(inventory, references, clock, runner, tunnels),
             leases=partial(try_leases, inventory, DhcpLeases()),
             deadmen=DeadMen(runner),
             circumstances=HostCircumstances(runner),
@@ -138,15 +144,14 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
     """Drivers of everything declared, each by itself; otherwise as ``connect``."""
     references = _References(rack_secrets)
     with ExitStack() as stack:
-        runner = SshRunner(_ssh_targets(inventory, references), _closed(inventory))
-        stack.callback(runner.close)
+        runner = stack.enter_context(access.ssh_runner(inventory, rack_secrets))
         maas = _maas_api(inventory, references, stack)
         wires = Wires(inventory, runner, SystemClock(), references, stack)
         yield Contacts(
             inventory=inventory,
             runner=runner,
             power=_power(inventory, references, _endpoints(inventory, references)),
-            names=DnsLookup(),
+            names=DnsLookup(tunnels=access.tunnels(inventory, runner)),
             hypervisors={
                 name: question
                 for driver in DRIVERS.values()
@@ -154,6 +159,7 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
             },
             maas=maas,
             k3s=_k3s(inventory, references, stack),
+            privilege=partial(runner.privilege, timeout_s=access.SUDO_S),
         )
 
 
@@ -175,44 +181,9 @@ class _References:
         """A file that all users may read."""
         return resolve_path(reference, self._rack_secrets, private=False)
 
-    def known_hosts(self, reference: str) -> Path:
-        """A file of host keys. A missing one knows no host: each login says how to add its key."""
-        with suppress(RuntimeError, OSError):
-            path = Path(reference.removeprefix("file:")).expanduser()
-            if reference.startswith("file:") and not path.exists():
-                return path
-        return self.public(reference)
-
     def authority(self, reference: str | None) -> Path | None:
         """A CA file; ``None`` for the system's own store."""
         return self.public(reference) if reference else None
-
-
-def _ssh_targets(
-    inventory: Inventory, references: _References, here: Collection[str] = ()
-) -> Mapping[str, SshTarget]:
-    def target(name: str, address: object, access: SshAccess) -> SshTarget:
-        return SshTarget(
-            address=str(address),
-            port=access.port,
-            user=access.user,
-            key=references.private(access.key),
-            known_hosts=references.known_hosts(access.known_hosts),
-            names=(*filter(None, [access.host_key_alias]), name, f"{name}.{inventory.domain}"),
-        )
-
-    guests = {name: guest.address for name, guest in inventory.guests.items()}
-    nodes = {name: node.address for name, node in inventory.nodes.items()}
-    return {
-        name: target(name, address, access)
-        for name, address in {**guests, **nodes}.items()
-        if name not in here and (access := inventory.ssh_of(name)) is not None
-    }
-
-
-def _closed(inventory: Inventory) -> frozenset[str]:
-    """Nodes without a login."""
-    return frozenset(name for name in inventory.nodes if inventory.ssh_of(name) is None)
 
 
 def _greetings(inventory: Inventory, runner: CommandRunner) -> dict[str, Callable[[], object]]:
@@ -261,12 +232,12 @@ def _maas(inventory: Inventory, references: _References, closing: ExitStack) -> 
 
 
 def _maas_api(inventory: Inventory, references: _References, closing: ExitStack) -> MaasApi | None:
-    access = inventory.maas
-    if access is None:
+    declared = inventory.maas
+    if declared is None:
         return None
-    key = parse_key(references.text(access.key))
-    ca = references.authority(access.ca)
-    api = MaasApi(access.url, key=key, ca=ca, fingerprint=access.fingerprint)
+    key = parse_key(references.text(declared.key))
+    ca = references.authority(declared.ca)
+    api = MaasApi(declared.url, key=key, ca=ca, fingerprint=declared.fingerprint)
     closing.callback(api.close)
     return api
 
@@ -313,10 +284,14 @@ def _controllers(inventory: Inventory, references: _References) -> Mapping[str, 
 
 
 def _probes(
-    inventory: Inventory, references: _References, clock: Clock, runner: CommandRunner
+    inventory: Inventory,
+    references: _References,
+    clock: Clock,
+    runner: CommandRunner,
+    tunnels: Mapping[str, Tunnel],
 ) -> ProbeSession:
     from blackstart.probes.plan import probes_for
     from blackstart.probes.runner import ProbeRunner
 
-    probes = probes_for(inventory, references.public, runner)
+    probes = probes_for(inventory, references.public, runner, tunnels)
     return ProbeRunner(probes, clock, inventory.probing.rate_hz)

@@ -24,6 +24,8 @@ os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PAT
 os.environ.pop("TOX_ENV_DIR", None)
 STATE = tempfile.mkdtemp(prefix="blackstart-state-")
 os.environ |= {"BLACKSTART_STATE": f"{STATE}/machine", "XDG_STATE_HOME": f"{STATE}/home"}
+# Scripts under test must not become root on the computer that runs the tests.
+os.environ["BLACKSTART_SUDO"] = "no"
 atexit.register(shutil.rmtree, STATE, ignore_errors=True)
 
 LONG = frozenset(

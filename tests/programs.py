@@ -21,6 +21,7 @@ import pytest
 
 # Program -> the Debian package that has it, and what else its launcher needs.
 PACKAGES = {
+    "bridge": "iproute2",
     "curl": "curl",
     "debugfs": "e2fsprogs",
     "ip": "iproute2",
@@ -30,6 +31,9 @@ PACKAGES = {
     "pgrep": "procps",
     "ping": "iputils-ping",
     "qemu-img": "qemu-utils",
+    "ssh": "openssh-client",
+    "ssh-add": "openssh-client",
+    "ssh-agent": "openssh-client",
     "ssh-keygen": "openssh-client",
     "sshd": "openssh-server libnss-wrapper",
     "tc": "iproute2",

@@ -11,7 +11,8 @@ from urllib.parse import urlsplit
 
 import click
 
-from blackstart.cli.discover_hosts import as_declared, asked, plain_access, read_hosts
+from blackstart.cli.discover_hosts import as_declared, asked, read_hosts
+from blackstart.cli.logins import plain_access
 from blackstart.cli.output import new_file, put, write_new
 from blackstart.discover.compare import Entries, compared, lacks
 from blackstart.discover.document import (
@@ -79,9 +80,10 @@ class _Server:
 @click.option("--host", "hosts", multiple=True, metavar="[USER@]HOST[:PORT]", help="Read over ssh.")
 @click.option("--libvirt", multiple=True, metavar="URL", help="qemu+ssh://root@192.0.2.21/system")
 @click.option("--ansible", multiple=True, metavar="FILE", help="The hosts of an Ansible inventory.")
-@click.option("--ssh-user", metavar="NAME", help="For hosts without a user of their own: root.")
+@click.option("--ssh-user", metavar="NAME", help="For hosts that name no user.")
 @click.option("--ssh-key", metavar="FILE", help="For hosts without a key; else those of the agent.")
 @click.option("--known-hosts", metavar="FILE", help="Their keys: ~/.ssh/known_hosts.")
+@click.option("--sudo-password", metavar="REF", help="For sudo on hosts: env:NAME, file:/path.")
 @click.option("--compare", metavar="FILE", help="Show what this inventory lacks; write nothing.")
 @click.option("--merge", metavar="FILE", help="Show what this inventory lacks, and add it there.")
 @click.option("-o", "output", default=STDOUT, metavar="FILE", help="Write into this new file.")
@@ -99,7 +101,9 @@ def discover(
     --proxmox, --libvirt, --maas, --host and --ansible; one machine that several show is written
     once. From MAAS without Proxmox VE, its machines become the nodes.
 
-    A host is read by one short script over ssh. Its host key must be known already.
+    A host is read by one short script over ssh, with the settings of your ssh config, which are
+    written into the inventory. Its host key must be known already. A user other than root
+    uses sudo.
 
     \b
       export PVE_TOKEN='blackstart@pve!look=...'
@@ -120,7 +124,9 @@ def discover(
     file = new_file(output) if output != STDOUT else None
     maas = _server(given, "maas", "key", "maas-") if given["maas"] or given["key"] else None
     by_api = any(given[name] for name in ("proxmox", "token", "ca", "fingerprint"))
-    plain_login = plain_access(given["ssh_user"], given["ssh_key"], given["known_hosts"])
+    plain_login = plain_access(
+        given["ssh_user"], given["ssh_key"], given["known_hosts"], given["sudo_password"]
+    )
     wanted, left_out = asked(hosts, ansible, libvirt, plain_login)
     if maas is None and not by_api and not wanted and not left_out:
         sources = "--host, --ansible, --libvirt, --proxmox with --token, or --maas with --key"

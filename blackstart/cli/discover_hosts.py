@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
-import shlex
 import socket
 import time
 from collections.abc import Iterable, Mapping
@@ -12,6 +10,10 @@ from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
 
+import click
+
+from blackstart import access as logins
+from blackstart.cli.logins import file_reference, key_reference, local_user, login_for
 from blackstart.collect.here import look_here
 from blackstart.collect.host.survey import survey_host
 from blackstart.collect.name_round import PAUSE_S
@@ -24,8 +26,9 @@ from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.ssh import known_hosts
-from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
+from blackstart.drivers.ssh.connection import KeyRefused, LoginRefused, SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.drivers.sudo import Privilege
 from blackstart.errors import (
     BlackstartError,
     DriverError,
@@ -39,10 +42,10 @@ from blackstart.model.families import family
 from blackstart.model.host_survey import Domains, HostSurvey
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.observed import Observed, lost
+from blackstart.model.ssh_access import ssh_command
 from blackstart.pace import paced
 from blackstart.reading.ansible import MOST_HOSTS, read_ansible
 from blackstart.reading.inventory import parse
-from blackstart.secrets import resolve_path
 
 WORKERS = 64
 HOST_S = paced(40.0)
@@ -51,7 +54,6 @@ ALL_S = paced(60.0)
 RESOLVING_S = paced(10.0)
 NAMES_S = paced(20.0)
 MOST_NAMES = 50
-DEFAULT_KNOWN = SshAccess().known_hosts
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +61,7 @@ class Asked:
     """A host to read. ``host`` is its address or name, ``called`` what the owner calls it.
 
     ``libvirt``: its owner says that libvirt runs its guests, also where no socket shows it now.
-    ``own``: if it is this machine, it is read without ssh.
+    ``own``: if it is this machine, it is read without ssh. The rest is as in ``Login``.
     """
 
     called: str
@@ -67,15 +69,8 @@ class Asked:
     access: SshAccess
     libvirt: bool = False
     own: bool = False
-
-
-def plain_access(user: str | None, key: str | None, known: str | None) -> SshAccess:
-    """The access that the command line gives for all hosts. Raises ``UsageError``."""
-    return SshAccess(
-        user=user or SshAccess().user,
-        key=_key(key, "--ssh-key") if key else None,
-        known_hosts=_reference(known) if known else DEFAULT_KNOWN,
-    )
+    other_user: str | None = None
+    note: str = ""
 
 
 def asked(
@@ -91,15 +86,17 @@ def asked(
     ``hypervisors`` are URLs of libvirt; ``plain`` is for hosts that say nothing else. ``own``:
     this machine is read without ssh, where no other login is named.
     """
-    found: dict[tuple[str, int], Asked] = {}
+    found: dict[object, Asked] = {}
     left_out: list[str] = []
 
     def add(called: str, host: str, given: Mapping[str, object], *, libvirt: bool = False) -> None:
-        access = plain.model_copy(update={name: it for name, it in given.items() if it})
-        key = (host.lower(), access.port)
-        plainly = own and not given["port"] and given["user"] in ("", _me())
-        known = found.get(key, Asked(called, host, access, own=plainly))
-        found[key] = replace(known, libvirt=known.libvirt or libvirt)
+        login = login_for(host, plain, given)
+        way = (login.host.lower(), login.access.port, login.access.jump)
+        plainly = own and not login.redirected and not given["port"]
+        plainly = plainly and given["user"] in ("", local_user())
+        new = Asked(called, login.host, login.access, own=plainly)
+        known = found.get(way, replace(new, other_user=login.other_user, note=login.note))
+        found[way] = replace(known, libvirt=known.libvirt or libvirt)
 
     for text in hosts:
         who, host, port = ssh_entrance(text, "HOST" if own else "--host")
@@ -112,39 +109,16 @@ def asked(
             line = f"{file}:{item.line}"
             _, host, port = ssh_entrance(item.address, line)
             login: dict[str, object] = {"user": item.user, "port": item.port or port}
-            add(item.name, host, login | {"key": item.key and _key(item.key, line)})
+            add(item.name, host, login | {"key": item.key and key_reference(item.key, line)})
     for url in hypervisors:
         to = libvirt_entrance(url)
         login = {"user": to.user, "port": to.port}
-        login["key"] = to.key and _key(to.key, "--libvirt: keyfile")
-        login["known_hosts"] = to.known_hosts and _reference(to.known_hosts)
+        login["key"] = to.key and key_reference(to.key, "--libvirt: keyfile")
+        login["known_hosts"] = to.known_hosts and file_reference(to.known_hosts)
         add(to.host, to.host, login, libvirt=True)
     if len(found) > MOST_HOSTS:
         raise UsageError(f"{len(found)} hosts are too many at once; name at most {MOST_HOSTS}")
     return tuple(found.values()), tuple(left_out)
-
-
-def _me() -> str | None:
-    """The user of this process; in a container a user id may have no name."""
-    try:
-        return getpass.getuser()
-    except (KeyError, OSError):
-        return None
-
-
-def _reference(path: str) -> str:
-    """A file as the inventory refers to it."""
-    return f"file:{path if path.startswith('~/') else Path(path).absolute()}"
-
-
-def _key(path: str, option: str) -> str:
-    """The same for a private key. Raises ``UsageError`` where there is none."""
-    reference = _reference(path)
-    try:
-        resolve_path(reference, None)
-    except UsageError as error:
-        raise UsageError(f"{option}: {error}") from None
-    return reference
 
 
 def as_declared(text: str) -> Inventory:
@@ -170,9 +144,11 @@ def read_hosts(
     here: set[str] = set()
     gone = [*left_out]
     for item in wanted:
-        address = addresses[item.host]
+        address = addresses[item]
+        if isinstance(address, LoginRefused):
+            address = item.host  # the same refusal follows below, with its remedy
         if isinstance(address, DriverError):
-            gone.append(f"{item.called}: {address}")
+            gone.append(f"{item.called}: {address}{_note(item)}")
             continue
         # Two hosts may have one name in two sources: the key tells them apart.
         key = (
@@ -184,30 +160,28 @@ def read_hosts(
         outside = _seen_from_outside(address) if item.own else None
         here |= {key} if outside else set()
         targets[key] = _target(outside or address, item)
-    over_ssh = SshRunner(targets)
-    runner = LocalRunner(here, over_ssh)
-    try:
-        answers = gather(
-            {key: partial(survey_host, runner, key, timeout_s=HOST_S) for key in items},
-            workers=WORKERS,
-            timeout_s=ALL_S,
-        )
-        answers = {
-            key: _with_libvirt(it) if items[key].libvirt and isinstance(it, HostSurvey) else it
-            for key, it in answers.items()
-        }
-        domains = _domains(runner, answers)
-    finally:
-        over_ssh.close()
+    answers, domains = _surveyed(items, targets, here)
+    again = {
+        key: replace(item, access=item.access.model_copy(update={"user": item.other_user}))
+        for key, item in items.items()
+        if item.other_user and isinstance(answers[key], KeyRefused)
+    }
+    second = {key: _target(targets[key].address, item) for key, item in again.items()}
+    other_answers, other_domains = _surveyed(again, second, set())
+    for key, answer in other_answers.items():
+        if not isinstance(answer, KeyRefused):
+            items[key], targets[key], answers[key] = again[key], second[key], answer
+    domains = {**domains, **other_domains}
     found: list[HostFound] = []
     refused: list[str] = []
     files_only: dict[str, str] = {}
     for key, answer in answers.items():
         item, target = items[key], targets[key]
         if isinstance(answer, LoginRefused):
-            refused.append(f"{answer}{_remedy(item, target)}")
+            refused.append(f"{answer}{_remedy(item, target)}{_note(item)}")
         elif isinstance(answer, DriverError):
-            gone.append(str(answer) if str(answer).startswith(key) else f"{key}: {answer}")
+            why = str(answer) if str(answer).startswith(key) else f"{key}: {answer}"
+            gone.append(f"{why}{_note(item)}")
             if isinstance(answer, Rejected):
                 files_only[target.address] = item.called
         else:
@@ -220,6 +194,44 @@ def read_hosts(
     if not found and alone:
         raise Unproven(f"no host answers, so there is nothing to write: {'; '.join(gone)}")
     return _with_names(Hosts(tuple(found), tuple(gone), files_only))
+
+
+def _surveyed(
+    items: Mapping[str, Asked], targets: Mapping[str, SshTarget], here: set[str]
+) -> tuple[dict[str, HostSurvey | DriverError], Mapping[str, Domains]]:
+    """Read hosts and their guests. A host is read again if a sudo password is typed for it."""
+    over_ssh = SshRunner(targets)
+    local = logins.local_sudo(items[min(here)].access) if here else None
+    runner = LocalRunner(here, over_ssh, local)
+
+    def survey(keys: Iterable[str]) -> dict[str, HostSurvey | DriverError]:
+        calls = {key: partial(survey_host, runner, key, timeout_s=HOST_S) for key in keys}
+        return gather(calls, workers=WORKERS, timeout_s=ALL_S)
+
+    try:
+        answers = survey(items)
+        with_sudo = []
+        for key in (key for key, it in answers.items() if isinstance(it, HostSurvey)):
+            target = targets[key]
+            if key in here and local is not None:
+                user, privilege = local_user() or "this user", partial(runner.privilege, key)
+                with_sudo.append(logins.SudoLogin(logins.LOCAL, user, key, local, privilege))
+            elif key not in here and target.sudo is not None:
+                with_sudo.append(logins.sudo_login(over_ssh, key, target))
+        answers |= survey(logins.prompt_for_passwords(with_sudo))
+        for login in logins.having(Privilege.WRONG_PASSWORD, with_sudo):
+            click.echo(f"{login.host}: sudo rejected the password of {login.user}", err=True)
+        answers = {
+            key: _with_libvirt(it) if items[key].libvirt and isinstance(it, HostSurvey) else it
+            for key, it in answers.items()
+        }
+        return answers, _domains(runner, answers)
+    finally:
+        over_ssh.close()
+
+
+def _note(item: Asked) -> str:
+    return f" ({item.note})" if item.note else ""
 
 
 def _with_libvirt(seen: HostSurvey) -> HostSurvey:
@@ -248,12 +260,37 @@ def _domains(
     }
 
 
-def _resolved(wanted: Iterable[Asked]) -> Mapping[str, str | DriverError]:
-    """The address of each host, which an inventory needs; IPv6 where there is no IPv4 address."""
-    hosts = {item.host for item in wanted}
-    return gather(
-        {host: partial(_address, host) for host in hosts}, workers=WORKERS, timeout_s=RESOLVING_S
-    )
+def _resolved(wanted: Iterable[Asked]) -> Mapping[Asked, str | DriverError]:
+    """Return the address of each host, which an inventory needs; IPv4 is preferred."""
+    calls = {
+        item: partial(_address_behind_jump, item)
+        if item.access.jump
+        else partial(_address, item.host)
+        for item in wanted
+    }
+    behind_jump = any(item.access.jump for item in calls)
+    return gather(calls, workers=WORKERS, timeout_s=HOST_S if behind_jump else RESOLVING_S)
+
+
+def _address_behind_jump(item: Asked) -> str:
+    """Have the host report its own address: its name may be known to the jump host alone."""
+    if family(item.host) is not None or item.host == "localhost":
+        return _address(item.host)
+    refusal: DriverError = Unreachable(f"{item.host} does not report its address")
+    for user in filter(None, (item.access.user, item.other_user)):
+        runner = SshRunner({item.called: replace(_target(item.host, item), user=user, sudo=None)})
+        try:
+            said = runner.run(
+                item.called, 'echo "$SSH_CONNECTION"', timeout_s=HOST_S
+            ).stdout.split()
+        except KeyRefused as error:
+            refusal = error
+            continue
+        finally:
+            runner.close()
+        if len(said) >= 4 and family(said[-2]) is not None:
+            return _address(said[-2])
+    raise refusal
 
 
 def _address(host: str) -> str:
@@ -290,15 +327,7 @@ def _seen_from_outside(address: str) -> str | None:
 
 
 def _target(address: str, item: Asked) -> SshTarget:
-    access = item.access
-    return SshTarget(
-        address=address,
-        port=access.port,
-        user=access.user,
-        key=resolve_path(access.key, None) if access.key else None,
-        known_hosts=Path(access.known_hosts.removeprefix("file:")).expanduser(),
-        names=(item.host,),
-    )
+    return logins.ssh_target(item.access, address, (item.host,))
 
 
 def _with_alias(host: HostFound, target: SshTarget) -> HostFound:
@@ -311,19 +340,21 @@ def _with_alias(host: HostFound, target: SshTarget) -> HostFound:
 
 
 def _remedy(item: Asked, target: SshTarget) -> str:
-    """The command that shows an unknown host key and adds it, once a person has compared it."""
-    try:
-        known = known_hosts.read(target.known_hosts)
-    except OSError:
-        known = known_hosts.KnownHosts((), frozenset())
-    port = "" if target.port == 22 else f"-p {target.port} "
-    if target.keys_in(known):
+    """Return the command that shows the fingerprint of an unknown host key, and adds the key."""
+    if _has_host_key(target):
         return ""
-    file = ""
-    if item.access.known_hosts != DEFAULT_KNOWN:
-        file = f"-o UserKnownHostsFile={shlex.quote(str(target.known_hosts))} "
-    login = f"ssh {port}{file}{shlex.quote(f'{target.user}@{target.address}')} true"
-    return f"\n  shows its fingerprint, and adds the key once you have said yes: {login}"
+    shown = item.access.model_copy(update={"key": None, "more_keys": ()})
+    login = ssh_command(shown, target.address, "ssh")
+    return f"\n  shows its fingerprint, and adds the key once you have said yes: {login} true"
+
+
+def _has_host_key(target: SshTarget) -> bool:
+    """Whether known_hosts has a key for the host and for each of its jump hosts."""
+    try:
+        known = target.keys_in(known_hosts.read(target.known_hosts))
+    except OSError:
+        return False
+    return bool(known) and (target.jump is None or _has_host_key(target.jump))
 
 
 def _with_names(hosts: Hosts) -> Hosts:

@@ -14,7 +14,7 @@ import click
 
 from blackstart.cli import monitoring, telling
 from blackstart.cli.keeping import kept
-from blackstart.cli.options import INVENTORY
+from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.telling import DRILLS as REAL_DRILLS
 from blackstart.cli.telling import drills_in
 from blackstart.errors import BlackstartError, Refusal, UsageError
@@ -89,6 +89,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         from blackstart.plugin.simulated import WORLD_ALONE
 
         raise UsageError(WORLD_ALONE)
+    prompt_before_pytest(inventory)
     location = location_of(inventory)
     _simulated_before(location, inventory_file, extent, pytest_args)
     words = [f"--inventory={inventory_file}", f"--alluredir={RESULTS}", "--clean-alluredir"]

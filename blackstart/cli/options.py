@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
 from blackstart.invocation import DEFAULTS, started_with
 from blackstart.shipped import named
+
+if TYPE_CHECKING:
+    from blackstart.model.inventory import Inventory
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
@@ -64,3 +68,12 @@ JSON_AS_WELL = json_option("Write it as one JSON object into this file as well."
 JSON_PRINTED = click.option(
     "--json", "as_json", is_flag=True, help="Print it as JSON on standard output."
 )
+
+
+def prompt_before_pytest(inventory: Inventory) -> None:
+    """Prompt for sudo passwords now: the pytest process of a command has no terminal."""
+    if inventory.rack is None and os.isatty(0):
+        from blackstart.access import ssh_runner
+
+        with ssh_runner(inventory):
+            pass

@@ -17,7 +17,7 @@ import click
 from blackstart.checking import known
 from blackstart.checking_guests import votes_without
 from blackstart.cli.drill import drill
-from blackstart.cli.options import INVENTORY, json_option
+from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.cli.output import console, put
 from blackstart.cli.telling import DRILLS, journals_in
 from blackstart.collect.due_upgrade import upgrade_of
@@ -121,6 +121,7 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     if only_plan == (arm is not None):
         raise UsageError("give --plan to see what would be restored, or --arm SITE to do it")
     inventory = load(Path(inventory_file))
+    prompt_before_pytest(inventory)
     if upgrade:
         if lost is not None:
             raise UsageError("--upgrade and --lost ask different questions; give one of them")

@@ -21,7 +21,7 @@ from rich.text import Text
 
 from blackstart.cli import monitoring
 from blackstart.cli.keeping import kept
-from blackstart.cli.options import INVENTORY, drills_option, json_option
+from blackstart.cli.options import INVENTORY, drills_option, json_option, prompt_before_pytest
 from blackstart.cli.output import console, free_name, new_file, put, write_new
 from blackstart.cli.progress import last_step, showing_progress
 from blackstart.cli.verify_hosts import RECORDS, Named, read_named
@@ -93,6 +93,7 @@ _NOT_COLLECTED = re.compile(
 @click.option("--save", metavar="FILE", help="Write the inventory of these hosts: a new file.")
 @click.option("--ssh-key", metavar="FILE", help="For these hosts; else the keys of the agent.")
 @click.option("--known-hosts", metavar="FILE", help="Their host keys: ~/.ssh/known_hosts.")
+@click.option("--sudo-password", metavar="REF", help="For sudo on them: env:NAME, file:/path.")
 @click.option(
     "--only-own",
     is_flag=True,
@@ -258,7 +259,9 @@ def _site(
         alone = next((f"--{name.replace('_', '-')}" for name, it in given.items() if it), None)
         if alone is not None:
             raise UsageError(f"{alone} belongs to hosts; name one: {program()} verify root@HOST")
-        return _Site(load(Path(inventory_file)), inventory_file)
+        inventory = load(Path(inventory_file))
+        prompt_before_pytest(inventory)
+        return _Site(inventory, inventory_file)
     if _is_given("inventory_file"):
         what = f"give {' '.join(hosts)} or --inventory {inventory_file}, not both"
         raise UsageError(f"{what}: --before reboot:NAME asks about one host of an inventory")
@@ -266,7 +269,7 @@ def _site(
         raise UsageError("--engine reads the site of an inventory; name that with --inventory")
     save = given["save"]
     saved = new_file(save) if save is not None else None
-    named = read_named(hosts, given["ssh_key"], given["known_hosts"])
+    named = read_named(hosts, given["ssh_key"], given["known_hosts"], given["sudo_password"])
     if saved is not None:
         write_new(named.text, saved)
         away = "; use it on another computer: none can drill itself" if named.here else ""

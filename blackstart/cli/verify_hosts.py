@@ -27,6 +27,7 @@ RECORDS = VERIFIED / "hosts"
 FILES = (".yaml", ".yml", ".json", ".ini")
 DOCTOR = re.compile(r"doctor --inventory (?:'[^']*'|\S+)")
 """In a remedy it names the temporary inventory of these hosts, which is gone when one reads it."""
+OR_SUDO = "or let the user run sudo; --sudo-password env:NAME gives its password"
 SUDO_FINDS = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 """Where sudo looks for a program, whatever the user's own PATH (sudoers(5), secure_path)."""
 
@@ -66,19 +67,22 @@ class Named:
                 yield item.model_copy(update={"because": replace(item.because, fix=fix)})
 
 
-def read_named(hosts: Sequence[str], key: str | None, known: str | None) -> Named:
+def read_named(
+    hosts: Sequence[str], key: str | None, known: str | None, sudo_password: str | None = None
+) -> Named:
     """Read hosts, this machine without ssh.
 
     Raises ``UsageError`` for what is no host, ``Unproven`` with every refusal or when none answers.
     """
-    from blackstart.cli.discover_hosts import as_declared, asked, plain_access, read_hosts
+    from blackstart.cli.discover_hosts import as_declared, asked, read_hosts
+    from blackstart.cli.logins import plain_access
     from blackstart.discover.document import hosts_text
 
     for text in hosts:
         if "/" in text or text.endswith(FILES):
             what = f"{text} is a file and not a host"
             raise UsageError(f"{what}; write --inventory {shlex.quote(text)}")
-    wanted, _ = asked(hosts, (), (), plain_access(None, key, known), own=True)
+    wanted, _ = asked(hosts, (), (), plain_access(None, key, known, sudo_password), own=True)
     try:
         read = read_hosts(wanted, alone=False)
     except BlackstartError as error:  # a refusal says nothing about the next boot
@@ -89,7 +93,7 @@ def read_named(hosts: Sequence[str], key: str | None, known: str | None) -> Name
     inventory = as_declared(text)
     nodes = {str(node.address): name for name, node in inventory.nodes.items()}
     found = {nodes[host.address]: host for host in read.found if host.address in nodes}
-    options = {"--ssh-key": key, "--known-hosts": known}
+    options = {"--ssh-key": key, "--known-hosts": known, "--sudo-password": sudo_password}
     given = [word for name, value in options.items() if value for word in (name, value)]
     return Named(
         typed=shlex.join([*hosts, *given]),
@@ -146,7 +150,7 @@ def _as_root(host: HostFound, options: Sequence[str]) -> str:
     if not host.here:
         port = "" if host.access.port == 22 else f":{host.access.port}"
         place = f"root@{in_url(host.called) if port else host.called}{port}"
-        return f"{program()} verify {shlex.join([place, *options])}"
+        return f"{program()} verify {shlex.join([place, *options])}  # {OR_SUDO}"
     own = Path(sys.argv[0]).absolute()
     found = shutil.which("blackstart", path=SUDO_FINDS)
     words = [sys.executable, "-m", "blackstart"]

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
-from blackstart.collect import rescue
+from blackstart.collect import jump_hosts, rescue
 from blackstart.collect.here import look_here
 from blackstart.collect.host.state import look_at_mounts
 from blackstart.collect.upkeep import look_at_storage, look_for_work
@@ -96,6 +96,16 @@ class HostCircumstances:
             return lost(source, result.stderr.strip() or f"exit {result.exit_code}")
         return Observed(source=source, value=" ".join(words))
 
+    def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
+        """Return the address that each host sees our login come from."""
+        return _from_each(hosts, partial(jump_hosts.login_source, self.runner))
+
+    def carried(
+        self, hosts: Iterable[str], addresses: Sequence[str]
+    ) -> Mapping[str, Observed[tuple[str, ...]]]:
+        """Return, for each host, the addresses that belong to it or to a guest on it."""
+        return _from_each(hosts, lambda host: jump_hosts.carried(self.runner, host, addresses))
+
     def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
         """Files and commands with which a person can restore each host."""
         calls = {
@@ -107,6 +117,10 @@ class HostCircumstances:
 
 def _newest(directory: str) -> str:
     return _NEWEST.format(directory=shlex.quote(directory))
+
+
+def _from_each(hosts: Iterable[str], read: Callable[[str], T]) -> Mapping[str, Observed[T]]:
+    return _side_by_side({it: partial(observe, f"ssh {it}", partial(read, it)) for it in hosts})
 
 
 def _side_by_side(calls: Mapping[str, Callable[[], Observed[T]]]) -> Mapping[str, Observed[T]]:

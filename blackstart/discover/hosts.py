@@ -205,7 +205,7 @@ def ssh_hypervisors(seen: HostSurvey) -> list[Hypervisor]:
 
 def ssh_section(access: SshAccess) -> dict[str, Any]:
     """``ssh:`` of the inventory, without what is so anyway."""
-    return {"user": access.user, **access.model_dump(exclude_defaults=True)}
+    return {"user": access.user, **access.model_dump(mode="json", exclude_defaults=True)}
 
 
 def _access(host: HostFound, hosts: Hosts) -> dict[str, Any]:

@@ -20,10 +20,12 @@ from blackstart.drivers.maas import answers as maas_answers
 from blackstart.drivers.maas.api import MaasApi
 from blackstart.drivers.reach import Question, failed, reached, wrong
 from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.sudo import Privilege
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.closed import is_seen_by_clients, without_login
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.reach import Reach, State
+from blackstart.model.ssh_access import ssh_command
 from blackstart.pace import paced
 
 # --- Management controllers, name servers, and whether this machine can ask for DHCP.
@@ -107,6 +109,7 @@ def dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> tuple[
 
 LOGIN_S = paced(25.0)
 ROOT_SEES = "drills and some facts (arrays, pools, dhcpd.conf) need root"
+SET_PASSWORD = "; sudo needs a password: run this on a terminal, or set `sudo_password:` in `ssh:`"  # noqa: S105
 
 
 def declared(inventory: Inventory) -> tuple[str, ...]:
@@ -131,11 +134,18 @@ def look(contacts: Contacts, host: str) -> tuple[Reach, ...]:
         return (failed(thing, error, f"{fix}{_way_out(contacts.inventory, host)}"),)
     except DriverError as error:
         return (failed(thing, error, _way_out(contacts.inventory, host).removeprefix("  # or, ")),)
+    privilege = contacts.privilege(host) if contacts.privilege else Privilege.NONE
+    if privilege is Privilege.WRONG_PASSWORD:
+        fix = "correct the secret that `sudo_password:` refers to"
+        return (wrong(thing, f"{access.user} {privilege.value}", fix),)
     # A container has no kernel, so it has no kernel journal either.
     if not login.root and not login.journal and host in contacts.inventory.nodes:
         fix = f"usermod -aG systemd-journal {shlex.quote(access.user)}  # on {host}"
         return (wrong(thing, f"{access.user} may not read the kernel's journal", fix),)
-    whom = "root" if login.root else f"{access.user}, who is not root: {ROOT_SEES}"
+    whom = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
+    if not login.root:
+        why = SET_PASSWORD if privilege is Privilege.NEEDS_PASSWORD else ""
+        whom = f"{access.user}, who is not root: {ROOT_SEES}{why}"
     return (reached(thing, f"as {whom}"), *_hypervisor(contacts, host, access.user))
 
 
@@ -168,6 +178,8 @@ def _copy_id(inventory: Inventory, host: str, access: SshAccess) -> str:
     address = (inventory.nodes.get(host) or inventory.guests[host]).address
     scheme, _, path = (access.key or "").partition(":")
     key = ["-i", path] if scheme == "file" else []
+    if access.jump:
+        return ssh_command(access, str(address), "ssh-copy-id").replace(" -J ", " -o ProxyJump=", 1)
     port = ["-p", str(access.port)] if access.port != SshAccess().port else []
     return shlex.join(["ssh-copy-id", *key, *port, f"{access.user}@{address}"])
 

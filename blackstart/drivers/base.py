@@ -6,6 +6,7 @@ way to choose among drivers is os-faults' (``power_management.py``).
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
@@ -271,12 +272,23 @@ class Circumstances(Protocol):
     def ups(self, host: str, name: str) -> Observed[str]:
         """``ups.status`` of a power supply known to a host's NUT server, such as ``OL CHRG``."""
 
+    def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
+        """Return the address that each host sees our login come from."""
+
+    def carried(
+        self, hosts: Iterable[str], addresses: Sequence[str]
+    ) -> Mapping[str, Observed[tuple[str, ...]]]:
+        """Return, for each host, the addresses that belong to it or to a guest on it."""
+
     def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
         """Files and commands with which a person can restore a host, by host; no secrets.
 
         ``hosts`` maps each to the guests, by id, whose configurations to include.
         """
 
+
+Tunnel = Callable[[int, float], socket.socket]
+"""Connects to one address through a jump host, given a port and a timeout in seconds."""
 
 AddressKind = Literal["A", "AAAA"]
 """DNS record types of IPv4 and IPv6 addresses."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Mapping
 
 import dns.exception
 import dns.flags
@@ -13,7 +14,8 @@ import dns.rcode
 import dns.rdatatype
 import dns.reversename
 
-from blackstart.drivers.base import AddressKind
+from blackstart.drivers.base import AddressKind, Tunnel
+from blackstart.errors import DriverError
 from blackstart.model.facts import Observed
 from blackstart.model.families import canonical
 from blackstart.pace import paced
@@ -25,8 +27,18 @@ ATTEMPTS = 2
 class DnsLookup:
     """``NameLookup`` over UDP, and over TCP when the answer does not fit (RFC 7766)."""
 
-    def __init__(self, *, timeout_s: float = TIMEOUT_S, port: int = 53) -> None:
-        """``timeout_s`` bounds each of two attempts: a single lost datagram proves nothing."""
+    def __init__(
+        self,
+        *,
+        timeout_s: float = TIMEOUT_S,
+        port: int = 53,
+        tunnels: Mapping[str, Tunnel] | None = None,
+    ) -> None:
+        """``timeout_s`` limits each of two attempts: a single lost datagram proves nothing.
+
+        A server whose address is in ``tunnels`` is queried over TCP through its jump host.
+        """
+        self._tunnels = tunnels or {}
         self._timeout_s = timeout_s
         self._port = port
 
@@ -58,6 +70,11 @@ class DnsLookup:
         error = "timeout"
         while time.monotonic() < deadline:
             try:
+                if server in self._tunnels:
+                    left = deadline - time.monotonic()
+                    return _read(
+                        query_through(self._tunnels[server], query, self._port, left), kind, source
+                    )
                 response, _ = dns.query.udp_with_fallback(
                     query,
                     server,
@@ -68,11 +85,20 @@ class DnsLookup:
                 )
             except dns.exception.Timeout:
                 continue
-            except (dns.exception.DNSException, OSError, EOFError) as failure:
+            except (dns.exception.DNSException, OSError, EOFError, DriverError) as failure:
                 error = getattr(failure, "strerror", None) or str(failure)
                 break
             return _read(response, kind, source)
         return Observed(source=source, error=error)
+
+
+def query_through(
+    tunnel: Tunnel, query: dns.message.Message, port: int, timeout_s: float
+) -> dns.message.Message:
+    """Send a query over TCP through a jump host, which cannot forward UDP."""
+    with tunnel(port, timeout_s) as stream:
+        stream.setblocking(False)
+        return dns.query.tcp(query, "", timeout_s, sock=stream)
 
 
 def _read(

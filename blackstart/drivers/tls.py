@@ -10,13 +10,15 @@ from __future__ import annotations
 import contextlib
 import socket
 import ssl
+from collections.abc import Mapping
 from pathlib import Path
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
+from blackstart.drivers.base import Tunnel
 from blackstart.drivers.https import VERIFY_FAILED, for_private_cas, root_cause, trust_store
-from blackstart.errors import UsageError
+from blackstart.errors import DriverError, UsageError
 from blackstart.model.facts import CertificateFacts, Observed
 from blackstart.model.parts import with_colons
 from blackstart.pace import paced
@@ -28,9 +30,12 @@ OWN_CERTIFICATE = "/etc/pve/local/pve-ssl.pem, or pveproxy-ssl.pem where that is
 class TlsLook:
     """``CertificateLook`` over the standard library's TLS."""
 
-    def __init__(self, *, timeout_s: float = TIMEOUT_S) -> None:
+    def __init__(
+        self, *, timeout_s: float = TIMEOUT_S, tunnels: Mapping[str, Tunnel] | None = None
+    ) -> None:
         """``timeout_s`` bounds connecting and handshake separately, in each of two connections."""
         self._timeout_s = timeout_s
+        self._tunnels = tunnels or {}
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
         """Facts of the certificate at ``host:port``; ``verified`` covers the CA, the dates and
@@ -55,9 +60,17 @@ class TlsLook:
         except ValueError as error:
             return _nothing(source, f"the certificate cannot be read: {error}", verified)
 
+    def _connect(self, host: str, port: int) -> socket.socket:
+        if host not in self._tunnels:
+            return socket.create_connection((host, port), timeout=self._timeout_s)
+        try:
+            return self._tunnels[host](port, self._timeout_s)
+        except DriverError as error:
+            raise OSError(str(error)) from None
+
     def _fetch(self, host: str, port: int, context: ssl.SSLContext) -> x509.Certificate:
         with (
-            socket.create_connection((host, port), timeout=self._timeout_s) as plain,
+            self._connect(host, port) as plain,
             context.wrap_socket(plain, server_hostname=host) as wrapped,
         ):
             der = wrapped.getpeercert(binary_form=True)

@@ -7,7 +7,7 @@ The plan is data and is on disk before anything is touched, so that another proc
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Annotated, Any, ClassVar, Protocol, runtime_checkable
@@ -19,7 +19,8 @@ from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
 from blackstart.invocation import program
 from blackstart.model.deadman import DeadMan
-from blackstart.model.inventory import Inventory, SshAccess
+from blackstart.model.inventory import Inventory
+from blackstart.model.ssh_access import ssh_command
 from blackstart.model.steps import Undo
 
 
@@ -143,21 +144,11 @@ def by_hand(inventory: Inventory, host: str, command: str) -> str:
     address = node.address if node else inventory.guests[host].address
     if access is None:
         return f"{command}  # on the console of {host} ({address})"
-    return f"{shlex.join(['ssh', *_options(access), f'{access.user}@{address}'])} {words}"
-
-
-def _options(access: SshAccess) -> Iterator[str]:
-    """The options of ssh(1) for what a login does not leave to the defaults."""
-    usual = SshAccess()
-    if access.port != usual.port:
-        yield from ("-p", str(access.port))
-    if access.key is not None:
-        yield from ("-i", access.key.removeprefix("file:"))
-    if access.known_hosts != usual.known_hosts:
-        file = access.known_hosts.removeprefix("file:")
-        yield from ("-o", f'UserKnownHostsFile="{file}"')
-    if access.host_key_alias is not None:
-        yield from ("-o", f"HostKeyAlias={access.host_key_alias}")
+    if access.user != "root" and access.sudo:  # -t: sudo may prompt for a password
+        return (
+            f"{ssh_command(access, str(address), 'ssh', '-t')} {shlex.quote(f'sudo sh -c {words}')}"
+        )
+    return f"{ssh_command(access, str(address), 'ssh')} {words}"
 
 
 class Reverter(Protocol):

@@ -45,7 +45,11 @@ def offline(node: str) -> Cause:
 def only_root(host: str) -> Cause:
     """What a login without root's rights does not see."""
     problem = f"{host} shows some of it only to root"
-    return Cause(f"root on {host}", problem, "log in there as root: `ssh: {user: root}`")
+    fix = (
+        "let the user run sudo (a password goes into `sudo_password:` in `ssh:`), or "
+        "log in there as root: `ssh: {user: root}`"
+    )
+    return Cause(f"root on {host}", problem, fix)
 
 
 def not_booted(host: str, container: str = "") -> Cause:

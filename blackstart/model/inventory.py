@@ -42,6 +42,7 @@ from blackstart.model.parts import (
     hostname,
 )
 from blackstart.model.quantities import Budget, Duration, within
+from blackstart.model.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 - public here
 
 # --- Inventory parts: what assigns addresses, and the clusters that depend most on stable ones.
 
@@ -188,20 +189,6 @@ class Notify(Part):
 
 
 # --- The inventory: what the owner declares about a site.
-
-
-class SshAccess(Part):
-    """How hosts are reached by ssh. Host keys are verified against ``known_hosts``.
-
-    A host's key stands there under its address, its name, or the ``host_key_alias`` (ssh_config(5),
-    HostKeyAlias).
-    """
-
-    user: str = "root"
-    port: Port = 22
-    key: FileReference | None = None
-    known_hosts: FileReference = "file:~/.ssh/known_hosts"
-    host_key_alias: str | None = None
 
 
 def _kind_of_access(value: object) -> str:

@@ -109,3 +109,17 @@ def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
         for name, mount in mounts_asked(inventory).items()
     ]
     return tuple(found)
+
+
+def behind_jump_hosts(inventory: Inventory) -> dict[str, str]:
+    """Map each address behind a jump host to the host whose login uses that jump host.
+
+    A guest without a login is taken to be on the same side as its node.
+    """
+    found = {}
+    for name, declared in (inventory.guests | inventory.nodes).items():
+        guest = inventory.guests.get(name)
+        host = guest.node if guest is not None and not guest.ssh else name
+        if (access := inventory.ssh_of(host)) is not None and access.jump:
+            found[str(declared.address)] = host
+    return found

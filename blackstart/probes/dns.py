@@ -27,6 +27,9 @@ import dns.name
 import dns.rcode
 import dns.rdatatype
 
+from blackstart.drivers.base import Tunnel
+from blackstart.drivers.names import query_through
+from blackstart.errors import DriverError
 from blackstart.model.families import canonical, family
 from blackstart.model.samples import FROM_CACHE
 from blackstart.probes.base import Answer, down
@@ -53,6 +56,7 @@ class DnsProbe:
     port: int = 53
     kind: str = "dns"
     max_rate_hz: float | None = MAX_QUERIES_HZ
+    tunnel: Tunnel | None = None
     _turn: cycle[tuple[str, dns.rdatatype.RdataType]] = field(init=False)
     _uncached_at: float = field(default=-UNCACHED_EVERY_S, init=False)
     _cached: str = field(default="", init=False)
@@ -98,6 +102,13 @@ class DnsProbe:
         self, name: str, kind: dns.rdatatype.RdataType = dns.rdatatype.A
     ) -> dns.message.Message:
         query = dns.message.make_query(name, kind)
+        if self.tunnel is not None:
+            try:
+                return await asyncio.to_thread(
+                    query_through, self.tunnel, query, self.port, self.timeout_s
+                )
+            except (DriverError, EOFError) as error:
+                raise OSError(str(error) or "the connection was closed") from None
         return await dns.asyncquery.udp(query, self.server, port=self.port, backend=BACKEND)
 
     async def _forwards(self, name: str, deadline: float) -> str:

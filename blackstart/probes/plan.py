@@ -4,19 +4,24 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
+from types import MappingProxyType
+from urllib.parse import urlsplit
 
-from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.dhcp.client import Wire
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.subjects import mounts_asked, subject
-from blackstart.probes.base import Probe
+from blackstart.probes import jump
+from blackstart.probes.base import Answer, Probe
 from blackstart.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.probes.dns import MAX_QUERIES_HZ, DnsProbe
 from blackstart.probes.http import HttpProbe, trust
 from blackstart.probes.icmp import EchoSocket, IcmpProbe
+from blackstart.probes.jump import BlockingProbe
 from blackstart.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountProbe
 from blackstart.probes.tcp import TcpProbe
 
@@ -25,35 +30,50 @@ ResolvePath = Callable[[str], Path]
 
 
 def probes_for(
-    inventory: Inventory, resolve_path: ResolvePath, runner: CommandRunner
+    inventory: Inventory,
+    resolve_path: ResolvePath,
+    runner: CommandRunner,
+    tunnels: Mapping[str, Tunnel] = MappingProxyType({}),
 ) -> list[Probe]:
     """ICMP for nodes and guests, TCP and HTTP for services, DNS and DHCP for servers, mounts.
 
-    Guests declared as off are left out. ``runner`` tests mounts on their hosts. Raises
+    Guests declared as off are left out. ``runner`` tests mounts on their hosts. Addresses in
+    ``tunnels`` are probed through their jump hosts. Raises
     ``UsageError`` for a service on an ssh port and for an unreadable CA.
     """
     return [
-        *_icmp(inventory),
-        *_dns(inventory),
+        *_hosts(inventory, runner, tunnels),
+        *_dns(inventory, tunnels),
         *_dhcp(inventory),
-        *_services(inventory, resolve_path),
+        *_services(inventory, resolve_path, tunnels),
         *_mounts(inventory, runner),
     ]
 
 
-def _icmp(inventory: Inventory) -> Iterator[Probe]:
+def _hosts(
+    inventory: Inventory, runner: CommandRunner, tunnels: Mapping[str, Tunnel]
+) -> Iterator[Probe]:
     sockets = EchoSocket()
     timeout_s = inventory.probing.timeout
-    for name, node in inventory.nodes.items():
-        full_name = subject("node", name)
-        yield IcmpProbe(f"icmp {name}", full_name, str(node.address), timeout_s, sockets)
-    for name, guest in inventory.guests.items():
-        if guest.running:
-            full_name = subject("guest", name)
-            yield IcmpProbe(f"icmp {name}", full_name, str(guest.address), timeout_s, sockets)
+    hosts = [(subject("node", name), name, it.address) for name, it in inventory.nodes.items()]
+    guests = inventory.guests
+    hosts += [
+        (subject("guest", name), name, it.address) for name, it in guests.items() if it.running
+    ]
+    for full_name, name, address in hosts:
+        if str(address) not in tunnels:
+            yield IcmpProbe(f"icmp {name}", full_name, str(address), timeout_s, sockets)
+            continue
+        kind, request = "ssh", partial(jump.run_true, runner, name)
+        if inventory.ssh_of(name) is None:
+            node = guests[name].node
+            kind, request = "icmp", partial(jump.ping_from, runner, node, str(address), timeout_s)
+        yield BlockingProbe(
+            f"{kind} {name}", full_name, kind, request, timeout_s + jump.ROUND_TRIP_S
+        )
 
 
-def _dns(inventory: Inventory) -> Iterator[Probe]:
+def _dns(inventory: Inventory, tunnels: Mapping[str, Tunnel]) -> Iterator[Probe]:
     if inventory.dns is None or not inventory.dns.names:
         return
     names = {
@@ -70,6 +90,7 @@ def _dns(inventory: Inventory) -> Iterator[Probe]:
             names,
             inventory.probing.timeout,
             max_rate_hz=MAX_QUERIES_HZ / shared_by[server.address],
+            tunnel=tunnels.get(str(server.address)),
         )
 
 
@@ -87,19 +108,33 @@ def _dhcp(inventory: Inventory) -> Iterator[Probe]:
         )
 
 
-def _services(inventory: Inventory, resolve_path: ResolvePath) -> Iterator[Probe]:
+def _services(
+    inventory: Inventory, resolve_path: ResolvePath, tunnels: Mapping[str, Tunnel]
+) -> Iterator[Probe]:
     timeout_s = inventory.probing.timeout
     ssh_ports = _ssh_ports(inventory)
     for name, service in inventory.services.items():
         full_name = subject("service", name)
         if service.tcp is not None:
             host, port = endpoint_parts(service.tcp)
-            yield TcpProbe(f"tcp {name}", full_name, host, port, timeout_s, ssh_ports)
+            # Created in any case: it refuses the ports of sshd.
+            probe: Probe = TcpProbe(f"tcp {name}", full_name, host, port, timeout_s, ssh_ports)
+            if host in tunnels:
+                probe = _instead(probe, partial(jump.connect, tunnels[host], port, timeout_s))
+            yield probe
         if service.http is not None:
+            url, status = service.http, service.expect_status
             tls = trust(resolve_path(service.ca) if service.ca is not None else None)
-            yield HttpProbe(
-                f"http {name}", full_name, service.http, service.expect_status, timeout_s, tls
-            )
+            probe = HttpProbe(f"http {name}", full_name, url, status, timeout_s, tls)
+            if tunnel := tunnels.get(urlsplit(url).hostname or ""):
+                probe = _instead(probe, partial(jump.get, tunnel, url, status, tls, timeout_s))
+            yield probe
+
+
+def _instead(probe: Probe, request: Callable[[], Answer]) -> Probe:
+    """Return a probe of the same name and subject that sends ``request`` through a jump host."""
+    timeout_s = probe.timeout_s + jump.ROUND_TRIP_S
+    return BlockingProbe(probe.name, probe.subject, probe.kind, request, timeout_s)
 
 
 def _mounts(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe]:

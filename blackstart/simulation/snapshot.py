@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any, TypeVar
@@ -110,6 +110,8 @@ class SimulatedCircumstances:
     supply: Observed[str] = field(default_factory=lambda: seen("OL CHRG"))
     machine: Observed[Here] = field(default_factory=lambda: seen(HERE))
     notes: Mapping[str, Observed[str]] = field(default_factory=dict)
+    sources: Mapping[str, Observed[str]] = field(default_factory=dict)
+    carrying: Mapping[str, Observed[tuple[str, ...]]] = field(default_factory=dict)
 
     @classmethod
     def of(cls, inventory: Inventory) -> SimulatedCircumstances:
@@ -126,6 +128,16 @@ class SimulatedCircumstances:
 
     def here(self) -> Observed[Here]:
         return self.machine
+
+    def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
+        return {host: self.sources.get(host, seen("127.0.0.1")) for host in hosts}
+
+    def carried(
+        self,
+        hosts: Iterable[str],
+        addresses: Sequence[str],
+    ) -> Mapping[str, Observed[tuple[str, ...]]]:
+        return {host: self.carrying.get(host, seen(())) for host in hosts}
 
     def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
         return {host: self.at_work.get(host, seen(())) for host in hosts}

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.cli import discover_hosts
+from blackstart.cli.logins import plain_access
 from blackstart.cli.verify_hosts import read_named
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import Unreachable
@@ -86,7 +87,7 @@ def test_this_machine_is_known_to_others_by_the_address_near_its_gateway(
     own = Here(boot_id="", addresses=(bridge, lan), routes=routes, resolvers=(), mounts=())
     seen = Observed(source="/proc", value=own)
     monkeypatch.setattr(discover_hosts, "look_here", lambda: seen)
-    plain_login = discover_hosts.plain_access(None, None, None)
+    plain_login = plain_access(None, None, None)
     asked, _ = discover_hosts.asked(["localhost", f"{ME}@{lan}"], (), (), plain_login, own=True)
     read = discover_hosts.read_hosts(asked)
     assert [(host.address, host.here) for host in read.found] == [(str(lan), True)] * 2
@@ -94,7 +95,7 @@ def test_this_machine_is_known_to_others_by_the_address_near_its_gateway(
 
 @pytest.mark.parametrize("text", ["localhost:2222", "somebody@localhost"])
 def test_another_login_on_this_machine_goes_over_ssh(text: str) -> None:
-    plain_login = discover_hosts.plain_access(None, None, None)
+    plain_login = plain_access(None, None, None)
     (asked,), _ = discover_hosts.asked([text], (), (), plain_login, own=True)
     assert not asked.own
 

@@ -45,7 +45,9 @@ MAY_IMPORT: dict[str, set[str]] = {
     "discover": {"errors", "model", "shipped"},
     "twin": {"errors", "model", "drivers", "redaction", "safety"},
     "doctor": {"errors", "model", "drivers", "collect"},
+    "access": {"errors", "model", "secrets", "drivers", "redaction"},
     "wiring": {
+        "access",
         *{"errors", "model", "secrets", "drivers", "collect", "probes", "safety", "doctor"},
     },
     "simulation": {"errors", "model", "reading", "drivers", "faults", "safety", "power"},

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from fabric import Config, Connection
-from paramiko import Channel, PKey, RejectPolicy, SSHClient, SSHConfig, Transport
+from paramiko import PKey, RejectPolicy, SSHClient, SSHConfig, Transport
 from paramiko.ssh_exception import (
     AuthenticationException,
     BadHostKeyException,
@@ -60,7 +60,7 @@ class SshTarget:
     ``names``: ssh(1) stores the name that was typed, and no address beside it.
 
     ``SshRunner`` connects through ``jump`` and runs commands through ``sudo``. ``connect`` replaces
-    the TCP connection: it takes a timeout in seconds and returns a socket or a channel.
+    the TCP connection: it takes a timeout in seconds and returns a socket.
     """
 
     address: str
@@ -75,7 +75,7 @@ class SshTarget:
     agent: Path | None = None
     jump: SshTarget | None = None
     sudo: Sudo | None = None
-    connect: Callable[[float], socket.socket | Channel] | None = None
+    connect: Callable[[float], socket.socket] | None = None
 
     @property
     def place(self) -> str:
@@ -163,7 +163,7 @@ def _transport(sock: socket.socket, **settings: Any) -> Transport:
     return transport
 
 
-def _reach(target: SshTarget, timeout_s: float) -> socket.socket | Channel:
+def _reach(target: SshTarget, timeout_s: float) -> socket.socket:
     if target.connect is not None:
         return target.connect(timeout_s)
     return socket.create_connection((target.address, target.port), timeout_s)
@@ -201,7 +201,7 @@ def _notice_dead_peer(connection: Connection) -> None:
     connection.transport.set_keepalive(KEEPALIVE_S)
     raw = connection.transport.sock
     raw.settimeout(IDLE_S)
-    if isinstance(raw, socket.socket) and raw.family != socket.AF_UNIX:
+    if raw.family != socket.AF_UNIX:
         raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, PEER_SILENCE_S * 1000)
 
 

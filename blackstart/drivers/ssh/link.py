@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import socket
 import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import Future
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 
 from fabric import Connection
 from paramiko import Channel, ChannelException
@@ -15,6 +16,7 @@ from paramiko.ssh_exception import SSHException
 from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_fixed
 
 from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, dial
+from blackstart.drivers.ssh.tunnel import as_socket
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.pace import paced
 
@@ -70,7 +72,7 @@ class Link:
         finally:
             self._sessions.release()
 
-    def forward(self, address: str, port: int, timeout_s: float) -> Channel:
+    def forward(self, address: str, port: int, timeout_s: float) -> socket.socket:
         """Have this host open a TCP connection, as ``ssh -W`` does.
 
         Raises ``OSError`` if the destination is at fault, and ``DriverError`` if this host is.
@@ -94,7 +96,7 @@ class Link:
 
         threading.Thread(target=open_channel, daemon=True).start()
         try:
-            return opened.result(max(deadline - time.monotonic(), 0))
+            return as_socket(opened.result(max(deadline - time.monotonic(), 0)), timeout_s)
         except TimeoutError:
             # A late connection must not stay open: sshd penalises one that never logs in.
             opened.add_done_callback(_close_late)
@@ -164,4 +166,5 @@ class Link:
 
 def _close_late(opened: Future[Channel]) -> None:
     if opened.exception() is None:
-        opened.result().close()
+        with suppress(OSError, EOFError):
+            opened.result().close()

@@ -25,7 +25,6 @@ from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.ssh.connection import SshTarget, explain, silent
 from blackstart.drivers.ssh.exchange import exchange
 from blackstart.drivers.ssh.link import Link
-from blackstart.drivers.ssh.tunnel import as_socket
 from blackstart.drivers.sudo import STARTED, Privilege
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.model.closed import WITHOUT_SSH, closed
@@ -54,7 +53,7 @@ class SshRunner:
     def _new_link(self, host: str, target: SshTarget) -> Link:
         """Create a link. Hosts behind the same jump host share one connection to it."""
         jump = target.jump
-        if jump is None:
+        if jump is None or target.connect is not None:
             return Link(host, target)
         if jump not in self._jumps:
             self._jumps[jump] = self._new_link(f"jump host {jump.alias or jump.address}", jump)
@@ -77,6 +76,10 @@ class SshRunner:
         if link.target.sudo is None:
             return self._as_user(link, command, timeout_s, stdin)
         return link.target.sudo.run(partial(self._as_user, link), host, command, timeout_s, stdin)
+
+    def target(self, host: str) -> SshTarget:
+        """Return how a host is reached. Raises ``Unreachable`` for one without a login."""
+        return self._link(host).target
 
     def privilege(self, host: str, *, timeout_s: float) -> Privilege:
         """Return how the login on a host becomes root. Raises as ``run`` does."""
@@ -110,7 +113,7 @@ class SshRunner:
         """Open a TCP connection from the jump host of ``host``. Raises as ``Link.forward`` does."""
         jump = self._links[host].target.jump
         assert jump is not None
-        return as_socket(self._jumps[jump].forward(address, port, timeout_s), timeout_s)
+        return self._jumps[jump].forward(address, port, timeout_s)
 
     def _link(self, host: str) -> Link:
         link = self._links.get(host)

@@ -1,4 +1,4 @@
-"""Present an ssh forwarding as a real socket, which TLS, asyncio and dnspython need."""
+"""Present an ssh forwarding as a real socket, which TLS and dnspython need."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ def as_socket(channel: Channel, timeout_s: float) -> socket.socket:
         with suppress(OSError):
             while data := channel.recv(_CHUNK):
                 ours.sendall(data)
+        with suppress(OSError):
             ours.shutdown(socket.SHUT_WR)
 
     def send() -> None:

@@ -21,7 +21,7 @@ from blackstart.model.samples import (
 from blackstart.model.subjects import Subject
 
 GUEST = "guest/"
-REACHED_BY = "icmp"
+REACHED_BY = ("icmp", "ssh")
 
 
 class Bounds(BaseModel):
@@ -141,7 +141,7 @@ def guests(
     held = held or Held()
     if injected_at is None:
         return ()
-    reached = {series.subject: series for series in found if series.kind == REACHED_BY}
+    reached = {series.subject: series for series in found if series.kind in REACHED_BY}
     return tuple(
         _guest(
             subject,

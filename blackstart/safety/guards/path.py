@@ -7,8 +7,10 @@ from ipaddress import ip_address
 
 from blackstart.errors import DriverError
 from blackstart.model.circumstances import Here
-from blackstart.model.families import Ip
+from blackstart.model.families import Ip, canonical
 from blackstart.model.inventory import Inventory
+from blackstart.model.ssh_access import JumpHost
+from blackstart.model.subjects import behind_jump_hosts, hosts_with_login
 from blackstart.safety.guards.base import Pass, Request, Said, unseen
 
 
@@ -58,6 +60,7 @@ class OwnPathSurvives:
         here, falling = seen.value, _addresses(request)
         return (
             self._runs_on(request, here)
+            or self._jumps_through(request)
             or self._through(request.site.inventory, here, falling)
             or self._by_name(request, here, falling)
             or self._written_to(request, here)
@@ -76,8 +79,37 @@ class OwnPathSurvives:
                 return f"the harness runs in a container of {name} (same kernel); {elsewhere}"
         return None
 
+    def _jumps_through(self, request: Request) -> str | None:
+        """Refuse a fault that takes down a jump host: nothing behind it could be seen or undone."""
+        inventory, circumstances = request.site.inventory, request.site.circumstances
+        hops = _jump_hosts(inventory)
+        cut_off = {request.plan.target} if request.plan.needs_out_of_band else set()
+        of_all = _of_all(inventory)
+        lost = sorted((request.expected_down | cut_off) & of_all.keys())
+        if not hops or not lost:
+            return None
+        # The inventory may name a jump host by its outside address, and a node by its inside one.
+        behind = [it for it in hosts_with_login(inventory) if _jumps_of(inventory, it)]
+        for host, source in circumstances.login_sources(behind).items():
+            if source.value is None:
+                return unseen(f"the jump host of {host}", source)
+            if not ip_address(source.value).is_loopback:
+                hops.setdefault(source.value, host)
+        for name in lost:
+            for known_as in (str(of_all[name]), name, f"{name}.{inventory.domain}"):
+                if known_as in hops:
+                    return _loses_jump_host(name, "is", known_as, hops[known_as])
+        addresses = [it for it in hops if (ip := _address(it)) and not ip.is_loopback]
+        with_login = [it for it in lost if inventory.ssh_of(it) is not None]
+        for name, carried in circumstances.carried(with_login, addresses).items():
+            if carried.value is None:
+                return unseen(f"whether {name} runs a jump host", carried)
+            for address in carried.value:
+                return _loses_jump_host(name, "is or runs", address, hops[address])
+        return None
+
     def _through(self, inventory: Inventory, here: Here, falling: dict[Ip, str]) -> str | None:
-        for name, address in _asked(inventory):
+        for name, address in _first_hops(inventory):
             try:
                 gateway = here.gateway_to(address)
             except LookupError as error:
@@ -123,6 +155,37 @@ class OwnPathSurvives:
                     "give --drills and XDG_STATE_HOME local directories"
                 )
         return None
+
+
+def _jumps_of(inventory: Inventory, host: str) -> tuple[JumpHost, ...]:
+    access = inventory.ssh_of(host)
+    return access.jump if access is not None else ()
+
+
+def _jump_hosts(inventory: Inventory) -> dict[str, str]:
+    """Map the address or name of each jump host to one host that is reached through it."""
+    return {
+        canonical(hop.address.lower()): host
+        for host in hosts_with_login(inventory)
+        for hop in _jumps_of(inventory, host)
+    }
+
+
+def _loses_jump_host(name: str, relation: str, jump: str, behind: str) -> str:
+    return (
+        f"{name} goes down, and {relation} the jump host ({jump}) through which {behind} is "
+        f"reached; run the harness where it reaches {behind} directly, or use another jump host"
+    )
+
+
+def _first_hops(inventory: Inventory) -> Iterator[tuple[str, Ip]]:
+    """Yield the endpoints that this machine itself connects to: a jump host replaces its hosts."""
+    behind = behind_jump_hosts(inventory)
+    for name, address in _asked(inventory):
+        if str(address) not in behind:
+            yield name, address
+        elif jump := _address(_jumps_of(inventory, behind[str(address)])[0].address):
+            yield f"the jump host of {name}", jump
 
 
 def _addresses(request: Request) -> dict[Ip, str]:

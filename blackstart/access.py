@@ -1,0 +1,217 @@
+"""Turn the ``ssh:`` sections of an inventory into connections, and prompt for sudo passwords."""
+
+from __future__ import annotations
+
+import getpass
+import json
+import os
+import socket
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from blackstart.drivers.base import Tunnel
+from blackstart.drivers.bounded import gather
+from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
+from blackstart.model.inventory import Inventory
+from blackstart.model.ssh_access import SshAccess, SshLogin
+from blackstart.model.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
+from blackstart.pace import paced
+from blackstart.redaction import remember
+from blackstart.secrets import resolve, resolve_path
+
+SWITCH = "BLACKSTART_SUDO"
+"""The environment variable that turns sudo off for every host when it is ``no``."""
+LOCAL = "localhost"
+SUDO_S = paced(25.0)
+"""For a login and a test of sudo. PAM delays the answer to a wrong password."""
+
+
+def ssh_target(
+    access: SshAccess, address: str, names: tuple[str, ...] = (), secrets: Path | None = None
+) -> SshTarget:
+    """Resolve the references of one login; ``secrets`` is the rack's directory.
+
+    Raises ``UsageError`` for a reference that cannot be resolved.
+    """
+    jump: SshTarget | None = None
+    for hop in access.jump:
+        jump = replace(_target(hop, hop.address, secrets), jump=jump)
+    target = replace(_target(access, address, secrets), names=names, jump=jump)
+    if access.user == "root":
+        return target
+    return replace(target, sudo=_sudo(access, _login_key(target), secrets))
+
+
+def local_sudo(access: SshAccess) -> Sudo | None:
+    """Return the sudo state for this machine, unless this process is root."""
+    return None if os.geteuid() == 0 else _sudo(access, LOCAL, None)
+
+
+def ssh_targets(
+    inventory: Inventory, secrets: Path | None = None, here: Collection[str] = ()
+) -> Mapping[str, SshTarget]:
+    """Return a target for every host that has a login and is not this machine."""
+    guests = {name: guest.address for name, guest in inventory.guests.items()}
+    nodes = {name: node.address for name, node in inventory.nodes.items()}
+    return {
+        name: ssh_target(access, str(address), (name, f"{name}.{inventory.domain}"), secrets)
+        for name, address in {**guests, **nodes}.items()
+        if name not in here and (access := inventory.ssh_of(name)) is not None
+    }
+
+
+@contextmanager
+def ssh_runner(
+    inventory: Inventory,
+    secrets: Path | None = None,
+    here: Collection[str] = (),
+    reachability: Reachability | None = None,
+) -> Iterator[SshRunner]:
+    """Yield a runner for the hosts of an inventory, and disconnect it afterwards.
+
+    On a terminal this first prompts for the sudo passwords that are needed.
+    """
+    targets = ssh_targets(inventory, secrets, here)
+    closed = [name for name in inventory.nodes if inventory.ssh_of(name) is None]
+    runner = SshRunner(targets, closed, reachability)
+    try:
+        asked = frozenset(hosts_with_login(inventory))
+        prompt_for_passwords(
+            [
+                sudo_login(runner, host, it)
+                for host, it in targets.items()
+                if it.sudo is not None and host in asked
+            ]
+        )
+        yield runner
+    finally:
+        runner.close()
+
+
+def tunnels(inventory: Inventory, runner: SshRunner) -> Mapping[str, Tunnel]:
+    """Return the way to connect to each address that is behind a jump host."""
+
+    def connect(host: str, address: str, port: int, timeout_s: float) -> socket.socket:
+        return runner.tunnel(host, address, port, timeout_s)
+
+    return {
+        address: partial(connect, host, address)
+        for address, host in behind_jump_hosts(inventory).items()
+    }
+
+
+def _login_key(target: SshTarget) -> str:
+    """Return the key under which the typed password of a login is passed to pytest."""
+    return f"{target.user}@{target.place}"
+
+
+@dataclass(frozen=True, slots=True)
+class SudoLogin:
+    """A login that may need a password; ``privilege(timeout_s=...)`` tests sudo on its host."""
+
+    key: str
+    user: str
+    host: str
+    sudo: Sudo
+    privilege: Callable[..., Privilege]
+
+
+def sudo_login(runner: SshRunner, host: str, target: SshTarget) -> SudoLogin:
+    """Describe the login of a target that has ``sudo``."""
+    assert target.sudo is not None
+    privilege = partial(runner.privilege, host)
+    return SudoLogin(_login_key(target), target.user, host, target.sudo, privilege)
+
+
+def prompt_for_passwords(logins: Collection[SudoLogin]) -> frozenset[str]:
+    """Prompt once for all logins that need a password, then for each host that rejects it.
+
+    Does nothing without a terminal. Returns the hosts on which a typed password works.
+    """
+    new = [it for it in logins if it.sudo.password is None and it.key not in _typed()]
+    waiting = having(Privilege.NEEDS_PASSWORD, new) if new and os.isatty(0) else []
+    accepted: set[str] = set()
+    for user in dict.fromkeys(it.user for it in waiting):
+        group = [it for it in waiting if it.user == user]
+        for login in _prompt(group, ""):
+            _prompt([login], f"sudo on {login.host} rejected that password.\n")
+        accepted |= {it.host for it in group if _typed()[it.key]}
+    return frozenset(accepted)
+
+
+def _prompt(group: list[SudoLogin], note: str) -> list[SudoLogin]:
+    """Prompt for one password for logins of the same user, and return those that reject it."""
+    hosts = ", ".join(it.host for it in group)
+    try:
+        password = getpass.getpass(
+            f"{note}[sudo] password for {group[0].user} on {hosts} (Enter to skip): "
+        )
+    except EOFError:
+        password = ""
+    rejecting = []
+    if password:
+        remember(password)
+        for login in group:
+            login.sudo.use_password(password)
+        rejecting = having(Privilege.WRONG_PASSWORD, group)
+    kept = {it.key: "" if it in rejecting else password for it in group}
+    os.environ[PASSWORDS] = json.dumps(_typed() | kept)
+    return rejecting
+
+
+def having(privilege: Privilege, logins: list[SudoLogin]) -> list[SudoLogin]:
+    """Test sudo for these logins in parallel, and return those with the given result."""
+    tests = {it.host: partial(it.privilege, timeout_s=SUDO_S) for it in logins}
+    answers = gather(tests, workers=AT_ONCE, timeout_s=2 * SUDO_S)
+    return [it for it in logins if answers[it.host] is privilege]
+
+
+def _typed() -> dict[str, str]:
+    """Return the passwords typed for this command; an empty one was skipped or rejected."""
+    typed: dict[str, str] = json.loads(os.environ.get(PASSWORDS, "{}"))
+    return typed
+
+
+def _sudo(access: SshAccess, key: str, secrets: Path | None) -> Sudo | None:
+    if not access.sudo or os.environ.get(SWITCH) == "no":
+        return None
+    if access.sudo_password is not None:
+        return Sudo(resolve(access.sudo_password, secrets).get_secret_value())
+    password = _typed().get(key)
+    if password:
+        remember(password)
+    return Sudo(password or None)
+
+
+def _target(login: SshLogin, address: str, secrets: Path | None) -> SshTarget:
+    def key(reference: str) -> Path:
+        # A public key selects a key in the agent.
+        return resolve_path(reference, secrets, private=not reference.endswith(".pub"))
+
+    agent = login.agent_socket
+    return SshTarget(
+        address=address,
+        port=login.port,
+        user=login.user,
+        key=key(login.key) if login.key else None,
+        known_hosts=_known_hosts(login.known_hosts, secrets),
+        alias=login.host_key_alias,
+        more_keys=tuple(map(key, login.more_keys)),
+        any_key=login.agent_keys,
+        agent=Path(agent.removeprefix("file:")).expanduser() if agent else None,
+    )
+
+
+def _known_hosts(reference: str, secrets: Path | None) -> Path:
+    """Resolve a file of host keys. It may be missing: each login then says how to add its key."""
+    with suppress(RuntimeError, OSError):
+        path = Path(reference.removeprefix("file:")).expanduser()
+        if reference.startswith("file:") and not path.exists():
+            return path
+    return resolve_path(reference, secrets, private=False)

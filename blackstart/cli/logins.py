@@ -1,0 +1,160 @@
+"""Combine the command line and the user's ssh config into the ``ssh:`` section for one host."""
+
+from __future__ import annotations
+
+import getpass
+import os
+import socket
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any
+
+from blackstart.drivers.ssh import config, known_hosts
+from blackstart.drivers.ssh.config import HostConfig
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.errors import UsageError
+from blackstart.model.families import family
+from blackstart.model.ssh_access import JumpHost, SshAccess, SshLogin
+from blackstart.secrets import resolve, resolve_path
+
+DEFAULT_KNOWN = SshLogin().known_hosts
+OTHER_KNOWN_HOSTS = ("~/.ssh/known_hosts2", "/etc/ssh/ssh_known_hosts")
+"""Where OpenSSH also looks for host keys."""
+NO_PROXY_COMMAND = "blackstart does not run the ProxyCommand of the ssh config; use ProxyJump"
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """How to reach a host. ``other_user`` is tried if the host refuses the first user.
+
+    ``redirected`` is true if the ssh config sends the name to another host or through a jump host.
+    ``note`` says what part of the ssh config was ignored; it is shown if the login fails.
+    """
+
+    host: str
+    access: SshAccess
+    other_user: str | None = None
+    redirected: bool = False
+    note: str = ""
+
+
+def plain_access(
+    user: str | None, key: str | None, known: str | None, sudo_password: str | None = None
+) -> SshAccess:
+    """Return the settings that options give for all hosts. Raises ``UsageError``."""
+    given = {
+        "user": user,
+        "key": key and key_reference(key, "--ssh-key"),
+        "known_hosts": known and file_reference(known),
+        "sudo_password": sudo_password,
+    }
+    if sudo_password:
+        try:
+            resolve(sudo_password, None)
+        except UsageError as error:
+            raise UsageError(f"--sudo-password: {error}") from None
+        if sudo_password.startswith("file:"):
+            given["sudo_password"] = file_reference(sudo_password.removeprefix("file:"))
+    return SshAccess.model_validate({name: value for name, value in given.items() if value})
+
+
+def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> Login:
+    """Resolve a host. Its ``own`` settings come first, then ``plain``, then the ssh config."""
+    given = plain.model_dump(exclude_unset=True) | {key: it for key, it in own.items() if it}
+    try:
+        found = config.resolve(host, given.get("user", ""), given.get("port"))
+    except UsageError as error:
+        return Login(
+            host, SshAccess.model_validate(given), note=f"the ssh config is ignored: {error}"
+        )
+    if found is None:
+        return Login(host, SshAccess.model_validate(given))
+    settings = _settings(found)
+    if "key" in given:
+        settings |= {"more_keys": (), "agent_keys": False}
+    jumps = [_jump_host(hop, first=not number) for number, hop in enumerate(found.jumps)]
+    access = SshAccess.model_validate(settings | given | {"jump": jumps})
+    redirected = found.hostname.lower() != host.lower() or bool(jumps)
+    other_user = None
+    if "user" not in given and found.user == local_user() != "root":
+        # No user is named anywhere. ssh then takes the local name, and blackstart takes root.
+        first, other_user = (found.user, "root") if redirected else ("root", found.user)
+        access = access.model_copy(update={"user": first})
+    note = NO_PROXY_COMMAND if found.has_proxy_command else ""
+    return Login(found.hostname, access, other_user, redirected, note)
+
+
+def local_user() -> str | None:
+    """Return the user of this process; in a container a user id may have no name."""
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):
+        return None
+
+
+def file_reference(path: str) -> str:
+    """Return a path as an inventory refers to it."""
+    return f"file:{path if path.startswith('~/') else Path(path).absolute()}"
+
+
+def key_reference(path: str, option: str) -> str:
+    """Return the reference to a private key. Raises ``UsageError`` if there is no such file."""
+    reference = file_reference(path)
+    try:
+        resolve_path(reference, None, private=not path.endswith(".pub"))
+    except UsageError as error:
+        raise UsageError(f"{option}: {error}") from None
+    return reference
+
+
+def _settings(found: HostConfig) -> dict[str, Any]:
+    keys = []
+    for path in found.identity_files:
+        with suppress(UsageError):  # ssh, too, skips a key that is missing or world-readable
+            keys.append(key_reference(_short(path), "IdentityFile"))
+    has_agent = found.agent is not None or "SSH_AUTH_SOCK" in os.environ
+    return {
+        "user": found.user,
+        "port": found.port,
+        "key": next(iter(keys), None),
+        "more_keys": keys[1:],
+        "agent_keys": bool(keys) and has_agent and not found.identities_only,
+        "agent_socket": found.agent and file_reference(_short(found.agent)),
+        "known_hosts": file_reference(_short(_file_with_host_key(found))),
+        "host_key_alias": found.host_key_alias,
+    }
+
+
+def _file_with_host_key(found: HostConfig) -> Path:
+    """Return the first of ssh's known_hosts files that has the host, else the first of them."""
+    default = Path(DEFAULT_KNOWN.removeprefix("file:")).expanduser()
+    own = [it for it in found.known_hosts if str(it) != os.devnull] or [default]
+    target = SshTarget(found.hostname, found.port, "", None, own[0], alias=found.host_key_alias)
+    for path in (*own, *(Path(it).expanduser() for it in OTHER_KNOWN_HOSTS)):
+        with suppress(OSError):
+            if target.keys_in(known_hosts.read(path)):
+                return path
+    return own[0]
+
+
+def _jump_host(found: HostConfig, *, first: bool) -> JumpHost:
+    """Describe a jump host, by its address if a name server of the site would be needed for it.
+
+    A public name is kept, as its address may change. Later hops are resolved by the one before.
+    """
+    settings = _settings(found) | {"address": found.hostname}
+    if first and family(found.hostname) is None:
+        with suppress(OSError, UnicodeError):
+            answers = socket.getaddrinfo(found.hostname, None, type=socket.SOCK_STREAM)
+            address = min((ip_address(it[4][0]) for it in answers), key=lambda it: it.version)
+            if not address.is_global and not address.is_link_local:
+                alias = found.host_key_alias or found.hostname
+                settings |= {"address": str(address), "host_key_alias": alias}
+    return JumpHost.model_validate(settings)
+
+
+def _short(path: Path) -> str:
+    return f"~/{path.relative_to(Path.home())}" if path.is_relative_to(Path.home()) else str(path)

@@ -1,0 +1,96 @@
+"""Probes for hosts behind a jump host, which ICMP and direct connections do not reach."""
+
+from __future__ import annotations
+
+import asyncio
+import http.client
+import math
+import socket
+import ssl
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from urllib.parse import urlsplit
+
+from blackstart.drivers.base import CommandRunner, Tunnel
+from blackstart.drivers.ssh.link import ForwardingRefused
+from blackstart.errors import DriverError, ProbeBroken, TimedOut, Unreachable
+from blackstart.pace import paced
+from blackstart.probes.base import Answer
+
+MAX_RATE_HZ = 1.0
+LOGIN_S = paced(15.0)
+"""For a new connection, even if its answer is late: a booting host is slow to accept a login."""
+ROUND_TRIP_S = paced(3.0)
+_NOT_FOUND = 127
+
+
+@dataclass(slots=True)
+class BlockingProbe:
+    """Runs a blocking request in a thread of its own, one request at a time."""
+
+    name: str
+    subject: str
+    kind: str
+    request: Callable[[], Answer]
+    timeout_s: float
+    max_rate_hz: float | None = MAX_RATE_HZ
+    _thread: ThreadPoolExecutor = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix=self.name)
+
+    async def ask(self) -> Answer:
+        """Send one request. Raises ``ProbeBroken`` if the jump host does not forward it."""
+        try:
+            async with asyncio.timeout(self.timeout_s):
+                return await asyncio.get_running_loop().run_in_executor(self._thread, self.request)
+        except TimeoutError:
+            return Answer(False, f"no answer within {self.timeout_s:g} s")
+        except ForwardingRefused as error:
+            raise ProbeBroken(str(error)) from error
+        except (Unreachable, TimedOut, OSError, http.client.HTTPException) as error:
+            return Answer(False, str(error) or type(error).__name__)
+        except DriverError as error:
+            raise ProbeBroken(str(error)) from error
+
+    async def close(self) -> None:
+        """Drop waiting requests; a running one ends by its own timeout."""
+        self._thread.shutdown(wait=False, cancel_futures=True)
+
+
+def run_true(runner: CommandRunner, host: str) -> Answer:
+    """Test whether a host runs a command."""
+    result = runner.run(host, "true", timeout_s=LOGIN_S)
+    return Answer(result.ok, "" if result.ok else result.stderr.strip())
+
+
+def ping_from(runner: CommandRunner, node: str, address: str, timeout_s: float) -> Answer:
+    """Ping a guest that has no login from its node."""
+    command = f"ping -n -q -c 1 -W {math.ceil(timeout_s)} {address}"
+    result = runner.run(node, command, timeout_s=timeout_s + LOGIN_S)
+    if result.exit_code == _NOT_FOUND:
+        raise ProbeBroken(f"{node} needs ping to probe its guests: apt install iputils-ping")
+    return Answer(result.ok, "" if result.ok else f"no reply to a ping from {node}")
+
+
+def connect(tunnel: Tunnel, port: int, timeout_s: float) -> Answer:
+    """Test whether a port accepts a connection from the jump host."""
+    tunnel(port, timeout_s).close()
+    return Answer(True)
+
+
+def get(tunnel: Tunnel, url: str, status: int, tls: ssl.SSLContext, timeout_s: float) -> Answer:
+    """Test whether an HTTP GET through the jump host returns ``status``."""
+    parts = urlsplit(url)
+    secure = parts.scheme == "https"
+    stream: socket.socket = tunnel(parts.port or (443 if secure else 80), timeout_s)
+    if secure:
+        stream = tls.wrap_socket(stream, server_hostname=parts.hostname)
+    with stream:
+        client = http.client.HTTPConnection(parts.netloc)
+        client.sock = stream
+        client.request("GET", parts._replace(scheme="", netloc="", fragment="").geturl() or "/")
+        with client.getresponse() as response:
+            got = response.status
+    return Answer(got == status, "" if got == status else f"status {got} instead of {status}")
