@@ -2,8 +2,8 @@
 
 ``test_guest_volumes.py`` checks what its start opens (disks, stores, devices).
 
-Reads from the API each guest's ``config`` and ``pending``, ``cluster/resources``,
-``cluster/ha/status/current`` and ``capabilities/qemu/machines``.
+Reads from the API each guest's ``config``, ``pending`` and ``status/current``,
+``cluster/resources``, ``cluster/ha/status/current`` and ``capabilities/qemu/machines``.
 """
 
 from __future__ import annotations
@@ -73,6 +73,46 @@ def test_guest_is_started_by_high_availability(
         evidence=proxmox.high_availability.source,
         fix=f"ha-manager set {row.sid} --state disabled; mend it, then ha-manager set {row.sid} "
         "--state started",
+    )
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+@pytest.mark.usefixtures("with_proxmox")
+def test_node_reports_the_status_of_the_guest(
+    guest: str, facts: SiteFacts, inventory: Inventory
+) -> None:
+    """The guest's node answers a query for its current status.
+
+    A node whose guest tools are broken, as after a bad upgrade, cannot stop or start the guest,
+    while ``cluster/resources`` goes on showing the last status that it heard.
+
+    Notes: Only an internal error (HTTP 500) fails; a timeout or a missing privilege is unproven.
+    """
+    seen, declared = guest_facts(facts, guest), inventory.guests[guest]
+    value_of(seen.config)  # a guest that does not exist has the same error
+    error = seen.status.error or ""
+    expect(
+        not error.startswith("500 ") or "timeout" in error,
+        f"the status of {guest} cannot be queried: {error}",
+        evidence=seen.status.source,
+        fix=f"on {seen.node.value or declared.node}: {_tool(inventory, guest)} status "
+        f"{declared.vmid} --verbose; journalctl -u pvedaemon -u pvestatd -n 30",
+    )
+    value_of(seen.status)
+
+
+@pytest.mark.claim(severity="warning", breaks="boot")
+@pytest.mark.usefixtures("with_proxmox")
+def test_guest_is_running(guest: str, facts: SiteFacts, inventory: Inventory) -> None:
+    """A guest that is declared as running runs now; otherwise its last start may have failed."""
+    seen, declared = guest_facts(facts, guest), inventory.guests[guest]
+    status = value_of(seen.status)
+    expect(
+        status == "running",
+        f"{guest} is {status}",
+        evidence=seen.status.source,
+        fix=f"declare it with `running: false`, or on {seen.node.value or declared.node}: "
+        f"{_tool(inventory, guest)} start {declared.vmid}",
     )
 
 

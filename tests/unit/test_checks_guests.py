@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from blackstart.model.circumstances import Managed
+from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import GuestPlan, Mapping, PendingChange, ProxmoxFacts
 from blackstart.model.readiness import HostFiles
 
@@ -39,6 +40,7 @@ VOLUME = "every_volume_is_on_its_store"
 EFI = "uefi_guest_has_its_efi_disk"
 SECURE = "secure_boot_knows_the_certificates_of_2023"
 LASTING = "devices_are_passed_through_by_a_lasting_name"
+BROKEN_TOOLS = "500 short read on command socket (16 != 0)"
 NET = {"net0": "virtio=BC:24:11:00:00:01,bridge=vmbr0"}
 
 
@@ -67,6 +69,16 @@ RED: list[tuple[str, Given, str]] = [
         "guest_is_started_by_high_availability",
         site(managing(requested="ignored", state="ignored")),
         "box is requested ignored and is ignored",
+    ),
+    (
+        "node_reports_the_status_of_the_guest",
+        site(facts=guest_facts(status=Observed(source="api status", error=BROKEN_TOOLS))),
+        r"status of box cannot be queried: 500 short read.*qm status 101",
+    ),
+    (
+        "guest_is_running",
+        site(facts=guest_facts(status=seen("stopped", "api status"))),
+        "box is stopped.*qm start 101",
     ),
     (
         "guest_is_not_locked",
