@@ -110,6 +110,7 @@ class Upgrading:
     findings: list[Finding] = field(default_factory=list)
     lines: list[tuple[str, str]] = field(default_factory=list)
     document: dict[str, Any] = field(default_factory=dict)
+    _step_lines: set[tuple[str, str]] = field(default_factory=set)
 
     def before(self, hosts: Mapping[str, HostReading], due: Mapping[str, str]) -> None:
         """Keep the states, and tell the way back and the order."""
@@ -120,6 +121,17 @@ class Upgrading:
             self.lines.append(("kept", f"the state of {', '.join(fresh)}, in {STATES}"))
         self.lines += [("kept", f"{host}: {text}") for host, text in kept.items() if text]
         self._plan(hosts)
+
+    def decided(self, verdict: Verdict) -> None:
+        """Withhold the commands that upgrade and reboot a node, unless the decision is GO."""
+        if verdict is Verdict.PASS or not self._step_lines:
+            return
+        self.lines = [line for line in self.lines if line not in self._step_lines]
+        again = self.command("--before upgrade")
+        self.lines.append(("", f"  do not upgrade yet; the commands are shown on GO of: {again}"))
+        self._step_lines.clear()
+        for turn in self.document["order"]:
+            turn["steps"] = {}
 
     def after(self, hosts: Mapping[str, HostReading]) -> None:
         """Compare each host with its state from before."""
@@ -241,7 +253,9 @@ class Upgrading:
             title = f"{number} of {len(turns)}, one at a time: " * (len(turns) > 1)
             self.lines.append(("upgrade", f"{title}{turn.node}{down}"))
             self.lines += [("", f"  way back: {text}") for text in back]
-            self.lines += [("", f"  {when}: {command}") for when, command in steps]
+            step_lines = [("", f"  {when}: {command}") for when, command in steps]
+            self.lines += step_lines
+            self._step_lines.update(step_lines)
             self.document["order"].append(
                 {"node": turn.node, "carries": turn.carries, "way_back": back, "steps": dict(steps)}
             )
@@ -337,7 +351,10 @@ class Upgrading:
             self._find(check, host, Verdict.PASS, **critical)
         if changes.waiting_kernel:
             problem = f"kernel {changes.waiting_kernel} waits for a reboot, and is not proven yet"
-            fix = f"reboot {host}, then {self.command('--after upgrade')}"
+            fix = (
+                f"on GO of {self.command(f'--before reboot:{host}')}, "
+                f"reboot {host}, then {self.command('--after upgrade')}"
+            )
             self._find(NEW_KERNEL, host, Verdict.FAIL, problem=problem, fix=fix)
 
     def _way_back_from(self, host: str, reading: HostReading, changes: StateChanges) -> list[str]:

@@ -274,3 +274,14 @@ def test_a_snapshot_is_named_or_offered(tmp_path, root, answer, end) -> None:
     tools = dict.fromkeys(("zfs", "btrfs", "lvs"), f"echo '{answer}'")
     host = host_with(tmp_path, {"proc/self/mounts": f"{root} rw 0 0\n"}, **tools)
     assert str(snapshot_way(host.root, "new")).endswith(end)
+
+
+@pytest.mark.parametrize("verdict", list(Verdict))
+def test_the_commands_that_upgrade_and_reboot_are_shown_only_on_go(verdict: Verdict) -> None:
+    run = before(reading())
+    run.decided(verdict)
+    go = verdict is Verdict.PASS
+    assert ("on it: " in text(run), "drill" in text(run)) == (go, go)
+    assert ("do not upgrade yet" in text(run)) is not go
+    assert [bool(turn["steps"]) for turn in run.document["order"]] == [go] * 4
+    assert "way back: " in text(run)
