@@ -81,7 +81,7 @@ OWN = "scenarios/test_own_restore.py::test_own_restore[{}]"
 @click.option("--upgrade", is_flag=True, help="Upgrade and reboot each copy, and ask it again.")
 @click.option("--plan", "only_plan", is_flag=True, help="Show it; change nothing.")
 @click.option("--arm", metavar="SITE", help="The site's name: restore, ask, and destroy.")
-@json_option("Write the plan into this file as JSON; with --upgrade, the outcome too.")
+@json_option("Write the plan into this file as JSON; with --arm, the verdict too.")
 def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     names: tuple[str, ...],
     inventory_file: str,
@@ -116,7 +116,8 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
       blackstart rehearse --lost pve1 --plan --inventory inventory/home.yaml
 
     Exit code 0: every guest has a backup, and room, and its copy is well; 1: one has not; 2: the
-    inventory has problems; 3: something could not be read.
+    inventory has problems; 3: something could not be read. With --plan, 0 means only that the
+    rehearsal can be run: no backup is restored, so a damaged one is not noticed.
     """
     if only_plan == (arm is not None):
         raise UsageError("give --plan to see what would be restored, or --arm SITE to do it")
@@ -140,14 +141,21 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     show_restores(console(output), inventory, own)
     if only_plan:
         show_unchanged(console(output))
-    if output is not None:
-        told |= restores_document(inventory, own)
-        put(json.dumps(told, indent=2) + "\n", output)
     planned = 0 if whole is None else whole.verdict.exit_code
     done = 0
     if arm is not None and (own or (whole is not None and whole.turns)):
-        done = _run(whole, own, inventory_file, arm)
+        with _to_standard_error() if console(output).stderr else nullcontext():
+            done = _run(whole, own, inventory_file, arm)
+    if output is not None:
+        told |= {**restores_document(inventory, own), "plan_only": only_plan}
+        if arm is not None:
+            told["verdict"] = _verdict_of(_worst(done, planned)).value
+        put(json.dumps(told, indent=2) + "\n", output)
     sys.exit(_worst(done, planned))
+
+
+def _verdict_of(exit_code: int) -> Verdict:
+    return {0: Verdict.PASS, 1: Verdict.FAIL}.get(exit_code, Verdict.UNPROVEN)
 
 
 def _worst(*exit_codes: int) -> int:
@@ -179,11 +187,10 @@ def _upgrade(
             done = _run(whole, (), inventory_file, arm)
         ended = outcomes(upgrades, _drills(journals_in(DRILLS) - earlier, inventory.site))
         show_outcomes(console(output), ended)
-        drilled = {0: Verdict.PASS, 1: Verdict.FAIL}.get(done, Verdict.UNPROVEN)
-        verdict = worst([verdict, drilled, *(it.verdict for it in ended.values())])
+        verdict = worst([verdict, _verdict_of(done), *(it.verdict for it in ended.values())])
     if output is not None:
         plain = document(whole, inventory, made.taken_at, made.expected)
-        told = {**plain, **upgrades_document(upgrades, ended)}
+        told = {**plain, **upgrades_document(upgrades, ended), "plan_only": arm is None}
         put(json.dumps(told | {"verdict": verdict.value}, indent=2) + "\n", output)
     return _worst(done, verdict.exit_code)
 

@@ -98,8 +98,11 @@ def lines(
     guests = {copy.point.guest for turn in plan.turns for copy in turn.copies}
     counted = f"{_many(len(guests), 'guest')} in {_many(len(plan.turns), 'turn')}"
     refused = f", {len(plan.refused)} refused" if plan.refused else ""
-    word = plan.verdict.upper()
-    yield word, f"rehearsal of {inventory.site}: {counted}{refused}", _STYLES[plan.verdict]
+    headline = f"rehearsal of {inventory.site}: {counted}{refused}"
+    if plan.verdict is Verdict.PASS:  # only a restore shows that a backup works
+        yield "PLAN", f"{headline}; nothing is restored or proven yet", "bold"
+    else:
+        yield plan.verdict.upper(), headline, _STYLES[plan.verdict]
     for number, turn in enumerate(plan.turns, 1):
         yield f"turn {number}", _room(turn), "bold"
         for copy in turn.copies:

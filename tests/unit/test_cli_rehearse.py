@@ -82,7 +82,7 @@ def typed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
 def test_every_guest_has_its_backup_its_place_and_its_id(typed: Any) -> None:
     code, told = typed("--all", rehearse={"share": 0.9})
     assert code == 0, told
-    assert told.startswith("PASS      rehearsal of home: 3 guests in 1 turn")
+    assert told.startswith("PLAN      rehearsal of home: 3 guests in 1 turn")
     assert "box (101) as 9000: 2.0 GiB of memory, 8.0 GiB of" in told
     assert "from pbs:backup/vm/101, 24h00m old\n" in told
     assert "a copy cannot have hostpci0" in told
@@ -255,6 +255,16 @@ class TestArmed:
         result = inner.run(pytester, scenario, str(option), "--collect-only", "-q")
         assert [line for line in result.outlines if "test_restore[" in line] != []
 
+    @pytest.mark.usefixtures("drilled")
+    def test_a_possible_plan_is_not_called_a_pass(self, typed: Any) -> None:
+        code, told = typed("box", "--json", "plan.json")
+        assert (code, "PASS" in told) == (0, False)
+        assert json.loads(Path("plan.json").read_text())["plan_only"] is True
+        code, told = typed("box", "--json", "done.json", plan=("--arm", "home"))
+        assert (code, "PASS" in told) == (1, False)
+        done = json.loads(Path("done.json").read_text())
+        assert (done["verdict"], done["plan_only"]) == ("fail", False)
+
     def test_the_plan_is_gone_once_it_is_read(
         self, typed: Any, drilled: list[dict[str, Any]], pytester: pytest.Pytester
     ) -> None:
@@ -313,7 +323,7 @@ def test_what_an_owners_command_restores_is_planned_with_the_guests_and_alone(ty
     code, told = typed("photos", restores=RESTORES)
     assert (code, told.splitlines()) == (0, [line, unchanged])
     _, told = typed("--all", restores=RESTORES)
-    assert told.startswith("PASS      rehearsal of home: 3 guests in 2 turns")
+    assert told.startswith("PLAN      rehearsal of home: 3 guests in 2 turns")
     assert told.splitlines()[-2:] == [line, unchanged]
     typed("photos", "--json", "plan.json", restores=RESTORES)
     assert json.loads(Path("plan.json").read_text())["restores"]["photos"]["host"] == "a1"
