@@ -8,6 +8,7 @@ The undo is sent before any error is written or shown.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
@@ -21,9 +22,11 @@ from blackstart.drill.clock import (
 )
 from blackstart.drill.consoles import Consoles
 from blackstart.drill.forecasting import score_forecast
+from blackstart.drill.foresight import answer
 from blackstart.drill.judging import Judging
 from blackstart.drill.log import DrillLog
 from blackstart.drill.preflight import Admitted, stop_conditions, with_leases
+from blackstart.drill.reminder import Reminder, describe
 from blackstart.drill.rollback import Rollback
 from blackstart.drill.steady_state import RecoveryWait, lost_guests
 from blackstart.drivers.base import Site
@@ -33,6 +36,7 @@ from blackstart.invariants.base import Evidence, Invariant
 from blackstart.invocation import command_line
 from blackstart.model.facts import SiteFacts
 from blackstart.model.fault_table import kind_of
+from blackstart.model.quantities import format_duration
 from blackstart.model.reasons import Reason
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Judgement, Verdict, worst
@@ -245,10 +249,19 @@ class Run:
             return self._clock.monotonic() - self._began_at
         return plan.off_s
 
-    def wait(self, over: Callable[[], bool], seconds: float) -> None:
+    def wait(self, over: Callable[[], object], seconds: float) -> None:
         """Keep the fault active until ``over``, at most ``seconds``. Raises ``DrillAborted``."""
-        with self._log.phase("hold", f"at most {seconds:.0f} s with the fault active"):
-            wait_for(self._clock, lambda: over() or None, bound_s=seconds)
+        remind = Reminder(self._clock, self._log.note)
+
+        def poll() -> bool | None:
+            if answer(over):
+                return True
+            remind(f"still waits for {describe(over)}")
+            return None
+
+        limit = f"at most {format_duration(seconds)}" if math.isfinite(seconds) else "no timeout"
+        with self._log.phase("hold", f"{limit} with the fault active"):
+            wait_for(self._clock, poll, bound_s=seconds)
 
     def note(self, text: str, data: Mapping[str, object]) -> None:
         """Show a scenario's message, and keep it in the journal."""
@@ -343,6 +356,7 @@ class Run:
                     + self._site.inventory.hold
                     for item in subjects_of(self._site.inventory)
                 },
+                Reminder(clock, self._log.note),
             )
             ended = wait.run(max(left, 0.0))
             self._log.write("recover.end", missing=ended.missing, lost=dict(ended.lost))

@@ -36,7 +36,8 @@ class RecoveryWait:
     """One bounded wait until everything that is probed has held for ``hold_s`` seconds.
 
     ``deadlines`` (drill's clock, s): a subject that has not held by its own one has failed and is
-    not waited for any longer.
+    not waited for any longer. ``progress`` is called when the state changes, ``remind`` when it
+    does not.
     """
 
     site: Site
@@ -45,6 +46,7 @@ class RecoveryWait:
     progress: Callable[[str], None]
     lost_guests: Callable[[], Mapping[str, str]] = dict
     deadlines: Mapping[str, float] = field(default_factory=dict)
+    remind: Callable[[str], None] = lambda _: None
     _lost: Mapping[str, str] = field(default_factory=dict)
     _said: str = ""
     _looked_at: float | None = None
@@ -91,10 +93,9 @@ class RecoveryWait:
         down = {name for name in subjects if self.probes.held(name) is None}
         awaited = ", ".join(name for name in waiting if name in down)
         said = awaited or f"everything to hold for {self.hold_s:.0f} s"
-        if said != self._said:
-            self._said = said
-            answer = len(subjects) - len(down)
-            self.progress(f"{answer} of {len(subjects)} answer; waiting for {said}")
+        show = self.remind if said == self._said else self.progress
+        self._said = said
+        show(f"{len(subjects) - len(down)} of {len(subjects)} answer; waiting for {said}")
 
 
 def left_to_high_availability(site: Site) -> Callable[[str, str], bool]:

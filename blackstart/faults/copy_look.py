@@ -193,6 +193,21 @@ class CopiesAsked:
         """Ask every copy that may still change; whether none is left, or none may go on."""
         return not self.is_cut_off() or self.ask_all()
 
+    def waiting_for(self) -> str:
+        """Describe what each unfinished copy lacked when it was last queried."""
+        waiting = (it.point.guest for it in self.rehearsal.turn.copies if not self.is_over(it))
+        return "; ".join(f"the copy of {guest} {self.missing(guest)}" for guest in waiting)
+
+    def missing(self, guest: str) -> str:
+        """Describe what one copy has yet to do, as an infinitive."""
+        facts = self.facts.get(guest)
+        if facts is None:
+            return "to boot"
+        if error := facts.interfaces.error or facts.running.error:
+            return f"to boot ({error})"
+        problems = lacking(self.site.inventory, guest, facts)
+        return f"to be ready ({'; '.join(problems)})" if problems else "to stay up"
+
     def ask_all(self) -> bool:
         """Ask every copy that may still change; whether none is left."""
         copies = self.rehearsal.turn.copies

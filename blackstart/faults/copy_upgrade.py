@@ -148,6 +148,7 @@ class _Course:
         self._asked: list[str] = []
         self._notes: list[str] = []
         self._came_back: bool | None = None
+        self._awaited = ""
 
     @property
     def _inside(self) -> InsideCopy:
@@ -169,16 +170,22 @@ class _Course:
                     with fetch_image(image) as file:
                         parcel.add(f"image-{number}.tar", file)
 
+    def missing(self) -> str:
+        """Describe what the copy has yet to do in its current step, as an infinitive."""
+        return self._awaited or self._whole.before.missing(self._guest)
+
     def run(self) -> Waiting[Trial]:
         """The whole course."""
         unproven: tuple[str, ...] = ()
         try:
             yield from self._come_up()
+            self._awaited = "to be upgraded once the copies that need it are up"
             yield from self._until(lambda: self._whole.may_change(self._copy))
             if "packages" in self.parcels:
                 yield from self._install()
             if "images" in self.parcels:
                 yield from self._load()
+            self._awaited = "to reboot once the copies that it needs are upgraded"
             yield from self._until(lambda: self._whole.may_reboot(self._copy))
             yield from self._reboot()
         except _Ended as end:
@@ -424,6 +431,9 @@ class _Course:
             read = not look.unseen or now >= answers_at + SILENCE_S
             well = not look.problems and ((read and not look.booting) or now >= deadline)
             well_at = min(well_at, self._now()) if well else math.inf
+            booting = ["systemd has not finished starting it"] * look.booting
+            reasons = some([*look.problems, *booting, *look.unseen])
+            self._awaited = f"to be ready ({reasons})" if reasons else "to stay up"
             hopeless = look.final or (bool(self._failed) and look.answers)
             final = hopeless and bool(look.problems) and not look.booting
             final_at = min(final_at, now) if final else math.inf
@@ -568,6 +578,8 @@ class _Course:
     @contextmanager
     def _part(self, name: str) -> Iterator[None]:
         began = self._now()
+        if name != "fetch":  # it is done before the copy exists
+            self._awaited = f"to finish the step '{name}'"
         try:
             yield
         finally:
@@ -664,6 +676,11 @@ class CopiesUpgraded:
                 del self._running[guest]
                 self.note(f"copy of {guest} is done", guest=guest, trial=trial.model_dump())
         return asked and not self._running
+
+    def waiting_for(self) -> str:
+        """Describe what each unfinished copy has yet to do."""
+        steps = (f"the copy of {it} {self._courses[it].missing()}" for it in self._running)
+        return "; ".join(steps) or self.before.waiting_for()
 
     @property
     def is_booting(self) -> bool:

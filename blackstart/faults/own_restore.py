@@ -112,6 +112,10 @@ class FilesAsked:
         self.found[self.restore.declared_as] = found.model_copy(update=update)
         return True
 
+    def waiting_for(self) -> str:
+        """Describe the command that is still running."""
+        return f"the restore of {self.restore.declared_as} on {self.restore.target} to end"
+
     def _looked(self) -> dict[str, Observed[str]]:
         """What was declared to prove it."""
         longer_s = {"proof": PROOF_S}

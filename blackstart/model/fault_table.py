@@ -33,6 +33,7 @@ class FaultKind:
     ``fencing``: whether high availability may respond by resetting the node; with ``orderly`` the
     node closes its watchdog first. ``reverted_by`` names the function that reverts it for a target;
     without one, the actions of its plan do. ``runs`` is what an owner's own fault runs.
+    ``stops_guest``: its target is a guest that is shut down or rebooted.
     """
 
     applies_to: tuple[Kind, ...]
@@ -47,6 +48,7 @@ class FaultKind:
     reverted_by: str | None = None
     runs: str = ""
     stays_off: bool = False
+    stops_guest: bool = False
 
 
 _NODE: tuple[Kind, ...] = ("nodes",)
@@ -89,10 +91,13 @@ SHIPPED: Mapping[str, FaultKind] = {
     "memory": FaultKind(_HOST, module="memory", kills=True),
     "service-restart": FaultKind(_HOST),
     "service-stop": FaultKind(_HOST),
-    "guest-stop": FaultKind(_GUEST, fencing="never"),
-    "containers-lost": FaultKind(_GUEST, needs="compose", fencing="never"),
+    "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never"),
+    "containers-lost": FaultKind(_GUEST, needs="compose", stops_guest=True, fencing="never"),
     "guest-reboot": FaultKind(
-        _GUEST, fencing="never", reverted_by=f"{_FAULTS}.guest_reboot:reboot_guest"
+        _GUEST,
+        stops_guest=True,
+        fencing="never",
+        reverted_by=f"{_FAULTS}.guest_reboot:reboot_guest",
     ),
     "lease-renewal": FaultKind(
         _GUEST, needs="ssh", fencing="never", reverted_by=f"{_FAULTS}.lease_renewal:renew_lease"

@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
+from textwrap import shorten
 
 from rich.console import Console
 from rich.text import Text
@@ -18,7 +19,7 @@ from rich.text import Text
 from blackstart.errors import BlackstartError
 from blackstart.invocation import command_line
 from blackstart.model.expectation import Expectation
-from blackstart.model.fault_table import kind_of
+from blackstart.model.fault_table import SHIPPED, kind_of
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports import forecast
@@ -267,6 +268,7 @@ WHY_SO_LONG = ("console of ", "still waits for ", "copy of ")
 """Begin what a drill says, at its own pace, of a long wait."""
 EVERY_S = 30.0
 """Seconds between progress lines within a phase."""
+LONGEST_PROGRESS = 120
 END = (
     *("PASS", "FAIL", "UNPROVEN", "refused", "fail", "unproven", "more", "open", "for real"),
     *("stop time", "guests", "forecast"),
@@ -287,11 +289,13 @@ class Headlines:
     _began: float | None = None
     _said_at: float = field(default=0.0)
     _words: Mapping[str, str] = field(default_factory=lambda: SAID)
+    _faults: list[str] = field(default_factory=list)
 
     def phase_begin(self, phase: str, detail: str) -> None:
         """Describe the phase."""
         if phase == "guard":
             self._words = BESIDE if kind_of(detail.partition(" ")[0]).beside else SAID
+            self._faults = detail.removesuffix("?").split(", ")
         if phase in SAID:
             own = f": {detail}" if phase in ("guard", "inject", "follow", "hold") else ""
             self._say(f"{self._words[phase]}{own.removesuffix(' with the fault active')}")
@@ -302,16 +306,17 @@ class Headlines:
             self._say(f"{phase}: {detail}")
 
     def note(self, text: str) -> None:
-        """Show what goes down with the target, what is not undone, and at times the progress."""
+        """Show the blast radius, what is not reverted yet, and now and then the progress."""
         progress = PROGRESS.match(text)
         if text.startswith(RADIUS):
-            self._say(f"goes down: {text.removeprefix(RADIUS)}")
+            fault = self._faults.pop(0) if self._faults else ""  # one note for each, in order
+            self._say(_impact(fault, text.removeprefix(RADIUS)))
         elif text.startswith(NOT_YET):
             self._say(f"waits on, {text}")
         elif text.startswith(WHY_SO_LONG) or _is_a_forecast(text):
             self._say(text)
         elif progress is not None and self.now() - self._said_at >= EVERY_S:
-            self._say(progress[0])
+            self._say(shorten(text, LONGEST_PROGRESS, placeholder=" ..."))
 
     def drill_end(self, directory: Path) -> None:
         """Show the result; an unreadable journal is reported, never raised."""
@@ -327,6 +332,18 @@ class Headlines:
         self._said_at = self.now()
         self._began = self._said_at if self._began is None else self._began
         self.write(f"  {format_duration(self._said_at - self._began):>6}  {text}")
+
+
+def _impact(fault: str, radius: str) -> str:
+    """Describe the blast radius of ``fault`` ("NAME TARGET"); most faults stop no machine."""
+    name, _, target = fault.partition(" ")
+    kind = kind_of(name)
+    if kind.reboots or kind.stops_guest:
+        return f"goes down: {radius}"
+    if kind.beside or kind is not SHIPPED.get(name):  # a user's own fault may do anything
+        return f"affects: {radius}"
+    killed = ", but processes or guests on it may be killed" * kind.kills
+    return f"affects: {radius} ({target} stays up{killed})"
 
 
 def _is_a_forecast(note: str) -> bool:

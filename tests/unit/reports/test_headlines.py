@@ -34,12 +34,36 @@ def test_a_phase_is_a_line_and_progress_one_now_and_then() -> None:
         "    0.0s  asks every guard first: reboot a1?",
         "    0.0s  goes down: a1, box",
         "    0.0s  waits until everything answers again",
-        "     30s  30 of 100 answer",
-        "     60s  60 of 100 answer",
-        "     90s  90 of 100 answer",
+        "     30s  30 of 100 answer; waiting for box",
+        "     60s  60 of 100 answer; waiting for box",
+        "     90s  90 of 100 answer; waiting for box",
         "     95s  waits on, not proven yet: a1 had not ended its boot after 300 s",
         "     95s  recover: interrupted",
     ]
+
+
+@pytest.mark.parametrize(
+    ("fault", "line"),
+    [
+        ("power-cut a1", "goes down: a1"),
+        ("guest-stop a1", "goes down: a1"),
+        ("guest-reboot a1", "goes down: a1"),
+        ("containers-lost a1", "goes down: a1"),
+        ("service-kill a1", "affects: a1 (a1 stays up)"),
+        ("cpu-load a1", "affects: a1 (a1 stays up)"),
+        ("packet-loss a1", "affects: a1 (a1 stays up)"),
+        ("lease-renewal a1", "affects: a1 (a1 stays up)"),
+        ("memory a1", "affects: a1 (a1 stays up, but processes or guests on it may be killed)"),
+        ("my-own a1", "affects: a1"),
+    ],
+)
+def test_only_a_machine_that_is_stopped_goes_down(fault: str, line: str) -> None:
+    said: list[str] = []
+    shown = Headlines(Clock(), said.append)
+    shown.phase_begin("guard", f"{fault}, reboot a2?")
+    shown.note("blast radius: a1")
+    shown.note("blast radius: a2")
+    assert [it.partition("s  ")[2] for it in said[1:]] == [line, "goes down: a2"]
 
 
 def test_what_breaks_nothing_is_not_called_broken() -> None:

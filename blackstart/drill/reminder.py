@@ -1,0 +1,42 @@
+"""Progress messages for waits that would otherwise be silent for minutes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol, runtime_checkable
+
+from blackstart.drivers.base import Clock
+
+EVERY_S = 30.0
+
+
+@runtime_checkable
+class Awaited(Protocol):
+    """An object whose method is the condition of ``Drill.hold_until``."""
+
+    def waiting_for(self) -> str:
+        """Describe what is still missing, from the last poll; must not query the site."""
+
+
+def describe(condition: Callable[[], object]) -> str:
+    """Return what a condition waits for; a plain function is only named."""
+    owner = getattr(condition, "__self__", condition)
+    if isinstance(owner, Awaited) and (described := owner.waiting_for()):
+        return described
+    name = getattr(condition, "__name__", "")
+    return f"{name}()" if name.isidentifier() else "the scenario's condition"
+
+
+class Reminder:
+    """Shows a message at most every ``EVERY_S`` seconds, the first one after that time."""
+
+    def __init__(self, clock: Clock, show: Callable[[str], None]) -> None:
+        self._clock, self._show = clock, show
+        self._due_at = clock.monotonic() + EVERY_S
+
+    def __call__(self, text: str) -> None:
+        """Show the text if a message is due."""
+        now = self._clock.monotonic()
+        if now >= self._due_at:
+            self._due_at = now + EVERY_S
+            self._show(text)
