@@ -112,7 +112,8 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
             require_consent(inventory, as_typed(inventory_file))
         code = location.run(pytest_command(*words), keep=keep)
     if code != UsageError.exit_code and not planned:
-        HERE.run(module_command("blackstart", "report", f"--results={RESULTS}", "--open-hint"))
+        options = f"--results={RESULTS}", "--open-hint", "--after-drill"
+        HERE.run(module_command("blackstart", "report", *options))
         say_overdue(inventory, pytest_args)
         monitoring.tell_declared(inventory, telling.drills_in(pytest_args))
     if brief:

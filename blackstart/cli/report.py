@@ -33,8 +33,14 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
     help="Allure's page with its data in files, for a web server, in place of one file.",
 )
 @click.option("--open-hint", is_flag=True, help="Say how to look at it.")
-def report(
-    results: Path, drills: Path | None, out: Path | None, folder: bool, open_hint: bool
+@click.option("--after-drill", is_flag=True, hidden=True)
+def report(  # noqa: PLR0913, PLR0917 - an option each
+    results: Path,
+    drills: Path | None,
+    out: Path | None,
+    folder: bool,
+    open_hint: bool,
+    after_drill: bool,
 ) -> None:
     """Write a report of past drills and checks: verdicts, recovery times, timelines, trends.
 
@@ -44,7 +50,9 @@ def report(
     when there is nothing to show.
     """
     with for_owner_only():
-        index = render(results, drills, out, single_file=not folder, say=click.echo)
+        index = render(
+            results, drills, out, single_file=not folder, say=click.echo, after_drill=after_drill
+        )
     if open_hint and folder:
         served = "python3 -m http.server --bind 127.0.0.1 8000 --directory "
         served += shlex.quote(str(index.parent))

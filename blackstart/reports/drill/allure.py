@@ -14,6 +14,7 @@ import shutil
 import tempfile
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from hashlib import md5
 from html.parser import HTMLParser
@@ -123,13 +124,14 @@ REPORTS = (MARK, "window.allureReportOptions")
 UNFINISHED = f"it was not finished; run: {command_line('report')}"
 
 
-def render(
+def render(  # noqa: PLR0913 - a keyword each
     results: Path,
     drills: Path | None = None,
     out: Path | None = None,
     *,
     single_file: bool = True,
     say: Callable[[str], object] = lambda _: None,
+    after_drill: bool = False,
 ) -> Path:
     """Write the report, and return its ``index.html``.
 
@@ -138,7 +140,8 @@ def render(
     one. ``single_file`` makes an Allure page that opens from disk; otherwise it needs a web server.
 
     The first page is there before Allure is asked, which may have to be installed: the network may
-    be what was broken. It says why Allure's page is missing, and so does a line to ``say``. Raises
+    be what was broken. It says why Allure's page is missing, and so does a line to ``say``, except
+    ``after_drill``; a recently failed installation is then not repeated either. Raises
     ``NoReport`` when there is nothing to show, ``UsageError`` when ``out`` holds anything else.
     """
     home = results.resolve().parent
@@ -154,11 +157,14 @@ def render(
         _put(plain, out, found, Allure(missing=UNFINISHED))
         say(f"report: {out / INDEX}")
         try:
+            # First, since drawing the pictures for Allure takes seconds for each drill.
+            launcher = allure_program.launcher(retry=not after_drill)
             sources = _sources(found, results, Path(aside))
-            _generate(sources, full, home / HISTORY, Path(aside), single_file=single_file)
+            _generate(launcher, sources, full, home / HISTORY, single_file=single_file)
             allure = Allure(PAGE, _places(sources, full), served=not single_file)
         except NoReport as error:
-            say(f"without Allure's page: {error}")
+            if not after_drill:
+                say(f"without Allure's page: {error}")
             _put(plain, out, found, Allure(missing=str(error)))
         else:
             (plain / DRILLS).rename(full / DRILLS)
@@ -219,16 +225,14 @@ def _sources(found: Contents, results: Path, aside: Path) -> list[Path]:
 
 
 def _generate(
-    sources: list[Path], out: Path, history: Path, aside: Path, *, single_file: bool
+    launcher: list[str], sources: list[Path], out: Path, history: Path, *, single_file: bool
 ) -> None:
+    aside = out.parent
     again = _shown_before(history, sources)
     config = aside / "allurerc.json"
     config.write_text(json.dumps(_configuration(history, single_file, again), indent=1))
-    cache = allure_program.cache_directory()
-    node = allure_program.find_node(with_npm=not allure_program.program_in(cache).exists())
-    program = allure_program.installed(node, cache)
     options = ["--config", str(config), "--output", str(out), "--cwd", str(aside)]
-    command = [str(node.node), str(program), "generate", *options, *map(str, sources)]
+    command = [*launcher, "generate", *options, *map(str, sources)]
     allure_program.run(command, RENDER_TIMEOUT_S, cwd=aside)
     if not (out / INDEX).exists():
         raise NoReport(f"Allure {ALLURE_VERSION} succeeded but wrote no {INDEX}")
@@ -294,13 +298,18 @@ def _may_replace(out: Path) -> bool:
 
 
 def _put(made: Path, out: Path, found: Contents, allure: Allure) -> None:
-    """Add the first page, and replace the last report by this one."""
+    """Add the first page and replace the last report; its Allure page stays if there is no new."""
+    keep = bool(allure.missing) and (out / PAGE).is_file()
+    if keep:
+        allure = replace(allure, page=PAGE)
     text = overview.page(found, allure, datetime.now(UTC))
     (made / INDEX).write_text(text, "utf-8")
     out.parent.mkdir(parents=True, exist_ok=True)
     arriving = out.with_name(f".{out.name}.new")
     shutil.rmtree(arriving, ignore_errors=True)
-    shutil.copytree(made, arriving)
+    if keep:  # with its data, if it was made with --folder
+        shutil.copytree(out, arriving, ignore=lambda at, _: [DRILLS] if Path(at) == out else [])
+    shutil.copytree(made, arriving, dirs_exist_ok=True)
     if out.exists():
         shutil.rmtree(out)
     arriving.rename(out)

@@ -12,7 +12,9 @@ import re
 import shutil
 import subprocess
 import tempfile
+import time
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
@@ -28,6 +30,8 @@ OLDEST_NODE = 20
 ASK_TIMEOUT_S = 30.0
 INSTALL_TIMEOUT_S = 240.0
 RENDER_TIMEOUT_S = 180.0
+RETRY_AFTER_S = 86400.0
+"""How long after a failed installation the report that follows a drill does not try again."""
 LONGEST = 160
 """Characters of an error in one line."""
 
@@ -154,6 +158,25 @@ def _trouble(error: NoReport) -> str:
     return f"npm cannot install it: {shorten(error.output.splitlines()[0], LONGEST)}"
 
 
+def launcher(*, retry: bool = True) -> list[str]:
+    """Return the command that starts Allure, installing it if necessary. Raises ``NoReport``.
+
+    Without ``retry``, a recent failure to install it is raised again at once.
+    """
+    cache = cache_directory()
+    missing, failure = not program_in(cache).exists(), cache / f"allure-{ALLURE_VERSION}.failed"
+    with suppress(OSError):
+        if missing and not retry and 0 <= time.time() - failure.stat().st_mtime < RETRY_AFTER_S:
+            raise NoReport(failure.read_text("utf-8", "replace"))
+    node = find_node(with_npm=missing)
+    try:
+        return [str(node.node), str(installed(node, cache))]
+    except NoReport as error:
+        with suppress(OSError):
+            failure.write_text(str(error), "utf-8")
+        raise
+
+
 def installed(node: Node, cache: Path) -> Path:
     """Allure's ``cli.js``, installed first if it is missing. Raises ``NoReport``.
 
@@ -172,9 +195,9 @@ def installed(node: Node, cache: Path) -> Path:
         try:
             # A short question first: without a network, an installation tries for minutes.
             asked = [*node.npm, "view", WANTED, "version", "--fetch-retries=0"]
-            run([*asked, "--fetch-timeout=10000", *quietly], ASK_TIMEOUT_S, cwd=fresh)
-            command = [*node.npm, "install", "--prefix", str(fresh), *quietly, WANTED]
-            run(command, INSTALL_TIMEOUT_S, cwd=fresh)
+            run([*asked, "--fetch-timeout=5000", *quietly], ASK_TIMEOUT_S, cwd=fresh)
+            install = [*node.npm, "install", "--prefix", str(fresh), *quietly, WANTED]
+            run(install, INSTALL_TIMEOUT_S, cwd=fresh)
         except NoReport as error:
             raise NoReport(f"Allure is not installed, and {_trouble(error)}") from error
         try:

@@ -89,9 +89,25 @@ def write_metadata(results: Path, summaries: Iterable[Summary], versions: dict[s
 
 
 def environment(summaries: Iterable[Summary], versions: dict[str, str]) -> dict[str, str]:
-    """Which parts were real and which stand-ins, with versions, combined over several drills."""
+    """Return ``environments`` as one table; with several sites, each key names its site."""
+    by_site = environments(summaries)
+    return {
+        f"{site}: {name}" if len(by_site) > 1 else name: value
+        for site, parts in by_site.items()
+        for name, value in parts.items()
+    } | versions
+
+
+def environments(summaries: Iterable[Summary]) -> dict[str, dict[str, str]]:
+    """Return for each site which parts were real and which were stand-ins in its drills."""
+    by_site: dict[str, list[Summary]] = {}
+    for summary in summaries:
+        by_site.setdefault(summary.site, []).append(summary)
+    return {site: _combined(drills) for site, drills in by_site.items()}
+
+
+def _combined(shown: list[Summary]) -> dict[str, str]:
     gathered: dict[str, list[str]] = {"Site": []}
-    shown = list(summaries)
     for summary in shown:
         gathered["Site"].append(summary.site)
         for part in summary.parts.stand_in:
@@ -105,7 +121,7 @@ def environment(summaries: Iterable[Summary], versions: dict[str, str]) -> dict[
     if simulated:
         gathered["SIMULATED"] = [f"{simulated} of {len(shown)} drills: nothing real is proven"]
     joined = {name: ", ".join(dict.fromkeys(values)) for name, values in gathered.items()}
-    return {name: value for name, value in joined.items() if value} | versions
+    return {name: value for name, value in joined.items() if value}
 
 
 def _short(part: str) -> str:

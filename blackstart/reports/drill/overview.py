@@ -18,7 +18,7 @@ from blackstart.invocation import command_line
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict, worst
 from blackstart.reports.drill import track
-from blackstart.reports.drill.allure_results import environment
+from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill
 from blackstart.reports.power import picture
 from blackstart.reports.power.page import add_forecasts
@@ -66,6 +66,7 @@ class Allure:
     """Allure's page: its name, and the place of each drill in it, by the drill's id.
 
     ``missing`` says why it is not there; ``served``: it opens from a web server only.
+    With both ``missing`` and ``page``, the page is that of an earlier report.
     """
 
     page: str = ""
@@ -84,8 +85,8 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     headline(body, "h1", worst(every), _counted(contents))
     began = sorted(_minute(it.started) for it in summaries)
     span = [began[0], began[-1]][: len(set(began))] if began else []
-    parts = [sites, " to ".join(span), f"written {now:%Y-%m-%d %H:%M} UTC"]
-    paragraph(body, " · ".join(filter(None, parts)), "faint")
+    about = [sites, " to ".join(span), f"written {now:%Y-%m-%d %H:%M} UTC"]
+    paragraph(body, " · ".join(filter(None, about)), "faint")
     _allure(body, allure)
     brief = len(contents.drills) >= BRIEF_FROM
     for drill in _worst_first(contents.drills):
@@ -102,7 +103,10 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
         ).text = f"Drills that were done again since ({len(contents.earlier)})"
         for drill in reversed(contents.earlier):
             _drill(held, drill, allure, brief=True)
-    table(body, "What was real, and what a stand-in", (), environment(summaries, {}).items())
+    by_site = environments(summaries)
+    for site, parts in by_site.items():
+        title = "What was real, and what a stand-in" + f": {site}" * (len(by_site) > 1)
+        table(body, title, (), parts.items())
     return written(root)
 
 
@@ -129,6 +133,9 @@ def _allure(body: Element, allure: Allure) -> None:
     line = SubElement(body, "p")
     if allure.missing:
         line.text = f"Without Allure's part (every step, attachments, trends): {allure.missing}"
+        if allure.page:
+            link = SubElement(SubElement(body, "p"), "a", href=allure.page)
+            link.text = "Allure's page of an earlier report"
         return
     SubElement(line, "a", href=allure.page).text = "Every step, attachment and trend"
     line[0].tail = " (Allure; opens from a web server only)" if allure.served else " (Allure)"

@@ -12,6 +12,7 @@ import pytest
 
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill import contents as reading
+from blackstart.reports.drill.allure_results import environment, environments
 from blackstart.reports.drill.contents import contents
 from blackstart.reports.drill.overview import Allure, page
 from tests.unit.reports import drill_directory as told
@@ -195,3 +196,21 @@ def test_each_drill_leads_to_its_own_page_and_to_its_place_in_allures(tmp_path: 
     text = shown(tmp_path, Allure(missing="no usable Node.js"))
     assert re.findall('href="(.*?)"', text) == [own]
     assert "no usable Node.js" in text
+
+
+def test_each_site_has_its_own_table_of_stand_ins(tmp_path: Path) -> None:
+    for number, site in enumerate(("rack", "home")):
+        make(tmp_path / "drills", Story(site=site), number)
+    rack, home = (it.details.summary for it in contents(tmp_path, tmp_path / "drills").drills)
+    assert headings(shown(tmp_path))[-2:] == [
+        f"What was real, and what a stand-in: {site}" for site in ("rack", "home")
+    ]
+    real = home.model_copy(
+        update={"parts": type(home.parts)(real=rack.parts.stand_in, stand_in=())}
+    )
+    tables = environments([rack, real])
+    assert (tables["rack"]["Proxmox VE API"], tables["home"]["Proxmox VE API"]) == (
+        "stand-in",
+        "real",
+    )
+    assert environment([rack, real], {})["home: Proxmox VE API"] == "real"

@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from blackstart.cli.report import report
 from blackstart.errors import UsageError
 from blackstart.reports.drill import allure_program
-from blackstart.reports.drill.allure import HISTORY, render
+from blackstart.reports.drill.allure import HISTORY, render, render_at_once
 from blackstart.reports.drill.allure_program import (
     ALLURE_VERSION,
     Node,
@@ -241,3 +241,51 @@ def test_machines_own_cas_are_handed_to_node(
     assert allure_program.run([str(show)], 5.0) == "/etc/own.pem\n"
     monkeypatch.setenv("NODE_EXTRA_CA_CERTS", "/etc/other.pem")
     assert allure_program.run([str(show)], 5.0) == "/etc/other.pem\n"
+
+
+@pytest.fixture
+def offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """An npm without a network; returns the file with a line for each of its calls."""
+    calls = tmp_path / "calls"
+    npm = program(tmp_path / "npm", f"echo >> {calls}; echo npm error code EAI_AGAIN >&2; exit 1")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setattr(allure_program, "find_node", lambda **_: Node(npm, (str(npm),)))
+    make(tmp_path / "drills", told.PASSED)
+    return calls
+
+
+def test_after_drills_npm_is_tried_once_and_only_the_report_says_so(
+    tmp_path: Path, offline: Path
+) -> None:
+    options = ["--results", str(tmp_path / "results")]
+    index = tmp_path / "html/index.html"
+    for _ in range(2):
+        assert (
+            CliRunner().invoke(report, [*options, "--after-drill"]).output == f"report: {index}\n"
+        )
+        assert index.read_text().count("registry does not answer") == 1
+    assert offline.read_text() == "\n"
+    assert "registry does not answer" in CliRunner().invoke(report, options).output
+    assert offline.read_text() == "\n\n"
+
+
+@pytest.mark.usefixtures("offline")
+def test_nothing_is_prepared_for_an_allure_that_cannot_be_installed(tmp_path: Path) -> None:
+    before = sorted((tmp_path / "drills").rglob("*"))
+    render(tmp_path / "results")
+    assert sorted((tmp_path / "drills").rglob("*")) == before
+
+
+@pytest.mark.usefixtures("offline")
+@pytest.mark.parametrize("simulated", [True, False])
+def test_a_report_without_allure_keeps_the_earlier_page(tmp_path: Path, simulated: bool) -> None:
+    out = render(tmp_path / "results").parent
+    (out / "allure.html").write_text("earlier")
+    (out / "drills/gone.html").touch()
+    if simulated:
+        render_at_once(tmp_path / "drills", 0.0, out, "later")
+    else:
+        render(tmp_path / "results")
+    assert (out / "allure.html").read_text() == "earlier"
+    assert "page of an earlier report</a>" in (out / "index.html").read_text()
+    assert not (out / "drills/gone.html").exists()
