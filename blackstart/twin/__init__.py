@@ -1,0 +1,1 @@
+"""Boot a copy of a running host from its real disks, and compare the copy with the host."""

@@ -1,0 +1,207 @@
+"""Find or fetch QEMU and its UEFI firmware, and test whether KVM works."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import platform
+import re
+import shutil
+import subprocess
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from blackstart.errors import Unproven
+from blackstart.pace import paced
+
+PROGRAM = "qemu-system-x86_64"
+SUITE = "trixie"
+PACKAGES = ("qemu-system-x86", "ovmf")
+FETCH_TIMEOUT_S = paced(900.0)
+OLDEST = (6, 2)
+FAST_EMULATION = (8, 0)
+"""QEMU 7.2 starts a process in an emulated machine five times as slowly as 10.0."""
+INSTALL = "install it (Debian, Ubuntu: apt install qemu-system-x86 ovmf; Fedora: dnf install qemu-kvm)"
+FIRMWARE = (
+    ("OVMF/OVMF_CODE_4M.fd", "OVMF/OVMF_VARS_4M.fd"),
+    ("edk2/ovmf/OVMF_CODE.fd", "edk2/ovmf/OVMF_VARS.fd"),
+    ("edk2/x64/OVMF_CODE.4m.fd", "edk2/x64/OVMF_VARS.4m.fd"),
+    ("OVMF/OVMF_CODE.fd", "OVMF/OVMF_VARS.fd"),
+    ("qemu/edk2-x86_64-code.fd", "qemu/edk2-i386-vars.fd"),
+)
+"""The code and the variable template below /usr/share, as distributions name them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Emulator:
+    """A QEMU: the arguments that start it, its version, and whether KVM works with it."""
+
+    command: tuple[str, ...]
+    version: tuple[int, int]
+    kvm: bool = False
+
+    def __str__(self) -> str:
+        return f"QEMU {self.version[0]}.{self.version[1]}, {'KVM' if self.kvm else 'emulated'}"
+
+
+def cache_directory() -> Path:
+    """Return the directory for a fetched QEMU. It holds nothing of any host."""
+    base = os.environ.get("XDG_CACHE_HOME")
+    return (Path(base) if base else Path.home() / ".cache") / "blackstart" / "twin"
+
+
+def find(report: Callable[[str], None]) -> Emulator:
+    """Return the QEMU on the PATH, or else Debian's, which is fetched on first use.
+
+    Without KVM an old QEMU is too slow, so a newer one is fetched if that is possible.
+
+    Raises:
+        Unproven: There is no QEMU, and none can be fetched.
+    """
+    path = shutil.which(PROGRAM) or shutil.which("qemu-kvm", path="/usr/libexec")
+    installed = _examine((path,)) if path else None
+    if installed and (installed.kvm or installed.version >= FAST_EMULATION):
+        return installed
+    try:
+        fetched = _examine(_command_in(_fetch(report)))
+    except Unproven as error:
+        if installed is None:
+            raise
+        report(f"using {installed}, which is slow: {error}")
+        return installed
+    if found := fetched or installed:
+        return found
+    raise Unproven(f"the QEMU in {cache_directory()} does not run; delete that directory")
+
+
+def uefi_firmware(report: Callable[[str], None]) -> tuple[Path, Path]:
+    """Return OVMF's code and its variable template. Raises ``Unproven`` without them."""
+    found = _firmware_in(Path("/")) or _firmware_in(_fetch(report))
+    if found is None:
+        raise Unproven(f"a UEFI host needs the OVMF firmware; {INSTALL}")
+    return found
+
+
+def _firmware_in(root: Path) -> tuple[Path, Path] | None:
+    pairs = ((root / "usr/share" / code, root / "usr/share" / data) for code, data in FIRMWARE)
+    return next((pair for pair in pairs if all(path.is_file() for path in pair)), None)
+
+
+def _examine(command: tuple[str, ...]) -> Emulator | None:
+    """Return ``None`` for a QEMU that does not run or is too old."""
+    match = re.search(r"version (\d+)\.(\d+)", _output([*command, "--version"]))
+    if match is None or (version := (int(match[1]), int(match[2]))) < OLDEST:
+        return None
+    return Emulator(command, version, kvm_works(command))
+
+
+def _output(arguments: list[str]) -> str:
+    try:
+        done = subprocess.run(
+            arguments, capture_output=True, text=True, timeout=paced(30), check=False
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return ""
+    return done.stdout
+
+
+# --- KVM.
+
+KVM_TEST_S = 3.0
+_KVM_TEST = bytes.fromhex(
+    "66b900e1f505"  # mov ecx, 100000000
+    "6649"  # again: dec ecx
+    "75fc"  # jnz again
+    "b02a"  # mov al, 42
+    "e6f4"  # out 0xf4, al
+    "f4"  # hlt
+)
+_KVM_TEST_STATUS = 42 * 2 + 1
+
+
+def kvm_works(command: tuple[str, ...]) -> bool:
+    """Run a loop as firmware, and report whether KVM finishes it at the speed of a processor.
+
+    Inside some virtual machines /dev/kvm opens, but interprets privileged code a thousand times
+    too slowly to boot anything.
+    """
+    if platform.machine() != "x86_64" or not os.access("/dev/kvm", os.R_OK | os.W_OK):
+        return False
+    with open(os.memfd_create("kvm-test"), "wb", buffering=0) as rom:  # noqa: PTH123
+        rom.write(_KVM_TEST.rjust(0x10000 - 1, b"\0") + b"\0")  # it begins at the reset vector
+        arguments = [*command, "-accel", "kvm", "-m", "16", "-nodefaults", "-display", "none"]
+        arguments += ["-device", "isa-debug-exit,iobase=0xf4", "-no-reboot"]
+        try:
+            done = subprocess.run(
+                ["timeout", "-s", "KILL", str(KVM_TEST_S), *arguments]
+                + ["-bios", f"/proc/self/fd/{rom.fileno()}"],
+                pass_fds=[rom.fileno()],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                check=False,
+            )
+        except OSError:
+            return False
+    return done.returncode == _KVM_TEST_STATUS
+
+
+# --- Debian's QEMU, unpacked into the cache and run from there.
+
+
+def _command_in(tree: Path) -> tuple[str, ...]:
+    """Use the release's own loader, because this computer's C library may be older."""
+    libraries = tree / "usr/lib/x86_64-linux-gnu"
+    return (
+        str(tree / "usr/lib64/ld-linux-x86-64.so.2"),
+        *("--library-path", f"{libraries}:{libraries}/pulseaudio"),
+        str(tree / "usr/bin" / PROGRAM),
+        *("-L", str(tree / "usr/share/qemu"), "-L", str(tree / "usr/share/seabios")),
+    )
+
+
+def _fetch(report: Callable[[str], None]) -> Path:
+    """Return the directory with Debian's packages, unpacking them first if it is missing."""
+    tree = cache_directory() / f"qemu-{SUITE}"
+    if tree.is_dir():
+        return tree
+    if platform.machine() != "x86_64" or shutil.which("mmdebstrap") is None:
+        raise Unproven(f"a twin needs QEMU, and only mmdebstrap can fetch it; {INSTALL}")
+    report(f"fetching QEMU from Debian into {tree} (once)")
+    partial = tree.with_suffix(".partial")
+    try:
+        tree.parent.mkdir(parents=True, exist_ok=True)
+        with (tree.parent / "lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not tree.is_dir():
+                shutil.rmtree(partial, ignore_errors=True)
+                _extract(partial)
+                partial.rename(tree)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise Unproven(f"QEMU could not be fetched ({error}); {INSTALL}") from None
+    return tree
+
+
+def _extract(directory: Path) -> None:
+    # The extract variant runs no maintainer script, so it needs no chroot and no root.
+    mode = "root" if os.geteuid() == 0 else "chrootless"
+    arguments = ["mmdebstrap", f"--mode={mode}", "--format=directory", "--variant=extract"]
+    arguments += [f"--include={','.join(PACKAGES)}", '--aptopt=Acquire::Retries "3"']
+    done = subprocess.run(
+        [*arguments, SUITE, str(directory), *debian_mirror()],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=FETCH_TIMEOUT_S,
+        check=False,
+    )
+    if done.returncode:
+        errors = [line for line in done.stderr.splitlines() if line.startswith("E: ")]
+        raise OSError(f"mmdebstrap: {errors[0] if errors else done.stderr[-200:]}")
+
+
+def debian_mirror() -> list[str]:
+    """Return the Debian mirror that this computer's apt uses, as zero or one argument."""
+    fields = "$(ORIGIN)|$(LABEL)|$(REPO_URI)"
+    listing = _output(["apt-get", "indextargets", "--format", fields, "Created-By: Packages"])
+    return re.findall(r"^Debian\|Debian\|(http\S+?)/?$", listing, re.MULTILINE)[:1]

@@ -1,0 +1,253 @@
+"""Run one twin in QEMU.
+
+QEMU gets nothing but inherited descriptors: socket pairs for its disks, NICs, serial port and
+monitor, and files without names. So no other process can connect to it, and nothing needs cleaning
+up when this process is killed.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any, Self
+
+from blackstart.errors import Unproven
+from blackstart.pace import paced
+from blackstart.twin import hardware, nbd, nvram, overlay
+from blackstart.twin.blocks import BlockCache, anonymous_file
+from blackstart.twin.emulator import Emulator
+from blackstart.twin.host import Host
+from blackstart.twin.network import Network
+
+MONITOR_TIMEOUT_S = paced(120.0)
+SERIAL_BYTES = 64 << 10
+_SANDBOX = "on,obsolete=deny,elevateprivileges=deny,spawn=deny"
+_UNSHIFTED, _SHIFTED = "`1234567890-=[]\\;',./", '~!@#$%^&*()_+{}|:"<>?'
+_KEY_NAMES = (
+    *("grave_accent", *"1234567890", "minus", "equal", "bracket_left", "bracket_right"),
+    *("backslash", "semicolon", "apostrophe", "comma", "dot", "slash"),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """What to run. ``firmware`` is OVMF's code and variable template, for a UEFI host."""
+
+    host: Host
+    emulator: Emulator
+    devices: hardware.Devices
+    memory_mib: int
+    cpus: int = 1
+    firmware: tuple[Path, Path] | None = None
+
+
+class Machine:
+    """A running twin with fresh overlays; a context manager.
+
+    QEMU is killed when the thread that entered the context ends. Methods raise ``Unproven`` once
+    QEMU has ended.
+    """
+
+    def __init__(self, plan: Plan, cache: BlockCache) -> None:
+        self.plan, self.cache = plan, cache
+        self._stack = ExitStack()
+        self._inherited: list[int] = []
+        self._serial_output = bytearray()
+        self.shutdown_reason = ""
+
+    def __enter__(self) -> Self:
+        try:
+            self._start()
+        except BaseException:
+            self._stack.close()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
+
+    def _start(self) -> None:
+        enter = self._stack.enter_context
+        self.network = Network(self.plan.host)
+        self._stack.callback(self.network.close)
+        self.overlays = [enter(overlay.create(disk.size)) for disk in self.plan.host.disks]
+        self._screen = enter(anonymous_file())
+        self._errors = enter(anonymous_file())
+        with ExitStack() as theirs:
+            self._monitor, monitor = socket.socketpair()
+            self._serial, serial = socket.socketpair()
+            exports = [nbd.export(self.cache, disk) for disk in range(len(self.overlays))]
+            for end in (monitor, serial, *exports):
+                theirs.enter_context(end)
+            enter(self._monitor).settimeout(MONITOR_TIMEOUT_S)
+            enter(self._serial)
+            self.arguments = self._arguments(monitor, serial, exports)
+            launcher = [sys.executable, "-I", "-S", str(Path(__file__).with_name("launcher.py"))]
+            self.process = subprocess.Popen(
+                [*launcher, str(os.getpid()), *self.arguments],
+                stdin=subprocess.DEVNULL,
+                stdout=self._errors,
+                stderr=self._errors,
+                pass_fds=[*self._inherited, self._screen.fileno()],
+                start_new_session=True,  # Ctrl-C is for us, or for the shell in the twin
+            )
+        self._stack.callback(self.process.wait)
+        self._stack.callback(self.process.kill)
+        threading.Thread(target=self._drain_serial, name="twin-serial", daemon=True).start()
+        self._replies = enter(self._monitor.makefile("rb"))
+        self.execute("qmp_capabilities")
+        for index, nic in enumerate(self.plan.host.nics):
+            if not nic.carrier:
+                self.execute("set_link", name=f"nic{index}", up=False)
+        self.execute("cont")
+
+    def _inherit(self, file: socket.socket | IO[bytes]) -> int:
+        self._inherited.append(file.fileno())
+        return file.fileno()
+
+    def _arguments(
+        self, monitor: socket.socket, serial: socket.socket, exports: Sequence[socket.socket]
+    ) -> list[str]:
+        plan = self.plan
+        arguments = [
+            *plan.emulator.command,
+            *("-name", "blackstart-twin", "-nodefaults", "-no-user-config", "-display", "none"),
+            *("-sandbox", _SANDBOX, "-S", "-no-reboot", "-no-shutdown", "-rtc", "base=utc"),
+            *("-machine", "q35,sata=off,smbus=off,vmport=off,dump-guest-core=off"),
+            *hardware.processor(plan.host, plan.emulator, plan.cpus),
+            *("-m", str(plan.memory_mib)),
+            *("-chardev", f"socket,id=monitor,fd={self._inherit(monitor)}"),
+            *("-mon", "chardev=monitor,mode=control"),
+            *("-chardev", f"socket,id=serial,fd={self._inherit(serial)}"),
+            *("-serial", "chardev:serial"),
+        ]
+        for index, (export, file) in enumerate(zip(exports, self.overlays, strict=True)):
+            server = {"type": "fd", "str": str(self._inherit(export))}
+            node = {
+                "node-name": f"disk{index}",
+                "driver": "qcow2",
+                "cache": {"no-flush": True},
+                "file": {"driver": "file", "filename": _path(self._inherit(file)), "locking": "off"},
+                "backing": {"driver": "nbd", "server": server, "read-only": True},
+            }
+            arguments += ["-blockdev", json.dumps(node)]
+        for index, end in enumerate(self.network.nic_sockets.values()):
+            arguments += ["-netdev", f"socket,id=net{index},fd={self._inherit(end)}"]
+        if plan.firmware is not None:
+            code, template = plan.firmware
+            variables = self._stack.enter_context(anonymous_file())
+            variables.write(nvram.with_boot_entries(template.read_bytes(), plan.host.efi or {}))
+            flash = "if=pflash,format=raw,file.locking=off,file.filename="
+            arguments += ["-drive", f"{flash}{hardware.escape(str(code))},readonly=on"]
+            arguments += ["-drive", f"{flash}{_path(self._inherit(variables))}"]
+        return [*arguments, *plan.devices.arguments]
+
+    def execute(self, command: str, **arguments: Any) -> Any:
+        """Run a QMP command and return its result."""
+        with suppress(OSError, ValueError):
+            self._monitor.sendall(json.dumps({"execute": command, "arguments": arguments}).encode())
+            for message in map(json.loads, self._replies):
+                if message.get("event") == "SHUTDOWN":
+                    self.shutdown_reason = message["data"]["reason"]
+                elif "error" in message:
+                    raise Unproven(f"QEMU refused {command}: {message['error']['desc']}")
+                elif "return" in message:
+                    return message["return"]
+        with suppress(subprocess.TimeoutExpired):
+            self.process.wait(2)
+        raise Unproven(f"QEMU has ended or does not answer: {self._last_error()}")
+
+    def _last_error(self) -> str:
+        lines = _content(self._errors).decode(errors="replace").splitlines()
+        errors = [line for line in lines if "warning:" not in line]
+        return " ".join(errors[:2]) or f"exit status {self.process.returncode}"
+
+    def has_stopped(self) -> bool:
+        """Report whether the twin has asked for a reboot or switched itself off.
+
+        Raises ``Unproven`` if QEMU or the disks have failed, or the twin has written too much.
+        """
+        status = self.execute("query-status")["status"]
+        if self.cache.error is not None:
+            raise self.cache.error
+        if sum(map(overlay.allocated, self.overlays)) > self.cache.limit:
+            limit = self.cache.limit >> 20
+            raise Unproven(f"the twin wrote more than {limit} MiB; --twin-limit raises the limit")
+        if status not in ("running", "shutdown"):
+            raise Unproven(f"QEMU stopped the twin ({status}): {self._last_error()}")
+        return bool(status == "shutdown")
+
+    def restart(self) -> None:
+        """Boot a twin that has stopped again, with what it has written."""
+        self.network.reset()
+        self._serial_output.clear()
+        self.shutdown_reason = ""
+        self.execute("system_reset")
+        while self.execute("query-status")["status"] == "shutdown":
+            time.sleep(0.05)
+        self.execute("cont")
+
+    def busy_seconds(self) -> float:
+        """Return how long QEMU has run or waited for a processor, which tells busy from idle."""
+        total = 0
+        for task in Path(f"/proc/{self.process.pid}/task").glob("*/schedstat"):
+            with suppress(OSError):
+                total = max(total, sum(map(int, task.read_text().split()[:2])))
+        return total / 1e9
+
+    # --- The console.
+
+    def screen(self) -> bytes:
+        """Return the screen as a PPM image."""
+        self.execute("screendump", filename=_path(self._screen.fileno()))
+        return _content(self._screen)
+
+    def serial_output(self) -> bytes:
+        """Return the end of what the twin has written to its serial port."""
+        return bytes(self._serial_output)
+
+    def type_line(self, text: str, *, serial: bool) -> None:
+        """Type a line on the serial port, or on a keyboard with the US layout."""
+        if serial:
+            self._serial.sendall(f"{text}\n".encode())
+            return
+        for character in f"{text}\n":
+            keys = [{"type": "qcode", "data": key} for key in _keys_for(character)]
+            self.execute("send-key", keys=keys, **{"hold-time": 30})
+            time.sleep(0.1)
+
+    def _drain_serial(self) -> None:
+        with suppress(OSError):
+            while data := self._serial.recv(SERIAL_BYTES):
+                self._serial_output += data
+                del self._serial_output[:-SERIAL_BYTES]
+                time.sleep(0.002)  # QEMU sends each byte by itself
+
+
+def _keys_for(character: str) -> list[str]:
+    if character in _UNSHIFTED:
+        return [_KEY_NAMES[_UNSHIFTED.index(character)]]
+    if character in _SHIFTED:
+        return ["shift", _KEY_NAMES[_SHIFTED.index(character)]]
+    if character.isascii() and character.isalpha():
+        return [*["shift"] * character.isupper(), character.lower()]
+    if character in " \n":
+        return ["spc" if character == " " else "ret"]
+    raise Unproven("the passphrase has a character that a US keyboard lacks")
+
+
+def _path(descriptor: int) -> str:
+    return f"/proc/self/fd/{descriptor}"
+
+
+def _content(file: IO[bytes]) -> bytes:
+    return os.pread(file.fileno(), os.fstat(file.fileno()).st_size, 0)

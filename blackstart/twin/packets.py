@@ -1,0 +1,102 @@
+"""Build and parse the few kinds of packet that a twin's network needs."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from dataclasses import dataclass
+from ipaddress import IPv4Interface, ip_address
+
+IPV4, ARP, VLAN, IPV6 = 0x0800, 0x0806, 0x8100, 0x86DD
+ICMP, TCP, UDP, ICMPV6 = 1, 6, 17, 58
+BROADCAST = b"\xff" * 6
+_DHCP_COOKIE = bytes.fromhex("63825363")
+_DHCP_REPLIES = {1: 2, 3: 5}  # an offer for a discover, an acknowledgement for a request
+_DHCP_REQUEST, _DHCP_NAK = 3, 6
+_LEASE_S = 86400
+
+
+@dataclass(frozen=True, slots=True)
+class Packet:
+    """An IPv4 or IPv6 packet. Addresses are packed."""
+
+    source: bytes
+    destination: bytes
+    protocol: int
+    payload: bytes
+
+    @classmethod
+    def parse(cls, kind: int, data: bytes) -> Packet | None:
+        """Parse the payload of a frame; ``None`` for another protocol or a fragment."""
+        if kind == IPV4 and len(data) >= 20 and not int.from_bytes(data[6:8]) & 0x3FFF:
+            payload = data[(data[0] & 15) * 4 : int.from_bytes(data[2:4])]
+            return cls(data[12:16], data[16:20], data[9], payload)
+        if kind == IPV6 and len(data) >= 40:
+            return cls(data[8:24], data[24:40], data[6], data[40 : 40 + int.from_bytes(data[4:6])])
+        return None
+
+    @property
+    def kind(self) -> int:
+        """Its EtherType."""
+        return IPV4 if len(self.source) == 4 else IPV6
+
+    def __bytes__(self) -> bytes:
+        """Serialise it, filling in the checksums, which must be zero in the payload."""
+        addresses, size = self.source + self.destination, len(self.payload)
+        pseudo = b"" if self.protocol == ICMP else addresses + struct.pack(">HH", self.protocol, size)
+        at = {TCP: 16, UDP: 6}.get(self.protocol, 2)
+        payload = self.payload[:at] + checksum(pseudo + self.payload) + self.payload[at + 2 :]
+        if self.kind == IPV6:
+            return struct.pack(">IHBB", 6 << 28, size, self.protocol, 255) + addresses + payload
+        header = struct.pack(">BBHHHBB", 0x45, 0, 20 + size, 0, 0x4000, 64, self.protocol)
+        return header + checksum(header + addresses) + addresses + payload
+
+    def reply(self, protocol: int, payload: bytes) -> Packet:
+        """Return a packet in the opposite direction."""
+        return Packet(self.destination, self.source, protocol, payload)
+
+
+def checksum(data: bytes) -> bytes:
+    """Return the Internet checksum (RFC 1071)."""
+    return (0xFFFF - int.from_bytes(data + bytes(len(data) % 2)) % 0xFFFF).to_bytes(2)
+
+
+
+def frame(destination: bytes, source: bytes, vlan: int, kind: int, payload: bytes) -> bytes:
+    """Build an Ethernet frame."""
+    tag = struct.pack(">HH", VLAN, vlan) if vlan else b""
+    return (destination + source + tag + kind.to_bytes(2) + payload).ljust(60, b"\0")
+
+
+def arp(operation: int, mac: bytes, address: bytes, target_mac: bytes, target: bytes) -> bytes:
+    """Build an ARP request (1) or reply (2)."""
+    return struct.pack(">HHBBH", 1, IPV4, 6, 4, operation) + mac + address + target_mac + target
+
+
+def udp(source_port: int, port: int, data: bytes) -> bytes:
+    """Build a UDP datagram."""
+    return struct.pack(">HHHH", source_port, port, 8 + len(data), 0) + data
+
+
+def dhcp_reply(
+    request: bytes, lease: IPv4Interface, server: bytes, router: str | None, dns: Sequence[str]
+) -> bytes | None:
+    """Answer a DHCP message with this lease (RFC 2131); ``None`` if it needs no answer."""
+    asked, at = {}, 240
+    while at + 1 < len(request) and request[at] != 255:
+        if request[at]:
+            asked[request[at]] = request[at + 2 : at + 2 + request[at + 1]]
+        at += 2 + request[at + 1] if request[at] else 1
+    kind = int.from_bytes(asked.get(53, b""))
+    if request[236:240] != _DHCP_COOKIE or kind not in _DHCP_REPLIES:
+        return None
+    refused = kind == _DHCP_REQUEST and asked.get(50, lease.ip.packed) != lease.ip.packed
+    options = {53: bytes([_DHCP_NAK if refused else _DHCP_REPLIES[kind]]), 54: server}
+    if not refused:
+        options |= {51: _LEASE_S.to_bytes(4), 1: lease.netmask.packed}
+        options[3] = ip_address(router).packed if router else b""
+        options[6] = b"".join(ip_address(address).packed for address in dns[:8])
+    offered = bytes(4) if refused else lease.ip.packed
+    head = b"\2\1\6\0" + request[4:16] + offered + bytes(8) + request[28:44] + bytes(192)
+    body = b"".join(bytes([code, len(value)]) + value for code, value in options.items() if value)
+    return (head + _DHCP_COOKIE + body + b"\xff").ljust(300, b"\0")
