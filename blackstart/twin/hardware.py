@@ -37,13 +37,11 @@ class Devices:
 
     Attributes:
         other_controllers: Disks whose controller QEMU does not have.
-        other_ids: Disks with a name in /dev/disk/by-id that the twin lacks.
         other_names: NICs that get another name in the twin.
     """
 
     arguments: list[str] = field(default_factory=list)
     other_controllers: list[Disk] = field(default_factory=list)
-    other_ids: list[Disk] = field(default_factory=list)
     other_names: list[Nic] = field(default_factory=list)
 
 
@@ -179,8 +177,6 @@ class _Layout:
             common += f",serial={escape(serial)}"
         wwn = f",wwn={disk.wwn}" if re.fullmatch(r"0x[0-9a-f]{16}", disk.wwn) else ""
         rotation = f",rotation_rate={7200 if disk.rotational else 1}"
-        if kind in ("nvme", "usb") or serial != disk.serial or disk in self.result.other_controllers:
-            self.result.other_ids.append(disk)
         if kind == "virtio":
             self.device(f"virtio-blk-pci,{common},{self.free_slot()}")
         elif kind == "sata":

@@ -20,13 +20,7 @@ if grep -qsE '^[^#].*(tpm2-device|fido2-device|pkcs11-uri|keyscript)' /etc/crypt
     echo 'unlocks yes'
 fi
 cat /proc/[0-9]*/comm 2>/dev/null | grep -E '^(kvm$|qemu-system|qemu-kvm)' | sed 's/^/vm /'
-# sudo removes SSH_CONNECTION from the environment, but an ancestor still has it.
-pid=$$
-while [ "$pid" -gt 1 ]; do
-    tr '\0' '\n' <"/proc/$pid/environ" | sed -n 's/^SSH_CONNECTION=/ssh /p' | grep . && break
-    pid=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$pid/status")
-done 2>/dev/null
-:
+printf 'ssh %s\n' "${SSH_CONNECTION-}"
 
 #: devices
 show() { [ ! -r "$2" ] || { value=''; read -r value <"$2"; printf '%s %s\n' "$1" "$value"; }; }

@@ -1,0 +1,275 @@
+"""``blackstart verify --twin``: its options, its progress display, and the hosts that it covers."""
+
+from __future__ import annotations
+
+import getpass
+import re
+import sys
+import threading
+import time
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import click
+from rich.console import Console
+from rich.live import Live
+from rich.text import Text
+
+from blackstart.cli.monitoring import VERIFIED
+from blackstart.errors import Unproven, UsageError
+from blackstart.model.act import Act
+from blackstart.model.finding import Breaks, Finding, Severity
+from blackstart.model.inventory import Inventory
+from blackstart.model.verdict import Verdict
+from blackstart.twin.loss import BOOTS, CLAIMS
+
+if TYPE_CHECKING:
+    from blackstart.twin.trial import Trial
+
+RECORDS = VERIFIED / "twin"
+LOG_INTERVAL_S = 60.0
+"""Between two lines of progress about the same stage, where there is no terminal."""
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+@dataclass(frozen=True, slots=True)
+class TwinOptions:
+    """The options of ``--twin``; ``limit`` is in bytes."""
+
+    shell: bool
+    limit: int
+    cache: Path | None
+
+
+@dataclass(frozen=True, slots=True)
+class Twins:
+    """The result of ``--twin``: findings, a line for each host, and the same for JSON."""
+
+    findings: tuple[Finding, ...] = ()
+    lines: tuple[str, ...] = ()
+    document: dict[str, Any] = field(default_factory=dict)
+
+
+def twin_options(command: F) -> F:
+    """Add ``--twin`` and its options to a command; ``take_twin_options`` reads them."""
+    options = (
+        click.option(
+            "--twin",
+            is_flag=True,
+            help="Also boot a copy of each host from its disks in QEMU, and compare the two.",
+        ),
+        click.option("--shell", is_flag=True, help="With --twin: open a shell in the twin."),
+        click.option(
+            "--twin-limit",
+            metavar="SIZE",
+            help="Stop a twin that reads or writes more than this. Default: 4G.",
+        ),
+        click.option(
+            "--twin-cache",
+            metavar="DIR",
+            help="Keep the blocks for the next twin. They include the host's keys and user data.",
+        ),
+    )
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+def take_twin_options(given: dict[str, Any]) -> TwinOptions | None:
+    """Remove the twin's options from a command's arguments. Raises ``UsageError``."""
+    values = {name: given.pop(name) for name in ("shell", "twin_limit", "twin_cache")}
+    if not given.pop("twin"):
+        if stray := next((name for name, value in values.items() if value), None):
+            raise UsageError(f"--{stray.replace('_', '-')} needs a twin; add --twin")
+        return None
+    size = re.fullmatch(r"([1-9]\d{0,6}) ?([MG])(i?B)?", values["twin_limit"] or "4G", re.IGNORECASE)
+    if size is None:
+        raise UsageError(f"--twin-limit {values['twin_limit']!r}: write a size such as 800M or 8G")
+    cache = Path(values["twin_cache"]).expanduser() if values["twin_cache"] else None
+    if cache is not None and cache.exists() and not cache.is_dir():
+        raise UsageError(f"--twin-cache {cache}: this is a file; name a directory")
+    return TwinOptions(values["shell"], int(size[1]) << (20 if size[2] in "Mm" else 30), cache)
+
+
+def boot_twins(
+    options: TwinOptions | None,
+    inventory: Inventory,
+    act: Act | None,
+    here: Collection[str],
+    command: str,
+) -> Twins:
+    """Boot a twin of each node that the operation reboots.
+
+    Args:
+        here: The hosts that are this computer.
+        command: The ``verify`` command for the same hosts, without ``--twin``.
+    """
+    if options is None:
+        return Twins()
+    from blackstart import access
+    from blackstart.twin import emulator, findings
+
+    names = [act.node] if act is not None and act.node else list(inventory.nodes)
+    if options.shell and len(names) > 1:
+        raise UsageError(f"--shell is for one host; add --before reboot:{names[0]}")
+    if inventory.rack is not None:
+        raise UsageError("--twin: the rack's machines have no boot loader; name a real host")
+    targets = access.ssh_targets(inventory, None, here)
+    skipped = {
+        name: "it is this computer, and a twin is read over ssh; name it by its address"
+        if name in here
+        else "the inventory has no login for it"
+        for name in names
+        if name not in targets
+    }
+    trials: list[Trial] = []
+    display = _Progress(trials)
+    try:
+        if len(skipped) < len(names):
+            qemu = emulator.find(display.echo)
+            with access.ssh_runner(inventory, None, here) as runner:
+                from blackstart.twin.trial import Trial
+
+                settings = _settings(options, inventory, qemu, display)
+                trials += (Trial(it, targets[it], runner, settings) for it in names if it in targets)
+                display.echo(f"twin      {qemu}; the host's disks are only read")
+                display.run()
+    except Unproven as error:
+        skipped = dict.fromkeys(names, str(error))
+    if act is not None and act.node and len(inventory.nodes) > 1:
+        command += f" --before {act}"
+    return Twins(
+        findings=(
+            *(item for trial in trials for item in findings.findings(trial, f"{command} --twin")),
+            *(_no_twin(name, reason) for name, reason in skipped.items()),
+        ),
+        lines=(*map(findings.summary, trials), *(f"no twin of {it} was booted" for it in skipped)),
+        document={
+            "twins": {
+                **{name: {"boots": []} for name in skipped},
+                **{trial.name: _document(trial, str(qemu)) for trial in trials},
+            }
+        },
+    )
+
+
+def _settings(options: TwinOptions, inventory: Inventory, qemu: Any, display: _Progress) -> Any:
+    from blackstart.secrets import resolve_path
+    from blackstart.twin import shell
+    from blackstart.twin.trial import Settings
+
+    def visit(trial: Trial) -> None:
+        with display.suspended():
+            shell.visit(trial, display.echo)
+
+    return Settings(
+        inventory=inventory,
+        emulator=qemu,
+        records=RECORDS,
+        authorities={
+            label: resolve_path(service.ca, None, private=False)
+            for label, service in inventory.services.items()
+            if service.ca
+        },
+        limit=options.limit,
+        keep_blocks=options.cache,
+        passphrase=display.ask_passphrase,
+        visit=visit if options.shell else None,
+    )
+
+
+def _no_twin(name: str, reason: str) -> Finding:
+    return Finding(
+        check=BOOTS,
+        target=name,
+        verdict=Verdict.UNPROVEN,
+        severity=Severity.CRITICAL,
+        breaks=Breaks.BOOT,
+        claim=CLAIMS[BOOTS],
+        problem=f"no twin was booted: {reason}",
+    )
+
+
+def _document(trial: Trial, emulator: str) -> dict[str, Any]:
+    return {
+        "boots": trial.boots,
+        "emulator": emulator,
+        "seconds": round(trial.seconds, 1),
+        "bytes_read": trial.cache.fetched if trial.cache else 0,
+        "screenshot": str(trial.screenshot) if trial.screenshot else None,
+    }
+
+
+class _Progress:
+    """Runs trials in threads, and shows each one's stage on standard error."""
+
+    def __init__(self, trials: Sequence[Trial]) -> None:
+        self._trials = trials
+        self._console = Console(stderr=True, highlight=False)
+        self._live = Live(console=self._console, auto_refresh=False, transient=True)
+        self._terminal = threading.RLock()
+        self._logged: dict[str, tuple[str, float]] = {}
+
+    def echo(self, text: str) -> None:
+        self._console.print(Text(text), soft_wrap=True)
+
+    def run(self) -> None:
+        """Return when all trials have ended. Their QEMUs die with this process."""
+        errors: list[BaseException] = []
+
+        def run_one(trial: Trial) -> None:
+            try:
+                trial.run()
+            except BaseException as error:  # a defect must not become a verdict
+                errors.append(error)
+
+        threads = [threading.Thread(target=run_one, args=(it,), daemon=True) for it in self._trials]
+        for thread in threads:
+            thread.start()
+        try:
+            while alive := [thread for thread in threads if thread.is_alive()]:
+                if self._terminal.acquire(blocking=False):
+                    self._show()
+                    self._terminal.release()
+                alive[0].join(0.5)
+        finally:
+            self._live.stop()
+        if errors:
+            raise errors[0]
+
+    def _show(self) -> None:
+        if self._console.is_terminal:
+            self._live.start()
+            self._live.update(Text("\n".join(map(_status, self._trials))), refresh=True)
+            return
+        for trial in self._trials:
+            stage, at = self._logged.get(trial.name, ("waiting", time.monotonic()))
+            if trial.stage != stage or time.monotonic() - at > LOG_INTERVAL_S:
+                self._logged[trial.name] = (trial.stage, time.monotonic())
+                self.echo(_status(trial))
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Leave the terminal to a prompt or a shell."""
+        with self._terminal:
+            self._live.stop()
+            yield
+
+    def ask_passphrase(self, host: str, prompt: str) -> str | None:
+        if not sys.stdin.isatty():
+            return None
+        with self.suspended():
+            self.echo(f"The twin of {host} asks: {prompt}")
+            try:
+                return getpass.getpass("Passphrase to type there (Enter to stop): ")
+            except EOFError:
+                return None
+
+
+def _status(trial: Trial) -> str:
+    minutes, seconds = divmod(int(trial.seconds), 60)
+    mebibytes = trial.cache.fetched >> 20 if trial.cache else 0
+    return f"twin      {trial.name}: {minutes}:{seconds:02}, {mebibytes} MiB read, {trial.stage}"

@@ -1,0 +1,74 @@
+"""Turn the result of a trial into the findings of ``verify``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from blackstart.model.act import COLD_START
+from blackstart.model.finding import Breaks, Finding, Severity
+from blackstart.model.verdict import Verdict
+from blackstart.twin.loss import BOOTS, CLAIMS, COMPLETE, RESEMBLES, Loss
+from blackstart.twin.trial import Trial
+
+
+def describe(loss: Loss) -> str:
+    """Return a loss in one line, with its cause and with why it is unproven."""
+    text = loss.text + " after a power cut, but not after a clean reboot" * loss.power_cut_only
+    text += f" ({loss.cause})" if loss.cause else ""
+    return f"{text}; unproven, because {loss.lack.reason}" if loss.lack else text
+
+
+def findings(trial: Trial, command: str) -> Iterator[Finding]:
+    """Yield a finding for each loss, and a pass for each check that was carried out without one.
+
+    ``command`` is the one that runs this twin again.
+    """
+
+    def finding(check: str, verdict: Verdict, **more: Any) -> Finding:
+        minor = more.pop("minor", check == RESEMBLES)
+        return Finding(
+            check=check,
+            target=trial.name,
+            verdict=verdict,
+            severity=Severity.WARNING if minor else Severity.CRITICAL,
+            breaks=Breaks.VISIBILITY if minor else Breaks.BOOT,
+            claim=CLAIMS[check],
+            **more,
+        )
+
+    affected = set()
+    for loss in trial.losses:
+        evidence = loss.evidence
+        if trial.screenshot and any(line.startswith("console: ") for line in evidence):
+            evidence += (f"screenshot: {trial.screenshot}",)
+        common = {"problem": describe(loss), "evidence": evidence}
+        if loss.lack is None:
+            affected.add(loss.check)
+            fix = f"try a fix in the twin: {command} --shell"
+            if not trial.last.logged_in:
+                fix = f"correct it on {trial.name} before it reboots, then: {command}"
+            harms = (COLD_START,) * loss.power_cut_only
+            fix = f"on {trial.name}: {loss.fix}" if loss.fix else fix
+            yield finding(loss.check, Verdict.FAIL, fix=fix, harms=harms, **common)
+            continue
+        # A lack has a check of its own, so that accepting it hides no failure.
+        lasting = not loss.lack.transient and trial.last.logged_in and loss.check != BOOTS
+        check = RESEMBLES if loss.lack.minor else COMPLETE if lasting else loss.check
+        affected |= {check, *(() if loss.lack.minor else (loss.check,))}
+        yield finding(check, Verdict.UNPROVEN, **common)
+    for check in CLAIMS:
+        if check in trial.compared - affected:
+            yield finding(check, Verdict.PASS, evidence=(summary(trial),))
+
+
+def summary(trial: Trial) -> str:
+    """Return what was done, for the verdict."""
+    if not trial.boots or trial.cache is None:
+        return f"no twin of {trial.name} was booted"
+    minutes, seconds = divmod(round(trial.seconds), 60)
+    times = {1: "once", 2: "twice"}.get(len(trial.boots), f"{len(trial.boots)} times")
+    return (
+        f"a twin of {trial.name} was booted {times} ({', '.join(trial.boots)}): "
+        f"{trial.cache.fetched >> 20} MiB read in {minutes}:{seconds:02}"
+    )

@@ -1,0 +1,71 @@
+"""What a twin can lose, and the checks under which that is reported."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+BOOTS, LOGIN, REBOOTS = "twin_boots", "twin_accepts_login", "twin_reboots"
+UNITS, PORTS, CONTAINERS = "twin_runs_units", "twin_opens_ports", "twin_runs_containers"
+MOUNTS, NETWORK, MODULES = "twin_has_mounts", "twin_has_addresses", "twin_has_modules"
+SERVICES, COMPLETE, RESEMBLES = "twin_serves", "twin_lacks_nothing", "twin_resembles_host"
+CLAIMS: Mapping[str, str] = {
+    BOOTS: "A twin boots from the host's disks, as after a power cut.",
+    LOGIN: "The twin accepts our ssh login at the host's address, with the host's key.",
+    UNITS: "Every unit that runs on the host runs in its twin, and no other has failed.",
+    PORTS: "The twin listens on the host's ports, and they are as reachable as the host's.",
+    CONTAINERS: "Every container that runs on the host runs in its twin, and is as healthy.",
+    MOUNTS: "The twin mounts the host's file systems.",
+    NETWORK: "The twin has the host's addresses and routes.",
+    MODULES: "The kernel that the twin boots has the modules that the host uses.",
+    SERVICES: "The inventory's services and DNS names on this host answer in its twin.",
+    REBOOTS: "The twin shuts down and boots again.",
+    COMPLETE: "The twin has everything that the host's services need.",
+    RESEMBLES: "The twin has the host's kind of hardware and firmware.",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Lack:
+    """Why a loss may be the twin's own and not the host's.
+
+    Attributes:
+        transient: Whether another boot may not have it.
+        minor: Whether it only concerns a helper of the hardware, which serves nobody.
+    """
+
+    reason: str
+    transient: bool = False
+    minor: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Loss:
+    """Something that works on the host and not in its twin.
+
+    Attributes:
+        subject: The unit, port, container, mount point or address.
+        unit: The unit whose journal may show the cause.
+        pending: Whether it is still starting.
+        final: Whether waiting cannot bring it back.
+        cause: The line of the evidence that best explains it.
+        lack: Why it proves nothing about the host.
+        power_cut_only: Whether a clean reboot brought it back.
+    """
+
+    check: str
+    subject: str
+    text: str
+    unit: str = ""
+    fix: str = ""
+    pending: bool = False
+    final: bool = False
+    cause: str = ""
+    evidence: tuple[str, ...] = ()
+    lack: Lack | None = None
+    power_cut_only: bool = False
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """Its identity across boots."""
+        return self.check, self.subject

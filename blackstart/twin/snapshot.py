@@ -1,0 +1,131 @@
+"""Read what runs on a host or in its twin, with the same script on both."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
+from blackstart.drivers import sections, system_state
+from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.sections import ShellFile, program, shell
+from blackstart.model.system_state import Part, SystemState
+from blackstart.twin.segments import is_comparable
+
+T = TypeVar("T")
+SH = ShellFile(__file__)
+PARTS: tuple[Part, ...] = ("system", "units", "ports", "containers", "modules")
+"""The parts of the state that a boot decides. Packages and files are the same on both."""
+SECTIONS = (
+    *(section for section in system_state.SECTIONS if section.name in PARTS),
+    program("addresses", 30, "ip", "-j", "-d", "address"),
+    program("routes", 30, "ip", "-j", "route"),
+    program("routes6", 30, "ip", "-j", "-6", "route"),
+    program("mounts", 30, "cat", "/proc/1/mountinfo"),
+    sections.where_installed(shell("podman", 60, SH("podman")), "podman", ":"),
+)
+NETWORK_FILE_SYSTEMS = re.compile(r"nfs4?|cifs|smb3|ceph|9p|virtiofs|fuse\.(sshfs|rclone|gluster.*)")
+_DISK_FILE_SYSTEMS = re.compile(r"ext[234]|xfs|btrfs|zfs|f2fs|vfat|exfat|ntfs3?|fuseblk|fuse\.mergerfs")
+_MANAGED_MOUNTS = re.compile(
+    r"/(run|proc|sys|dev|snap|tmp/.*|var/snap|var/lib/(docker|containers|containerd|kubelet|rancher"
+    r"|snapd|lxd|lxc|incus|machines))(/.*)?|.*/(\.local/share/(containers|docker)|\.zfs)/.*"
+)
+"""Mount points that a program makes and names anew each time."""
+_CONFIGURED_ROUTES = (None, "boot", "static")
+
+
+@dataclass(frozen=True, slots=True)
+class Interface:
+    """A network interface; ``kind`` is empty for a NIC."""
+
+    name: str
+    kind: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Mount:
+    """A mounted file system."""
+
+    source: str
+    type: str
+    writable: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """One system at one moment. A part that could not be read is ``None``.
+
+    Attributes:
+        addresses: The interface of each address, such as ``192.0.2.7/24``.
+        routes: The interface of each configured route, such as ``default via 192.0.2.1``.
+        podman: The systemd service, if any, of each running Podman container.
+    """
+
+    state: SystemState
+    addresses: Mapping[str, Interface] | None = None
+    routes: Mapping[str, str] | None = None
+    mounts: Mapping[str, Mount] | None = None
+    podman: Mapping[str, str] | None = None
+
+
+def take(runner: CommandRunner, host: str) -> Snapshot:
+    """Read a snapshot in one round trip. Raises ``DriverError``."""
+    script = sections.script(SECTIONS, system_state.TOKEN)
+    timeout_s = sections.longest(SECTIONS) + sections.LOGIN_S
+    return parse(runner.run(host, "exec sh -s", stdin=script, timeout_s=timeout_s).stdout)
+
+
+def parse(output: str) -> Snapshot:
+    """Build a snapshot from the output of ``SECTIONS``."""
+    answers = sections.read(SECTIONS, system_state.TOKEN, output, "")
+
+    def part(name: str, parser: Callable[[Sequence[str]], Iterator[tuple[str, T]]]) -> dict[str, T] | None:
+        try:
+            return None if answers[name].error else dict(parser(answers[name].lines))
+        except (ValueError, LookupError, TypeError):
+            return None
+
+    routes = part("routes", _routes)
+    return Snapshot(
+        state=system_state.read_state(output),
+        addresses=part("addresses", _addresses),
+        routes=None if routes is None else routes | (part("routes6", _routes) or {}),
+        mounts=part("mounts", _mounts),
+        podman=part("podman", _podman),
+    )
+
+
+def _addresses(lines: Sequence[str]) -> Iterator[tuple[str, Interface]]:
+    for link in json.loads("\n".join(lines)):
+        kind = link.get("linkinfo", {}).get("info_kind", "")
+        for entry in filter(is_comparable, link.get("addr_info", ())):
+            yield f"{entry['local']}/{entry['prefixlen']}", Interface(link["ifname"], kind)
+
+
+def _routes(lines: Sequence[str]) -> Iterator[tuple[str, str]]:
+    for route in json.loads("\n".join(lines) or "[]"):
+        gateway = route.get("gateway", "")
+        default = route["dst"] == "default" and "." in gateway
+        # A DHCP client adds routes to its servers, and the twin's lease names fewer of them.
+        if "dev" in route and (default or route.get("protocol") in _CONFIGURED_ROUTES):
+            yield route["dst"] + f" via {gateway}" * bool(gateway), route["dev"]
+
+
+def _mounts(lines: Sequence[str]) -> Iterator[tuple[str, Mount]]:
+    for line in lines:
+        own, _, rest = line.partition(" - ")
+        path, options = own.split(" ")[4:6]
+        kind, source, shared = rest.split(" ")[:3]
+        path = re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), path)
+        real = _DISK_FILE_SYSTEMS.fullmatch(kind) or NETWORK_FILE_SYSTEMS.fullmatch(kind)
+        if (real or kind in ("tmpfs", "autofs")) and not _MANAGED_MOUNTS.fullmatch(path):
+            yield path, Mount(source, kind, options[:2] == shared[:2] == "rw")
+
+
+def _podman(lines: Sequence[str]) -> Iterator[tuple[str, str]]:
+    for line in lines:
+        name, _, group = line.partition(" ")
+        if group and not name.endswith("-infra"):
+            yield name, next((it for it in group.split("/") if it.endswith(".service")), "")

@@ -1,0 +1,331 @@
+"""Try one host: boot its twin as after a power cut, reboot it, and confirm what is lost."""
+
+from __future__ import annotations
+
+import re
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.errors import DriverError, Unproven
+from blackstart.model.inventory import Inventory
+from blackstart.pace import paced
+from blackstart.safety.private import private_directory, write_private
+from blackstart.twin import comparison, emulator, hardware, probes, screen, snapshot, stored
+from blackstart.twin.blocks import BlockCache
+from blackstart.twin.boot import Boot, Expected, Outcome
+from blackstart.twin.host import Host, describe
+from blackstart.twin.loss import (
+    BOOTS,
+    CLAIMS,
+    CONTAINERS,
+    REBOOTS,
+    RESEMBLES,
+    SERVICES,
+    UNITS,
+    Lack,
+    Loss,
+)
+from blackstart.twin.machine import Machine, Plan
+from blackstart.twin.reader import Reader
+from blackstart.twin.resources import Resources
+
+DEFAULT_LIMIT = 4 << 30
+SYNC_S = paced(120.0)
+CONNECT_S = paced(60.0)
+LEAST_BOOT_S = 600.0
+EMULATION_FACTOR = 3
+MOST_BOOTS = 3
+"""Of each kind: one to find a loss, one to confirm it, and one if the twin spoilt the first."""
+_LEFT_BY_A_POWER_CUT = re.compile(
+    r"\bpid|\block|stale|already (running|exists)|unclean|not (cleanly|properly)", re.IGNORECASE
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """What the twins of one run share.
+
+    Attributes:
+        records: The directory for screenshots and for the lists of chunks to prefetch.
+        authorities: The CA file of each service that declares one.
+        limit: The most bytes that a twin may read from its host, and write.
+        keep_blocks: A directory in which the blocks are kept for the next run.
+        passphrase: Takes the host's name and a prompt, and returns what to type or ``None``.
+        visit: Gets the twin of the last boot, once its result is final.
+    """
+
+    inventory: Inventory
+    emulator: emulator.Emulator
+    records: Path
+    resources: Resources = field(default_factory=Resources)
+    authorities: Mapping[str, Path] = field(default_factory=dict)
+    limit: int = DEFAULT_LIMIT
+    keep_blocks: Path | None = None
+    passphrase: Callable[[str, str], str | None] = lambda _host, _prompt: None
+    visit: Callable[[Trial], None] | None = None
+
+
+class Trial:
+    """The twin of one host. Other threads may read its attributes to show progress.
+
+    Attributes:
+        stage: What happens now.
+        boots: The kind of each boot so far.
+        losses: What is lost or unproven, after ``run``.
+        compared: The checks that were carried out.
+        screenshot: The screen of a twin that got stuck.
+    """
+
+    def __init__(self, name: str, target: SshTarget, runner: SshRunner, settings: Settings) -> None:
+        self.name, self._target, self._runner, self._settings = name, target, runner, settings
+        self.stage = "waiting"
+        self.boots: list[str] = []
+        self.losses: list[Loss] = []
+        self.compared: set[str] = set()
+        self.screenshot: Path | None = None
+        self.cache: BlockCache | None = None
+        self.last = Outcome(logged_in=False)
+        self._began: float | None = None
+        self._ended: float | None = None
+        self._running = ExitStack()
+        self._passphrases: dict[str, str] = {}
+
+    @property
+    def seconds(self) -> float:
+        """How long it has run."""
+        return (self._ended or time.monotonic()) - self._began if self._began else 0.0
+
+    def run(self) -> None:
+        """Boot and compare. Whatever prevents that becomes an unproven loss."""
+        try:
+            self._run()
+        except (Unproven, DriverError, OSError) as error:
+            lack = Lack(str(error).removeprefix(f"{self.name}: "))
+            what = "the trial did not end" if self.boots else "no twin was booted"
+            self.losses.append(Loss(BOOTS, "trial", what, lack=lack))
+            self.compared.clear()
+        finally:
+            self._ended = self._ended or time.monotonic()
+            self.stage = "done"
+
+    def _run(self) -> None:
+        settings = self._settings
+        host = describe(self._runner, self.name)
+        if host.architecture != "x86_64":
+            raise Unproven(f"only x86-64 hosts can have a twin, and it is {host.architecture}")
+        if not host.segments:
+            raise Unproven("it has no address on a wired NIC, and a twin has no Wi-Fi")
+        memory_mib = settings.resources.memory_for(host)
+        with settings.resources.reserve(memory_mib), ExitStack() as stack:
+            self._began, self.stage = time.monotonic(), "reading the host"
+            self.expected = self._read_host(host)
+            self.cache = cache = stack.enter_context(closing(self._open_disks(host)))
+            stack.enter_context(self._running)
+            self._plan = Plan(
+                host=host,
+                emulator=settings.emulator,
+                devices=hardware.devices(host, boot_order(cache)),
+                memory_mib=memory_mib,
+                cpus=settings.resources.cpus,
+                firmware=None if host.efi is None else emulator.uefi_firmware(self._report),
+            )
+            self._try()
+            self.losses += self._differences()
+            self._ended = time.monotonic()
+            stored.save_order(cache, settings.records / f"{self.name}.chunks")
+            if settings.keep_blocks is not None:
+                stored.save_blocks(cache, settings.keep_blocks / f"{self.name}.blocks")
+            if settings.visit is not None:
+                with suppress(Unproven, DriverError):  # the result stands
+                    settings.visit(self)
+
+    def _report(self, stage: str) -> None:
+        self.stage = f"boot {len(self.boots)} ({self.boots[-1]}): {stage}" if self.boots else stage
+
+    # --- The host.
+
+    def _read_host(self, host: Host) -> Expected:
+        inventory, login = self._settings.inventory, host.login
+        before = snapshot.take(self._runner, self.name)
+        addresses = [str(own.ip) for segment in host.segments for own in segment.addresses]
+        same_path = login is not None and login.server in addresses
+        ipv4_first = sorted(addresses, key=lambda address: ":" in address)
+        address = login.server if login and same_path else ipv4_first[0]
+        port = login.port if login else self._target.port
+        direct = self._target.jump is None and self._target.address == address
+        node = inventory.nodes.get(self.name)
+        budget_s = max(LEAST_BOOT_S, 2 * node.boot_budget if node else 0)
+        return Expected(
+            name=self.name,
+            target=self._target,
+            address=address,
+            port=port,
+            same_path=same_path,
+            snapshot=before,
+            probes=[
+                *(probes.reachable_ports(address, before, port) if direct else ()),
+                *probes.declared(inventory, addresses, self._settings.authorities),
+            ],
+            hold_s=inventory.hold,
+            timeout_s=paced(budget_s) * (1 if self._settings.emulator.kvm else EMULATION_FACTOR),
+        )
+
+    def _sync(self) -> None:
+        """Flush the host's page cache, so that its disks have the latest changes."""
+        self._runner.run(self.name, "sync", timeout_s=SYNC_S)
+
+    def _open_disks(self, host: Host) -> BlockCache:
+        self._sync()
+        stream = partial(self._runner.stream, self.name, timeout_s=CONNECT_S)
+        reader = Reader(stream, [f"/dev/{disk.name}" for disk in host.disks])
+        cache = BlockCache(reader, host.disks, self._settings.limit)
+        try:
+            if self._settings.keep_blocks is not None:
+                stored.load_blocks(cache, self._settings.keep_blocks / f"{self.name}.blocks")
+        except BaseException:
+            cache.close()
+            raise
+        order = stored.load_order(cache, self._settings.records / f"{self.name}.chunks")
+        threading.Thread(target=cache.prefetch, args=(order,), daemon=True).start()
+        return cache
+
+    # --- The boots.
+
+    def _try(self) -> None:
+        self.losses = confirm(self._power_on)
+        if not self.last.logged_in:
+            self.compared = {BOOTS} if all(it.check != BOOTS for it in self.losses) else set()
+            return
+        self.compared = {*CLAIMS} - {REBOOTS}
+        if not any(probe.check == SERVICES for probe in self.expected.probes):
+            self.compared.remove(SERVICES)
+        if not comparison.has_systemd(self.expected.snapshot):
+            self.compared -= {UNITS, CONTAINERS}
+        failures = [loss for loss in self.losses if loss.lack is None and loss.check != BOOTS]
+        if failures and not all(_LEFT_BY_A_POWER_CUT.search(loss.cause) for loss in failures):
+            return
+        after_cut = {loss.key: loss for loss in self.losses}
+        after_reboot = {loss.key: loss for loss in confirm(self.reboot, known=after_cut)}
+        self.compared.add(REBOOTS)
+        self.losses = [
+            replace(loss, power_cut_only=self.last.logged_in and key not in after_reboot)
+            for key, loss in after_cut.items()
+        ]
+        self.losses += [
+            replace(loss, text=f"after a clean reboot, {loss.text}")
+            for key, loss in after_reboot.items()
+            if key not in after_cut or (after_cut[key].lack and not loss.lack)
+        ]
+
+    def _power_on(self) -> Outcome:
+        """Boot a fresh twin. A second one starts from the host as it is now."""
+        assert self.cache is not None
+        self._running.close()
+        if self.boots:
+            self.stage = "reading the changed blocks again"
+            self.expected = self._read_host(self._plan.host)
+            self._sync()
+            self.cache.refresh()
+        self.machine = self._running.enter_context(Machine(self._plan, self.cache))
+        return self.follow("power cut")
+
+    def reboot(self) -> Outcome:
+        """Reboot the running twin and compare it. One without a login is reset."""
+        if not self.last.logged_in:
+            self.machine.restart()
+        elif (stuck := self._boot().reboot()) is not None:
+            return self._record(stuck)
+        return self.follow("reboot")
+
+    def follow(self, kind: str) -> Outcome:
+        """Follow the boot that has just begun."""
+        self.boots.append(kind)
+        return self._record(self._boot().follow())
+
+    def _boot(self) -> Boot:
+        tried: set[str] = set()
+
+        def passphrase(prompt: str) -> str | None:
+            if prompt in tried or prompt not in self._passphrases:
+                self._passphrases[prompt] = self._settings.passphrase(self.name, prompt) or ""
+            tried.add(prompt)
+            return self._passphrases[prompt]
+
+        return Boot(self.machine, self.expected, self._report, passphrase)
+
+    def _record(self, outcome: Outcome) -> Outcome:
+        self.last = outcome
+        if outcome.screenshot:
+            with suppress(OSError):  # the console's text is in the finding
+                file = self._settings.records / f"{self.name}.png"
+                private_directory(file.parent)
+                write_private(file, screen.to_png(outcome.screenshot))
+                self.screenshot = file
+        return outcome
+
+    def _differences(self) -> Iterator[Loss]:
+        """Yield what this twin could not show about its host."""
+        host = self._plan.host
+        gaps = {}
+        if disks := self._plan.devices.other_controllers:
+            drivers = ", ".join(sorted({disk.driver or disk.name for disk in disks}))
+            gaps[f"the initrd's driver for the disk controller ({drivers})"] = "QEMU has no such one"
+        if (host.efi or {}).get("SecureBoot") == b"\1":
+            gaps["Secure Boot"] = "the twin's firmware does not check signatures"
+        if host.virtual_machines:
+            gaps[f"the start of its {host.virtual_machines} virtual machines"] = "a twin has no KVM"
+        if self._target.jump is not None or self._target.address != self.expected.address:
+            gaps["the reachability of its ports"] = "this computer has no direct route to the host"
+        for what, reason in gaps.items():
+            yield Loss(RESEMBLES, what, f"{what} was not tested", lack=Lack(reason, minor=True))
+
+
+def boot_order(cache: BlockCache) -> list[int]:
+    """Order the disks for a BIOS: those with boot code first, and among them that of /boot."""
+
+    def rank(index: int) -> tuple[bool, int]:
+        for future in cache.request(index, 0, 512):
+            future.result()
+        sector = cache.read(index, 0, 512)
+        has_code = sector[510:] == b"\x55\xaa" and len(sector[:440].strip(b"\0")) > 100
+        return not has_code, cache.disks[index].boot_rank
+
+    return sorted(range(len(cache.disks)), key=rank)
+
+
+def confirm(
+    boot: Callable[[], Outcome], known: Mapping[tuple[str, str], Loss] | None = None
+) -> list[Loss]:
+    """Boot until two boots agree on the losses, and return them.
+
+    A loss that only one boot showed is unproven. Those in ``known`` are confirmed already.
+    """
+    earlier: Sequence[Loss] = ()
+    vanished: dict[tuple[str, str], Loss] = {}
+    losses: Sequence[Loss] = ()
+    confirmed = {key for key, loss in (known or {}).items() if loss.lack is None}
+    for number in range(1, MOST_BOOTS + 1):
+        losses = boot().losses
+        failures = {loss.key for loss in losses if loss.lack is None}
+        before = {loss.key: loss for loss in earlier if loss.lack is None}
+        # In a race, such as for a port, each boot may lose something else.
+        confirmed |= (failures & before.keys()) or (failures if before else set())
+        vanished |= before
+        spoilt = any(loss.lack and loss.lack.transient for loss in losses)
+        if failures & confirmed and number > 1:
+            break
+        if failures <= confirmed and not (spoilt and number == 1):
+            break
+        earlier = losses
+    once = Lack("another boot of the twin did not show this")
+    found = {key: replace(loss, lack=once) for key, loss in vanished.items()}
+    for loss in losses:
+        found[loss.key] = loss if loss.lack or loss.key in confirmed else replace(loss, lack=once)
+    return list(found.values())
