@@ -27,7 +27,8 @@ from blackstart.model.verdict import Verdict
 from blackstart.twin.loss import BOOTS, CLAIMS
 
 if TYPE_CHECKING:
-    from blackstart.twin.trial import Trial
+    from blackstart.twin.emulator import Emulator
+    from blackstart.twin.trial import Settings, Trial
 
 RECORDS = VERIFIED / "twin"
 LOG_INTERVAL_S = 60.0
@@ -51,6 +52,7 @@ class Twins:
     findings: tuple[Finding, ...] = ()
     lines: tuple[str, ...] = ()
     document: dict[str, Any] = field(default_factory=dict)
+    booted: bool = False
 
 
 def twin_options(command: F) -> F:
@@ -85,7 +87,9 @@ def take_twin_options(given: dict[str, Any]) -> TwinOptions | None:
         if stray := next((name for name, value in values.items() if value), None):
             raise UsageError(f"--{stray.replace('_', '-')} needs a twin; add --twin")
         return None
-    size = re.fullmatch(r"([1-9]\d{0,6}) ?([MG])(i?B)?", values["twin_limit"] or "4G", re.IGNORECASE)
+    size = re.fullmatch(
+        r"([1-9]\d{0,6}) ?([MG])(i?B)?", values["twin_limit"] or "4G", re.IGNORECASE
+    )
     if size is None:
         raise UsageError(f"--twin-limit {values['twin_limit']!r}: write a size such as 800M or 8G")
     cache = Path(values["twin_cache"]).expanduser() if values["twin_cache"] else None
@@ -111,6 +115,7 @@ def boot_twins(
         return Twins()
     from blackstart import access
     from blackstart.twin import emulator, findings
+    from blackstart.twin.trial import Trial
 
     names = [act.node] if act is not None and act.node else list(inventory.nodes)
     if options.shell and len(names) > 1:
@@ -131,10 +136,10 @@ def boot_twins(
         if len(skipped) < len(names):
             qemu = emulator.find(display.echo)
             with access.ssh_runner(inventory, None, here) as runner:
-                from blackstart.twin.trial import Trial
-
                 settings = _settings(options, inventory, qemu, display)
-                trials += (Trial(it, targets[it], runner, settings) for it in names if it in targets)
+                trials += (
+                    Trial(it, targets[it], runner, settings) for it in names if it in targets
+                )
                 display.echo(f"twin      {qemu}; the host's disks are only read")
                 display.run()
     except Unproven as error:
@@ -147,6 +152,7 @@ def boot_twins(
             *(_no_twin(name, reason) for name, reason in skipped.items()),
         ),
         lines=(*map(findings.summary, trials), *(f"no twin of {it} was booted" for it in skipped)),
+        booted=any(trial.boots for trial in trials),
         document={
             "twins": {
                 **{name: {"boots": []} for name in skipped},
@@ -156,7 +162,9 @@ def boot_twins(
     )
 
 
-def _settings(options: TwinOptions, inventory: Inventory, qemu: Any, display: _Progress) -> Any:
+def _settings(
+    options: TwinOptions, inventory: Inventory, qemu: Emulator, display: _Progress
+) -> Settings:
     from blackstart.secrets import resolve_path
     from blackstart.twin import shell
     from blackstart.twin.trial import Settings

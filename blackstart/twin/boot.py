@@ -222,7 +222,10 @@ class Boot:
 
     def _answer_prompt(self) -> None:
         found = self._console.passphrase_prompt()
-        if found is None or min(self._console.calm_s, time.monotonic() - self._typed_at) < DEAD_END_S:
+        if (
+            found is None
+            or min(self._console.calm_s, time.monotonic() - self._typed_at) < DEAD_END_S
+        ):
             return
         prompt, serial = clean(found[0]), found[1]
         automatic = self._machine.plan.host.unlocks_itself
@@ -245,7 +248,9 @@ class Boot:
             disks = self._machine.plan.devices.other_controllers
             drivers = sorted({disk.driver or disk.name for disk in disks})
             lack = Lack(f"QEMU lacks the disk controller ({', '.join(drivers)})")
-            raise self._stuck(BOOTS, dead_end.text, lack if dead_end.finds_no_disk and disks else None)
+            raise self._stuck(
+                BOOTS, dead_end.text, lack if dead_end.finds_no_disk and disks else None
+            )
         if self._machine.cache.served - self._served < LOADER_BYTES:
             if console.silent_s > LOADER_SILENCE_S:
                 raise self._stuck(BOOTS, "the boot loader hangs")
@@ -317,7 +322,9 @@ class Boot:
         calm_since = time.monotonic()
         while comparison.has_systemd(self._expected.snapshot):
             with suppress(DriverError):
-                result = self._runner.run(self._expected.name, _WAIT_FOR_SYSTEMD, timeout_s=COMMAND_S)
+                result = self._runner.run(
+                    self._expected.name, _WAIT_FOR_SYSTEMD, timeout_s=COMMAND_S
+                )
                 if not {"initializing", "starting"} & {*result.stdout.split()[-1:]}:
                     return
             self._pause(POLL_S)
@@ -358,15 +365,19 @@ class Boot:
                 since = time.monotonic()
             open_ = [loss for loss in losses if not loss.final and loss.lack is None]
             decided = any(loss.final for loss in losses) and not open_
-            wait_s = min(hold_s, LOOK_INTERVAL_S) if decided and self._has_failure(losses) else hold_s
+            wait_s = (
+                min(hold_s, LOOK_INTERVAL_S) if decided and self._has_failure(losses) else hold_s
+            )
             self._report(f"comparing ({len(losses)} missing)" if losses else "holding")
-            if began - since >= wait_s and not any(loss.pending for loss in losses):
-                if not open_ or self._is_calm():
-                    return self._explain(losses, None)
+            settled = began - since >= wait_s and not any(loss.pending for loss in losses)
+            if settled and (not open_ or self._is_calm()):
+                return self._explain(losses, None)
             if began > deadline or began - since > hold_s + IDLE_S:
                 steady = began - since >= hold_s
                 if not steady and not losses:
-                    losses = [Loss(BOOTS, "hold", f"the twin did not stay complete for {hold_s:.0f} s")]
+                    losses = [
+                        Loss(BOOTS, "hold", f"the twin did not stay complete for {hold_s:.0f} s")
+                    ]
                 return self._explain(losses, None if steady and self._is_calm() else SLOW)
             left_s = since + wait_s - time.monotonic()
             self._pause(min(LOOK_INTERVAL_S, left_s) if left_s > 0 else CALM_S)

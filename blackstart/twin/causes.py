@@ -56,7 +56,8 @@ _NEEDS_MEMORY = re.compile(r"Out of memory|oom-kill|OOMKilled=true|Cannot alloca
 _NEEDS_PROCESSOR = re.compile(r"Illegal instruction|status=4/ILL|\bAVX|x86-64-v\d|invalid opcode")
 _HARDWARE_HELPERS = re.compile(
     r"(smartd|smartmontools|lm[-_]sensors|fancontrol|thermald|irqbalance|mcelog|rasdaemon|tlp|tuned"
-    r"|cpufrequtils|loadcpufreq|cpupower|hddtemp|hd-idle|bluetooth|bolt|fwupd|upower|ipmievd|openipmi"
+    r"|cpufrequtils|loadcpufreq|cpupower|hddtemp|hd-idle|bluetooth|bolt|fwupd|upower"
+    r"|ipmievd|openipmi"
     r"|watchdog(-mux)?|wd_keepalive|qemu-guest-agent|open-vm-tools|vgauth|hv-\w+-daemon|microcode"
     r"|rngd|rng-tools\S*|kdump(-tools)?|ksm(tuned)?|qemu-kvm|nvidia-persistenced|alsa-\w+"
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
@@ -140,7 +141,9 @@ class Examiner:
             if NETWORK_FILE_SYSTEMS.fullmatch(mount.type)
         ]
         skipped = "ConditionResult=no" in lines and re.search(
-            r"^Condition(Virtualization|Security|ACPower|Firmware|Path\w+=[|!]*/(dev|sys))", text, re.M
+            r"^Condition(Virtualization|Security|ACPower|Firmware|Path\w+=[|!]*/(dev|sys))",
+            text,
+            re.M,
         )
         timed_out = "Result=timeout" in lines or re.search(r"tim(ed )?out", errors, re.IGNORECASE)
         rules = (

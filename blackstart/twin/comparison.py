@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from blackstart.model.system_state import RANDOM_PORTS, Problem, SystemState, compare
 from blackstart.model.system_state import PARTS as PART_NAMES
+from blackstart.model.system_state import RANDOM_PORTS, Problem, SystemState, compare
 from blackstart.twin.host import Host
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS, Lack, Loss
 from blackstart.twin.snapshot import NETWORK_FILE_SYSTEMS, Interface, Snapshot
@@ -208,9 +208,7 @@ def _parent(loss: Loss, found: Sequence[Loss], before: Snapshot) -> tuple[str, s
     if loss.check == PORTS and before.state.ports.value is not None:
         listener = before.state.ports.value.listeners.get(loss.subject)
         return container if listener and _PORT_FORWARDERS.fullmatch(listener.program) else None
-    if loss.check != NETWORK:
-        return None
-    interface = loss.subject.rpartition(" ")[2]
+    interface = loss.subject.rpartition(" ")[2] if loss.check == NETWORK else ""
     if _CONTAINER_INTERFACES.fullmatch(interface):
         return (UNITS, "docker.service") if "docker.service" in units else container
     return next(((UNITS, unit) for unit in units if f"@{interface}." in unit), None)

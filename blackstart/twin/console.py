@@ -34,7 +34,10 @@ DEAD_ENDS = (
     DeadEnd(r"^grub rescue>", "GRUB stops in its rescue shell"),
     DeadEnd(r"^grub>", "GRUB stops at its prompt"),
     DeadEnd(r"Failed to boot both default and fallback", "GRUB cannot load the kernel"),
-    DeadEnd(r"No bootable (device|option)|^Shell>|UEFI Interactive Shell", "the firmware finds nothing to boot"),
+    DeadEnd(
+        r"No bootable (device|option)|^Shell>|UEFI Interactive Shell",
+        "the firmware finds nothing to boot",
+    ),
     DeadEnd(r"^\(initramfs\)|^dracut:/#|rdsosreport", "the initrd stops in its shell", True),
     DeadEnd(
         r"in (emergency|rescue) mode|root password for (system )?maintenance|root account is locked"
@@ -83,8 +86,14 @@ class Console:
         """Read the console now. A screen that stands still is also searched for GRUB's text."""
         image = self._machine.screen()
         if image != self.screenshot:
-            self._on_screen = screen.screen_lines(image) or (self._searched and self._on_screen) or []
-        if (thoroughly or self.silent_s > 8) and not self._searched and not _is_text(self._on_screen):
+            self._on_screen = (
+                screen.screen_lines(image) or (self._searched and self._on_screen) or []
+            )
+        if (
+            (thoroughly or self.silent_s > 8)
+            and not self._searched
+            and not _is_text(self._on_screen)
+        ):
             self._on_screen, self._searched = screen.screen_lines(image, search=True), image
         self.screenshot, self._read_at = image, time.monotonic()
         self._on_serial = screen.serial_lines(self._machine.serial_output())

@@ -22,7 +22,9 @@ FETCH_TIMEOUT_S = paced(900.0)
 OLDEST = (6, 2)
 FAST_EMULATION = (8, 0)
 """QEMU 7.2 starts a process in an emulated machine five times as slowly as 10.0."""
-INSTALL = "install it (Debian, Ubuntu: apt install qemu-system-x86 ovmf; Fedora: dnf install qemu-kvm)"
+INSTALL = (
+    "install it (Debian, Ubuntu: apt install qemu-system-x86 ovmf; Fedora: dnf install qemu-kvm)"
+)
 FIRMWARE = (
     ("OVMF/OVMF_CODE_4M.fd", "OVMF/OVMF_VARS_4M.fd"),
     ("edk2/ovmf/OVMF_CODE.fd", "edk2/ovmf/OVMF_VARS.fd"),
@@ -132,10 +134,10 @@ def kvm_works(command: tuple[str, ...]) -> bool:
         rom.write(_KVM_TEST.rjust(0x10000 - 1, b"\0") + b"\0")  # it begins at the reset vector
         arguments = [*command, "-accel", "kvm", "-m", "16", "-nodefaults", "-display", "none"]
         arguments += ["-device", "isa-debug-exit,iobase=0xf4", "-no-reboot"]
+        arguments += ["-bios", f"/proc/self/fd/{rom.fileno()}"]
         try:
             done = subprocess.run(
-                ["timeout", "-s", "KILL", str(KVM_TEST_S), *arguments]
-                + ["-bios", f"/proc/self/fd/{rom.fileno()}"],
+                ["timeout", "-s", "KILL", str(KVM_TEST_S), *arguments],
                 pass_fds=[rom.fileno()],
                 stdin=subprocess.DEVNULL,
                 capture_output=True,

@@ -77,7 +77,9 @@ def devices(host: Host, boot_order: Sequence[int]) -> Devices:
 def _smbios(host: Host) -> Iterator[str]:
     """Keep the machine's identity: cloud-init takes another one for a new instance."""
     keys = {"sys_vendor": "manufacturer", "product_name": "product", "product_serial": "serial"}
-    values = [f"{option}={escape(host.dmi[key])}" for key, option in keys.items() if key in host.dmi]
+    values = [
+        f"{option}={escape(host.dmi[key])}" for key, option in keys.items() if key in host.dmi
+    ]
     if re.fullmatch(r"\w{8}(-\w{4}){3}-\w{12}", identity := host.dmi.get("product_uuid", "")):
         values.append(f"uuid={identity}")
     if values:
@@ -141,7 +143,9 @@ class _Layout:
 
     def _add_bridge(self, name: str, options: str) -> None:
         chassis = self._count("chassis") + 1
-        self.device(f"pci-bridge,id={name},chassis_nr={chassis},shpc=off,{options},{self.free_slot()}")
+        self.device(
+            f"pci-bridge,id={name},chassis_nr={chassis},shpc=off,{options},{self.free_slot()}"
+        )
 
     def _add_unplaced_nic(self, nic: Nic, index: int) -> None:
         if nic.name.startswith("enx"):

@@ -240,7 +240,11 @@ def _nics(devices: Sequence[Fields], links: Sequence[Mapping[str, Any]]) -> Iter
     by_name = {_first(fields, "nic"): fields for fields in devices}
     for link in sorted(links, key=lambda it: int(it["ifindex"])):  # the order of eth0, eth1
         fields = by_name.get(link["ifname"])
-        if fields is None or link.get("link_type") != "ether" or {"wireless", "virtual"} & {*fields}:
+        if (
+            fields is None
+            or link.get("link_type") != "ether"
+            or {"wireless", "virtual"} & {*fields}
+        ):
             continue
         bonded = link.get("linkinfo", {}).get("info_slave_data", {}).get("perm_hwaddr")
         pci = re.search(r"/0000:(\w\w):(\w\w)\.(\d)(/virtio\d+)?$", _first(fields, "path"))

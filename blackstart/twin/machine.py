@@ -136,7 +136,11 @@ class Machine:
                 "node-name": f"disk{index}",
                 "driver": "qcow2",
                 "cache": {"no-flush": True},
-                "file": {"driver": "file", "filename": _path(self._inherit(file)), "locking": "off"},
+                "file": {
+                    "driver": "file",
+                    "filename": _path(self._inherit(file)),
+                    "locking": "off",
+                },
                 "backing": {"driver": "nbd", "server": server, "read-only": True},
             }
             arguments += ["-blockdev", json.dumps(node)]

@@ -57,7 +57,9 @@ class _Export:
             self._reply_to_option(option, _REP_UNSUPPORTED)
 
     def _reply_to_option(self, option: int, kind: int, data: bytes = b"") -> None:
-        self._connection.sendall(_OPTION_REPLY.pack(0x3E889045565A9, option, kind, len(data)) + data)
+        self._connection.sendall(
+            _OPTION_REPLY.pack(0x3E889045565A9, option, kind, len(data)) + data
+        )
 
     def _transmit(self, incoming: BinaryIO) -> None:
         pool = ThreadPoolExecutor(_QEMU_REQUESTS, "twin-nbd")
@@ -66,7 +68,9 @@ class _Export:
                 _, _, kind, handle, offset, length = _REQUEST.unpack(incoming.read(_REQUEST.size))
                 if kind in (_CMD_DISCONNECT, _CMD_WRITE):  # a write ends a read-only export
                     return
-                if kind != _CMD_READ or not 0 < length <= min(self._size - offset, _LARGEST_REQUEST):
+                if kind != _CMD_READ or not 0 < length <= min(
+                    self._size - offset, _LARGEST_REQUEST
+                ):
                     self._reply(handle, errno.EINVAL)
                 elif waiting := self._cache.request(self._disk, offset, length):
                     pool.submit(self._answer, handle, offset, length, waiting)

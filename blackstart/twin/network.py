@@ -157,7 +157,9 @@ class Network:
             client = ip_address(login.client).packed
             if client not in self._segments:
                 return client
-        network = next(it.network for it in self._segments[target].addresses if it.ip.packed == target)
+        network = next(
+            it.network for it in self._segments[target].addresses if it.ip.packed == target
+        )
         preferred = [*([login.client] if login else []), *self._segments[target].gateways]
         local = (address for address in map(ip_address, preferred) if address in network)
         foreign = [it for it in map(ip_address, preferred) if it.version == network.version]
@@ -308,7 +310,9 @@ class Network:
             replies.put(payload[8:])
         elif packet.protocol == UDP:
             reply(_unreachable(packet, raw, None))
-        elif (echo := {(ICMP, 8): 0, (ICMPV6, 128): 129}.get((packet.protocol, payload[0]))) is not None:
+        elif (
+            echo := {(ICMP, 8): 0, (ICMPV6, 128): 129}.get((packet.protocol, payload[0]))
+        ) is not None:
             reply(packet.reply(packet.protocol, bytes([echo, 0, 0, 0]) + payload[4:]))
 
 

@@ -43,7 +43,9 @@ class Packet:
     def __bytes__(self) -> bytes:
         """Serialise it, filling in the checksums, which must be zero in the payload."""
         addresses, size = self.source + self.destination, len(self.payload)
-        pseudo = b"" if self.protocol == ICMP else addresses + struct.pack(">HH", self.protocol, size)
+        pseudo = (
+            b"" if self.protocol == ICMP else addresses + struct.pack(">HH", self.protocol, size)
+        )
         at = {TCP: 16, UDP: 6}.get(self.protocol, 2)
         payload = self.payload[:at] + checksum(pseudo + self.payload) + self.payload[at + 2 :]
         if self.kind == IPV6:
@@ -59,7 +61,6 @@ class Packet:
 def checksum(data: bytes) -> bytes:
     """Return the Internet checksum (RFC 1071)."""
     return (0xFFFF - int.from_bytes(data + bytes(len(data) % 2)) % 0xFFFF).to_bytes(2)
-
 
 
 def frame(destination: bytes, source: bytes, vlan: int, kind: int, payload: bytes) -> bytes:

@@ -1,4 +1,4 @@
-"""Use a twin as its clients would: connect to its ports, and ask its services and its DNS server."""
+"""Use a twin as its clients would: connect to its ports, its services and its DNS server."""
 
 from __future__ import annotations
 
@@ -58,9 +58,16 @@ def failures(probes: Sequence[Probe], network: Network, before: Snapshot) -> lis
     def run(probe: Probe) -> Loss | None:
         try:
             probe.ask(network)
-        except (OSError, http.client.HTTPException, dns.exception.DNSException, WrongAnswer) as error:
+        except (
+            OSError,
+            http.client.HTTPException,
+            dns.exception.DNSException,
+            WrongAnswer,
+        ) as error:
             if probe.check == PORTS:
-                text = f"port {probe.port} listens, but is not reachable from this computer: {error}"
+                text = (
+                    f"port {probe.port} listens, but is not reachable from this computer: {error}"
+                )
                 return Loss(PORTS, probe.subject, clean(text))
             unit = listeners[probe.port].unit if probe.port in listeners else ""
             loss = Loss(probe.check, probe.subject, clean(f"{probe.subject}: {error}"), unit=unit)

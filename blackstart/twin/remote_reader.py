@@ -2,7 +2,7 @@
 
 Arguments: the chunk size, then the disks. A request is an operation, a disk's index, a length of at
 most 1 MiB and an offset. ``R`` asks for the data, ``H`` for the MD5 of each chunk. A reply is a
-kind (``D`` data, ``H`` digests, ``E`` error), a length and the payload. There is no other operation.
+kind (``D`` data, ``H`` digests, ``E`` error), a length and the payload. Nothing else is possible.
 """
 
 import hashlib

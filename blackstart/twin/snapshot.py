@@ -26,8 +26,12 @@ SECTIONS = (
     program("mounts", 30, "cat", "/proc/1/mountinfo"),
     sections.where_installed(shell("podman", 60, SH("podman")), "podman", ":"),
 )
-NETWORK_FILE_SYSTEMS = re.compile(r"nfs4?|cifs|smb3|ceph|9p|virtiofs|fuse\.(sshfs|rclone|gluster.*)")
-_DISK_FILE_SYSTEMS = re.compile(r"ext[234]|xfs|btrfs|zfs|f2fs|vfat|exfat|ntfs3?|fuseblk|fuse\.mergerfs")
+NETWORK_FILE_SYSTEMS = re.compile(
+    r"nfs4?|cifs|smb3|ceph|9p|virtiofs|fuse\.(sshfs|rclone|gluster.*)"
+)
+_DISK_FILE_SYSTEMS = re.compile(
+    r"ext[234]|xfs|btrfs|zfs|f2fs|vfat|exfat|ntfs3?|fuseblk|fuse\.mergerfs"
+)
 _MANAGED_MOUNTS = re.compile(
     r"/(run|proc|sys|dev|snap|tmp/.*|var/snap|var/lib/(docker|containers|containerd|kubelet|rancher"
     r"|snapd|lxd|lxc|incus|machines))(/.*)?|.*/(\.local/share/(containers|docker)|\.zfs)/.*"
@@ -81,7 +85,9 @@ def parse(output: str) -> Snapshot:
     """Build a snapshot from the output of ``SECTIONS``."""
     answers = sections.read(SECTIONS, system_state.TOKEN, output, "")
 
-    def part(name: str, parser: Callable[[Sequence[str]], Iterator[tuple[str, T]]]) -> dict[str, T] | None:
+    def part(
+        name: str, parser: Callable[[Sequence[str]], Iterator[tuple[str, T]]]
+    ) -> dict[str, T] | None:
         try:
             return None if answers[name].error else dict(parser(answers[name].lines))
         except (ValueError, LookupError, TypeError):

@@ -2,7 +2,7 @@
 
 #: podman
 # Each running container has a conmon, so Podman itself, which writes when it runs, is not needed.
-for pid in $(grep -lx conmon /proc/[0-9]*/comm 2>/dev/null | cut -d / -f 3); do
+grep -lx conmon /proc/[0-9]*/comm 2>/dev/null | while IFS=/ read -r _ _ pid _; do
     tr '\0' '\n' <"/proc/$pid/cmdline" | awk '
         previous == "-n" || previous == "--name" { name = $0 }
         $0 == "-e" || $0 == "--exec" { skip = 1 }

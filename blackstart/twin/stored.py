@@ -1,4 +1,4 @@
-"""Keep what speeds up the next twin of a host: which chunks it needs and, on request, their data."""
+"""Keep what speeds up a host's next twin: a list of chunks and, on request, their data."""
 
 from __future__ import annotations
 

@@ -126,8 +126,12 @@ class Connection:
             return True
         return False
 
-    def _transmit(self, flags: int, offset: int = 0, data: bytes = b"", options: bytes = b"") -> None:
+    def _transmit(
+        self, flags: int, offset: int = 0, data: bytes = b"", options: bytes = b""
+    ) -> None:
         sequence = (self._unacknowledged + offset) % _MODULUS
         words = (HEADER.size + len(options)) // 4
-        header = HEADER.pack(*self._ports, sequence, self._expected, words << 4, flags, WINDOW, 0, 0)
+        header = HEADER.pack(
+            *self._ports, sequence, self._expected, words << 4, flags, WINDOW, 0, 0
+        )
         self._send(header + options + data)

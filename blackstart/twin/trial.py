@@ -276,7 +276,9 @@ class Trial:
         gaps = {}
         if disks := self._plan.devices.other_controllers:
             drivers = ", ".join(sorted({disk.driver or disk.name for disk in disks}))
-            gaps[f"the initrd's driver for the disk controller ({drivers})"] = "QEMU has no such one"
+            gaps[f"the initrd's driver for the disk controller ({drivers})"] = (
+                "QEMU has no such one"
+            )
         if (host.efi or {}).get("SecureBoot") == b"\1":
             gaps["Secure Boot"] = "the twin's firmware does not check signatures"
         if host.virtual_machines:
