@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from blackstart.twin.emulator import Emulator
     from blackstart.twin.trial import Settings, Trial
 
+TWIN_CHECKS = frozenset(CLAIMS)
 RECORDS = VERIFIED / "twin"
 LOG_INTERVAL_S = 60.0
 """Between two lines of progress about the same stage, where there is no terminal."""
@@ -144,6 +145,7 @@ def boot_twins(
                 display.run()
     except Unproven as error:
         skipped = dict.fromkeys(names, str(error))
+    command = command.strip()
     if act is not None and act.node and len(inventory.nodes) > 1:
         command += f" --before {act}"
     return Twins(

@@ -58,8 +58,8 @@ _HARDWARE_HELPERS = re.compile(
     r"(smartd|smartmontools|lm[-_]sensors|fancontrol|thermald|irqbalance|mcelog|rasdaemon|tlp|tuned"
     r"|cpufrequtils|loadcpufreq|cpupower|hddtemp|hd-idle|bluetooth|bolt|fwupd|upower"
     r"|ipmievd|openipmi"
-    r"|watchdog(-mux)?|wd_keepalive|qemu-guest-agent|open-vm-tools|vgauth|hv-\w+-daemon|microcode"
-    r"|rngd|rng-tools\S*|kdump(-tools)?|ksm(tuned)?|qemu-kvm|nvidia-persistenced|alsa-\w+"
+    r"|watchdog(-mux)?|wd_keepalive|qemu-guest-agent|open-vm-tools|vgauth|hv-\w+-daemon"
+    r"|microcode|rngd|rng-tools\S*|kdump(-tools)?|ksm(tuned)?|qemu-kvm|nvidia-persistenced|alsa-\w+"
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
 )
 _ERROR = re.compile(
