@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
-from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
 from blackstart.cli.monitoring import VERIFIED
+from blackstart.drivers.terminal.console import Console
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.act import Act
 from blackstart.model.finding import Breaks, Finding, Severity
@@ -219,7 +219,7 @@ class _Progress:
     def __init__(self, trials: Sequence[Trial]) -> None:
         self._trials = trials
         self._console = Console(stderr=True, highlight=False)
-        self._live = Live(console=self._console, auto_refresh=False, transient=True)
+        self._live = Live(console=self._console, auto_refresh=False, transient=True, redirect_stdout=False, redirect_stderr=False)
         self._terminal = threading.RLock()
         self._logged: dict[str, tuple[str, float]] = {}
 
@@ -251,7 +251,7 @@ class _Progress:
             raise errors[0]
 
     def _show(self) -> None:
-        if self._console.is_terminal:
+        if self._console.is_interactive and self._console.file.isatty():
             self._live.start()
             self._live.update(Text("\n".join(map(_status, self._trials))), refresh=True)
             return

@@ -137,14 +137,15 @@ class _Layout:
         last = 0
         for bus in buses:
             if gap := bus - last - 1:
-                self._add_bridge(f"gap{bus}", f"bus-reserve={gap - 1}")
-            self._add_bridge(f"pci{bus}", "bus-reserve=0")
+                self._add_bridge(f"gap{bus}", gap - 1)
+            self._add_bridge(f"pci{bus}", 0)
             last = bus
 
-    def _add_bridge(self, name: str, options: str) -> None:
+    def _add_bridge(self, name: str, more_buses: int) -> None:
+        options = "shpc=off" + f",bus-reserve={more_buses}" * bool(more_buses)
         chassis = self._count("chassis") + 1
         self.device(
-            f"pci-bridge,id={name},chassis_nr={chassis},shpc=off,{options},{self.free_slot()}"
+            f"pci-bridge,id={name},chassis_nr={chassis},{options},{self.free_slot()}"
         )
 
     def _add_unplaced_nic(self, nic: Nic, index: int) -> None:

@@ -1,0 +1,44 @@
+"""Snapshots of a small server, and of twins that differ from it."""
+
+from blackstart.model.observed import Observed, lost
+from blackstart.model.system_state import (
+    Listener,
+    Modules,
+    Ports,
+    System,
+    SystemState,
+    Unit,
+    Units,
+)
+from blackstart.twin.snapshot import Interface, Mount, Snapshot
+
+RUNNING = Unit(active="active", sub="running", file="enabled", age_s=500)
+FAILED = Unit(active="failed", sub="failed", file="enabled")
+DEAD = Unit(active="inactive", sub="dead", file="enabled")
+UNITS = {"nginx.service": RUNNING, "cron.service": RUNNING}
+LISTENERS = {"80/tcp": Listener(program="nginx", unit="nginx.service")}
+MOUNTS = {"/": Mount("/dev/vda1", "ext4")}
+
+
+def snapshot(units=UNITS, listeners=LISTENERS, state="running", containers=None, **changes):
+    def seen(value):
+        return Observed(source="test", value=value)
+
+    no_systemd = lost("test", "it does not run systemd")
+    modules = changes.pop("modules", Modules())
+    system = SystemState(
+        system=seen(System(kernel="6.1.0", boot_id=changes.pop("boot_id", "host"))),
+        packages=lost("test", "not read"),
+        files=lost("test", "not read"),
+        modules=seen(modules),
+        units=no_systemd if units is None else seen(Units(state=state, units=units, age_s=5000)),
+        ports=seen(Ports(listeners=listeners)),
+        containers=seen(containers or {}),
+    )
+    fields = {
+        "addresses": {"192.0.2.10/24": Interface("eth0")},
+        "routes": {"default via 192.0.2.1": "eth0"},
+        "mounts": MOUNTS,
+        "podman": {},
+    }
+    return Snapshot(system, **fields | changes)
