@@ -219,7 +219,13 @@ class _Progress:
     def __init__(self, trials: Sequence[Trial]) -> None:
         self._trials = trials
         self._console = Console(stderr=True, highlight=False)
-        self._live = Live(console=self._console, auto_refresh=False, transient=True, redirect_stdout=False, redirect_stderr=False)
+        self._live = Live(
+            console=self._console,
+            auto_refresh=False,
+            transient=True,
+            redirect_stdout=False,
+            redirect_stderr=False,
+        )
         self._terminal = threading.RLock()
         self._logged: dict[str, tuple[str, float]] = {}
 

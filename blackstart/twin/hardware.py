@@ -144,9 +144,7 @@ class _Layout:
     def _add_bridge(self, name: str, more_buses: int) -> None:
         options = "shpc=off" + f",bus-reserve={more_buses}" * bool(more_buses)
         chassis = self._count("chassis") + 1
-        self.device(
-            f"pci-bridge,id={name},chassis_nr={chassis},{options},{self.free_slot()}"
-        )
+        self.device(f"pci-bridge,id={name},chassis_nr={chassis},{options},{self.free_slot()}")
 
     def _add_unplaced_nic(self, nic: Nic, index: int) -> None:
         if nic.name.startswith("enx"):

@@ -269,7 +269,7 @@ class Network:
             return
         elif self._is_ours(segments, target):
             self._send(wire, mac, ARP, packets.arp(2, MAC, target, mac, source))
-        else:
+        elif segments:
             self._remember(target)
 
     def _receive_discovery(

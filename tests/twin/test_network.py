@@ -142,7 +142,9 @@ def receive(network):
 
 
 def who_has(target, vlan=0, source=ADDRESS):
-    request = packets.arp(1, TWIN_MAC, ip_address(source).packed, bytes(6), ip_address(target).packed)
+    request = packets.arp(
+        1, TWIN_MAC, ip_address(source).packed, bytes(6), ip_address(target).packed
+    )
     return packets.frame(packets.BROADCAST, TWIN_MAC, vlan, packets.ARP, request)
 
 
@@ -192,7 +194,9 @@ def test_no_frame_makes_this_process_open_a_socket_or_crash(monkeypatch):
         for _ in range(600):
             protocol = generator.choice([packets.ICMP, packets.TCP, packets.UDP, packets.ICMPV6])
             payload = generator.randbytes(generator.randrange(20, 60))
-            packet = packets.Packet(ip_address(ADDRESS).packed, generator.choice(targets), protocol, payload)
+            packet = packets.Packet(
+                ip_address(ADDRESS).packed, generator.choice(targets), protocol, payload
+            )
             frame = packets.frame(MAC, TWIN_MAC, 0, packets.IPV4, bytes(packet))
             send(network, frame[: generator.choice([None, generator.randrange(1, 60)])])
         parts.wait_until(lambda: network.frames == 600)
