@@ -11,13 +11,13 @@ class BootFile(Record):
     """A kernel image or initrd, and the result of verifying it.
 
     ``unknown`` means that its format was not recognized, ``unchecked`` that it could not be
-    verified. ``reason`` explains ``damaged`` and ``unchecked``.
+    verified, ``unreadable`` that the login may not read it. ``reason`` explains the state.
     """
 
     kind: Literal["image", "initrd"]
     release: str
     path: str
-    state: Literal["intact", "damaged", "unknown", "unchecked"]
+    state: Literal["intact", "damaged", "unknown", "unchecked", "unreadable"]
     reason: str = ""
 
 

@@ -27,6 +27,7 @@ from blackstart.model.observed import Observed, missing_because
 PINS = ("/etc/kernel/next-boot-pin", "/etc/kernel/proxmox-boot-pin")
 PARTITIONS = "/etc/kernel/proxmox-boot-uuids"
 _SH = ShellFile(__file__)
+LIST_KERNELS = _SH("kernels")
 _BOOT_POOL = _SH("boot_pool", PARTITIONS=PARTITIONS)
 _LINE = re.compile(r"^(/[^:]+):(\d+):([^#]*)")
 _TIMEOUT = re.compile(r"""(?:^|[\s;])((?:set\s+)?timeout=["']?(-?\d+)["']?)(?=[\s;]|$)""")
@@ -43,7 +44,8 @@ def read_kernels(lines: Lines) -> Kernels:
     found: dict[str, list[str]] = {kind: [] for kind in kinds}
     for line in lines:
         kind, _, release = line.partition(" ")
-        found[kind].append(release)
+        if kind != "path":  # read by boot_files
+            found[kind].append(release)
     (running,) = found["running"]
     images = [it for it in found["image"] if not _LEFT_OVER.search(it)]
     # A boot loader fills up each file to a multiple of four bytes.
@@ -155,9 +157,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 KERNEL = Subject(
     _facts,
     (
-        builtin(
-            "kernels", _SH("kernels"), source="/boot, /lib/modules, /proc/sys/kernel/osrelease"
-        ),
+        builtin("kernels", LIST_KERNELS, source="/boot, /lib/modules, /proc/sys/kernel/osrelease"),
         builtin(
             "loader",
             _SH("loader"),

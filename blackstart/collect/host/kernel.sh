@@ -20,13 +20,14 @@ release() {
     done
     case $2 in genkernel-*-*) base=${2#genkernel-} && set -- "$1" "${base#*-}" ;; esac
     [ "$1 $2" != "initrd $release" ] || given=yes
-    printf '%s %s\n' "$1" "$2"
+    printf '%s %s\npath %s %s %s\n' "$1" "$2" "$1" "$2" "$path"
 }
 given=no
 read -r release </proc/sys/kernel/osrelease; printf 'running %s\n' "$release"
-for file in /boot/vmlinuz-* /boot/vmlinux-* /boot/kernel-*; do
-    [ -s "$file" ] || continue
-    file=${file#/boot/vmlinu?-}
+# A boot menu offers an empty image like any other.
+for path in /boot/vmlinuz-* /boot/vmlinux-* /boot/kernel-*; do
+    [ -f "$path" ] || continue
+    file=${path#/boot/vmlinu?-}
     release image "${file#/boot/kernel-}"
 done
 for file in /boot/kernel*.img /boot/firmware/kernel*.img /boot/ostree/*/vmlinuz-* \
@@ -36,9 +37,9 @@ for file in /boot/kernel*.img /boot/firmware/kernel*.img /boot/ostree/*/vmlinuz-
     /nix/var/nix/profiles/system/kernel; do
     [ ! -s "$file" ] || printf 'firmware %s\n' "$file"
 done
-for file in /boot/initrd.img-* /boot/initrd-* /boot/initramfs-*; do
-    [ -s "$file" ] || continue
-    file=${file#/boot/initrd.img-} file=${file#/boot/initrd-} file=${file#/boot/initramfs-}
+for path in /boot/initrd.img-* /boot/initrd-* /boot/initramfs-*; do
+    [ -s "$path" ] || continue
+    file=${path#/boot/initrd.img-} file=${file#/boot/initrd-} file=${file#/boot/initramfs-}
     release initrd "${file%.img}"
 done
 [ ! -r /boot/grub2/grubenv ] || while read -r line; do

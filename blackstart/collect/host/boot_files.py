@@ -1,0 +1,76 @@
+"""Verify the files that a boot loads: kernel images, initrds, and GRUB's core image on BIOS hosts.
+
+Formats: the kernel's ``driver-api/early-userspace/buffer-format`` and ``arch/x86/boot``, and the
+GRUB manual ("GRUB image files").
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from blackstart.collect.host.kernel import LIST_KERNELS, PARTITIONS, PINS
+from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.drivers.sections import HIDDEN, ShellFile, shell, where_there_is
+from blackstart.model.host_boot_files import BootFile, GrubImage
+from blackstart.model.observed import Observed, missing_because
+
+_SH = ShellFile(__file__)
+
+
+def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile, ...]:
+    """Join ``KIND RELEASE PATH`` of each file with ``STATE PATH REASON``. Raises ``ValueError``."""
+    results = {path: (state, why) for state, path, why in (f"{it} ".split(" ", 2) for it in lines)}
+    found = []
+    for kind, release, path in listed:
+        state, reason = results.get(path, ("unchecked", "it was not selected for verification"))
+        fields = {"kind": kind, "release": release, "path": path, "state": state}
+        found.append(BootFile.model_validate({**fields, "reason": reason.strip()}))
+    return tuple(found)
+
+
+def _boot_files(reader: Reader) -> Observed[tuple[BootFile, ...]]:
+    """Return the state of each file that the ``kernels`` section lists with its path."""
+    listed = reader.fact(
+        "kernels", lambda lines: [it.split(" ", 3)[1:] for it in lines if it.startswith("path ")]
+    )
+    if listed.value is None:
+        return missing_because(listed)
+    if not (rows := listed.value):
+        return Observed(source=listed.source, value=())
+    return reader.fact("boot_files", lambda lines: read_boot_files(rows, lines))
+
+
+def read_grub_images(lines: Lines) -> tuple[GrubImage, ...]:
+    """Parse ``STATE DISK DIRECTORY``. Raises ``ValueError``."""
+    keys = ("state", "disk", "directory")
+    return tuple(GrubImage.model_validate(dict(zip(keys, it.split(), strict=True))) for it in lines)
+
+
+def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+    return {
+        "boot_files": _boot_files(reader),
+        "grub_images": reader.fact("grub_images", read_grub_images),
+    }
+
+
+BOOT_FILES = Subject(
+    _facts,
+    (
+        shell(
+            "boot_files",
+            30,
+            _SH("numbers") + _SH("boot_files", KERNELS=LIST_KERNELS, PINS=" ".join(PINS)),
+            source="kernel and initrd in /boot",
+        ),
+        where_there_is(
+            shell(
+                "grub_images",
+                20,
+                HIDDEN + _SH("numbers") + _SH("grub_images", PARTITIONS=PARTITIONS),
+                source="GRUB's core image on each disk, and in /boot",
+            ),
+            *("/boot/grub", "/boot/grub2"),
+        ),
+    ),
+)
