@@ -17,6 +17,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
+from typing import Literal
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Rejected, TimedOut
@@ -39,6 +40,8 @@ closed() {{ [ -e "$1" ] && [ ! -r "$1" ] && printf '{NO_RIGHT}%s\\n' "$1"; }}
 """Shell text: ``hidden PATH`` is true where a path may be missing to this user only, and
 ``closed PATH`` where this user may not read it. Both print a line that makes the section one
 without an answer."""
+_DENIED = re.compile(r"(\S*sh|cat|cut|grep|sed|stat): .*: Permission denied")
+"""A file error of the shell or of a text tool. Scripts go on after one, as if the file were empty."""
 _TIMED_OUT = (124, 137)  # timeout(1): ended by TERM, by KILL
 _PART = re.compile(r"^#: (\w+)\n", re.MULTILINE)
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
@@ -50,6 +53,28 @@ LC_ALL=C; PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin; export LC_ALL PATH
 begin() { name=$1; printf '%s begin %s\\n' "$mark" "$name"; printf '%s begin %s\\n' "$mark" "$name" >&2; }
 end() { printf '\\n%s end %s %s\\n' "$mark" "$name" "$1"; printf '\\n%s end %s %s\\n' "$mark" "$name" "$1" >&2; }
 """  # noqa: E501 - as it reads best in a shell
+# `blocked PREFIX find|read PATTERN...` prints what this user cannot find, or cannot read. A shell
+# pattern matches nothing below a closed directory, so each of its levels is expanded in turn.
+_BLOCKED = """\
+blocked() { [ -O / ] || (
+    prefix=$1 need=$2; shift 2; set +f; IFS=
+    for rest in "$@"; do
+        at='' rest=${rest#/}
+        while [ -n "$rest" ]; do
+            next=${rest%%/*}
+            for up in $at/; do
+                [ -d "$up" ] || continue
+                [ -x "$up" ] && case $next in *[*?[]*) [ -r "$up" ] ;; esac ||
+                    printf '%s%s\\n' "$prefix" "$up$rest"
+            done
+            at=$at/$next rest=${rest#"$next"}; rest=${rest#/}
+        done
+        [ "$need" = find ] || for file in $at; do
+            [ ! -f "$file" ] || [ -r "$file" ] || printf '%s%s\\n' "$prefix" "$file"
+        done
+    done
+) }
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,12 +177,35 @@ def builtin(name: str, text: str, *, source: str = "") -> Section:
     return Section(name, 0, text, source=source)
 
 
+def print_blocked(prefix: str, need: Literal["find", "read"], patterns: Iterable[str]) -> str:
+    """Return shell text that prints, after ``prefix``, each path that the login has no access to.
+
+    A file is printed by its name; what may be below a closed directory, as the rest of its pattern.
+    """
+    return shlex.join(["blocked", prefix, need, *patterns])
+
+
+def needing_access(
+    section: Section, *, read: Sequence[str] = (), find: Sequence[str] = ()
+) -> Section:
+    """Make a section fail where the login cannot ``read`` or ``find`` files of these patterns.
+
+    Without this, an unreadable file looks empty and a file in a closed directory looks absent.
+    Files that do not exist are no error. The test has no timeout, so name only local paths.
+    """
+    tests = [print_blocked(NO_RIGHT, "read", read)] if read else []
+    tests += [print_blocked(NO_RIGHT, "find", find)] if find else []
+    return replace(section, line="\n".join([*tests, section.line]))
+
+
 def where_there_is(section: Section, *paths: str, otherwise: str = ":") -> Section:
     """The same, run only where one of these paths exists, to save processes elsewhere.
 
-    ``otherwise`` is the shell text for the other hosts.
+    ``otherwise`` is the shell text for the other hosts. If the login cannot tell whether the paths
+    exist, the section fails.
     """
     asked = " || ".join(f"[ -e {path} ]" for path in paths)
+    otherwise = f"{print_blocked(NO_RIGHT, 'find', paths)}; {otherwise}"
     return replace(section, line=f"if {asked}; then {section.line}\nelse {otherwise}; fi")
 
 
@@ -174,7 +222,7 @@ def _timeout(seconds: int) -> str:
 def script(sections: Iterable[Section], token: str) -> str:
     """A POSIX shell script that runs the sections one after the other."""
     runs = [f"begin {item.name}\n{{ {item.line}\n}} </dev/null; end $?" for item in sections]
-    return "\n".join([f"mark={shlex.quote(f'@@{token}')}", _PROLOGUE, *runs, ""])
+    return "\n".join([f"mark={shlex.quote(f'@@{token}')}", _PROLOGUE, _BLOCKED, *runs, ""])
 
 
 def longest(sections: Iterable[Section]) -> int:
@@ -256,13 +304,19 @@ def _answer(section: Section, out: _Part | None, errors: _Part | None) -> Answer
     lines, status = out
     if status is None:
         return Answer(error=CUT_OFF)
-    if status in _TIMED_OUT:
-        return Answer(error=f"no answer within {section.seconds} s")
-    if status not in section.statuses:
-        said = " ".join(" ".join(errors[0]).split()) if errors else ""
-        return Answer(error=f"exit {status}{': ' if said else ''}{said[:200]}")
-    hidden = next((line for line in lines if line.startswith(NO_RIGHT)), None)
-    if hidden is not None:
-        return Answer(error=hidden)
+    if error := _failure(section, status, lines, errors[0] if errors else []):
+        return Answer(error=error)
     # A mark is always on its own line, which adds one empty line before it.
     return Answer(lines=tuple(lines[:-1] if lines and not lines[-1] else lines))
+
+
+def _failure(section: Section, status: int, lines: list[str], stderr: list[str]) -> str | None:
+    """Return why the output of a finished section cannot be used, if it cannot."""
+    if status in _TIMED_OUT:
+        return f"no answer within {section.seconds} s"
+    if hidden := next((line for line in lines if line.startswith(NO_RIGHT)), None):
+        return hidden
+    if status not in section.statuses:
+        text = " ".join(" ".join(stderr).split())
+        return f"exit {status}{': ' if text else ''}{text[:200]}"
+    return next((line[-200:] for line in stderr if _DENIED.fullmatch(line)), None)

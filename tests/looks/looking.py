@@ -15,7 +15,8 @@ node mounts        SOURCE TARGET TYPE, as the site's snapshot sees them
 systemd, ip,       units, network cards and disks, a short line each (``tables.py``)
 lsblk
 whole host         nothing of the healthy host is left (``blackstart look`` writes such files);
-                   ``== NAME !`` has the error of a section that gave no answer
+                   ``== NAME !`` has the error of a section that gave no answer, and
+                   ``== file /PATH !`` is a file that the login cannot read
 libvirt.NAME       what a libvirt host says of its domains (``tests/looks/libvirt.py``)
 incus.NAME         what an Incus host says (``tests/looks/incus.py``)
 nut primary ...    a host with a UPS, and its site (``tests/looks/power.py``)
@@ -46,6 +47,7 @@ import yaml
 
 from blackstart.collect.host.boot import SECTIONS, understand
 from blackstart.collect.host.capture import WHOLE
+from blackstart.collect.host.subject import HIDDEN_FILE
 from blackstart.drivers.dhcpd.conf import read_configuration
 from blackstart.drivers.proxmox.answers import definition
 from blackstart.drivers.sections import Answer, run
@@ -236,6 +238,8 @@ def tell(parts: Parts, files: dict[str, str], said: dict[str, Answer]) -> None:
         name, _, how = title.partition(" ")
         if title.startswith("no file "):
             files.pop(title.removeprefix("no file "), None)
+        elif name == "file" and how.endswith(" !"):
+            files.pop(how.removesuffix(" !"), None)
         elif name == "file":
             path, _, more = how.partition(" ")
             old = files.get(path, "").splitlines(keepends=True) if more else []
@@ -267,6 +271,8 @@ def _understood(items: tuple[tuple[str, str], ...]) -> HostBootFacts:
         said |= power.shown(files, parts)
     else:
         said |= {name: answer for name, answer in shown(files).items() if name not in recorded}
+    if closed := [it[5:-2] for it in parts if it.startswith("file ") and it.endswith(" !")]:
+        said["files"] = Answer(lines=(*said["files"].lines, *(HIDDEN_FILE + it for it in closed)))
     facts = understand("a1", said)
     if "docker ps" in parts:
         return facts.model_copy(update={"docker": _docker(parts)})

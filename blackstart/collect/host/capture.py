@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import AddressValueError, IPv4Address, IPv6Address
 
-from blackstart.collect.host.subject import read_files
+from blackstart.collect.host.subject import read_files, split_unreadable
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.sections import Answer
 from blackstart.redaction import mask
@@ -146,7 +146,9 @@ def capture(answers: Mapping[str, Answer], names: Pseudonyms) -> str:
         if answer.error is not None:
             parts += [f"== {section} !", names.hide(answer.error)]
         elif section == "files":
-            for path, rows in read_files(answer.lines).items():
+            readable, unreadable = split_unreadable(answer.lines)
+            parts += [f"== file {names.hide(path)} !" for path in unreadable]
+            for path, rows in read_files(readable).items():
                 parts += [f"== file {names.hide(path)}", *(names.hide(text) for _, text in rows)]
         else:
             parts += [f"== {section}", *map(names.hide, answer.lines)]

@@ -6,9 +6,10 @@ A mark ends each line, so that a carriage return is visible. Possible secrets st
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import chain
 
-from blackstart.collect.host.subject import Subject
-from blackstart.drivers.sections import Section, ShellFile, builtin
+from blackstart.collect.host.subject import HIDDEN_FILE, Subject
+from blackstart.drivers.sections import Section, ShellFile, builtin, print_blocked
 
 MOST_ROWS = 3000
 
@@ -27,5 +28,6 @@ def files_section(subjects: Iterable[Subject]) -> Section:
         f'for file in {" ".join(paths)}; do show "$file" {what}; done\n'
         for what, paths in kept.items()
     )
+    loops += print_blocked(HIDDEN_FILE, "find", chain(*kept.values())) + "\n"
     more = "".join(subject.more_files for subject in subjects)
     return builtin("files", f"{_SHOW}{loops}{more}:", source="/etc")

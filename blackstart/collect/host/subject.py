@@ -10,10 +10,12 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal, TypeVar
+from fnmatch import fnmatchcase
+from typing import Any, Literal, NoReturn, TypeVar
 
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import NO_RIGHT, Answer, Section
+from blackstart.errors import Rejected
 from blackstart.model.cause import Cause, not_booted, only_root
 from blackstart.model.observed import Observed, missing_because
 
@@ -22,6 +24,9 @@ from blackstart.model.observed import Observed, missing_because
 _ROW = re.compile(r"^([1-9]\d*):(.*)$", re.DOTALL)
 Rows = tuple[tuple[int, str], ...]
 """Numbers, from 1, and lines; a carriage return at the end of a line is kept."""
+HIDDEN_FILE = "hidden "
+"""Begins a line with a path or pattern below a directory that is closed to the login."""
+_UNREADABLE = "cut: not readable"
 
 
 class NotWhole(ValueError):
@@ -58,6 +63,46 @@ def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
         if [number for number, _ in rows] != list(range(1, len(rows) + 1)):
             raise NotWhole(f"{path}: lines are missing")
     return {path: tuple(rows) for path, rows in found.items()}
+
+
+def split_unreadable(lines: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Separate the lines of readable files from the paths and patterns of the others."""
+    readable: list[str] = []
+    unreadable: list[str] = []
+    for line in lines:
+        # After a carriage return, a row continues on the next line with any text.
+        continues = bool(readable) and bool(_ROW.match(readable[-1])) and readable[-1][-1] != "|"
+        if line == _UNREADABLE and readable and readable[-1].startswith("file "):
+            unreadable.append(readable.pop().removeprefix("file "))
+        elif line.startswith(f"{HIDDEN_FILE}/") and not continues:
+            unreadable.append(line.removeprefix(HIDDEN_FILE))
+        else:
+            readable.append(line)
+    return readable, unreadable
+
+
+class _Unreadable(tuple[tuple[int, str], ...]):
+    """The rows of a file that the login cannot read.
+
+    Any use raises ``Rejected``, so that exactly the facts that depend on this file are unknown.
+    """
+
+    path = ""
+
+    def reject(self, *_: object) -> NoReturn:
+        raise Rejected(f"{NO_RIGHT}{self.path}")
+
+    __iter__ = __len__ = __getitem__ = __contains__ = reject
+
+
+def _read_available(lines: Sequence[str]) -> Mapping[str, Rows]:
+    """Parse the files, with a placeholder for each unreadable one. Raises ``NotWhole``."""
+    readable, unreadable = split_unreadable(lines)
+    files = dict(read_files(readable))
+    for path in unreadable:
+        files[path] = placeholder = _Unreadable()
+        placeholder.path = path
+    return files
 
 
 # --- A subject: the questions to a host about one matter, and the facts from its answers.
@@ -100,7 +145,7 @@ class Reader:
         kind = answers.get("container", Answer()).lines
         self._container = kind[0].removeprefix("container").strip() if kind else ""
         self._is_root = not any(it.startswith("user ") for it in kind) or "user 0" in kind
-        self._files = self.fact("files", read_files) if "files" in self._sources else None
+        self._files = self.fact("files", _read_available) if "files" in self._sources else None
 
     def fact(self, section: str, understand: Callable[[Lines], T]) -> Observed[T]:
         """One section as a fact."""
@@ -121,13 +166,28 @@ class Reader:
         return self.of_all(path, lambda found: understand(found.get(path, ())))
 
     def of_all(self, named: str, understand: Callable[[Files], T]) -> Observed[T]:
-        """A fact from several files."""
+        """Derive a fact from several files. It is unknown if it uses an unreadable one.
+
+        Files whose path begins with ``named`` always count as used, such as those in ``NAMED.d``.
+        """
         assert self._files is not None
         source = f"ssh {self._host}: {named}"
         if self._files.value is None:
             return missing_because(self._files).model_copy(update={"source": source})
         found = self._files.value
-        return observe(source, lambda: understand(found))
+
+        def derive() -> T:
+            for path, rows in found.items():
+                if isinstance(rows, _Unreadable) and (
+                    path.startswith(named) or fnmatchcase(named, path)
+                ):
+                    rows.reject()
+            return understand(found)
+
+        fact = observe(source, derive)
+        if fact.error is not None and NO_RIGHT in fact.error:
+            return fact.model_copy(update={"because": self._behind(fact.error)})
+        return fact
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,82 @@
+"""The files that each section of the host scripts needs access to.
+
+To a login that is not root, an unreadable file looks empty, and a file in a closed directory looks
+absent. A section that lacks access to one of its files fails, so that its checks are unproven.
+Files of ``Subject.files``, paths of ``where_there_is``, and paths that a script tests with
+``hidden`` or ``closed`` need no entry.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from blackstart.drivers.sections import Section, needing_access
+
+_OWN_UNITS = (
+    *("/etc/systemd/system/*.service", "/etc/systemd/system/*.service.d/*.conf"),
+    "/usr/local/lib/systemd/system/*.service",
+)
+_APT = (
+    *("/etc/apt/sources.list", "/etc/apt/sources.list.d/*.list"),
+    *("/etc/apt/sources.list.d/*.sources", "/etc/apt/preferences", "/etc/apt/preferences.d/*"),
+    *("/var/lib/apt/lists/*Packages*", "/var/lib/dpkg/status"),
+)
+_MODULES = ("/lib/modules/*/modules.dep", "/lib/modules/*/modules.builtin")
+_DAEMON_JSON = "/etc/docker/daemon.json"
+_LINGER = "/var/lib/systemd/linger/*"
+
+READ: Mapping[str, tuple[str, ...]] = {
+    "acts": (
+        *_OWN_UNITS,
+        *("/etc/crontab", "/etc/cron.d/*", "/etc/rc.local", "/etc/rc.d/rc.local"),
+        *("/etc/network/interfaces", "/etc/network/interfaces.d/*", "/etc/network/if-*up.d/*"),
+        *("/etc/udev/rules.d/*.rules", "/etc/tmpfiles.d/*.conf", "/etc/wireguard/*.conf"),
+        *("/etc/keepalived/*.conf", "/etc/NetworkManager/dispatcher.d/*"),
+        *("/etc/libvirt/hooks/*", "/etc/libvirt/storage/autostart/*.xml"),
+    ),
+    "built_modules": _MODULES,
+    "conditions": (*_OWN_UNITS, "/usr/lib/systemd/system/*.service"),
+    "docker": (_DAEMON_JSON,),
+    "driver_changes": ("/etc/modprobe.d/*.conf", "/etc/modules", "/etc/modules-load.d/*.conf"),
+    "due": (*_APT, *_MODULES, "/etc/yum.repos.d/*.repo"),
+    "due_checker": _APT,
+    "due_ground": ("/etc/kernel/postinst.d/*", "/etc/kernel/install.d/*.install", _DAEMON_JSON),
+    "engine_settings": (_DAEMON_JSON,),
+    "kernels": ("/boot/grub/grub.cfg", "/boot/grub/grubenv", "/boot/grub2/grubenv"),
+    "labels": ("/etc/selinux/config",),
+    "lvm": ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf"),
+    "menus": ("/boot/grub/grub.cfg", "/boot/grub2/grub.cfg"),
+    "refused": ("/etc/ssh/sshd_config", "/etc/ssh/sshd_config.d/*.conf"),
+    "starters": _OWN_UNITS,
+    "typed_keys": (
+        *("/etc/openvpn/*.conf", "/etc/openvpn/client/*.conf", "/etc/openvpn/server/*.conf"),
+        *("/etc/nginx/nginx.conf", "/etc/nginx/conf.d/*", "/etc/nginx/sites-enabled/*"),
+        "/etc/apache2/*-enabled/*",
+    ),
+    "upgrades": (*_APT, _DAEMON_JSON),
+}
+"""By section: patterns of files whose content it reads."""
+
+FIND: Mapping[str, tuple[str, ...]] = {
+    "cluster_file": ("/etc/corosync/corosync.conf",),
+    "crashes": ("/sys/fs/pstore/*", "/var/lib/systemd/pstore/*"),
+    "crypt_keys": ("/etc/cryptsetup-keys.d/*.key",),
+    "device_names": ("/var/spool/cron/crontabs/*",),
+    "due_ground": ("/boot/vmlinuz-*",),
+    "hooks": ("/etc/frr/*.conf", "/etc/openvpn/*/*.conf", "/etc/wireguard/*.conf"),
+    "iscsi": ("/etc/iscsi/nodes/*/*/*", "/var/lib/iscsi/nodes/*/*/*"),
+    "kernels": ("/boot/vmlinuz-*", "/lib/modules/*/modules.dep"),
+    "rootless": ("/run/user/*/docker.sock", _LINGER),
+    "staged": ("/etc/network/interfaces.new", "/etc/netplan/*.yaml"),
+    "units": ("/etc/systemd/system/*.*",),
+    "user_units": ("/run/user/*/systemd/generator", _LINGER),
+}
+"""By section: patterns of files of which it needs only the name, size or age."""
+
+
+def with_access_checks(sections: Iterable[Section]) -> tuple[Section, ...]:
+    """Make each section fail where the login lacks access to its files."""
+    return tuple(
+        needing_access(it, read=READ.get(it.name, ()), find=FIND.get(it.name, ()))
+        for it in sections
+    )
