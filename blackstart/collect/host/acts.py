@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
+from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell
 from blackstart.model.host_acts import BootAct
 from blackstart.model.host_boot import VolatileUse
 from blackstart.model.observed import Observed
@@ -77,7 +77,7 @@ ACTS = Subject(
         shell(
             "acts",
             8,
-            _SH("acts") + _SH("volatile"),
+            HIDDEN + _SH("acts") + _SH("volatile"),
             source="rc.local, jobs of cron, rules of udev, scripts of units and networks, hooks",
         ),
     ),

@@ -14,6 +14,7 @@ from blackstart.collect.host import access, boot, due
 from blackstart.collect.host.files import files_section
 from blackstart.collect.host.subject import Reader, Subject, split_unreadable
 from blackstart.drivers.sections import (
+    _BLOCKED,
     NO_RIGHT,
     Answer,
     Section,
@@ -25,6 +26,8 @@ from blackstart.drivers.sections import (
     where_there_is,
 )
 from blackstart.model.cause import only_root
+
+from .test_read_only import objections
 
 NOBODY = 65534
 
@@ -121,3 +124,7 @@ def test_the_text_of_a_file_cannot_mark_another_as_unreadable() -> None:
 
 def test_the_table_of_access_names_existing_sections() -> None:
     assert {*access.READ, *access.FIND} <= {it.name for it in (*boot.SECTIONS, *due.SECTIONS)}
+
+
+def test_the_function_that_tests_access_only_reads() -> None:
+    assert objections(_BLOCKED) == []
