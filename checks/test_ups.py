@@ -16,8 +16,7 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_power import Appliance, HostPower, UpsSoftware
 from blackstart.model.inventory import Inventory
 from blackstart.power.readings import CYBERPOWER_STEP_S, Readings, number
-from blackstart.power.remedies import WAIT_S
-from blackstart.power.rules import HOOK_LIMIT_S
+from blackstart.power.remedies import HOOK_SPARE_S, WAIT_S
 from blackstart.power.setup import (
     NUT_DEFAULTS_S,
     PowerSite,
@@ -96,8 +95,22 @@ def is_woken(host: str, site: PowerSite) -> bool:
 
 def reboots_itself(facts: HostBootFacts, monitor: UpsSoftware) -> bool:
     """Whether its hook reboots it after a shutdown that the monitor has begun."""
-    wait_s = poweroff_wait_s(monitor)
-    return wait_s is not None and wait_s < HOOK_LIMIT_S and not hook_obstacle(facts, monitor)
+    wait_s = poweroff_wait_s(monitor) or 0
+    return 0 < wait_s < monitor.hook_timeout_s and not hook_obstacle(facts, monitor)
+
+
+def has_usable_minsupplies(host: str, software: UpsSoftware) -> None:
+    """Fail if MINSUPPLIES keeps upsmon from starting, or from ever shutting the host down."""
+    needed, file = software.min_supplies, software.monitor_file
+    expect(
+        0 < needed <= (software.supplies or 0),
+        f"upsmon refuses to start: MINSUPPLIES is {needed}, but the power values of its MONITOR "
+        f"lines add up to {software.supplies}"
+        if needed
+        else "upsmon reads MINSUPPLIES as 0, so it never shuts the host down for a low battery",
+        evidence=f"ssh {host}: {file}",
+        fix=f"replace that line with MINSUPPLIES 1 in {file}; then {RESTART}",
+    )
 
 
 def appliance_orders_the_cut(host: str, appliance: Appliance, site: PowerSite) -> None:
@@ -200,12 +213,16 @@ def test_reboot_leaves_the_ups_outlets_on(host: str, host_boots: HostBoots) -> N
 def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
     """A UPS monitor that is set up runs, and its shutdown command powers the host off.
 
-    Notes: Follows SHUTDOWNCMD into a shell script. A host on which NUT is only installed is left
+    Notes: Follows SHUTDOWNCMD into a shell script. Also fails for ``MINSUPPLIES 0``, and for a
+    MINSUPPLIES above the sum of the power values. A host on which NUT is only installed is left
     alone.
     """
     power, source = power_of(host, host_boots), host_boots[host].power.source
     if power.appliance is not None:
         raise Unproven(f"{source}: {unread_monitor(host, host_boots[host])}")
+    for software in (it for it in power.software if it.watched and it.supplies is not None):
+        if software.running or software.settings.get("MODE", "none") != "none":
+            has_usable_minsupplies(host, software)
     for software in power.software if power.monitor is None else ():
         mode = software.settings.get("MODE")
         serves = bool(software.drivers) and mode in ("standalone", "netserver")
@@ -305,7 +322,8 @@ def test_host_returns_when_the_mains_return_early(
 
     Notes: A UPS does not cycle if it lacks ``shutdown.return``, or ``sdcommands`` begins with
     ``load.off``. Of any other that is unproven until ``cycles_on_mains`` is declared.
-    Also fails for a ``POWEROFF_WAIT`` of 90 s or more, which systemd cuts short.
+    Also fails for a ``POWEROFF_WAIT`` that systemd cuts short (after 90 s, on Fedora 45 s), or that
+    sleep rejects: the hook of NUT 2.8.0 passes quotes and comments on to it.
     """
     facts, monitor = boot_facts(host_boots, host), monitor_on(host, host_boots)
     site, file = PowerSite.of(inventory, host_boots), f"{monitor.directory}/nut.conf"
@@ -315,20 +333,39 @@ def test_host_returns_when_the_mains_return_early(
         return
     off_s = site.readings(label).real_delay("offdelay").value or 0
     # The wait must outlast the site's slowest shutdown, which only the forecast knows.
-    seconds = f"{WAIT_S:g}"
+    timeout_s = monitor.hook_timeout_s
+    advised_s = min(WAIT_S, timeout_s - HOOK_SPARE_S)
+    seconds = f"{advised_s:g}"
     if inventory.supplies:
         seconds = f"what `{command_line('power')}` advises, else {seconds}"
     fix = f"in {file} set POWEROFF_WAIT to {seconds}"
+    if any(hook.verbatim for hook in monitor.hooks or ()):
+        fix += ", in one line without quotes, a comment or `export`"
     if obstacle := hook_obstacle(facts, monitor):
         fix += f"; that takes the hook of nut-server and POWERDOWNFLAG ({obstacle})"
+    own_hook = f"add an executable script to /lib/systemd/system-shutdown that, if {monitor.flag} "
+    own_hook += f"exists, sleeps (seconds: {seconds}) and runs: systemctl reboot --force --force"
     if monitor.program != "nut":
-        fix = f"add an executable script to /lib/systemd/system-shutdown that, if {monitor.flag} "
-        fix += f"exists, sleeps (seconds: {seconds}) and runs: systemctl reboot --force --force"
-    if facts.container.value or off_s >= 50:
+        fix = own_hook
+    elif monitor.ignores_poweroff_wait and not obstacle:
+        fix = "its shutdown hook does not read POWEROFF_WAIT: install NUT 2.8 or later"
+        fix += (
+            f", or {own_hook}"
+            if "POWEROFF_WAIT" in monitor.settings
+            else f" and set it to {seconds} in {file}, or {own_hook}"
+        )
+    if facts.container.value or off_s >= advised_s - 10:
         fix = "let a machine that stays up on the UPS wake it (Wake-on-LAN) once the mains are back"
     expect(
-        wait_s is None or wait_s < HOOK_LIMIT_S,
-        f"POWEROFF_WAIT is {wait_s or 0:g} s, but systemd ends the hook after {HOOK_LIMIT_S:g} s "
+        wait_s != 0,
+        "its shutdown hook reboots it at once, before the outlets go off: POWEROFF_WAIT is 0, or "
+        "sleep rejects it as it is written",
+        evidence=f"ssh {host}: {file}",
+        fix=fix,
+    )
+    expect(
+        wait_s is None or wait_s < timeout_s,
+        f"POWEROFF_WAIT is {wait_s or 0:g} s, but systemd ends the hook after {timeout_s:g} s "
         "and powers off: it never reboots",
         evidence=f"ssh {host}: {file}",
         fix=fix,
@@ -372,7 +409,7 @@ def test_no_battery_timer_stops_a_host_alone(
             fix = f"let {timer.script} run `upsmon -c fsd` for {timer.name} instead"
         else:
             fix = f"remove the lines of {timer.name} from {timer.file}; to stop everything early, "
-            fix += "give the primary a timer that runs `upsmon -c fsd`"
+            fix += "give the primary a timer that runs `upsmon -c fsd`, with PIPEFN and LOCKFN"
         expect(
             returns or woken,
             f"the timer {timer.name} stops it alone{after} on battery: it stays off if the mains "
@@ -439,7 +476,8 @@ def test_battery_has_a_reserve_when_hosts_start(
     """Hosts do not boot on an empty battery, where a second failure of the mains cuts them hard.
 
     Notes: The UPS recharges first (``battery.charge.restart``, RETPCT), or the shutdown begins
-    early: by a timer of the primary, or at half of the charge.
+    early: by a timer of the primary, or at half of the charge. A timer counts only if upssched
+    would start it.
     """
     monitor = monitor_on(host, host_boots)
     for name, ups in cabled_to(host, host_boots, inventory).items():
@@ -458,14 +496,20 @@ def test_battery_has_a_reserve_when_hosts_start(
                     f"upsrw -s battery.charge.restart=30 {name} (it asks for a user of upsd.users)"
                 )
             elif not ups.positive("battery.charge", most=100).known:
-                fix = "give upssched a timer that runs `upsmon -c fsd` after a few minutes"
+                fix = (
+                    "give upssched a timer that runs `upsmon -c fsd` after a few minutes; it needs "
+                    "CMDSCRIPT, PIPEFN and LOCKFN above its AT lines, and NOTIFYCMD and NOTIFYFLAG "
+                    "ONBATT SYSLOG+EXEC in upsmon.conf"
+                )
+        defect = monitor.timer_defect
         early = RESERVE_PERCENT <= (number(level) or 0) <= 100
         expect(
             ups.restart_charge.known or early or any(it.action == "force" for it in monitor.timers),
             f"the UPS {name} is drained before the shutdown, and does not recharge before it "
-            "switches on: a second outage cuts the hosts while they boot",
+            "switches on: a second outage cuts the hosts while they boot"
+            + (f"; {defect.problem}" if defect else ""),
             evidence=ups.restart_charge.source,
-            fix=fix,
+            fix=defect.fix if defect else fix,
         )
 
 

@@ -183,7 +183,7 @@ read_nut() {
     readable "$nut/upsmon.conf"
     # A UPS with the power value 0 is only watched.
     monitored=$(awk '$1 == "MONITOR" && $3 != "0" {
-        gsub(/"/, "", $2); print ($0 ~ /[ \t"](primary|master)"?[ \t\r]*(#.*)?$/) "/" $2 }' \
+        gsub(/"/, "", $2); print (tolower($0) ~ /[ \t"](primary|master)"?[ \t\r]*(#.*)?$/) "/" $2 }' \
         "$nut/upsmon.conf")
     [ -n "$monitored" ] || refuse "$nut/upsmon.conf names no UPS that feeds it"
     for entry in $monitored; do

@@ -13,6 +13,9 @@ Action = Literal["force", "stop", "nothing", "unknown"]
 """What a command or a script does. ``force``: ``upsmon -c fsd``; ``stop``: it shuts this host
 down."""
 
+HOOK_TIMEOUT_S = 90.0
+"""systemd's default for how long shutdown hooks may run; distributions can compile in another."""
+
 _SLEEP = re.compile(r"(\d+(?:\.\d+)?)([smhd]?)")
 _SLEEP_UNITS_S = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
@@ -68,6 +71,7 @@ class ShutdownHook(Record):
     """A script that systemd runs at the very end of a shutdown (systemd-shutdown(8)).
 
     ``cuts``: it can order the UPS to cut its outlets. ``waits``: it obeys ``POWEROFF_WAIT``.
+    ``verbatim``: it extracts that setting from nut.conf as text, with any quotes and comment.
     ``reads_mode``: it does nothing with ``MODE=none``, as from NUT 2.8.4 on.
     ``reboots_after_s``: it sleeps for a time of its own, then reboots.
     """
@@ -75,8 +79,16 @@ class ShutdownHook(Record):
     path: str
     cuts: bool
     waits: bool = False
+    verbatim: bool = False
     reads_mode: bool = False
     reboots_after_s: float | None = None
+
+
+class Defect(Record):
+    """A setting that does not do what it appears to, and its fix."""
+
+    problem: str
+    fix: str
 
 
 class UpsSoftware(Record):
@@ -94,7 +106,11 @@ class UpsSoftware(Record):
     which answers every question with yes while ``MODE=none``.
 
     ``stops_when_low`` names the rule of upssched.conf that shuts down at "battery low" without
-    asking whether the UPS is on battery; empty without one.
+    asking whether the UPS is on battery; empty without one. ``timer_defect`` says why a rule of
+    that file for ``ONBATT`` never takes effect.
+
+    ``supplies`` is the sum of the power values in the MONITOR lines. ``verbatim_wait`` is what a
+    ``verbatim`` hook passes to sleep. systemd kills the hooks after ``hook_timeout_s``.
     """
 
     program: Literal["nut", "apcupsd"]
@@ -113,6 +129,22 @@ class UpsSoftware(Record):
     wrapped: bool = False
     timers: tuple[BatteryTimer, ...] = ()
     stops_when_low: str = ""
+    timer_defect: Defect | None = None
+    supplies: int | None = None
+    verbatim_wait: str = ""
+    hook_timeout_s: float = HOOK_TIMEOUT_S
+
+    @property
+    def min_supplies(self) -> int:
+        """MINSUPPLIES as upsmon reads it: text is 0, and a negative number is ignored."""
+        match = re.match(r"[-+]?[0-9]+", self.settings.get("MINSUPPLIES", "1"))
+        number = int(match[0]) if match else 0
+        return 1 if number < 0 else number
+
+    @property
+    def ignores_poweroff_wait(self) -> bool:
+        """Whether there are hooks and none of them reads POWEROFF_WAIT, as in NUT 2.7.4."""
+        return bool(self.hooks) and not any(hook.waits for hook in self.hooks or ())
 
     @property
     def monitor_file(self) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Literal
 
+from blackstart.model.host_power import HOOK_TIMEOUT_S
 from blackstart.model.observed import Observed, Record
 
 Seconds = Observed[float]
@@ -70,6 +71,12 @@ class Monitor(Record):
     reboots_after_s: float | None = None
     """POWEROFF_WAIT: the hook sleeps so long, then reboots the machine."""
     timers: tuple[Timer, ...] = ()
+    hook_timeout_s: float = HOOK_TIMEOUT_S
+    """systemd powers the machine off when its hooks have run so long."""
+    ignores_poweroff_wait: bool = False
+    """Its hook does not read that setting."""
+    ignores_ups: bool = False
+    """``MINSUPPLIES 0``: only a timer makes it shut down."""
 
 
 class Machine(Record):
@@ -79,6 +86,8 @@ class Machine(Record):
     monitor: Monitor | None
     """``None``: it has none, or ``unread`` says why that is not known."""
     unread: str = ""
+    unread_fix: str = ""
+    """What helps against ``unread``, if that is known."""
     stop_s: Seconds
     """From its shutdown command until it is off, with its guests."""
     boot_s: Seconds

@@ -6,11 +6,12 @@ import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
+from blackstart.model.host_power import HOOK_TIMEOUT_S
 from blackstart.model.observed import Observed
 from blackstart.model.power_history import Edit, Loss, PowerStep, mains_fail
 from blackstart.model.power_outlook import and_list
 from blackstart.model.power_setup import Monitor, PowerSetup
-from blackstart.power.rules import HOOK_LIMIT_S, Harm, MonitorPlan, Plan, Run, run
+from blackstart.power.rules import Harm, MonitorPlan, Plan, Run, run
 from blackstart.power.unknowns import Possible
 
 CAUSES: Mapping[str, str] = {
@@ -27,6 +28,7 @@ CAUSES: Mapping[str, str] = {
     ),
     "no-cut-order": "{other} shuts down without ordering the UPS to cut and restore its outlets",
     "shutdown-does-nothing": "the shutdown command on {other} does not stop it",
+    "ignores-ups": "upsmon on {other} has MINSUPPLIES 0, so a low battery does not shut it down",
     "timer-stops-alone": (
         "a timer stops {other} without a forced shutdown of the whole UPS, so the outlets never "
         "cycle"
@@ -34,7 +36,7 @@ CAUSES: Mapping[str, str] = {
     "stops-alone": "{name} shuts down, but {other} never has the outlets cycled afterwards",
     "fsd-stays": "the forced shutdown (FSD) stands until upsd on {other} restarts",
     "wait-too-long": (
-        f"systemd powers {{name}} off after {HOOK_LIMIT_S:g}s in its shutdown hooks, before "
+        "systemd powers {name} off after {hook_timeout_s:g}s in its shutdown hooks, before "
         "POWEROFF_WAIT is over"
     ),
     "network-not-on-ups": "the network loses its power while {name} still needs it",
@@ -52,7 +54,8 @@ MOST_STEPS = 12
 SPARE_S = 15.0
 """Added to a delay that a fix prints, for polling and for a slower day."""
 WAIT_S = 60.0
-LONGEST_WAIT_S = HOOK_LIMIT_S - 5
+HOOK_SPARE_S = 5.0
+"""The part of systemd's timeout that a hook needs for everything but its wait."""
 History = Sequence[PowerStep]
 
 
@@ -157,6 +160,9 @@ class _Advice:
                 yield from self.timers(other)
             case "shutdown-does-nothing":
                 yield from self.command(other)
+            case "ignores-ups":
+                text = f"on {other} set MINSUPPLIES 1 in /etc/nut/upsmon.conf"
+                yield _step(text, "monitor", other, "ignores_ups", False)
             case "no-cut-order":
                 yield from self.hook(other)
             case "fsd-stays":
@@ -321,9 +327,12 @@ class _Advice:
     def longer_wait(self) -> Iterator[_Step]:
         monitor, name = self.machine.monitor, self.name
         assert monitor
-        if (monitor.reboots_after_s or 0.0) < LONGEST_WAIT_S:
-            text = f"on {name} set POWEROFF_WAIT={LONGEST_WAIT_S:.0f} in /etc/nut/nut.conf"
-            yield _step(text, "monitor", name, "reboots_after_s", LONGEST_WAIT_S)
+        longest_s = monitor.hook_timeout_s - HOOK_SPARE_S
+        if (monitor.reboots_after_s or 0.0) < longest_s:
+            text = f"on {name} set POWEROFF_WAIT={longest_s:.0f} in /etc/nut/nut.conf"
+            if monitor.reboots_after_s == 0:
+                text += ", without quotes or a comment on its line"
+            yield _step(text, "monitor", name, "reboots_after_s", longest_s)
         text = f"on {name} remove POWEROFF_WAIT from /etc/nut/nut.conf"
         yield _step(text, "monitor", name, "reboots_after_s", "none")
 
@@ -337,45 +346,55 @@ class _Advice:
             for name, it in self.plan.machines.items()
             if it.monitor and it.monitor.supply == self.supply
         }
-        lacking = {
-            name: it
-            for name, it in monitors.items()
-            if not it.runs_hook or it.reboots_after_s is None or it.reboots_after_s >= HOOK_LIMIT_S
-        }
+        lacking = {name: it for name, it in monitors.items() if not it.reboots}
         if self.name not in lacking:
             return
         outage = run(self.plan, [mains_fail()], 1.0, patient=True)
         cut_s = (outage.first(f"ups/{self.supply}", "ordered") or 0.0) + self.ups.off_delay_s
         gaps = {it: cut_s - (outage.first(it, "off", "waiting") or cut_s) for it in lacking}
-        seconds = min(max(WAIT_S, _up(max(gaps.values()) + 5)), LONGEST_WAIT_S)
-        texts = []
-        if nut := [name for name, it in lacking.items() if not it.apcupsd]:
-            texts.append(f"on {and_list(nut)} set POWEROFF_WAIT={seconds:.0f} in /etc/nut/nut.conf")
-        if bare := [it for it in nut if not lacking[it].runs_hook]:
-            texts.append(
-                f"on {and_list(bare)} also install nut-server, which has the hook, and set "
-                "POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf"
+        wanted_s = max(WAIT_S, _up(max(gaps.values()) + 5))
+        waits = {
+            name: min(wanted_s, it.hook_timeout_s - HOOK_SPARE_S) for name, it in lacking.items()
+        }
+        text = "; ".join(
+            text
+            for seconds in dict.fromkeys(waits.values())
+            for text in _wait_texts(
+                {k: v for k, v in lacking.items() if waits[k] == seconds}, seconds
             )
-        if apcupsd := [name for name in lacking if name not in nut]:
-            texts.append(
-                f"on {and_list(apcupsd)} add an executable script to /lib/systemd/system-shutdown "
-                f"that runs: test -f /etc/apcupsd/powerfail && sleep {seconds:.0f} && systemctl "
-                "reboot --force --force"
-            )
-        text = "; ".join(texts)
-        if early := [name for name, gap in gaps.items() if gap >= seconds]:
+        )
+        if early := [name for name, gap in gaps.items() if gap >= waits[name]]:
             text += (
                 f" (this is the longest wait that systemd allows, so in a long outage "
                 f"{and_list(early)} will be booting when the outlets go off; only a UPS that "
                 "cycles on mains avoids both)"
             )
-        values: dict[str, bool | float] = {"runs_hook": True, "reboots_after_s": seconds}
         edits = (
             Edit(part="monitor", name=name, field=field, value=value)
-            for name in lacking
-            for field, value in values.items()
+            for name, seconds in waits.items()
+            for field, value in (("runs_hook", True), ("reboots_after_s", seconds))
         )
         yield _Step(f"wait {self.supply}", text, tuple(edits))
+
+
+def _wait_texts(monitors: Mapping[str, MonitorPlan], seconds: float) -> Iterator[str]:
+    """Yield the instructions that make these machines reboot after ``seconds`` in their hook."""
+    nut = [name for name, it in monitors.items() if not it.apcupsd]
+    if old := [it for it in nut if monitors[it].ignores_poweroff_wait]:
+        yield f"on {and_list(old)} install NUT 2.8 or later, whose hook reads POWEROFF_WAIT"
+    if nut:
+        yield f"on {and_list(nut)} set POWEROFF_WAIT={seconds:.0f} in /etc/nut/nut.conf"
+    if bare := [it for it in nut if not monitors[it].runs_hook]:
+        yield (
+            f"on {and_list(bare)} also install nut-server, which has the hook, and set "
+            "POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf"
+        )
+    if apcupsd := [name for name in monitors if name not in nut]:
+        yield (
+            f"on {and_list(apcupsd)} add an executable script to /lib/systemd/system-shutdown "
+            f"that runs: test -f /etc/apcupsd/powerfail && sleep {seconds:.0f} && systemctl "
+            "reboot --force --force"
+        )
 
 
 class Remedies:
@@ -419,9 +438,11 @@ class Remedies:
             steps.pop(step.key, None)
             steps[step.key] = step
         fix = "; ".join(it.text for it in enough)
+        monitor = self.possible.usual.machines[name].monitor
+        timeout_s = monitor.hook_timeout_s if monitor else HOOK_TIMEOUT_S
         return Loss(
             cause=harm.cause,
-            why=CAUSES[harm.cause].format(name=name, other=harm.other),
+            why=CAUSES[harm.cause].format(name=name, other=harm.other, hook_timeout_s=timeout_s),
             fix=fix or "no change of settings was found that prevents it",
             edits=tuple(edit for it in enough for edit in it.edits),
         )

@@ -15,10 +15,9 @@ from dataclasses import dataclass
 from heapq import heappop, heappush
 from typing import Any, NamedTuple
 
+from blackstart.model.host_power import HOOK_TIMEOUT_S
 from blackstart.model.power_history import PowerStep
 
-HOOK_LIMIT_S = 90.0
-"""systemd-shutdown powers the machine off when its hooks have run so long."""
 NO_ANSWER_S = 5.0
 """A monitor waits so long for a server that has gone silent."""
 IDLE_LOGIN_S = 60.0
@@ -79,6 +78,15 @@ class MonitorPlan:
     runs_hook: bool = True
     reboots_after_s: float | None = None
     timers: tuple[TimerPlan, ...] = ()
+    hook_timeout_s: float = HOOK_TIMEOUT_S
+    ignores_poweroff_wait: bool = False
+    ignores_ups: bool = False
+
+    @property
+    def reboots(self) -> bool:
+        """Whether its hook reboots the machine before systemd kills the hook."""
+        wait_s = self.reboots_after_s
+        return self.runs_hook and wait_s is not None and wait_s < self.hook_timeout_s
 
     def first_poll_after(self, seconds: float) -> float:
         """From one poll to the first that is more than ``seconds`` later."""
@@ -443,13 +451,14 @@ class _Site:
         wait_s = machine.monitor.plan.reboots_after_s
         self.enter(machine, "off" if wait_s is None else "waiting")
         if wait_s is not None and not self.patient:
-            self.later(min(wait_s, HOOK_LIMIT_S), self.wait_ends, machine, machine.life)
+            wait_s = min(wait_s, machine.monitor.plan.hook_timeout_s)
+            self.later(wait_s, self.wait_ends, machine, machine.life)
 
     def wait_ends(self, machine: _Machine, life: int) -> None:
         if life != machine.life:
             return
         assert machine.monitor
-        if (machine.monitor.plan.reboots_after_s or 0.0) >= HOOK_LIMIT_S:
+        if not machine.monitor.plan.reboots:
             self.enter(machine, "off")
         elif machine.rounds >= ROUNDS and (machine.monitor.ups.forced or not self.mains):
             machine.parked = True
@@ -598,7 +607,7 @@ class _Site:
         if timer.cancelled and outage != monitor.outage:
             return
         if timer.action == "force":
-            self.decide(monitor, "forced" if monitor.plan.primary else "timer")
+            self.decide(monitor, "forced" if monitor.plan.primary else "timer", by_timer=True)
         elif timer.action == "stop":
             monitor.alive = monitor.polling = monitor.syncing = False
             machine.reason = "timer"
@@ -606,8 +615,8 @@ class _Site:
             self.stop(machine)
             self.log_out(monitor)
 
-    def decide(self, monitor: _Monitor, reason: str) -> None:
-        if not monitor.polling:
+    def decide(self, monitor: _Monitor, reason: str, *, by_timer: bool = False) -> None:
+        if not monitor.polling or (monitor.plan.ignores_ups and not by_timer):
             return
         plan, machine, ups = monitor.plan, monitor.machine, monitor.ups
         monitor.polling, monitor.syncing = False, True
@@ -655,6 +664,8 @@ class _Site:
             return Harm("other-ups", ups.name)
         if machine.hangs_on and not (machine.restarted and machine.hangs_on.state == "booting"):
             return self.why_hanging(machine, machine.hangs_on)
+        if plan.ignores_ups and monitor.polling:
+            return Harm("ignores-ups", machine.name)
         if machine.state == "running" and not monitor.alive:
             return Harm("fsd-stays" if plan.stops else "shutdown-does-nothing", machine.name)
         if machine.rebooted and ordered:
@@ -694,6 +705,8 @@ class _Site:
             return Harm("other-ups", ups.name)
         if reason == "no-network":
             return Harm("network-not-on-ups")
+        if host.monitor and host.monitor.plan.ignores_ups and host.monitor.polling:
+            return Harm("ignores-ups", host.name)
         if host.monitor and host.flag and not host.monitor.plan.stops:
             return Harm("shutdown-does-nothing", host.name)
         if host.state == "off" and host.reason == "timer" and not host.flag:

@@ -8,8 +8,15 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+from blackstart.model import mounting
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_power import UpsSoftware, WatchedUps, machine_meant, sleep_seconds
+from blackstart.model.host_power import (
+    ShutdownHook,
+    UpsSoftware,
+    WatchedUps,
+    machine_meant,
+    sleep_seconds,
+)
 from blackstart.model.inventory import Inventory, PowerSupply
 from blackstart.model.observed import Observed
 from blackstart.model.power_setup import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
@@ -30,7 +37,6 @@ _STILL_MOUNTED = ("/", "/usr", "/run")
 _EARLY_HOOK = "ix-upsshutdown.service"
 """TrueNAS runs NUT's hook from this unit, while /etc is still mounted."""
 _UPS_DEVICE = re.compile(r"/dev(/?$|/(bus|usb|hidraw|tty|serial))")
-_SHARES = ("nfs", "nfs4", "cifs", "smb3")
 
 
 def setup_of(
@@ -217,11 +223,12 @@ def _machine(
     site: PowerSite, name: str, policy: Observed[str] | None, drilled: Seconds | None
 ) -> Machine:
     facts, node = site.hosts.get(name), site.inventory.nodes[name]
-    obeyed, monitor, unread = site.obeyed.get(name, {}), None, ""
+    obeyed, monitor, unread, fix = site.obeyed.get(name, {}), None, "", ""
     if facts is None:
         unread = f"{name} was not read"
     elif not facts.power.known:
         unread = f"{facts.power.source}: {facts.power.error}"
+        fix = facts.power.because.fix if facts.power.because is not None else ""
     elif len(obeyed) > 1:
         unread = f"{name} monitors several UPS ({', '.join(obeyed)}), which is not calculated"
     elif obeyed:
@@ -232,6 +239,7 @@ def _machine(
         supply=site.feed(name),
         monitor=monitor,
         unread=unread,
+        unread_fix=fix,
         stop_s=stop_time(site, name, drilled),
         boot_s=Observed(source=f"inventory: nodes.{name}.boot_budget", value=node.boot_budget),
         restore_policy=_policy(site.inventory, name, policy),
@@ -275,8 +283,7 @@ def _servers_of(site: PowerSite, name: str) -> tuple[str, ...]:
     servers = {it.server for it in site.inventory.mounts.values() if it.host == name}
     facts = site.hosts.get(name)
     for mount in (facts.mounted.value if facts is not None else None) or ():
-        if mount.fstype in _SHARES:
-            written = mount.source.lstrip("/").partition("/")[0].rstrip(":").strip("[]")
+        if written := mounting.server_in(mount.source, mount.fstype):
             servers.add(machine_called(written, name, site.inventory, site.hosts))
     return tuple(node for node in site.inventory.nodes if node in servers and node != name)
 
@@ -297,6 +304,9 @@ def _monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -
         stops=_stops(software, file),
         runs_hook=_runs_hook(host, facts, software, watched),
         reboots_after_s=poweroff_wait_s(software),
+        hook_timeout_s=software.hook_timeout_s,
+        ignores_poweroff_wait=software.ignores_poweroff_wait,
+        ignores_ups=software.min_supplies == 0,
         timers=tuple(
             Timer(
                 after_s=Observed(
@@ -382,10 +392,22 @@ def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftware) -> str:
 
 
 def poweroff_wait_s(software: UpsSoftware) -> float | None:
-    """Seconds after which a hook reboots the host: POWEROFF_WAIT, or a time of its own."""
-    asked_s = sleep_seconds(software.settings.get("POWEROFF_WAIT", ""))
-    waits = (asked_s if hook.waits else hook.reboots_after_s for hook in software.hooks or ())
+    """Return the seconds after which a hook reboots the host: POWEROFF_WAIT, or a time of its own.
+
+    It is 0 where sleep rejects the value, because the hook then reboots at once.
+    """
+    waits = (_hook_wait_s(software, hook) for hook in software.hooks or ())
     return min((it for it in waits if it is not None), default=None)
+
+
+def _hook_wait_s(software: UpsSoftware, hook: ShutdownHook) -> float | None:
+    if not hook.waits:
+        return hook.reboots_after_s
+    text = software.verbatim_wait if hook.verbatim else software.settings.get("POWEROFF_WAIT", "")
+    if not text or {"$", "`"} & {*text}:  # a value that the shell computes is not known
+        return None
+    times = [sleep_seconds("1d" if it in ("inf", "infinity") else it) for it in text.split()]
+    return 0.0 if None in times else float(sum(filter(None, times)))
 
 
 def unread_monitor(host: str, facts: HostBootFacts) -> str:

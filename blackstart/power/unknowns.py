@@ -223,7 +223,9 @@ class Possible:
             if machine.monitor:
                 yield from _monitor_facts(name, machine.monitor)
             elif machine.unread:
-                yield _fact(name, "monitor", _UNREAD, name, lost(name, machine.unread))
+                fix = machine.unread_fix.replace("{", "{{").replace("}", "}}")
+                kind = _UNREAD._replace(hint=fix or _UNREAD.hint)
+                yield _fact(name, "monitor", kind, name, lost(name, machine.unread))
 
     def _plan(self, chosen: Mapping[tuple[str, str], Any]) -> Plan:
         values: dict[str, dict[str, Any]] = {}
@@ -280,6 +282,9 @@ class Possible:
             stays_logged_in=own.get("stays_logged_in", False),
             reboots_after_s=monitor.reboots_after_s,
             timers=tuple(timers),
+            hook_timeout_s=monitor.hook_timeout_s,
+            ignores_poweroff_wait=monitor.ignores_poweroff_wait,
+            ignores_ups=monitor.ignores_ups,
             **{field: own.get(field, 0.0) for field in _OF_MONITOR},
         )
 

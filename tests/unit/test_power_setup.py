@@ -22,6 +22,7 @@ from .host_boots import ask, but, well
 from .invariants.site import document, seen, site
 
 UPSMON, NUT_CONF = "file /etc/nut/upsmon.conf +", "file /etc/nut/nut.conf +"
+PIPES = "PIPEFN /run/nut/upssched.pipe\nLOCKFN /run/nut/upssched.lock\n"
 PAIR = {"nut secondary": "", "a2: nut primary": ""}
 CELLAR = "{host: a2, name: ups, feeds: [a1, a2, switch], secondaries: [a1], %s}"
 
@@ -44,7 +45,7 @@ def alone(parts: dict[str, str]) -> PowerSetup:
 def timed(script: str, rules: str = "AT ONLINE * CANCEL-TIMER early") -> dict[str, str]:
     return {
         UPSMON: "NOTIFYCMD /sbin/upssched\nNOTIFYFLAG ONBATT SYSLOG+EXEC\nNOTIFYFLAG ONLINE EXEC",
-        "file /etc/nut/upssched.conf +": f"AT ONBATT * START-TIMER early 30\n{rules}",
+        "file /etc/nut/upssched.conf +": f"{PIPES}AT ONBATT * START-TIMER early 30\n{rules}",
         "file /usr/bin/upssched-cmd": f"#! /bin/sh\n{script}",
     }
 
@@ -177,7 +178,20 @@ def test_whether_the_shutdown_command_stops(command: str, stops: bool | None) ->
     assert made.machines["a1"].monitor.stops.value is stops
 
 
-@pytest.mark.parametrize(("written", "seconds"), [("20", 20), ('"1m"', 60), ("soon", None)])
+def test_a_timer_that_upssched_never_starts_is_not_played() -> None:
+    parts = timed("upsmon -c fsd")
+    assert alone(parts).machines["a1"].monitor.timers
+    broken = {title: text.replace(PIPES, "") for title, text in parts.items()}
+    assert alone(broken).machines["a1"].monitor.timers == ()
+
+
+def test_minsupplies_and_the_hook_timeout_reach_the_setup() -> None:
+    made = alone({UPSMON: "MINSUPPLIES 0", "file /etc/os-release": "ID=fedora\nVERSION_ID=42"})
+    monitor = made.machines["a1"].monitor
+    assert (monitor.ignores_ups, monitor.hook_timeout_s) == (True, 45)
+
+
+@pytest.mark.parametrize(("written", "seconds"), [("20", 20), ('"1m"', 60), ("soon", 0)])
 def test_poweroff_wait(written: str, seconds: float | None) -> None:
     made = alone({NUT_CONF: f"POWEROFF_WAIT={written}"})
     assert made.machines["a1"].monitor.reboots_after_s == seconds

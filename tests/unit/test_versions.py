@@ -38,7 +38,7 @@ KERNELS = [
 
 @pytest.mark.parametrize("ascending", [PACKAGES, RPM_ONLY])
 def test_versions_sort_in_order(ascending):
-    assert sorted(ascending[::-1], key=version_key) == ascending
+    assert all(version_key(a) < version_key(b) for a, b in pairwise(ascending))
 
 
 @pytest.mark.skipif(not shutil.which("dpkg"), reason="needs dpkg")

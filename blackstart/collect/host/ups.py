@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
@@ -20,8 +20,10 @@ from blackstart.collect.host.ups_scripts import (
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell, where_there_is
 from blackstart.model.host_boot import MonitoredUps
 from blackstart.model.host_power import (
+    HOOK_TIMEOUT_S,
     Appliance,
     BatteryTimer,
+    Defect,
     HostPower,
     ShutdownHook,
     UpsSoftware,
@@ -31,6 +33,7 @@ from blackstart.model.host_power import (
     sleep_seconds,
 )
 from blackstart.model.observed import Observed
+from blackstart.model.versions import at_least
 
 _SH = ShellFile(__file__)
 _SOFTWARE = ("/etc/nut/", "/etc/ups/", "/etc/apcupsd/")
@@ -38,6 +41,8 @@ _APPLIANCES = ("/usr/syno/etc/ups/", "/usr/local/opnsense/")
 _WOLNUT = ("/etc/wolnut", "/opt/wolnut", "/srv/wolnut", "/root/wolnut", "/home/*/wolnut")
 _SHUTDOWN_BEGUN = "98268866d1d54a499c4e98921d93bc40"
 LAST_SHUTDOWNS = 5
+FEDORA_HOOK_TIMEOUT_S = 45.0
+_STARTS_A_TIMER = ("START-TIMER", "START-TIMER-SHARED")
 _VERSION = re.compile(r"\d+\.\d+\.\d+")
 _Said = Mapping[str, list[str]]
 """The rest of each line, by its first word."""
@@ -119,7 +124,8 @@ def _software(lines: list[str]) -> UpsSoftware:
     program, directory = said["software"][0].split()
     state, _, flag = "".join(said["flag"]).partition(" ")
     hooks = tuple(_hooks(said))
-    watched = tuple(_watched(lines))
+    drivers = _drivers(lines)
+    watched = tuple(_watched(lines, drivers))
     versions = [*said["version"], *(it.values.get("VERSION", "") for it in watched)]
     version = _VERSION.search(" ".join(versions))
     return UpsSoftware(
@@ -129,13 +135,31 @@ def _software(lines: list[str]) -> UpsSoftware:
         running=bool(said["running"]),
         settings=_pairs(said["set"]),
         watched=watched,
-        drivers=_drivers(lines),
+        drivers=drivers,
         flag=flag,
         flag_set=state == "set",
         hooks=None if said["no-systemd"] else hooks,
         wrapped=bool(said["wrapped"]),
-        **(_of_nut(said, directory, watched) if program == "nut" else _of_apcupsd(said, directory)),
+        hook_timeout_s=_hook_timeout(said),
+        **(_of_nut(said, directory) if program == "nut" else _of_apcupsd(said, directory)),
     )
+
+
+def _hook_timeout(said: _Said) -> float:
+    """Return systemd's compiled-in timeout, from the comments in system.conf and the distribution.
+
+    An owner may have edited a comment in /etc, or kept that file from an older release.
+    """
+    shown: dict[str, list[float]] = defaultdict(list)
+    for file, _, text in (row.partition(" ") for row in said["systemd-timeout"]):
+        if seconds := sleep_seconds(text):
+            shown[file].append(seconds)
+    if shipped := shown["/usr/lib/systemd/system.conf"]:
+        return max(shipped)
+    system = _pairs(said["os"])
+    fedora = system.get("ID") == "fedora" and at_least(system.get("VERSION_ID", "38"), "38")
+    usual = FEDORA_HOOK_TIMEOUT_S if fedora else HOOK_TIMEOUT_S
+    return min(usual, max(shown["/etc/systemd/system.conf"], default=usual))
 
 
 def _hooks(said: _Said) -> Iterator[ShutdownHook]:
@@ -152,19 +176,21 @@ def _hooks(said: _Said) -> Iterator[ShutdownHook]:
                 path=path,
                 cuts=cuts,
                 waits="POWEROFF_WAIT" in words,
+                verbatim="verbatim" in words,
                 reads_mode="MODE" in words,
                 reboots_after_s=sleep_seconds(pauses[0]) if pauses else None,
             )
 
 
-def _watched(lines: list[str]) -> Iterator[WatchedUps]:
+def _watched(lines: list[str], drivers: Iterable[str]) -> Iterator[WatchedUps]:
+    spelled = {name.lower(): name for name in drivers}  # upsd ignores the case of a name
     starts = [at for at, line in enumerate(lines) if line.startswith("watch ")]
     for start, end in zip(starts, [*starts[1:], len(lines)], strict=False):
         _, name, *server, role = lines[start].split()
         own = lines[start:end]
         listed = [line.split()[1:] for line in own if line.split()[0] == "commands"]
         yield WatchedUps(
-            name=name,
+            name=spelled.get(name.lower(), name),
             server=_without_port("".join(server)),
             primary=role == "primary",
             values=_pairs([it.removeprefix("value ") for it in own if it.startswith("value ")]),
@@ -192,28 +218,30 @@ def _drivers(lines: list[str]) -> dict[str, dict[str, str]]:
     return drivers
 
 
-def _of_nut(said: _Said, directory: str, watched: tuple[WatchedUps, ...]) -> dict[str, Any]:
+def _of_nut(said: _Said, directory: str) -> dict[str, Any]:
     commands = commands_for(said["command"])
     if said["command-does"] and action_of(commands[:1]) == "unknown":
         commands = (*commands_for(said["command-does"]), *commands[1:])
-    names = {"*", *(it.name for it in watched)}
     when_low = (
         timer.name
-        for timer in _scheduled(said, directory, names, "LOWBATT")
+        for timer in _scheduled(said, directory, "LOWBATT")
         if timer.after_s == 0 and timer.action in ("force", "stop") and not said["handler-asks"]
     )
     return {
         "shutdown_command": " ".join(said["command"]),
         "shutdown_action": action_of(commands) if said["running"] else "unknown",
         "shutdown_delay_s": delay_of(commands),
-        "timers": (*_own_notifier(said, directory), *_scheduled(said, directory, names, "ONBATT")),
+        "timers": (*_own_notifier(said, directory), *_scheduled(said, directory, "ONBATT")),
         "stops_when_low": next(when_low, ""),
+        "timer_defect": _timer_defect(said, directory),
+        "supplies": int(said["supplies"][0]) if said["supplies"] else None,
+        "verbatim_wait": " ".join(" ".join(said["wait-verbatim"]).split()),
     }
 
 
 def _notified(said: _Said, event: str) -> tuple[Command, ...]:
     """What upsmon runs for an event: NOTIFYCMD, if the event has EXEC (upsmon.conf(5))."""
-    if _pairs(said["notify"]).get(event) != "on":
+    if _pairs([it.upper() for it in said["notify"]]).get(event) != "ON":
         return ()
     return commands_for(said["notifier-does"] or said["notifier"], event)
 
@@ -231,18 +259,53 @@ def _own_notifier(said: _Said, directory: str) -> Iterator[BatteryTimer]:
         )
 
 
-def _scheduled(said: _Said, directory: str, names: set[str], event: str) -> Iterator[BatteryTimer]:
-    """What upssched starts at an event of one of these UPS (upssched.conf(5))."""
-    rules = [
-        [*words, "", "", ""][:5]
-        for words in map(str.split, said["at"])
-        if words[1:2] and words[1] in names and calls(_notified(said, words[0]), "upssched")
+def _rules(said: _Said, kind: str) -> list[list[str]]:
+    """Return event, UPS, verb, name and seconds of the AT lines for which upssched is called."""
+    rules = ([*row.split(), "", "", ""][:5] for row in said[kind])
+    return [
+        [event.upper(), *rest]
+        for event, *rest in rules
+        if calls(_notified(said, event.upper()), "upssched")
     ]
+
+
+def _timer_defect(said: _Said, directory: str) -> Defect | None:
+    """Explain why upssched would not act on a rule for ONBATT."""
+    file = f"{directory}/upssched.conf"
+    matched, unmatched = (
+        [rule for rule in _rules(said, kind) if rule[0] == "ONBATT"]
+        for kind in ("at", "at-unmatched")
+    )
+    if (matched or unmatched) and (lacking := said["upssched-lacks"]):
+        values = {"PIPEFN": "/run/nut/upssched.pipe", "LOCKFN": "/run/nut/upssched.lock"}
+        lines = " and ".join(f"{key} {values.get(key, 'SCRIPT')}" for key in lacking)
+        return Defect(
+            problem=f"upssched exits without {' and '.join(lacking)} before its first AT line",
+            fix=f"write {lines} above the AT lines of {file}",
+        )
+    if matched and (paths := said["upssched-cannot-create"]):
+        return Defect(
+            problem=f"upsmon's user cannot create {paths[0]}, so upssched starts no timer",
+            fix=f"in {file} set PIPEFN /run/nut/upssched.pipe and LOCKFN /run/nut/upssched.lock",
+        )
+    if unmatched:
+        return Defect(
+            problem=f"upssched ignores the AT line of {unmatched[0][3]}: its UPS is not spelled "
+            "exactly as in MONITOR",
+            fix=f"in the AT lines of {file} write * in place of the UPS",
+        )
+    return None
+
+
+def _scheduled(said: _Said, directory: str, event: str) -> Iterator[BatteryTimer]:
+    """Yield what upssched starts at an event of a monitored UPS (upssched.conf(5))."""
+    rules = [] if said["upssched-lacks"] else _rules(said, "at")
     cancelled = {rule[3] for rule in rules if (rule[0], rule[2]) == ("ONLINE", "CANCEL-TIMER")}
     for when, _, verb, name, seconds in rules:
-        if when != event or not verb.startswith(("START-TIMER", "EXECUTE")):
-            continue
         at_once = verb == "EXECUTE"
+        starts = verb in _STARTS_A_TIMER and seconds and not said["upssched-cannot-create"]
+        if when != event or not (at_once or starts):
+            continue
         commands = commands_for(said["handler-does"], name)
         start = "0" if at_once else seconds
         yield BatteryTimer(
@@ -303,18 +366,19 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
+_NUT = HIDDEN + _SH("nut_syntax")
 _POWER = _SH("power", WOLNUT=" ".join(f'"$top"{place}' for place in _WOLNUT))
 _SHUTDOWNS = _SH("shutdowns", BEGUN=_SHUTDOWN_BEGUN)
 UPS = Subject(
     _facts,
     (
         where_there_is(
-            shell("ups", 10, HIDDEN + _SH("ups"), source="upsmon.conf, upsc"),
+            shell("ups", 10, _NUT + _SH("ups"), source="upsmon.conf, upsc"),
             "/etc/nut/",
             "/etc/ups/",
         ),
         where_there_is(
-            shell("power", 20, HIDDEN + _SH("running") + _POWER, source="NUT, apcupsd"),
+            shell("power", 20, _NUT + _SH("running") + _POWER, source="NUT, apcupsd"),
             *_SOFTWARE,
             *_APPLIANCES,
             *_WOLNUT,

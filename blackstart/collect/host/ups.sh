@@ -1,19 +1,64 @@
 # shellcheck shell=sh
+# shellcheck disable=SC2030,SC2031 # functions reuse the names of scratch variables
+
+#: nut_syntax
+# Reads the next directive of a NUT file into $key, $count (of arguments) and $arg1 to $arg5. It
+# splits words as NUT's parseconf.c does: double quotes, backslashes, `#` starts a comment even
+# within a word, `=` is a word of its own, and `#` within quotes invalidates the line.
+double='"' single="'"
+directive() {
+    set --
+    while [ $# -eq 0 ]; do
+        read -r rest || [ -n "$rest" ] || return 1
+        while :; do
+            case $rest in *'#'*) break ;; *\\) rest=${rest%?} ;; *) break ;; esac
+            IFS= read -r part; rest=$rest$part
+        done
+        while :; do
+            rest=${rest#"${rest%%[![:space:]]*}"}; word='' quoted=no
+            case $rest in
+            ''|'#'*) break ;;
+            =*) rest=${rest#?}; set -- "$@" '='; continue ;;
+            \"*) rest=${rest#?} quoted=yes ;;
+            esac
+            while :; do
+                part=${rest%%[#\\]*}
+                if [ $quoted = yes ]; then part=${part%%"$double"*}; else part=${part%%[=[:space:]]*}; fi
+                word=$word$part rest=${rest#"$part"}
+                case $rest in \\*) rest=${rest#?} ;; *) break ;; esac
+                part=${rest%"${rest#?}"}; word=$word$part rest=${rest#?}
+            done
+            case $quoted$rest in yes'#'*) set --; break ;; yes*) rest=${rest#?} ;; esac
+            set -- "$@" "$word"
+        done
+    done
+    key=$1 count=$(($# - 1)) arg1=$2 arg2=$3 arg3=$4 arg4=$5 arg5=$6
+}
+# Sets $role from a MONITOR directive. Fails for a UPS with the power value 0, which is only watched.
+monitor_role() {
+    [ "$count" -ge 5 ] || return 1
+    case $arg1 in ''|-*|*[[:space:]]*) return 1 ;; esac
+    power=${arg2#+}; power=${power%%[!0-9]*}
+    case $power in *[1-9]*) ;; *) return 1 ;; esac
+    case $arg5 in
+    [Pp][Rr][Ii][Mm][Aa][Rr][Yy]|[Mm][Aa][Ss][Tt][Ee][Rr]) role=primary ;;
+    *) role=secondary ;;
+    esac
+}
 
 #: ups
-# Logins stay on the host. A UPS with the power value 0 is only watched.
+# Logins stay on the host.
 set -f; set --; flag=no stays=no
 for file in /etc/nut/upsmon.conf /etc/ups/upsmon.conf; do
     ! hidden "$file" && ! closed "$file" && [ -f "$file" ] || continue
-    while read -r key name power rest || [ -n "$key" ]; do
-        name=${name#\"}; name=${name%\"}
+    while directive; do
         case $key in
         POWERDOWNFLAG) flag=yes ;;
-        SHUTDOWNCMD) case $name$power$rest in *[\;\&\|]*) continue ;; esac
+        SHUTDOWNCMD) stays=no
+            case $arg1 in *[\;\&\|]*) continue ;; esac
+            name=${arg1%% *}
             case ${name##*/} in ''|true|false|echo|logger) stays=yes ;; esac ;;
-        MONITOR) role=secondary
-            case ${rest%%[[:blank:]]#*} in *primary|*master) role=primary ;; esac
-            case $power/$name in 0/*|*/-*) ;; *) set -- "$@" "$role/$name" ;; esac ;;
+        MONITOR) ! monitor_role || set -- "$@" "$role/$arg1" ;;
         esac
     done <"$file"
 done
@@ -80,11 +125,36 @@ outline() {
 }
 script() {
     first=''
+    # A file that nobody may execute does nothing.
+    case $2 in /*) [ ! -f "$top$2" ] || [ -x "$top$2" ] || case $(stat -L -c %A "$top$2") in
+        *[xst]*) ;;
+        ?*) printf '%s false\n' "$1"; return ;;
+        esac ;;
+    esac
     case $2 in /*) [ ! -f "$top$2" ] || [ ! -r "$top$2" ] || read -r first <"$top$2" ;; esac
     case $first in '#!'*sh|'#!'*'sh '*) outline "$1" <"$top$2" ;; *) printf '%s ?\n' "$1" ;; esac
 }
+# systemd-shutdown kills its hooks after a compiled-in timeout that no setting changes. The comments
+# of the shipped system.conf show it; Fedora has 45 s since release 38.
+hook_timeout() {
+    for file in /usr/lib/systemd/system.conf /etc/systemd/system.conf; do
+        [ ! -r "$top$file" ] || while read -r line; do
+            case $line in '#DefaultTimeoutSt'*Sec=[0-9]*s|'#DefaultDeviceTimeoutSec='[0-9]*s)
+                printf 'systemd-timeout %s %s\n' "$file" "${line#*=}" ;;
+            esac
+        done <"$top$file"
+    done
+    file=$top/etc/os-release
+    [ -r "$file" ] || file=$top/usr/lib/os-release
+    [ ! -r "$file" ] || while read -r line; do
+        case $line in ID=*|VERSION_ID=*)
+            unquote "${line#*=}"; printf 'os %s %s\n' "${line%%=*}" "$word" ;;
+        esac
+    done <"$file"
+}
 hooks() {
     [ -d "$top/run/systemd/system" ] || { echo 'no-systemd'; return; }
+    hook_timeout
     place=/usr/lib/systemd/system-shutdown
     [ -d "$top$place" ] || place=/lib/systemd/system-shutdown
     for hook in "$top$place"/*; do
@@ -94,6 +164,9 @@ hooks() {
             case $line in
             '#'*) continue ;;
             *'sleep '[0-9]*) pause=${line#*sleep }; pause=${pause%%[!0-9.smh]*} ;;
+            esac
+            case $line in *sed\ *POWEROFF_WAIT=*|*grep\ *POWEROFF_WAIT*|*awk\ *POWEROFF_WAIT*)
+                has="$has verbatim" ;;
             esac
             case $line/$pause in *reboot*/?*) has="$has reboots=$pause" ;; esac
             for word in "$@"; do
@@ -116,13 +189,42 @@ ups_conf() {
         esac
     done <"$top$1/ups.conf"
 }
+# Succeeds if upsmon's unprivileged user is known to be unable to create the file $1.
+cannot_create() {
+    folder=${1%/*}
+    case $folder in /*) ;; *) return 1 ;; esac
+    # NUT's package creates this directory, though not every one below it.
+    case $folder/ in /run/nut/*|/var/run/nut/*) [ -d "$top/run/nut" ] || return 1 ;; esac
+    hidden "$top$folder/." >/dev/null && return 1
+    [ -d "$top$folder" ] || return 0
+    [ "$account" != root ] && groups=$(id -Gn "$account" 2>/dev/null) || return 1
+    # shellcheck disable=SC2046 # mode, links, owner and group; `+` after the mode marks an ACL
+    set -- $(ls -ldL "$top$folder")
+    case $1/$3 in *+/*|??w*/"$account"|????????w*) return 1 ;; esac
+    case "$1 $groups " in ?????w*" $4 "*) return 1 ;; esac
+}
+# upssched exits at the first AT unless CMDSCRIPT, PIPEFN and LOCKFN stand before it. It compares
+# the UPS of an AT with the whole name in MONITOR.
 upssched_conf() {
     readable "$1/upssched.conf" || return 0
-    while read -r key event ups verb name seconds rest || [ -n "$key" ]; do
+    pipe='' lock=''
+    while directive; do
         case $key in
-        CMDSCRIPT) unquote "$event"; handler=$word ;;
-        AT) unquote "$name"; timers="$timers$word "
-            printf 'at %s %s %s %s %s\n' "$event" "${ups%%@*}" "$verb" "$word" "${seconds%%#*}" ;;
+        CMDSCRIPT) handler=${arg1%% *} ;;
+        PIPEFN) pipe=$arg1 ;;
+        LOCKFN) lock=$arg1 ;;
+        AT) [ "$count" -ge 4 ] || continue
+            if [ "$timers" = ' ' ]; then
+                [ -n "$handler" ] || echo 'upssched-lacks CMDSCRIPT'
+                [ -n "$pipe" ] || echo 'upssched-lacks PIPEFN'
+                [ -n "$lock" ] || echo 'upssched-lacks LOCKFN'
+                for file in "$pipe" "$lock"; do
+                    ! cannot_create "$file" || printf 'upssched-cannot-create %s\n' "$file"
+                done
+            fi
+            timers="$timers$arg4 "
+            case "$watched x/* " in *"/$arg2 "*) kind='at' ;; *) kind='at-unmatched' ;; esac
+            printf '%s %s %s %s %s %s\n' $kind "$arg1" "${arg2%%@*}" "$arg3" "$arg4" "$arg5" ;;
         esac
     done <"$top$1/upssched.conf"
     [ "$timers" != ' ' ] || return 0
@@ -152,33 +254,47 @@ nut() {
     readable "$1/upsmon.conf" || [ -f "$top$1/ups.conf" ] || return 0
     printf 'software nut %s\n' "$1"
     used=no running=no watched='' flag='' order='' notify='' handler='' timers=' '
+    account=nut supplies=0
     if readable "$1/nut.conf"; then
         while read -r line || [ -n "$line" ]; do
-            line=${line#export }; line=${line%%[[:blank:]#]*}
+            # The hook of NUT 2.8.0 passes the rest of each such line to sleep, as it is written.
+            case $line in
+            POWEROFF_WAIT=*[!0-9.smhd[:blank:]]*) echo 'wait-verbatim ?' ;;
+            POWEROFF_WAIT=*) printf 'wait-verbatim %s\n' "${line#*=}" ;;
+            esac
+            line=${line#export }
             case $line in MODE=*|POWEROFF_WAIT=*)
-                unquote "${line#*=}"; printf 'set %s %s\n' "${line%%=*}" "$word" ;;
+                word=${line#*=}
+                case $word in
+                [\"\']*) word=${word#?}; word=${word%%["$double$single"]*} ;;
+                *) word=${word%%[[:blank:];]*} ;;
+                esac
+                printf 'set %s %s\n' "${line%%=*}" "$word" ;;
             esac
         done <"$top$1/nut.conf"
     fi
     ups_conf "$1"
     if readable "$1/upsmon.conf"; then
-        while read -r key line || [ -n "$key" ]; do
-            unquote "${line%%[[:blank:]]*}"
+        while directive; do
+            [ "$count" -gt 0 ] || continue
             case $key in
-            POLLFREQ|POLLFREQALERT|HOSTSYNC|FINALDELAY|DEADTIME|SHUTDOWNEXIT|OFFDURATION)
-                printf 'set %s %s\n' "$key" "$word" ;;
-            NOTIFYFLAG) case ${line%%#*} in *EXEC*) echo "notify $word on" ;; *) echo "notify $word off" ;; esac ;;
-            NOTIFYCMD) notify=$word ;;
-            POWERDOWNFLAG) flag=$word ;;
-            SHUTDOWNCMD) case $line in \"*) order=${line#\"}; order=${order%\"*} ;; *) order=$word ;; esac ;;
-            MONITOR) role=secondary
-                case ${line%%[[:blank:]]#*} in *primary|*master|*primary\"|*master\") role=primary ;; esac
-                line=${line#*[[:blank:]]}; line=${line#"${line%%[![:blank:]]*}"}
-                case ${line%%[[:blank:]]*}/$word in 0/*|*/-*) ;; *) watched="$watched $role/$word" ;; esac ;;
+            POLLFREQ|POLLFREQALERT|HOSTSYNC|FINALDELAY|DEADTIME|SHUTDOWNEXIT|OFFDURATION|MINSUPPLIES)
+                printf 'set %s %s\n' "$key" "$arg1" ;;
+            NOTIFYFLAG) [ "$count" -gt 1 ] || continue
+                case +$arg2+ in *+IGNORE+*) word=off ;; *+EXEC+*) word=on ;; *) word=off ;; esac
+                printf 'notify %s %s\n' "$arg1" $word ;;
+            NOTIFYCMD) notify=${arg1%% *} ;;
+            POWERDOWNFLAG) flag=$arg1 ;;
+            RUN_AS_USER) account=$arg1 ;;
+            SHUTDOWNCMD) order=$arg1 ;;
+            MONITOR) case "$watched " in *"/$arg1 "*) continue ;; esac
+                monitor_role || continue
+                watched="$watched $role/$arg1" supplies=$((supplies + ${power#"${power%%[1-9]*}"})) ;;
             esac
         done <"$top$1/upsmon.conf"
     fi
     [ -n "$watched" ] || [ $used = yes ] || return 0
+    echo "supplies $supplies"
     if [ -n "$flag" ]; then
         # Only a file with this line counts (upsmon.c).
         line=''

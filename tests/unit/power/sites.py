@@ -12,6 +12,7 @@ from blackstart.model.power_setup import Machine, Monitor, PowerSetup, Supply, T
 UNSEEN = lost("test", "not read")
 PLAIN = {"host", "name", "forced", "waits_for_charge", "supply", "monitor", "unread", "mounts_from"}
 PLAIN |= {"primary", "program", "version", "stays_logged_in", "reboots_after_s", "timers"}
+PLAIN |= {"hook_timeout_s", "ignores_poweroff_wait", "ignores_ups"}
 
 
 def _observed(values: dict[str, Any]) -> dict[str, Any]:

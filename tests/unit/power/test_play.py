@@ -199,6 +199,27 @@ LOSSES: list[tuple[str, str, PowerSetup, History, str]] = [
         "POWEROFF_WAIT=65",
     ),
     (
+        "wait-too-long",
+        "pve1",
+        site(ups=DEAF, every={"reboots_after_s": 60}, pve1={"hook_timeout_s": 45}),
+        EARLY,
+        "on pve1 set POWEROFF_WAIT=40",
+    ),
+    (
+        "ignores-cut-on-mains",
+        "pve1",
+        site(ups=DEAF, pve1={"ignores_poweroff_wait": True}),
+        EARLY,
+        "on pve1 install NUT 2.8 or later",
+    ),
+    (
+        "ignores-ups",
+        "pve1",
+        site(nas1={"ignores_ups": True}),
+        (mains_fail(), battery_low(), mains_return(after_s=100)),
+        "on nas1 set MINSUPPLIES 1",
+    ),
+    (
         "no-cut-order",
         "pve1",
         site(nas1={"runs_hook": False}),
@@ -299,6 +320,7 @@ CUTS: list[tuple[str, str, PowerSetup, History, str]] = [
         back(999),
         "a battery that lasts 3 minutes",
     ),
+    ("ignores-ups", "nas1", site(nas1={"ignores_ups": True}), back(999), "MINSUPPLIES 1"),
     ("flat-battery", "nas1", site(ups={"low_s": 120}), AGAIN, "battery.charge.restart"),
     (
         "reboots-too-early",
