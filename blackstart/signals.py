@@ -111,6 +111,7 @@ def run_to_its_end(words: Sequence[str], environment: Mapping[str, str] | None =
 
     def pass_on(number: int, _: FrameType | None) -> None:
         heard.append(number)
+        _HEARING.heard_at = time.monotonic()
         if child is not None:
             child.send_signal(number)
 
@@ -145,6 +146,8 @@ def _watch(parent: int) -> None:
     # A killed process exists until it is reaped, but its children are adopted at once.
     while os.getppid() == parent if direct else _exists(parent):
         time.sleep(PARENT_POLL_S)
+    if _HEARING.heard_at is not None:
+        return  # it is rolling back already, and a second signal would abandon that
     main = threading.main_thread().ident
     assert main is not None
     signal.pthread_kill(main, signal.SIGTERM)

@@ -95,6 +95,40 @@ def test_a_child_behind_another_process_ends_when_the_named_parent_is_gone() -> 
         assert child.wait(TIMEOUT_S) == -15
 
 
+ROLLING_BACK = """
+import time
+from blackstart import signals
+signals.ONE_WISH_S, signals.PARENT_POLL_S = 0.0, 0.01
+signals.end_with_parent()
+with signals.interrupting():
+    try:
+        print(flush=True)
+        input()
+    except KeyboardInterrupt:
+        print(flush=True)
+        input()
+        time.sleep(0.5)
+        print("reverted")
+"""
+
+
+def test_a_rollback_goes_on_when_the_parent_is_killed_after_sigterm() -> None:
+    """``timeout -k`` and ``docker stop`` do this."""
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as named:
+        child = subprocess.Popen(
+            [sys.executable, "-c", ROLLING_BACK],
+            env={**os.environ, "BLACKSTART_PARENT": str(named.pid)},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
+        assert child.stdout is not None
+        child.stdout.readline()
+        child.terminate()
+        child.stdout.readline()
+    assert child.communicate("\n", TIMEOUT_S)[0] == "reverted\n"
+
+
 def test_the_working_directory_shadows_no_module_in_a_drill(tmp_path: Path) -> None:
     for name in ("secrets", "pytest", "blackstart", "click", "json"):
         (tmp_path / f"{name}.py").write_text(f"open('{name}.ran', 'w')\nraise SystemExit(9)\n")
