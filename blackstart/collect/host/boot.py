@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from blackstart.collect.host.acts import ACTS
+from blackstart.collect.host.boot_files import BOOT_FILES
 from blackstart.collect.host.bound import BOUND
 from blackstart.collect.host.by_hand import BY_HAND
 from blackstart.collect.host.conditions import CONDITIONS
@@ -47,6 +48,7 @@ SUBJECTS = (
     *(MACHINE, KERNEL, NETWORK, IFUPDOWN, NETWORKS, STORAGE, MOUNTS, NAMES, UNITS, DOCKER, PODMAN),
     *(BY_HAND, ACTS, UNWRITTEN, CONDITIONS, BOUND, MODULES),
     *(DEVICE_DRIVERS, SELINUX, UPS, UPGRADES, REMOTE_UNLOCK),
+    BOOT_FILES,
 )
 SECTIONS = tuple(
     sorted(

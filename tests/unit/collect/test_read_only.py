@@ -134,6 +134,7 @@ ALLOWED["cmp"] = ANY
 ALLOWED["find"] += r"|.* -exec grep -[A-Za-z]+ -e \S+ \{\} \+"
 ALLOWED["podman"] += r"|info --format \S+"
 ALLOWED["runuser"] += r"|-u \S+ -- env \S+ \S+ podman info --format \S+"
+ALLOWED["ip"] += r"|-[46] -details rule show"
 MAKERS = {"program", "shell", "builtin", "Section"}
 RAW = {("circumstances", "newest_file"), ("circumstances", "ups")}
 """Commands that are no sections: by module and function."""
