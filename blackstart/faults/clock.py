@@ -22,6 +22,8 @@ KEEPERS = (
     *("chrony.service", "systemd-timesyncd.service", "ntpsec.service"),
     *("ntp.service", "openntpd.service"),
 )
+LONGEST_STEP_S = 315_360_000
+"""Ten years."""
 CLOSE_S = 2.0
 """How close the clock must be to the value set: reading it takes time."""
 CLOCK_FILE = "/run/blackstart/clock"
@@ -51,7 +53,7 @@ class ShiftClock(Change):
     """Set the clock ``by_s`` seconds ahead of the true time, or behind it (date(1))."""
 
     kind: Literal["shift-clock"] = "shift-clock"
-    by_s: Annotated[int, Field(ge=-315_360_000, le=315_360_000)]
+    by_s: Annotated[int, Field(ge=-LONGEST_STEP_S, le=LONGEST_STEP_S)]
 
     def cuts_network(self) -> bool:
         return False
@@ -111,12 +113,14 @@ class ClockStep(HostFault):
 def step_clock(node: str, by_s: int) -> ClockStep:
     """Set a node's clock ``by_s`` seconds wrong; negative is back.
 
-    Raises ``ScenarioError`` for a step that could not be seen.
+    Raises ``ScenarioError`` for a step that is too small to detect, fractional, or too large.
     """
     if type(by_s) not in (int, float) or abs(by_s) <= 2 * CLOSE_S:
         raise scenario_error(
             f"{by_s!r} s is not a step that could be seen; write 5 or more, or -5 or less"
         )
+    if not abs(by_s) <= LONGEST_STEP_S or by_s != int(by_s):
+        raise scenario_error(f"{by_s!r} s: write a whole number of seconds, at most ten years")
     return ClockStep(node, by_s)
 
 

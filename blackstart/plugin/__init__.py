@@ -96,8 +96,8 @@ UNASKED = pytest.StashKey[bool]()
 SIMULATED = pytest.StashKey[Simulated]()
 """Only of a run with ``--simulated``."""
 DRILLS = "reports/drills"
-PYTEST_SEQUENCES = r"\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\|^\r"
-"""What pytest itself sends to a terminal: colours, a tab's progress, and a redrawn line."""
+PYTEST_SEQUENCES = r"^(\x1b\[[\d;]*m)*\r|\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\"
+"""What pytest itself sends to a terminal: a redrawn line, colours, and a tab's progress."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -10,6 +10,8 @@ from blackstart.simulation.world import World
 def assumptions(world: World) -> Iterator[str]:
     """Yield each assumption that decides a guard or verdict, with the key that overrides it."""
     inventory, lies = world.inventory, world.lies
+    if inventory.rack is not None:  # the rack is built as the simulation assumes
+        return
     votes = sum(world.votes_by_node().values())
     if votes and lies.votes is None and world.votes > votes:
         yield (

@@ -13,6 +13,7 @@ from rich.text import Text
 from blackstart.drivers.terminal import FilteredStream
 from blackstart.drivers.terminal.console import Console
 from blackstart.model.printable import printable
+from blackstart.plugin import PYTEST_SEQUENCES
 from tests.unit.test_cli_verify import Home
 
 from . import inner
@@ -56,6 +57,12 @@ def test_the_console_keeps_its_own_colours() -> None:
     console.print(Text(HOSTILE, style="green"))
     assert out.getvalue().startswith("\x1b[32m\\x1b[35m")
     assert not RAW.search(out.getvalue())
+
+
+def test_pytest_may_redraw_its_own_line() -> None:
+    own = "\x1b[1m\rcollected 1 item\x1b[0m"
+    assert printable(own, PYTEST_SEQUENCES) == own
+    assert printable("a\rb", PYTEST_SEQUENCES) == "a\\x0db"
 
 
 def test_no_module_makes_a_console_that_does_not_filter() -> None:
