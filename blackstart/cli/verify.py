@@ -25,6 +25,7 @@ from blackstart.cli.options import INVENTORY, drills_option, json_option, prompt
 from blackstart.cli.output import console, free_name, new_file, put, write_new
 from blackstart.cli.progress import last_step, showing_progress
 from blackstart.cli.verify_hosts import RECORDS, Named, read_named
+from blackstart.cli.verify_twin import TWIN_CHECKS, boot_twins, take_twin_options, twin_options
 from blackstart.cli.verify_upgrade import CLAIMS, Upgrading
 from blackstart.drivers.terminal.console import Console
 from blackstart.errors import Unproven, UsageError
@@ -99,6 +100,7 @@ _NOT_COLLECTED = re.compile(
     is_flag=True,
     help="Ask your own checks/ alone, without those of blackstart: never a go.",
 )
+@twin_options
 def verify(  # noqa: PLR0913 - an option each
     hosts: tuple[str, ...],
     inventory_file: str,
@@ -121,6 +123,7 @@ def verify(  # noqa: PLR0913 - an option each
     \b
       blackstart verify localhost
       blackstart verify root@nas root@192.0.2.7:2222
+      blackstart verify root@nas --twin
       blackstart verify root@nas --save home.yaml
       blackstart verify --inventory home.yaml --before reboot:pve1
       blackstart verify --inventory home.yaml --before cold-start --json decision.json
@@ -131,6 +134,7 @@ def verify(  # noqa: PLR0913 - an option each
     could forbid the act could not be read.
     """
     when = _around_an_upgrade(before, after, engine)
+    twin = take_twin_options(given)
     checks = checks_directory(CHECKS)
     own = own_checks(checks)
     if only_own and own is None:
@@ -146,13 +150,16 @@ def verify(  # noqa: PLR0913 - an option each
         upgrade.before(read.hosts, read.due)
     elif when == AFTER:
         upgrade.after(read.hosts)
-    judged = declared((*each_once(asked), *upgrade.findings), inventory, whole=not only_own)
+    twins = boot_twins(twin, inventory, act, named.here if named else (), upgrade.command(""))
+    every = (*each_once(asked), *upgrade.findings, *twins.findings)
+    judged = declared(every, inventory, whole=not only_own)
     found = [*filterfalse(_is_about_an_upgrade, judged), *expired(inventory, today)]
     if named is not None:
         found = [*named.told(found)]
     decision = decide(found, act, inventory, today)
     if only_own:
         decision = in_part(decision)
+    upgrade.decided(decision.verdict)
     findings = told.in_order(decision, found)
     file = _kept(inventory.site, only_own=only_own) if named is None else named.record
     new = _new(findings, _last(file))
@@ -177,6 +184,9 @@ def verify(  # noqa: PLR0913 - an option each
         save=free_name("home.yaml"),
         upgrade=tuple(upgrade.lines),
         after=when == AFTER,
+        twins=twins.lines,
+        twin_booted=twins.booted,
+        with_twin=_with_twin(upgrade, act, before, after) if not (twin or engine) else "",
         then=f"after each upgrade: {upgrade.command('--after upgrade')}" if when == BEFORE else "",
     )
     taken_at = now.isoformat(timespec="seconds")
@@ -184,6 +194,7 @@ def verify(  # noqa: PLR0913 - an option each
         **told.document(decision, findings, inventory.site, taken_at, whole.own_checks),
         **({"outage": read.expected.model_dump(mode="json")} if read.expected else {}),
     }
+    document |= twins.document
     if when:
         document = {
             **document,
@@ -205,6 +216,18 @@ def verify(  # noqa: PLR0913 - an option each
     sys.exit(decision.verdict.exit_code)
 
 
+def _with_twin(run: Upgrading, act: Act | None, before: str | None, after: str | None) -> str:
+    """Return this command with ``--twin``, or nothing if no affected host can have a twin."""
+    inventory, here = run.inventory, run.named.here if run.named else ()
+    nodes = [act.node] if act is not None and act.node else inventory.nodes
+    if inventory.rack is not None or not any(
+        inventory.ssh_of(it) and it not in here for it in nodes
+    ):
+        return ""
+    operation = ["--before", before] if before else ["--after", after] if after else []
+    return run.command(shlex.join([*operation, "--twin"]))
+
+
 def _around_an_upgrade(before: str | None, after: str | None, engine: str | None) -> str:
     """``BEFORE``, ``AFTER``, or nothing for a run about anything else. Raises ``UsageError``."""
     if after is None:
@@ -220,7 +243,10 @@ def _around_an_upgrade(before: str | None, after: str | None, engine: str | None
 
 def _is_about_an_upgrade(finding: Finding) -> bool:
     """Whether it calls a declaration needless whose check only runs around an upgrade."""
-    return finding.check == "declaration_is_needed" and finding.problem.split()[0] in CLAIMS
+    return finding.check == "declaration_is_needed" and finding.problem.split()[0] in {
+        *CLAIMS,
+        *TWIN_CHECKS,
+    }
 
 
 @dataclass(frozen=True, slots=True)

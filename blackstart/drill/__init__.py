@@ -27,7 +27,6 @@ from blackstart.drill.foresight import (
     LATE,
     NESTED,
     Foresight,
-    answer,
     block_at,
     not_a_question,
     not_seconds,
@@ -125,7 +124,7 @@ class Drill:
         with self._remembered():
             run = self._running("hold_until", not_a_question(over) or not_seconds(seconds))
             if run is not None:
-                run.wait(lambda: answer(over), seconds)
+                run.wait(over, seconds)
 
     def note(self, text: str, /, **data: object) -> None:
         """Write a line into the drill's log and journal, with plain values as keywords:

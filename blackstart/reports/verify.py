@@ -176,6 +176,7 @@ class Report:
     an act that is a go where the decision for any act is not. ``overdue`` are findings past their
     date, in words. Around an upgrade, ``upgrade`` has further lines with their labels, ``after``
     says that it is done, and ``then`` is the next command where nothing is in the way.
+    ``twins`` has a line for each twin, and ``with_twin`` is the command that would boot them.
     """
 
     decision: Decision
@@ -194,6 +195,9 @@ class Report:
     upgrade: tuple[tuple[str, str], ...] = ()
     after: bool = False
     then: str = ""
+    twins: tuple[str, ...] = ()
+    twin_booted: bool = False
+    with_twin: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,8 +236,9 @@ def show(console: Console, told: Report, *, everything: bool) -> None:
 
 def lines(told: Report, *, everything: bool = False) -> tuple[Line, ...]:
     """The lines to print, in order. Those about an upgrade come on top of the one screen."""
-    *first, last = _fitted(told, everything=everything)
-    return (*first, *((label, text, "") for label, text in told.upgrade), last)
+    fitted = _fitted(told, everything=everything)
+    end = [label for label, _, _ in fitted].index("next")
+    return (*fitted[:end], *((label, text, "") for label, text in told.upgrade), *fitted[end:])
 
 
 def _fitted(told: Report, *, everything: bool) -> tuple[Line, ...]:
@@ -263,6 +268,7 @@ def _lines(told: Report, room: LineLimits, details: Sequence[forecast.Line]) -> 
     decision = told.decision
     headline = _cut(_headline(decision, "" if told.hosts else told.site, after=told.after), room)
     yield decision.word.upper(), headline + _meaning_of_go(told), _STYLES[decision.verdict]
+    yield from (("twin", _cut(text, room), "") for text in told.twins)
     if told.own_checks is not None:
         text = (
             f"those of {told.own_checks} alone, and none of blackstart's own, so this is never a go"
@@ -296,6 +302,8 @@ def _lines(told: Report, room: LineLimits, details: Sequence[forecast.Line]) -> 
     yield from _plainly("overdue", told.overdue, room)
     yield "new", _cut(_new(told, room), room), ""
     yield "next", _next(told), ""
+    if decision.verdict is Verdict.PASS and told.with_twin:
+        yield "", f"or test the boot on a copy: {told.with_twin}", ""
 
 
 def _meaning_of_go(told: Report) -> str:
@@ -303,7 +311,10 @@ def _meaning_of_go(told: Report) -> str:
     if told.decision.verdict is not Verdict.PASS:
         return ""
     besides = " besides the accepted findings" * bool(told.decision.accepted)
-    return f"; no known cause of failure was found{besides}, and nothing was booted"
+    booted = (
+        "a twin was booted (hardware is not tested)" if told.twin_booted else "nothing was booted"
+    )
+    return f"; no known cause of failure was found{besides}, and {booted}"
 
 
 def _cut(text: str, room: LineLimits) -> str:

@@ -20,6 +20,7 @@ import pytest
 from blackstart.cli import progress
 from blackstart.cli.main import main
 from blackstart.cli.verify import CHECKS, _beside, _mistake, checks_directory, own_checks
+from blackstart.cli.verify_twin import Twins
 from blackstart.errors import UsageError
 from blackstart.faults.reboot import reboot
 from blackstart.model.finding import Breaks, Finding, Severity
@@ -117,9 +118,20 @@ def test_a_healthy_site_is_go(home: Home) -> None:
     done = home.verify("--before", "reboot:a1")
     assert done.returncode == 0, done.stderr
     first, *rest = done.stdout.splitlines()
-    assert first.startswith("GO        reboot:a1 on lab: 20 claims hold")
+    assert first.startswith("GO        reboot:a1 on lab: 28 claims hold")
     assert first.endswith("; no known cause of failure was found, and nothing was booted")
+    assert rest[-1].endswith(": blackstart verify --inventory lab.yaml --before reboot:a1 --twin")
     assert any(line.startswith("down      for how long is not known") for line in rest)
+
+
+def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
+    home.site()
+    booted = Twins(lines=("a twin of a1 was booted",), booted=True)
+    with patch("blackstart.cli.verify.boot_twins", return_value=booted):
+        first, *rest = home.verify("--before", "reboot:a1", "--twin").stdout.splitlines()
+    assert first.startswith("GO ")
+    assert first.endswith("was found, and a twin was booted (hardware is not tested)")
+    assert "--twin" not in "".join(rest)
 
 
 def test_an_act_is_forecast_from_its_drills(home: Home) -> None:
@@ -150,6 +162,7 @@ def test_no_go_names_the_guest_its_evidence_and_its_fix(home: Home) -> None:
     assert done.returncode == 1
     assert done.stdout.startswith("NO-GO")
     assert "no known cause" not in done.stdout
+    assert "--twin" not in done.stdout
     assert "#1 guest_starts_with_its_node [box]: box would stay off" in done.stdout
     assert "fix: qm set 102 --onboot 1" in done.stdout
     elsewhere = home.verify("--before", "reboot:a2")
@@ -225,7 +238,7 @@ def test_explain_shows_one_finding_whole(home: Home) -> None:
     missing = home.run("explain", "--inventory", "lab.yaml", "99")
     assert (missing.returncode, missing.stderr) == (
         2,
-        "blackstart: there is no finding 99; the last run has 1 to 32\n",
+        "blackstart: there is no finding 99; the last run has 1 to 40\n",
     )
 
 
@@ -411,7 +424,7 @@ def test_an_installed_package_has_its_checks_with_it(home: Home, tmp_path: Path)
     empty.mkdir()
     done = Home(empty, installed.parent).run_apart("verify", "--inventory", "../site.yaml")
     assert done.returncode == 0, done.stdout + done.stderr
-    assert done.stdout.startswith("GO        any act on lab: 20 claims hold")
+    assert done.stdout.startswith("GO        any act on lab: 28 claims hold")
     assert "\nchecks " not in done.stdout
 
 
