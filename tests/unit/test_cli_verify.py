@@ -120,7 +120,7 @@ def test_a_healthy_site_is_go(home: Home) -> None:
     first, *rest = done.stdout.splitlines()
     assert first.startswith("GO        reboot:a1 on lab: 28 claims hold")
     assert first.endswith("; no known cause of failure was found, and nothing was booted")
-    assert rest[-1].endswith(": blackstart verify --inventory lab.yaml --before reboot:a1 --twin")
+    assert rest[-1].endswith(": blackstart verify --before reboot:a1 --twin --inventory lab.yaml")
     assert any(line.startswith("down      for how long is not known") for line in rest)
 
 
