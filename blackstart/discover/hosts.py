@@ -205,7 +205,10 @@ def ssh_hypervisors(seen: HostSurvey) -> list[Hypervisor]:
 
 def ssh_section(access: SshAccess) -> dict[str, Any]:
     """``ssh:`` of the inventory, without what is so anyway."""
-    return {"user": access.user, **access.model_dump(mode="json", exclude_defaults=True)}
+    section = {"user": access.user, **access.model_dump(mode="json", exclude_defaults=True)}
+    if access.jump:
+        section["jump"] = [{"address": hop["address"], **hop} for hop in section["jump"]]
+    return section
 
 
 def _access(host: HostFound, hosts: Hosts) -> dict[str, Any]:
