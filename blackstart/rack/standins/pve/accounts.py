@@ -128,6 +128,10 @@ def identify(etc_pve: Path, header: str | None) -> Identity:
     """The owner of the token in an ``Authorization`` header; raises ``Unauthorized``."""
     if header is None:
         raise Unauthorized("No ticket")
+    if header.startswith("PVEPeer=") and hmac.compare_digest(
+        header.encode(), peer_ticket(etc_pve).encode()
+    ):
+        return Identity(ROOT, parse_accounts(_text(etc_pve / "user.cfg")))
     match = _TOKEN.search(header)
     lines = _text(etc_pve / "priv/token.cfg").splitlines()
     hashes = dict(line.split() for line in lines if line)
@@ -136,6 +140,12 @@ def identify(etc_pve: Path, header: str | None) -> Identity:
     ):
         raise Unauthorized("Authentication failed!")
     return Identity(match["token"], parse_accounts(_text(etc_pve / "user.cfg")))
+
+
+def peer_ticket(etc_pve: Path) -> str:
+    """Return the ``Authorization`` header of root, from secrets that only the nodes can read."""
+    keys = (path.read_bytes() for path in sorted(etc_pve.glob("nodes/*/pve-ssl.key")))
+    return f"PVEPeer={hashlib.sha256(b''.join(keys)).hexdigest()}"
 
 
 def hashed_token(value: str) -> str:

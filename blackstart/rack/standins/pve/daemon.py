@@ -17,6 +17,7 @@ from . import API_PORT, hoststats, notify
 from .errors import Died
 from .guestviews import resource_stats
 from .node import Node, this_node
+from .pvesh import Pvesh, serving
 from .runtime import STOPPED
 from .server import Forwarder, make_app
 
@@ -29,7 +30,8 @@ def main(_arguments: list[str]) -> int:
     node = this_node()
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(node.layout.certificate(node.name), node.layout.key(node.name))
-    asyncio.run(_serve(node, context))
+    with serving(Pvesh(node, API_PORT)):
+        asyncio.run(_serve(node, context))
     return 0
 
 

@@ -42,7 +42,8 @@ class Shipped:
 
 def programs() -> tuple[Shipped, ...]:
     """Package, units and commands, with absolute paths."""
-    return (*_package(), *shipped_units(PACKAGE), *shipped_commands("pve", COMMANDS))
+    pvesh = Shipped(PurePosixPath("/usr/bin/pvesh"), (PACKAGE / "pvesh.pl").read_bytes(), 0o755)
+    return (*_package(), *shipped_units(PACKAGE), *shipped_commands("pve", COMMANDS), pvesh)
 
 
 def enabled_units() -> tuple[str, ...]:
