@@ -8,21 +8,27 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Literal
 
 from blackstart import access
+from blackstart.collect.census import take_census
 from blackstart.collect.circumstances import HostCircumstances
 from blackstart.collect.host.boot import OF_POWER, HostBoots
 from blackstart.collect.leases import try_leases
+from blackstart.collect.looking import unanswered
 from blackstart.collect.readiness import ReadinessCollector
 from blackstart.collect.site import SiteCollector
+from blackstart.collect.undeclared import WithUndeclared
 from blackstart.doctor.contacts import Contacts
 from blackstart.drivers.absent import NoClusterView
 from blackstart.drivers.base import (
     Clock,
     CommandRunner,
+    FactsSource,
     K3sApi,
     PowerControl,
     ProbeSession,
@@ -30,7 +36,7 @@ from blackstart.drivers.base import (
     Tunnel,
 )
 from blackstart.drivers.dhcp.client import DhcpLeases, DhcpOffers
-from blackstart.drivers.hypervisor import Wires
+from blackstart.drivers.hypervisor import Cluster, Wires
 from blackstart.drivers.hypervisors import DRIVERS, connect_all
 from blackstart.drivers.ipmi.driver import Endpoint, IpmiConsoles, IpmiPower
 from blackstart.drivers.k3s import K3sServers
@@ -45,6 +51,8 @@ from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsLook
+from blackstart.errors import DriverError
+from blackstart.model.census import Census, completed, with_hypervisors
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.subjects import hosts_asked
@@ -52,6 +60,9 @@ from blackstart.pace import paced
 from blackstart.safety.deadman import DeadMen
 from blackstart.secrets import resolve, resolve_path
 
+Purpose = Literal["checks", "drills"]
+"""Checks see undeclared guests and mounts as part of the inventory. Drills probe only what is
+declared, and find the rest in the fields ``undeclared_*`` of their facts."""
 K3S_PORT = 6443
 POLL_S = 0.1
 GREETING_S = paced(15.0)
@@ -65,10 +76,12 @@ def connect(
     rack_secrets: Path | None = None,
     made_at: float = 0.0,
     here: Collection[str] = (),
+    purpose: Purpose | None = None,
 ) -> Iterator[Site]:
-    """The site's drivers, disconnected at the end. No connection is opened yet.
+    """The site's drivers, disconnected at the end.
 
-    The exception is a run on a terminal, where logins are tested for a sudo password prompt.
+    With a ``purpose``, a census finds what the inventory omits. Otherwise no connection is opened
+    yet, except on a terminal, where logins are tested for a sudo password prompt.
 
     ``rack_secrets`` is the directory that ``rack:`` references name; ``made_at`` as in ``Site``.
     The hosts in ``here`` are this machine, which is read without ssh.
@@ -86,12 +99,16 @@ def connect(
             runner = LocalRunner(here, over_ssh, access.local_sudo(login))
         tunnels = access.tunnels(inventory, over_ssh)
         names, certificates = DnsLookup(tunnels=tunnels), TlsLook(tunnels=tunnels)
-        hypervisors = connect_all(Wires(inventory, runner, clock, references, stack, reachability))
+        wires = Wires(inventory, runner, clock, references, stack, reachability)
+        census, silent = _census(wires, purpose) if purpose else (None, {})
+        whole = completed(inventory, census) if census else inventory
+        inventory = with_hypervisors(inventory, census) if census and purpose == "drills" else whole
+        hypervisors = connect_all(replace(wires, inventory=whole))
         guests, cluster = hypervisors.guests, hypervisors.cluster
         maas = _maas(inventory, references, stack)
         endpoints = _endpoints(inventory, references)
         power = _power(inventory, references, endpoints)
-        facts = SiteCollector(
+        facts: FactsSource = SiteCollector(
             inventory=inventory,
             clock=clock,
             runner=runner,
@@ -107,7 +124,10 @@ def connect(
             k3s=_k3s(inventory, references, stack),
             maas=maas,
             reachability=reachability,
+            census=census,
         )
+        if census is not None and purpose == "drills":
+            facts = WithUndeclared(facts, inventory, runner, census)
         look = cluster.facts if cluster else None
         yield Site(
             inventory=inventory,
@@ -129,14 +149,38 @@ def connect(
             readiness=ReadinessCollector(inventory, runner, power, look, reachability),
             archives=cluster.archives if cluster else None,
             backups=cluster.backups if cluster else None,
-            greetings={**_greetings(inventory, runner), **(cluster.greetings if cluster else {})},
+            greetings={**_all_greetings(wires, cluster), **silent},
             reachability=reachability,
             record_console=IpmiConsoles(endpoints),
             made_at=made_at,
             ups=_rack_ups(inventory, references),
             host_power=HostBoots(inventory, runner, only=tuple(inventory.nodes), sections=OF_POWER),
             poll_s=POLL_S,
+            census=census,
         )
+
+
+def _census(wires: Wires, purpose: Purpose) -> tuple[Census, Mapping[str, Callable[[], object]]]:
+    """Take the census. Also return greetings that fail at once for the endpoints that are down.
+
+    Checks follow at once, so an endpoint's timeout counts only here. A drill asks again.
+    """
+    greetings = _all_greetings(wires, connect_all(wires).cluster)
+    down = unanswered(greetings)
+    if down and purpose == "drills":  # a host may just be busy
+        down = unanswered({name: greetings[name] for name in down})
+    with wires.reachability.skipping(down):
+        census = take_census(wires, containers=purpose == "drills")
+    failing = {name: partial(_raise, error) for name, error in down.items()}
+    return census, failing if purpose == "checks" else {}
+
+
+def _raise(error: DriverError) -> None:
+    raise error
+
+
+def _all_greetings(wires: Wires, cluster: Cluster | None) -> dict[str, Callable[[], object]]:
+    return {**_greetings(wires.inventory, wires.runner), **(cluster.greetings if cluster else {})}
 
 
 @contextmanager

@@ -4,26 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import click
 
-from blackstart.cli.discover_hosts import as_declared, asked, read_hosts
+from blackstart.cli.discover_hosts import as_declared, asked, read_hosts, try_logins
 from blackstart.cli.logins import plain_access
 from blackstart.cli.output import new_file, put, write_new
 from blackstart.discover.compare import Entries, compared, lacks
 from blackstart.discover.document import (
     NO_HOSTS,
     MaasFound,
+    cluster_text,
     hosts_text,
     inventory_text,
     machines_text,
 )
 from blackstart.discover.entrance import Entrance, maas_url, proxmox_entrance
-from blackstart.discover.guests import reserved_by_mac
 from blackstart.discover.hosts import Hosts
 from blackstart.discover.members import Access
 from blackstart.discover.merge import merged
@@ -43,6 +43,8 @@ from blackstart.errors import (
     UsageError,
 )
 from blackstart.invocation import command_line
+from blackstart.model.guest_address import reserved_by_mac
+from blackstart.model.inventory import SshAccess
 from blackstart.model.parts import fingerprint as plain
 from blackstart.model.saved_text import encoding_of
 from blackstart.model.survey import Survey
@@ -103,7 +105,8 @@ def discover(
 
     A host is read by one short script over ssh, with the settings of your ssh config, which are
     written into the inventory. Its host key must be known already. A user other than root
-    uses sudo.
+    uses sudo. On Proxmox VE, --host finds the cluster and its guests with pvesh, without a token;
+    --proxmox also tries ssh on each node.
 
     \b
       export PVE_TOKEN='blackstart@pve!look=...'
@@ -135,8 +138,10 @@ def discover(
     entrance = proxmox_entrance(proxmox.url) if proxmox is not None else None
     try:
         alone = proxmox is None and maas is None
-        read = read_hosts(wanted, left_out, alone=alone) if wanted or left_out else NO_HOSTS
-        text = _written(proxmox, entrance, maas, read)
+        read = NO_HOSTS
+        if wanted or left_out:
+            read = read_hosts(wanted, left_out, alone=alone, pvesh=proxmox is None)
+        text = _written(proxmox, entrance, maas, read, plain_login)
     except Rejected as error:
         # Elsewhere a refusal is only unproven; here it prevents the result.
         raise BlackstartError(str(error)) from None
@@ -156,17 +161,34 @@ def discover(
 
 
 def _written(
-    proxmox: _Server | None, entrance: Entrance | None, maas: _Server | None, hosts: Hosts
+    proxmox: _Server | None,
+    entrance: Entrance | None,
+    maas: _Server | None,
+    hosts: Hosts,
+    login: SshAccess,
 ) -> str:
     """The inventory from APIs and hosts. Raises ``DriverError``."""
     taken_at = datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC")
     if proxmox is not None and entrance is not None:
         seen = _survey(proxmox, entrance)
+        hosts = _with_nodes(hosts, seen, entrance, login)
         access = Access(entrance, proxmox.secret, proxmox.authority, proxmox.fingerprint)
         return inventory_text(seen, access, _maas(maas) if maas else None, taken_at, hosts)
     if maas is not None:
-        return machines_text(_maas(maas, alone=not hosts), taken_at, hosts)
+        found = _maas(maas, alone=not hosts)
+        return cluster_text(hosts, found, taken_at) or machines_text(found, taken_at, hosts)
     return hosts_text(hosts, taken_at)
+
+
+def _with_nodes(hosts: Hosts, cluster: Survey, entrance: Entrance, login: SshAccess) -> Hosts:
+    """Add the cluster's nodes that were not named, where ssh works; say where it does not."""
+    named = {it for host in hosts.found for it in (host.name, *host.addresses)}
+    others = (it for it in cluster.nodes if it.online and named.isdisjoint({it.name, it.address}))
+    places = filter(None, (entrance.host if it.local else it.address for it in others))
+    found, refusals = try_logins(places, login)
+    for why in refusals:
+        click.echo(f"no ssh login, so `ssh: none` is written and no drill can run: {why}", err=True)
+    return replace(hosts, found=(*hosts.found, *found))
 
 
 def _server(given: dict[str, str | None], url: str, secret: str, prefix: str) -> _Server:

@@ -21,10 +21,12 @@ from blackstart.discover.entrance import Entrance, libvirt_entrance, ssh_entranc
 from blackstart.discover.hosts import NOT_ASKED, HostFound, Hosts, ssh_hypervisors
 from blackstart.discover.served import DNS_PORT, is_dns_name
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather
+from blackstart.drivers.bounded import gather, observe
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.local import LocalRunner
 from blackstart.drivers.names import DnsLookup
+from blackstart.drivers.proxmox.pvesh import Pvesh
+from blackstart.drivers.proxmox.survey import survey as survey_cluster
 from blackstart.drivers.ssh import known_hosts
 from blackstart.drivers.ssh.connection import KeyRefused, LoginRefused, SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
@@ -43,6 +45,7 @@ from blackstart.model.host_survey import Domains, HostSurvey
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.observed import Observed, lost
 from blackstart.model.ssh_access import ssh_command
+from blackstart.model.survey import Survey
 from blackstart.pace import paced
 from blackstart.reading.ansible import MOST_HOSTS, read_ansible
 from blackstart.reading.inventory import parse
@@ -54,6 +57,8 @@ ALL_S = paced(60.0)
 RESOLVING_S = paced(10.0)
 NAMES_S = paced(20.0)
 MOST_NAMES = 50
+Guests = tuple[Domains, Observed[Survey] | None]
+"""What a host shows of guests: ``domains`` and ``cluster`` of ``HostFound``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,13 +135,14 @@ def as_declared(text: str) -> Inventory:
 
 
 def read_hosts(
-    wanted: Iterable[Asked], left_out: Iterable[str] = (), *, alone: bool = True
+    wanted: Iterable[Asked], left_out: Iterable[str] = (), *, alone: bool = True, pvesh: bool = True
 ) -> Hosts:
     """Read every host over ssh, all at the same time.
 
     One that does not answer is left out, with the reason. Raises ``BlackstartError`` with every
     refusal (an unknown host key, a login), each with its remedy, and ``Unproven`` when no host
-    answers and they are ``alone``: no API is asked.
+    answers and they are ``alone``: no API is asked. With ``pvesh``, a Proxmox VE node is also
+    asked for its cluster.
     """
     addresses = _resolved(wanted)
     targets: dict[str, SshTarget] = {}
@@ -160,18 +166,18 @@ def read_hosts(
         outside = _seen_from_outside(address) if item.own else None
         here |= {key} if outside else set()
         targets[key] = _target(outside or address, item)
-    answers, domains = _surveyed(items, targets, here)
+    answers, guests = _surveyed(items, targets, here, pvesh=pvesh)
     again = {
         key: replace(item, access=item.access.model_copy(update={"user": item.other_user}))
         for key, item in items.items()
         if item.other_user and isinstance(answers[key], KeyRefused)
     }
     second = {key: _target(targets[key].address, item) for key, item in again.items()}
-    other_answers, other_domains = _surveyed(again, second, set())
+    other_answers, other_guests = _surveyed(again, second, set(), pvesh=pvesh)
     for key, answer in other_answers.items():
         if not isinstance(answer, KeyRefused):
             items[key], targets[key], answers[key] = again[key], second[key], answer
-    domains = {**domains, **other_domains}
+    guests = {**guests, **other_guests}
     found: list[HostFound] = []
     refused: list[str] = []
     files_only: dict[str, str] = {}
@@ -186,8 +192,8 @@ def read_hosts(
                 files_only[target.address] = item.called
         else:
             host = HostFound(item.called, target.address, item.access, answer)
-            own = domains.get(key, NOT_ASKED)
-            host = replace(host, domains=own, here=key in here)
+            domains, cluster = guests[key]
+            host = replace(host, domains=domains, cluster=cluster, here=key in here)
             found.append(host if host.here else _with_alias(host, target))
     if refused:
         raise BlackstartError("\n".join(refused))
@@ -197,8 +203,8 @@ def read_hosts(
 
 
 def _surveyed(
-    items: Mapping[str, Asked], targets: Mapping[str, SshTarget], here: set[str]
-) -> tuple[dict[str, HostSurvey | DriverError], Mapping[str, Domains]]:
+    items: Mapping[str, Asked], targets: Mapping[str, SshTarget], here: set[str], *, pvesh: bool
+) -> tuple[dict[str, HostSurvey | DriverError], Mapping[str, Guests]]:
     """Read hosts and their guests. A host is read again if a sudo password is typed for it."""
     over_ssh = SshRunner(targets)
     local = logins.local_sudo(items[min(here)].access) if here else None
@@ -225,7 +231,8 @@ def _surveyed(
             key: _with_libvirt(it) if items[key].libvirt and isinstance(it, HostSurvey) else it
             for key, it in answers.items()
         }
-        return answers, _domains(runner, answers)
+        domains, cluster = _domains(runner, answers), _cluster(runner, answers) if pvesh else {}
+        return answers, {it: (domains.get(it, NOT_ASKED), cluster.get(it)) for it in answers}
     finally:
         over_ssh.close()
 
@@ -258,6 +265,39 @@ def _domains(
         key: lost(f"ssh {key}: {drivers[key].program}", it) if isinstance(it, DriverError) else it
         for key, it in surveys.items()
     }
+
+
+def _cluster(
+    runner: CommandRunner, answers: Mapping[str, HostSurvey | DriverError]
+) -> Mapping[str, Observed[Survey]]:
+    """Read the cluster with pvesh on the first Proxmox VE node: each node shows all of it."""
+    for key, seen in answers.items():
+        if isinstance(seen, HostSurvey) and "proxmox" in (seen.kinds.value or ()):
+            return {
+                key: observe(f"ssh {key}: pvesh", partial(survey_cluster, Pvesh(runner, [key])))
+            }
+    return {}
+
+
+def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound, ...], list[str]]:
+    """Read hosts that nobody has named. Return those that let us in, and why the others do not.
+
+    A host whose key is not known is not even contacted.
+    """
+
+    def attempt(item: Asked) -> Hosts | str:
+        address = _resolved([item])[item]
+        unknown = isinstance(address, str) and _remedy(item, _target(address, item))
+        try:
+            if unknown:
+                return f"{item.called}: its host key is not known{unknown}"
+            return read_hosts([item], alone=False, pvesh=False)
+        except BlackstartError as error:
+            return str(error)
+
+    results = [attempt(item) for item in asked(hosts, (), (), plain)[0]]
+    found = tuple(host for it in results if isinstance(it, Hosts) for host in it.found)
+    return found, [why for it in results for why in ([it] if isinstance(it, str) else it.left_out)]
 
 
 def _resolved(wanted: Iterable[Asked]) -> Mapping[Asked, str | DriverError]:

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.cli.monitoring import VERIFIED
-from blackstart.discover.hosts import HostFound, ssh_hypervisors
+from blackstart.discover.hosts import HostFound
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.invocation import program
 from blackstart.model.act import REBOOT, UPGRADE
@@ -117,19 +117,11 @@ def _unread(why: str) -> Finding:
 
 
 def _undeclared(name: str, host: HostFound) -> Iterator[Finding]:
-    """What a host itself does not show, and another one that nobody has named."""
+    """Yield the finding that only a container's host shows whether it starts."""
     kind = host.seen.container.value
     if kind:
         claim = "A container is started by its host."
         yield _unproven("container_starts_with_its_host", claim, name, not_booted(name, kind))
-    if host.runs("proxmox") and not ssh_hypervisors(host.seen):
-        url = f"https://{in_url(host.address)}:8006"
-        cause = Cause(
-            f"guests of {name}",
-            f"{name} runs Proxmox VE, and only its API shows which guests start with it",
-            f"{program()} discover --proxmox {url} --token env:PVE_TOKEN -o home.yaml",
-        )
-        yield _unproven("guests_are_seen", "The guests of a hypervisor are seen.", name, cause)
 
 
 def _unproven(check: str, claim: str, target: str, cause: Cause) -> Finding:

@@ -56,7 +56,7 @@ def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
     at_once = min(site.inventory.probing.looks_at_once, len(looks))
     times = times_as_long(site.inventory)
     end = time.monotonic() + WHOLE_S * times
-    away = _greet(site)
+    away = unanswered(site.greetings)
     if not away and at_once < len(looks):
         return gather(looks, workers=at_once, timeout_s=LOOK_S * times * len(looks) / at_once)
     # Waiting for an unreachable endpoint takes no processor time: another snapshot runs meanwhile.
@@ -94,12 +94,11 @@ def boot_inputs_and_readiness(site: Site) -> tuple[BootInputs, Readiness]:
     return boot_inputs(site.inventory, found[FACTS], found[HOSTS], readiness.proxmox), readiness
 
 
-def _greet(site: Site) -> Mapping[str, DriverError]:
-    """Endpoints without an answer, with their errors; a refusal counts as an answer.
+def unanswered(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:
+    """Return the endpoints that do not answer, with their errors; a refusal counts as an answer.
 
     Each error names its endpoint, so that all that it hides is one finding.
     """
-    greetings = site.greetings
     answers = gather(greetings, workers=max(len(greetings), 1), timeout_s=GREET_S)
     return {
         name: _of(name, answer)

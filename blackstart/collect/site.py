@@ -36,6 +36,7 @@ from blackstart.drivers.bounded import Part, gather_parts
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError
 from blackstart.model.address_rows import other_servers
+from blackstart.model.census import Census
 from blackstart.model.dhcp_facts import DhcpFacts
 from blackstart.model.facts import (
     CertificateFacts,
@@ -80,6 +81,7 @@ class SiteCollector:
     maas: AddressSource | None = None
     deadline_s: float = DEADLINE_S
     reachability: Reachability = field(default_factory=Reachability)
+    census: Census | None = None
 
     def __call__(self) -> SiteFacts:
         """All facts now; a part without an answer is an error in its facts."""
@@ -111,6 +113,7 @@ class SiteCollector:
             k3s=api.get("k3s"),
             maas=api.get("maas"),
             offers=by_kind["offers"],
+            census=self.census,
         )
 
     def _left_s(self) -> float:
@@ -191,7 +194,8 @@ class SiteCollector:
             votes = quorum = Observed(source=f"{standalone.source}: no cluster", value=1)
         else:
             nodes = self.inventory.nodes
-            members = [host for name, host in hosts.items() if nodes[name].role == "hypervisor"]
+            voting = (it for it in hosts if nodes[it].role == "hypervisor" or nodes[it].api)
+            members = [hosts[name] for name in voting]
             votes = _first_known([member.votes for member in members])
             quorum = _first_known([member.quorum for member in members])
         return ClusterFacts(quorate=quorate, online=online, votes=votes, quorum=quorum)

@@ -14,11 +14,11 @@ from pydantic import TypeAdapter, ValidationError
 from blackstart.discover import domains, guests, machines, power, served
 from blackstart.discover import members as nodes
 from blackstart.discover.entrance import PROXMOX_PORT, Entrance
-from blackstart.discover.guests import Reserved
 from blackstart.discover.hosts import HostPlacement, Hosts, ssh_hypervisors, ssh_section
 from blackstart.discover.members import Access
 from blackstart.discover.naming import dumped, label, one_line
 from blackstart.errors import Unproven
+from blackstart.model.guest_address import Reserved
 from blackstart.model.maas_facts import MaasNode
 from blackstart.model.observed import Observed
 from blackstart.model.parts import Domain, with_colons
@@ -89,7 +89,7 @@ def _servers(survey: Survey) -> dict[str, str]:
 
 
 def _backups(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
-    yield "Backup jobs. decide: `backups: etc_pve` says where copies of /etc/pve lie."
+    yield "Backup jobs. decide: with `backups: etc_pve`, your copies of /etc/pve are checked."
     jobs, uncovered = survey.backup_jobs, survey.uncovered
     if jobs.value is None:
         yield _unread(jobs)
@@ -195,11 +195,12 @@ def inventory_text(
     whole = not placement.left_out and survey.hidden.value == {}
     read = _Read.of(hosts, found.addresses, guests_at, maas.reserved if maas else {}, whole=whole)
     source = f"the API of Proxmox VE {survey.version}"
+    # Named hosts give a site its name, whether or not they run Proxmox VE.
+    site = survey.name if access.token else hosts.domain.value or survey.name
     lines = [
-        *_head(f"{source}{read.beside}", taken_at, survey.name, survey.domain, hosts),
+        *_head(f"{source}{read.beside}", taken_at, site, survey.domain, hosts),
         "",
-        *_proxmox(access),
-        "",
+        *(_proxmox(access) if access.token else ()),
         *nodes.written(survey.nodes, found, access, read.placement),
         *read.nodes(),
         "",
@@ -237,8 +238,19 @@ def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> st
     return "\n".join(lines) + "\n"
 
 
+def cluster_text(hosts: Hosts, maas: MaasFound | None, taken_at: str) -> str | None:
+    """Return the inventory of the cluster that pvesh has shown on these hosts, if it has."""
+    if hosts.cluster is None:
+        return None
+    reached = {host.name: host.address for host in hosts.found if host.runs("proxmox")}
+    access = Access(Entrance(next(iter(reached.values())), PROXMOX_PORT), None, reached=reached)
+    return inventory_text(hosts.cluster, access, maas, taken_at, hosts)
+
+
 def hosts_text(hosts: Hosts, taken_at: str) -> str:
-    """The inventory of a site without an API, from at least one host that was read."""
+    """Return the inventory of at least one host that was read, with the guests that it shows."""
+    if text := cluster_text(hosts, None, taken_at):
+        return text
     read, domain = _Read.of(hosts, {}, {}, {}, whole=True), hosts.domain
     lines = [
         *_head(_counted(hosts), taken_at, domain.value or "site", domain, hosts),
@@ -353,6 +365,7 @@ def _proxmox(access: Access) -> Iterator[str]:
         yield "# decide: a pinned certificate is refused once it is renewed. `ca:` here, with the"
         yield "# nodes' /etc/pve/pve-root-ca.pem, in place of every `fingerprint:`, outlives that."
     yield dumped({"proxmox": section})
+    yield ""
 
 
 def _maas(maas: MaasFound, read: _Read, guests: Mapping[str, str]) -> Iterator[str]:

@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from itertools import chain, count
 from typing import Any
 
-from blackstart.discover.guests import Known, Reserved, Unknown, address_of
+from blackstart.discover.guests import entry
 from blackstart.discover.hosts import HostPlaced, HostPlacement, ssh_hypervisors
-from blackstart.discover.naming import MOST, dumped, label, one_line
+from blackstart.discover.naming import MOST, label, one_line
+from blackstart.model.guest_address import Known, Reserved, Unknown, address_of
 from blackstart.model.guest_network import cards
 from blackstart.model.guest_tools import Hypervisor
 from blackstart.model.host_survey import DomainSeen
@@ -76,18 +77,13 @@ def place(found: HostPlacement, others: Mapping[str, str], reserved: Reserved) -
 def written(found: DomainPlacement, hosts: HostPlacement) -> Iterator[str]:
     """Lines below ``guests:``."""
     for item in found.placed:
-        seen, status = item.seen, item.seen.facts.status
+        seen = item.seen
         if item.known.decide:
             yield f"  # decide: {item.name}'s address: {one_line(item.known.decide)}"
         body: dict[str, Any] = {} if seen.id == item.name else {item.hypervisor.id_key: seen.id}
         body |= {"kind": seen.kind} if len(item.hypervisor.tools) > 1 else {}
         body |= {"node": item.node, "address": item.known.address, "mac": item.known.mac}
-        if status.value is None:
-            yield f"  # decide: {item.name} may be on or off: {one_line(str(status.error))}"
-        elif status.value != "running":
-            yield f"  # decide: {item.name} was off when looked at; is it meant to be?"
-            body["running"] = False
-        yield dumped({item.name: {**body, **hosts.body(item.name)}}, 2)
+        yield from entry(item.name, seen.facts, body, hosts.body(item.name))
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"
 

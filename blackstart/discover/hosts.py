@@ -15,6 +15,7 @@ from blackstart.model.guest_tools import HYPERVISORS, Hypervisor
 from blackstart.model.host_survey import Domains, HostSurvey, Kind
 from blackstart.model.inventory import SshAccess
 from blackstart.model.observed import Observed
+from blackstart.model.survey import Survey
 
 NOT_ASKED = Domains(source="ssh", error="not asked")
 _CARRIERS: frozenset[Kind] = frozenset({*HYPERVISORS, "k3s-server", "k3s-agent"})
@@ -26,6 +27,7 @@ class HostFound:
 
     ``resolves`` has the addresses that its DNS server gives for names; ``None`` where none answers.
     ``domains`` are its guests, read over ssh. ``here``: it is this machine, read without ssh.
+    ``cluster``: what pvesh shows there, if it was asked.
     """
 
     called: str
@@ -35,6 +37,7 @@ class HostFound:
     resolves: Mapping[str, tuple[str, ...]] | None = None
     domains: Domains = NOT_ASKED
     here: bool = False
+    cluster: Observed[Survey] | None = None
 
     @property
     def addresses(self) -> frozenset[str]:
@@ -92,6 +95,14 @@ class Hosts:
         """The ssh access of most of them: that of the site. An alias is one host's own."""
         ways = [it.access.model_copy(update={"host_key_alias": None}) for it in self.found]
         return max(ways, key=ways.count)
+
+    @property
+    def cluster(self) -> Survey | None:
+        """The Proxmox VE cluster that pvesh has shown, if no host belongs to another one."""
+        seen = next((it.cluster.value for it in self.found if it.cluster is not None), None)
+        members = {node.name for node in seen.nodes} if seen is not None else set()
+        named = {host.name for host in self.found if host.runs("proxmox")}
+        return seen if named <= members else None
 
     @property
     def domain(self) -> Observed[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from blackstart.discover.entrance import Entrance
@@ -19,13 +19,15 @@ class Access:
     """How the API was reached, for the inventory.
 
     ``pinned``: each node's certificate is in the inventory; ``fingerprint`` is the one that was
-    pinned for this connection.
+    pinned for this connection. Without a ``token`` it was pvesh, on the nodes whose ssh addresses
+    are in ``reached``.
     """
 
     entrance: Entrance
-    token: str
+    token: str | None
     ca: str | None = None
     fingerprint: str | None = None
+    reached: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def pinned(self) -> bool:
@@ -55,6 +57,7 @@ def members(nodes: Iterable[NodeSeen], access: Access) -> Members:
         reached = access.entrance.lasting if node.local else None
         own = Entrance(node.address or "", 0).lasting
         address = reached if family(reached) == 4 else own or reached
+        address = access.reached.get(node.name, address)
         why = ""
         if not is_hostname(node.name):
             why = "an inventory has names in lower case"

@@ -235,10 +235,9 @@ def _remarks(item: HostPlaced) -> Iterator[str]:
     host, name = item.host, item.name
     seen, address = host.seen, in_url(host.address)
     if host.runs("proxmox") and item.section != "nodes":
-        yield (
-            f"{name} runs Proxmox VE; with --proxmox https://{address}:8006 --token REF its"
-            " guests are found, too."
-        )
+        error = host.cluster.error if host.cluster is not None else None
+        why = error or "an inventory holds one cluster, under the names that its nodes have there"
+        yield f"{name} runs Proxmox VE, and its guests are left out: {why}"
     for row in ssh_hypervisors(seen) if item.section else ():
         yield f"guests of {name} that must come back stand below `guests:` ({row.list_all})."
     if host.runs("k3s-server"):

@@ -32,6 +32,7 @@ from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Verdict
 from blackstart.pace import paced
 from blackstart.safety.chain import following
+from blackstart.safety.etc_pve import save_copies
 from blackstart.safety.guard import Request, answers
 from blackstart.safety.guards.leave import NothingOpen, still_open
 from blackstart.safety.halt import halted
@@ -348,6 +349,8 @@ class Admission:
         private_directory(directory)
         for host, seen in saved.items():
             self.log.save(f"rescue/{host}.txt", seen.value or "")
+        if "etc-pve-backup" not in self.terms.waive:
+            save_copies(self.site, (node for it in requests for node in it.members_down), directory)
         self.log.write("rescue.saved", hosts=list(saved))
         self.log.note(f"saved to put things back by hand: {directory} ({', '.join(saved)})")
 

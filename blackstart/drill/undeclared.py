@@ -16,6 +16,7 @@ from blackstart.errors import DriverError
 from blackstart.faults.base import Plan
 from blackstart.faults.planned_undo import undo_host
 from blackstart.faults.running_guests import refuse_transient_guests, running_guests
+from blackstart.model.differences import inside_of
 from blackstart.model.facts import Observed, SiteFacts
 from blackstart.model.guest_ids import (
     declared_guest,
@@ -60,8 +61,10 @@ def with_all_guests(site: Site, plan: Plan) -> Plan:
 
 
 def before_the_fault(inventory: Inventory, facts: SiteFacts, plans: Iterable[Plan]) -> SiteFacts:
-    """The facts with the undeclared guests that ran according to the plans."""
+    """The facts with the undeclared guests that run, on any node."""
     found = {key for plan in plans for key in plan.prior.get(UNDECLARED, ())}
+    # The guests of other nodes must survive, too.
+    found |= {key for key, it in facts.undeclared_guests.items() if it.status.value == "running"}
     seen = {key: Observed[str](value=RUNS, source=_asked(inventory, key)) for key in sorted(found)}
     return facts.model_copy(update={"undeclared": seen})
 
@@ -76,7 +79,7 @@ def after_the_fault(site: Site, before: SiteFacts, after: SiteFacts) -> SiteFact
 def wait_for_undeclared(
     site: Site, before: SiteFacts, tell: Callable[[str], None] = lambda _: None
 ) -> None:
-    """Wait until those that may still come back by themselves run, at most 300 s.
+    """Wait until those that may still come back by themselves have booted, at most 300 s.
 
     One whose node has ended the start of its guests does not, unless high availability starts
     it, nor one whose node is silent. ``tell`` hears at each look who is off.
@@ -94,7 +97,27 @@ def wait_for_undeclared(
         comes_later = left_to_high_availability(site)
         return None if any(comes_later(*_parts(key)) for key in down) else True
 
+    def booted() -> bool | None:
+        late = _still_booting(before, site.facts())
+        if late:
+            tell(f"undeclared guests to boot: {', '.join(late)}")
+        return None if late else True
+
+    deadline = site.clock.monotonic() + BOUND_S
     wait_for(site.clock, look, bound_s=BOUND_S, poll_s=POLL_S)
+    if before.undeclared_guests:
+        left_s = max(deadline - site.clock.monotonic(), 0.0)
+        wait_for(site.clock, booted, bound_s=left_s, poll_s=POLL_S)
+
+
+def _still_booting(before: SiteFacts, now: SiteFacts) -> list[str]:
+    """List the running guests that lack a sign of life that they had before."""
+    return [
+        key
+        for key, guest in now.undeclared_guests.items()
+        if guest.status.value == "running"
+        and inside_of(before.undeclared_guests[key]).keys() - inside_of(guest).keys()
+    ]
 
 
 def _starts_guests(site: Site, node: str, since_wall: float) -> bool:

@@ -15,6 +15,7 @@ from blackstart.drivers.base import CommandRunner, GuestControl
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.sections import run, shell
 from blackstart.errors import DriverError, Rejected
+from blackstart.model.census import NO_ADDRESS
 from blackstart.model.circumstances import Vitals
 from blackstart.model.facts import NEIGHBOURS, GuestFacts
 from blackstart.model.guest_network import cards
@@ -93,6 +94,8 @@ class WithAgentless:
         return self.control.starts_finished(node, since_wall)
 
     def _ask(self, facts: GuestFacts, guest: Guest) -> list[str]:
+        if guest.address == NO_ADDRESS:
+            raise Rejected("its address is not known")
         if guest.mac not in cards(facts.config.value or {}):
             raise Rejected(facts.config.error or f"it has no card {guest.mac}")
         node, arguments = facts.node.value or guest.node, (str(guest.address), "")

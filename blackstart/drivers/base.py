@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Literal, Protocol
 from blackstart.drivers.reachability import Reachability
 
 if TYPE_CHECKING:  # pydantic takes a tenth of a second for these, and reports need none
+    from blackstart.model.census import Census
     from blackstart.model.circumstances import (
         Here,
         HighAvailability,
@@ -452,3 +453,5 @@ class Site:
     """As ``host_boots``, but only what nodes do when the mains fail: it takes far less time."""
     poll_s: float = 1.0
     """Seconds between two looks at the probes while a wait for steady state is about to end."""
+    census: Census | None = None
+    """What its hosts run that the inventory omits; ``None`` where no census was taken."""

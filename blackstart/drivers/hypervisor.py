@@ -131,3 +131,7 @@ class SshHypervisor(HypervisorDriver, Generic[F_co]):
     @abstractmethod
     def survey(self, runner: CommandRunner, host: str) -> Domains:
         """Every guest of a host, for discovery; never raises ``DriverError``."""
+
+    @abstractmethod
+    def undeclared(self, runner: CommandRunner, inventory: Inventory, host: str) -> Domains:
+        """Read the guests of a host that the inventory omits; never raises ``DriverError``."""

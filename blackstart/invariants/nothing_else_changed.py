@@ -93,9 +93,11 @@ def _of_one_meant_off(path: str, inventory: Inventory) -> bool:
 
 
 def _remedy(item: Difference) -> str:
-    """The remedy for an undeclared guest that went down with its node."""
+    """Return the remedy for something undeclared that did not come back."""
     if not item.path.startswith("undeclared/"):
         return ""
+    if item.path.count("/") > 2:
+        return f"; repair it, or accept it with `tolerate: [{{path: '{item.path}', ...}}]`"
     return (
         "; start it and let it start at boot (onboot, autostart), declare it in `guests:`, "
         "or accept it "

@@ -6,11 +6,13 @@ Pure functions over the document as written, as in ``blackstart.model.references
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterator, Mapping
 from urllib.parse import urlsplit
 
 from blackstart.model.document import Document, Path, Problem, Rule, entries, section, text, texts
 from blackstart.model.guest_tools import hypervisor
+from blackstart.model.undo import COMPOSE_PATH, SERVICE_NAME
 
 
 def _sentinels(document: Document) -> Iterator[Problem]:
@@ -19,13 +21,23 @@ def _sentinels(document: Document) -> Iterator[Problem]:
         if directory is None or sentinel is None:
             continue
         root, file = posixpath.normpath(directory), posixpath.normpath(sentinel)
-        if not root.startswith("/") or root.strip("/") == "":
+        if not re.fullmatch(COMPOSE_PATH, directory) or root.strip("/") == "":
             what = f"directory '{directory}' is not an absolute path of a project"
             yield Problem(("compose", name, "directory"), what, "write it as /opt/project")
         elif not file.startswith(f"{root}/"):
             what = f"sentinel '{sentinel}' is not below '{root}'"
             remedy = "name a file in a volume of the project"
             yield Problem(("compose", name, "sentinel"), what, remedy)
+
+
+def _compose_services(document: Document) -> Iterator[Problem]:
+    for name, project in entries(document, "compose"):
+        services = project.get("services")
+        for index, service in enumerate(services if isinstance(services, list) else ()):
+            if isinstance(service, str) and not re.fullmatch(SERVICE_NAME, service):
+                what = f"{service!r} is not the name of a Compose service"
+                remedy = "write it as `docker compose config --services` prints it, one per entry"
+                yield Problem(("compose", name, "services", index), what, remedy)
 
 
 def _readable_projects(document: Document) -> Iterator[Problem]:
@@ -166,11 +178,22 @@ def _hosts_without_guests(document: Document) -> Iterator[Problem]:
             yield Problem(("nodes", name, "role"), what, "remove one of the two")
 
 
+def _proxmox_login(document: Document) -> Iterator[Problem]:
+    """Proxmox VE needs a token, or an ssh login for pvesh."""
+    access = document.get("proxmox")
+    if isinstance(access, Mapping) and access and access.get("token") is None:
+        remedy = "add it, or remove `proxmox:` to use pvesh over ssh"
+        yield Problem(("proxmox", "token"), "'token' is missing in proxmox", remedy)
+    members = {name: it for name, it in entries(document, "nodes") if it.get("api") == "proxmox"}
+    logins = (node.get("ssh", document.get("ssh")) for node in members.values())
+    if members and not access and all(login == "none" for login in logins):
+        name = next(iter(members))
+        what = f"node '{name}' has the Proxmox API and nothing says how to log in"
+        yield Problem(("nodes", name, "api"), what, "add `proxmox:` with its `token`, or `ssh:`")
+
+
 def _needed_sections(document: Document) -> Iterator[Problem]:
-    for name, node in entries(document, "nodes"):
-        if node.get("api") == "proxmox" and "proxmox" not in document:
-            what = f"node '{name}' has the Proxmox API and nothing says how to log in"
-            yield Problem(("nodes", name, "api"), what, "add `proxmox:` with its `token`")
+    yield from _proxmox_login(document)
     if "rack" not in document:
         for path in _rack_references(document, ()):
             what = "rack: references exist in the embedded rack only"
@@ -224,6 +247,7 @@ def _power_supplies(document: Document) -> Iterator[Problem]:
 
 RULES: tuple[Rule, ...] = (
     _sentinels,
+    _compose_services,
     _readable_projects,
     _services,
     _secure_shells,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date
 from fnmatch import fnmatchcase
 from typing import Any, Literal
@@ -14,6 +14,7 @@ from pydantic import BaseModel, ConfigDict
 
 from blackstart.model.dhcp_facts import AddressRange, DhcpFacts, HostEntry
 from blackstart.model.facts import (
+    AVAILABLE,
     CertificateFacts,
     ClusterFacts,
     ComposeFacts,
@@ -24,6 +25,7 @@ from blackstart.model.facts import (
     SiteFacts,
 )
 from blackstart.model.guest_ids import cluster_members
+from blackstart.model.guest_network import cards
 from blackstart.model.inventory import Inventory, Tolerance
 from blackstart.model.k3s_facts import K3sFacts, K3sNode
 from blackstart.model.maas_facts import (
@@ -56,13 +58,15 @@ Members = Mapping[str, str]
 class Reading:
     """One fact. ``members`` is ``None`` when it was not read; ``why`` gives the reason.
 
-    A plain value is the one member ``""``. With ``only_new``, vanished members are no difference.
+    A plain value is the one member ``""``. With ``only_new``, vanished members are no difference;
+    with ``only_old``, new ones are none.
     """
 
     klass: Klass
     members: Members | None
     why: str = ""
     only_new: bool = False
+    only_old: bool = False
 
 
 def reading(
@@ -238,6 +242,7 @@ def fingerprint(facts: SiteFacts) -> dict[str, Reading]:
         found[f"mounts/{name}"] = reading(mounted, "converging", _mounts)
     for key, runs in facts.undeclared.items():
         found[f"undeclared/{key}"] = reading(runs, "converging", plain)
+    found |= _prefixed("undeclared", _undeclared(facts))
     if facts.cluster is not None:
         found |= _prefixed("cluster", _cluster(facts.cluster))
     if facts.maas is not None:
@@ -251,6 +256,35 @@ def _prefixed(
     prefix: str, readings: Iterable[tuple[str, Reading]]
 ) -> Iterator[tuple[str, Reading]]:
     return ((f"{prefix}/{name}", reading) for name, reading in readings)
+
+
+def _undeclared(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
+    """Yield what the inventory omits. Only a loss counts: nothing says what else it should be."""
+
+    def kept(seen: Observed[Any], members: Callable[[Any], Members]) -> Reading:
+        return replace(reading(seen, "converging", members), only_old=True)
+
+    for key, guest in facts.undeclared_guests.items():
+        if guest.status.value == "running":
+            yield f"{key}/inside", Reading("converging", inside_of(guest), only_old=True)
+            yield f"{key}/config", reading(guest.config, "identity", _config)
+    for host, names in facts.undeclared_containers.items():
+        yield f"{host}/containers", kept(names, lambda found: dict.fromkeys(found, "running"))
+    for host, states in facts.undeclared_mounts.items():
+        if host not in facts.hosts:  # all mounts of a node are compared anyway
+            yield f"{host}/mounts", kept(states, _available)
+
+
+def inside_of(guest: GuestFacts) -> Members:
+    """Return the signs that a guest has booted: its agent or init, and its NICs' addresses."""
+    own = cards(guest.config.value or {})
+    addresses = {mac.lower(): _v4(found) for mac, found in (guest.interfaces.value or {}).items()}
+    signs = {mac: text for mac, text in addresses.items() if mac in own and text != "none"}
+    return {"booted": "yes", **signs} if guest.booted.value else signs
+
+
+def _available(states: Mapping[str, str]) -> Members:
+    return {path: state for path, state in states.items() if state == AVAILABLE}
 
 
 def _host(host: HostFacts) -> Iterator[tuple[str, Reading]]:
@@ -452,6 +486,8 @@ def _of(path: str, was: Reading | None, now: Reading | None) -> Iterator[Differe
         one, other = old.get(member, NOTHING), new.get(member, NOTHING)
         if one == other or (known.only_new and other == NOTHING):
             continue
+        if known.only_old and one == NOTHING:
+            continue
         whole = f"{path}/{member}" if member else path
         if not _has_recovered(whole, one, other):
             yield Difference(path=whole, before=one, after=other, klass=known.klass)
@@ -485,6 +521,11 @@ def tolerated(
         return None
 
     return tuple(item.model_copy(update={"tolerated": reason(item)}) for item in found)
+
+
+def is_tolerated(path: str, tolerate: Iterable[Tolerance], today: date) -> bool:
+    """Tell whether a tolerance covers a path today."""
+    return any(today <= item.until and _covers(item, path) for item in tolerate)
 
 
 def expired(path: str, tolerate: Iterable[Tolerance], today: date) -> Tolerance | None:

@@ -6,6 +6,7 @@ and nothing may be concluded from it.
 
 from __future__ import annotations
 
+from blackstart.model.census import Census
 from blackstart.model.dhcp_facts import DhcpFacts, LeaseTrial
 from blackstart.model.k3s_facts import K3sFacts
 from blackstart.model.maas_facts import MaasFacts
@@ -140,6 +141,10 @@ class ClusterFacts(Record):
     """The votes that it needs (votequorum(5))."""
 
 
+AVAILABLE = "available"
+"""The state of an undeclared mount that works."""
+
+
 class SiteFacts(Record):
     """The present state of the whole site. Keys are names of the inventory, unless it is said."""
 
@@ -168,8 +173,15 @@ class SiteFacts(Record):
     mounts: dict[str, Observed[tuple[Mount, ...]]] = {}
     """What is mounted where a mount is declared; empty for nothing."""
     undeclared: dict[str, Observed[str]] = {}
-    """Guests that the inventory does not have, by ``NODE/ID``, and whether they run; only of nodes
-    that a drill takes down."""
+    """Whether each guest that the inventory omits runs, by ``NODE/ID``; only around a drill."""
+    undeclared_guests: dict[str, GuestFacts] = {}
+    """The facts of those guests, by ``NODE/ID``; only around a drill."""
+    undeclared_containers: dict[str, Observed[tuple[str, ...]]] = {}
+    """Running Docker containers outside ``compose:``, by host; only around a drill."""
+    undeclared_mounts: dict[str, Observed[dict[str, str]]] = {}
+    """The state of network mounts outside ``mounts:``, by host and path; only around a drill."""
+    census: Census | None = None
+    """What the inventory omits, as found when the run began."""
     cluster: ClusterFacts | None = None
     """The Proxmox VE cluster; ``None`` without one."""
     maas: MaasFacts | None = None

@@ -11,7 +11,7 @@ from datetime import UTC, date, datetime, timedelta
 from typing import Annotated, Literal
 from zoneinfo import ZoneInfo
 
-from pydantic import AfterValidator, Discriminator, Field, Tag
+from pydantic import AfterValidator, Discriminator, Field, Tag, model_validator
 
 from blackstart.drivers.incus.model import InstanceId
 from blackstart.drivers.libvirt.model import LibvirtUri
@@ -204,13 +204,14 @@ Ssh = Annotated[
 
 
 class ProxmoxAccess(Part):
-    """How the Proxmox VE API is reached. ``token`` refers to ``USER@REALM!ID=UUID``.
+    """How the Proxmox VE API is reached over HTTPS. ``token`` refers to ``USER@REALM!ID=UUID``.
 
+    Without this section, nodes with ``api: proxmox`` are read with pvesh(1), over ssh.
     Certificates are verified against ``ca``, or each must have the SHA-256 ``fingerprint``; where
     nodes differ, the fingerprint is declared at the node.
     """
 
-    token: Reference
+    token: Reference | None = None
     ca: FileReference | None = None
     fingerprint: Fingerprint | None = None
     port: Port = 8006
@@ -237,7 +238,7 @@ class Node(Part):
     """A hypervisor, a storage server (``role: nas``) or another machine without guests
     (``role: host``).
 
-    ``api`` is what controls its guests: ``proxmox`` (its API, see ``proxmox:``), ``libvirt``
+    ``api`` is what controls its guests: ``proxmox`` (pvesh(1), or see ``proxmox:``), ``libvirt``
     (virsh(1), over ssh) or ``incus`` (incus(1), over ssh); ``libvirt_uri`` is the connection that
     virsh asks, for containers ``lxc:///system``. ``fingerprint`` is that of its API's certificate
     and overrides the one of ``proxmox``.
@@ -554,6 +555,13 @@ class Inventory(Part):
     settle: Annotated[float, within("0s", "1h")] = 30.0
     real: tuple[str, ...] = ()
     stand_ins: tuple[str, ...] = ()
+
+    @model_validator(mode="after")
+    def _default_to_pvesh(self) -> Inventory:
+        """Set ``proxmox`` for every site that has Proxmox VE, even without a token."""
+        if self.proxmox is None and any(it.api == "proxmox" for it in self.nodes.values()):
+            self.__dict__["proxmox"] = ProxmoxAccess()
+        return self
 
     @property
     def supplies(self) -> dict[str, PowerSupply]:

@@ -31,7 +31,9 @@ def fact_sections() -> tuple[str, ...]:
     the time to check an inventory."""
     from blackstart.model.facts import SiteFacts  # noqa: PLC0415 - see above
 
-    return tuple(name for name in SiteFacts.model_fields if name not in _NOT_COMPARED)
+    # Every field `undeclared_*` is compared below `undeclared`.
+    fields = (name for name in SiteFacts.model_fields if not name.startswith("undeclared_"))
+    return tuple(name for name in fields if name not in {*_NOT_COMPARED, "census"})
 
 
 def _tolerances(document: Document) -> Iterator[Problem]:

@@ -22,6 +22,7 @@ from blackstart.collect.host.due import LONGEST_S, look_at_dues
 from blackstart.collect.looking import ALL, FACTS, HOSTS, LOOK_S, READINESS, look_at_all
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable, UsageError
 from blackstart.model.cause import Cause
+from blackstart.model.census import Census
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_due import HostDue
 from blackstart.model.inventory import Inventory
@@ -50,6 +51,21 @@ def look_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]:
         }
         end = time.monotonic() + WHOLE_S
         return _whole(inventory, {part: _answer(future, end) for part, future in asked.items()})
+
+
+def census_on_workers(engine: str, inventory: Inventory) -> Census:
+    """Have a worker take the site's census. Raises as ``look_on_workers``."""
+    with _workers(engine, inventory) as (client, label, _):
+        asked = client.submit(_census, inventory, resources={label: 1}, pure=False)
+        answer = _answer(asked, time.monotonic() + WHOLE_S)
+    if isinstance(answer, DriverError):
+        raise Unproven(f"the site could not be looked at: {answer}")
+    return Census.model_validate(answer)
+
+
+def _census(inventory: Inventory) -> Mapping[str, Any]:
+    with unprofiled(), connect(inventory, purpose="checks") as site:
+        return (site.census or Census()).model_dump()
 
 
 def dues_on_workers(

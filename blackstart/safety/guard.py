@@ -19,11 +19,13 @@ from blackstart.safety.guards.condition import (
     NoDrift,
     NoLeftovers,
 )
+from blackstart.safety.guards.etc_pve import EtcPveBackedUp
 from blackstart.safety.guards.identity import GuestsAreMeant
 from blackstart.safety.guards.leave import Armed, Consented, NotHalted, NothingOpen, WithinWindow
 from blackstart.safety.guards.path import OutOfBandProven, OwnPathSurvives
 from blackstart.safety.guards.practised import Practised
-from blackstart.safety.guards.upkeep import EtcPveBackedUp, NothingAtWork, OnMains, StorageSound
+from blackstart.safety.guards.undeclared import WithUndeclaredGuests
+from blackstart.safety.guards.upkeep import NothingAtWork, OnMains, StorageSound
 from blackstart.safety.guards.witness import Witnessed
 
 __all__ = ["GUARDS", "Answer", "Guard", "Pass", "Request", "answers", "check_waivers", "names"]
@@ -36,20 +38,20 @@ GUARDS: tuple[Guard, ...] = (
     NothingOpen(),
     GuestsAreMeant(),
     Healthy(),
-    QuorumSurvives(),
+    WithUndeclaredGuests(QuorumSurvives()),
     SurvivorsHaveMemory(),
     EtcPveBackedUp(),
     NothingAtWork(),
     StorageSound(),
-    NotFenced(),
+    WithUndeclaredGuests(NotFenced()),
     OnMains(),
-    GuestsUnlocked(),
+    WithUndeclaredGuests(GuestsUnlocked()),
     NoLeftovers(),
     NoDrift(),
     OutOfBandProven(),
     Witnessed(),
     WithinWindow(),
-    OwnPathSurvives(),
+    WithUndeclaredGuests(OwnPathSurvives()),
     NeverDownSurvives(),
 )
 NEVER_WAIVED = frozenset(

@@ -34,6 +34,7 @@ STATE = {
     "quorum": "",
     "arc": "0",
     "copy": "none",
+    "kinds": "",
 }
 """What every host says of its present state."""
 LOCAL = "127.0.0.1"

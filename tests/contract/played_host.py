@@ -1,7 +1,8 @@
 """What sshd runs in place of a shell (``ForceCommand``): a host that is played from files.
 
 The folder in the first argument has a file for each section of the scripts that blackstart sends,
-with what a host would print there. Runs without blackstart, since every command starts it anew.
+with what a host would print there. If it has a ``pvesh``, commands that use it really run.
+This runs without blackstart, since every command starts it anew.
 """
 
 from __future__ import annotations
@@ -14,10 +15,13 @@ from pathlib import Path
 
 def main(folder: Path) -> None:
     """Answer the script on standard input; without one, show the boot if that is asked for."""
+    command = os.environ.get("SSH_ORIGINAL_COMMAND", "")
+    if "pvesh" in command and (folder / "pvesh").exists():
+        os.execve("/bin/sh", ["sh", "-c", command], {"PATH": f"{folder}:{os.defpath}"})
     script = sys.stdin.read()
     mark = re.search(r"^mark='?(@@\w+)", script, re.MULTILINE)
     if mark is None:
-        if "is-system-running" in os.environ.get("SSH_ORIGINAL_COMMAND", ""):
+        if "is-system-running" in command:
             print((folder / "boot_id").read_text(), (folder / "state").read_text(), sep="\n")
         return
     for name in re.findall(r"^begin (\w+)$", script, re.MULTILINE):

@@ -108,8 +108,8 @@ def test_what_only_others_show_is_unproven_with_the_command_that_shows_it(tmp_pa
         named = read_named(places, str(home.key), str(tmp_path / "known_hosts"))
     unseen = {item.check: item.because for item in named.unseen if item.because is not None}
     assert named.act == "upgrade"
-    assert unseen.keys() == {"guests_are_seen", "container_starts_with_its_host"}
-    assert f"discover --proxmox https://{ONE}:8006 " in unseen["guests_are_seen"].fix
+    assert unseen.keys() == {"container_starts_with_its_host"}
+    assert "pve1 runs Proxmox VE, and its guests are left out" in named.text
     assert "web is a container (lxc)" in unseen["container_starts_with_its_host"].problem
     hidden = named.unseen[0].model_copy(update={"because": only_root("pve1")})
     first = next(named.told([hidden]))

@@ -34,7 +34,7 @@ _SIGNS: dict[Kind, tuple[str, ...]] = {
         *("/etc/unraid-version", "/usr/bin/midclt"),
     ),
 }
-_KINDS = "\n".join(
+KINDS = "\n".join(
     f'for path in {" ".join(paths)}; do [ ! -e "$path" ] || {{ echo {kind}; break; }}; done'
     for kind, paths in _SIGNS.items()
 )
@@ -50,7 +50,7 @@ done
 _FILES = Subject(lambda _: {}, files={STUB: "all", BEHIND_STUB: "all", FSTAB: "table", ETAB: "all"})
 _SHARED = ("own_name", "cards", "mounted", "docker", "container", "power")
 SECTIONS = (
-    builtin("kinds", _KINDS, source="files of hypervisors, k3s and NAS systems"),
+    builtin("kinds", KINDS, source="files of hypervisors, k3s and NAS systems"),
     builtin("listeners", _LISTENERS, source="/proc/net/tcp, /proc/net/tcp6"),
     files_section((_FILES,)),
     *(section for section in OF_BOOTS if section.name in _SHARED),

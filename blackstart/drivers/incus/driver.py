@@ -21,6 +21,7 @@ from blackstart.drivers.incus.model import (
 )
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import DriverError, Rejected, TimedOut
+from blackstart.model.guest_ids import identity
 from blackstart.model.host_survey import Domains
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unread
@@ -117,6 +118,10 @@ class IncusDriver(SshHypervisor[IncusFacts]):
 
     def survey(self, runner: CommandRunner, host: str) -> Domains:
         return guests.survey(runner, host)
+
+    def undeclared(self, runner: CommandRunner, inventory: Inventory, host: str) -> Domains:
+        declared = {identity(inventory, name).id for name in inventory.guests_of(host)}
+        return guests.survey(runner, host, declared)
 
     def private_names(self, answers: Mapping[str, Answer], generic: frozenset[str]) -> set[str]:
         """Names of instances, projects, devices, volumes, pools and networks."""

@@ -11,7 +11,7 @@ Pitfalls:
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from itertools import count
@@ -161,8 +161,8 @@ class IncusGuests:
             raise Rejected(f"{guest}: {error}") from None
 
 
-def survey(runner: CommandRunner, host: str) -> Domains:
-    """Every instance with its cards and addresses; never raises ``DriverError``."""
+def survey(runner: CommandRunner, host: str, skip: Collection[object] = ()) -> Domains:
+    """Read every instance whose id is not in ``skip``; never raises ``DriverError``."""
     try:
         listing = _list(runner, host)
     except DriverError as error:
@@ -170,7 +170,9 @@ def survey(runner: CommandRunner, host: str) -> Domains:
     instances = listing.instances
     if instances.value is None:
         return missing_because(instances)
-    seen = _read(runner, {it.id: (host, it, listing) for it in instances.value})
+    seen = _read(
+        runner, {it.id: (host, it, listing) for it in instances.value if it.id not in skip}
+    )
     return Observed(source=instances.source, value=tuple(seen.values()))
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import html
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import datetime
 from functools import partial
 
@@ -261,24 +261,27 @@ def _needs(source: str, answers: Mapping[str, Answer]) -> Observed[tuple[Need, .
     return Observed(source=source, value=tuple(found))
 
 
-def survey_domains(runner: CommandRunner, host: str) -> Domains:
-    """Every domain with its cards and addresses, read in parallel; never raises ``DriverError``."""
+def survey_domains(
+    runner: CommandRunner, host: str, connection: Connection = QEMU, skip: Collection[object] = ()
+) -> Domains:
+    """Read every domain whose name or UUID is not in ``skip``; never raises ``DriverError``."""
     source = f"ssh {host}: virsh dominfo"
-    asked = [it for it in SECTIONS[QEMU] if it.name == "domains"]
+    asked = [it for it in SECTIONS[connection] if it.name == "domains"]
     try:
         seen = _domains(source, run(runner, host, asked, timeout_s=TIMEOUT_S)["domains"])
     except DriverError as error:
         return lost(source, error)
     if seen.value is None:
         return missing_because(seen)
+    wanted = [item for item in seen.value if item.name not in skip and item.uuid not in skip]
     answers = gather(
-        {item.uuid: partial(_seen, runner, host, item) for item in seen.value},
+        {item.uuid: partial(_seen, runner, host, item, connection) for item in wanted},
         workers=WORKERS,
         timeout_s=EACH_S,
     )
     found = [
         _unseen(item, seen.source, answer) if isinstance(answer, DriverError) else answer
-        for item in seen.value
+        for item in wanted
         for answer in (answers[item.uuid],)
     ]
     return Observed(source=seen.source, value=tuple(found))
@@ -289,13 +292,17 @@ def _unseen(item: Domain, source: str, why: DriverError) -> DomainSeen:
     return DomainSeen(name=item.name, id=domain_id(item.name, item.uuid), facts=facts, outside={})
 
 
-def _seen(runner: CommandRunner, host: str, item: Domain) -> DomainSeen:
-    facts = read_domain(runner, host, item.uuid)
+def _seen(runner: CommandRunner, host: str, item: Domain, connection: Connection) -> DomainSeen:
+    facts = read_domain(runner, host, item.uuid, connection)
     outside: Mapping[str, tuple[str, ...]] = {}
     if item.running and not any((facts.interfaces.value or {}).values()):
-        outside = addresses_outside(runner, host, item.uuid)
+        outside = addresses_outside(runner, host, item.uuid, connection)
     return DomainSeen(
-        name=item.name, id=domain_id(item.name, item.uuid), facts=facts, outside=dict(outside)
+        name=item.name,
+        id=domain_id(item.name, item.uuid),
+        facts=facts,
+        outside=dict(outside),
+        kind=connection.driver,
     )
 
 

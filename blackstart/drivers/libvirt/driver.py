@@ -13,7 +13,7 @@ from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.drivers.libvirt.needs import STATES
 from blackstart.drivers.sections import Answer
 from blackstart.model.domain_needs import Kind
-from blackstart.model.guest_ids import connection_of
+from blackstart.model.guest_ids import connection_of, identity
 from blackstart.model.host_survey import Domains
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import DomainFacts
@@ -62,6 +62,10 @@ class LibvirtDriver(SshHypervisor[DomainFacts]):
 
     def survey(self, runner: CommandRunner, host: str) -> Domains:
         return domains.survey_domains(runner, host)
+
+    def undeclared(self, runner: CommandRunner, inventory: Inventory, host: str) -> Domains:
+        declared = {identity(inventory, name).id for name in inventory.guests_of(host)}
+        return domains.survey_domains(runner, host, connection_of(inventory, host), declared)
 
     def private_names(self, answers: Mapping[str, Answer], generic: frozenset[str]) -> set[str]:
         """Names of domains, networks and pools, and of files that are called after them."""

@@ -19,10 +19,19 @@ from typing import Any, TypeVar
 
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.answers import Json
-from blackstart.drivers.proxmox.api import ProxmoxApi
+from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.pvesh import ROOT
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.observed import Observed
-from blackstart.model.proxmox_rights import NO_ACCESS, assign, define, grant, unbar, with_user
+from blackstart.model.proxmox_rights import (
+    NO_ACCESS,
+    PRIVILEGES,
+    assign,
+    define,
+    grant,
+    unbar,
+    with_user,
+)
 
 _FORBIDDEN = re.compile(r"403 Permission check failed \((/[^,]*), ([A-Za-z.|]+)\)")
 
@@ -35,7 +44,7 @@ ONE_CLUSTER = (
 T = TypeVar("T")
 
 
-def whole_cluster(api: ProxmoxApi) -> list[Json]:
+def whole_cluster(api: Client) -> list[Json]:
     """``cluster/status``, which names every member. Raises ``DriverError``.
 
     A standalone node answers only for itself, and each of two such nodes lacks the other. Raises
@@ -52,26 +61,28 @@ def whole_cluster(api: ProxmoxApi) -> list[Json]:
     return status
 
 
-def rights_on(api: ProxmoxApi, path: str, *, below: bool = False) -> tuple[str, ...]:
+def rights_on(api: Client, path: str, *, below: bool = False) -> tuple[str, ...]:
     """The privileges that the token has on a path, or on everything ``below`` it, too.
 
     Each has the value 1 when it propagates, else 0. Raises ``DriverError``.
     """
+    if api.who == ROOT:
+        return tuple(sorted(PRIVILEGES))
     granted = answers.record(api.get("access/permissions", path=path), path).get(path)
     if not isinstance(granted, dict):
         return ()
     return tuple(sorted(name for name, down in granted.items() if not below or str(down) == "1"))
 
 
-def must_see(api: ProxmoxApi, path: str, privilege: str) -> None:
+def must_see(api: Client, path: str, privilege: str) -> None:
     """Raises ``Rejected``, with the grant, when a list may be filtered for the token."""
-    if privilege not in rights_on(api, path, below=True):
+    if api.who != ROOT and privilege not in rights_on(api, path, below=True):
         raise Rejected(
             f"the token may not see it: it needs {privilege} on {path}: {remedy_at(api, path)}"
         )
 
 
-def observed(api: ProxmoxApi, source: str, ask: Callable[[], T]) -> Observed[T]:
+def observed(api: Client, source: str, ask: Callable[[], T]) -> Observed[T]:
     """The answer, or why there is none; a refusal names the grant that would help.
 
     An answer that violates the vendor's schema counts as none.
@@ -84,7 +95,7 @@ def observed(api: ProxmoxApi, source: str, ask: Callable[[], T]) -> Observed[T]:
         return Observed(source=source, error=why, because=error.because)
 
 
-def with_grant(api: ProxmoxApi, words: str) -> str:
+def with_grant(api: Client, words: str) -> str:
     """An error's words, with the command that helps where a privilege is missing."""
     forbidden = _FORBIDDEN.search(words)
     if forbidden is None:
@@ -149,7 +160,7 @@ def _agent(release: str) -> Need:
     return _AGENT if not major.isdigit() or int(major) >= OWN_PRIVILEGES_SINCE else _MONITOR
 
 
-def release_of(api: ProxmoxApi) -> str:
+def release_of(api: Client) -> str:
     """The version of the node that answers; every token may ask. Raises ``DriverError``."""
     return str(answers.record(api.get("version"), "version").get("version"))
 
@@ -166,8 +177,10 @@ def _holds(there: object, need: Need) -> bool:
     return "1" in levels if need.below else bool(levels)
 
 
-def lacking(api: ProxmoxApi, release: str) -> tuple[Need, ...]:
+def lacking(api: Client, release: str) -> tuple[Need, ...]:
     """Privileges that the token needs and lacks. Raises ``DriverError``."""
+    if api.who == ROOT:
+        return ()
     granted = answers.record(api.get(PERMISSIONS), PERMISSIONS)
     return missing(granted, needs(release))
 
@@ -194,7 +207,7 @@ class Rights:
     entries: tuple[Json, ...]
 
     @classmethod
-    def of(cls, api: ProxmoxApi) -> Rights:
+    def of(cls, api: Client) -> Rights:
         """As the cluster has them now. Raises ``DriverError``."""
         granted = answers.record(api.get(PERMISSIONS), PERMISSIONS)
         entries = () if missing(granted, (_ENTRIES,)) else answers.records(api.get(ACL), ACL)
@@ -289,23 +302,25 @@ class Rights:
         return tuple(dict.fromkeys((both[0], *own))) if grouped and differs else own
 
 
-def hidden(api: ProxmoxApi) -> dict[str, str]:
+def hidden(api: Client) -> dict[str, str]:
     """What the token may not see although it sees the rest, by path, with the command for it.
 
     Raises ``DriverError``.
     """
+    if api.who == ROOT:
+        return {}
     rights, release = Rights.of(api), cache(partial(release_of, api))
     if missing(rights.granted, (_ENTRIES,)):
         raise Rejected(f"the token lacks {_ENTRIES.words}: {granting(api)}")
     return {path: rights.reveal(path, release) for path in rights.hidden()}
 
 
-def granting(api: ProxmoxApi) -> str:
+def granting(api: Client) -> str:
     """The one grant for this token and cluster; without an answer, what every release takes."""
     return remedy_at(api, "/")
 
 
-def remedy_at(api: ProxmoxApi, path: str) -> str:
+def remedy_at(api: Client, path: str) -> str:
     """The same, or the command that shows a path where that alone is hidden."""
     with suppress(DriverError):
         rights = Rights.of(api)

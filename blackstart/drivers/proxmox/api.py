@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import chain, zip_longest
 from pathlib import Path
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal, Protocol, TypeVar
 
 import requests
 from proxmoxer import ProxmoxResource, ResourceException
@@ -54,6 +54,21 @@ DECLARED = "`{}:` of proxmox"
 """Where ``ca`` and ``fingerprint`` stand in an inventory."""
 _DENIED = "; see whether /etc/default/pveproxy there admits this machine (ALLOW_FROM, DENY_FROM)"
 """pveproxy closes the connection of other machines without an answer (pveproxy(8))."""
+
+
+class Client(Protocol):
+    """The API of one cluster, over HTTPS or through pvesh. Methods raise ``DriverError``."""
+
+    who: str
+    """The token or user whose privileges apply."""
+    nodes: tuple[str, ...]
+    """The nodes that are expected in the cluster."""
+
+    def get(self, path: str, /, **fields: Any) -> Any:
+        """Return the data of ``GET path``."""
+
+    def post(self, path: str, **fields: Any) -> Any:
+        """Return the data of ``POST path``."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,8 @@ from blackstart.drivers.base import Clock
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox.access import observed
 from blackstart.drivers.proxmox.answers import config_strings
-from blackstart.drivers.proxmox.api import ProxmoxApi
+from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.observed import Observed, lost, missing_because
@@ -27,7 +28,7 @@ DEADLINE_S = paced(20.0)
 class ProxmoxBackups:
     """``BackupList``. Thread-safe; changes nothing."""
 
-    def __init__(self, api: ProxmoxApi, clock: Clock) -> None:
+    def __init__(self, api: Client, clock: Clock) -> None:
         self._api = api
         self._questions = ProxmoxQuestions(api, clock)
 
@@ -58,7 +59,7 @@ class ProxmoxBackups:
                 key: partial(observed, self._api, sources[key], ask)
                 for key, (_, ask) in questions.items()
             },
-            workers=WORKERS,
+            workers=workers_for(self._api, WORKERS),
             timeout_s=max(until - time.monotonic(), 0.01),
         )
         return {
@@ -84,7 +85,7 @@ _MAP = re.compile(r"#qmdump#map:([a-z]+[0-9]+):.*")
 class ProxmoxArchives:
     """Thread-safe; changes nothing."""
 
-    def __init__(self, api: ProxmoxApi) -> None:
+    def __init__(self, api: Client) -> None:
         self._api = api
 
     def __call__(
@@ -98,7 +99,9 @@ class ProxmoxArchives:
         asking: dict[str, Callable[[], ArchivedGuest]] = {
             guest: partial(self._read, node, archive) for guest, (node, archive) in wanted.items()
         }
-        found = gather(asking, workers=ARCHIVE_WORKERS, timeout_s=ARCHIVE_DEADLINE_S)
+        found = gather(
+            asking, workers=workers_for(self._api, ARCHIVE_WORKERS), timeout_s=ARCHIVE_DEADLINE_S
+        )
         return {
             guest: lost(sources[guest], answer)
             if isinstance(answer, DriverError)

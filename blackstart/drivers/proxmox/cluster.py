@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.access import STATUS, must_see, observed, whole_cluster
 from blackstart.drivers.proxmox.answers import Json, last_told, shutdown_policy
-from blackstart.drivers.proxmox.api import ProxmoxApi
+from blackstart.drivers.proxmox.api import Client
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.circumstances import (
     Capacity,
@@ -40,7 +40,7 @@ T = TypeVar("T")
 class ProxmoxCluster:
     """Quorum, membership and running tasks, as seen by the node that answers."""
 
-    def __init__(self, api: ProxmoxApi) -> None:
+    def __init__(self, api: Client) -> None:
         self._api = api
 
     def quorate(self) -> Observed[bool]:

@@ -18,11 +18,12 @@ from blackstart.drivers.proxmox.access import (
     remedy,
     whole_cluster,
 )
-from blackstart.drivers.proxmox.api import NAME, ProxmoxApi, name_of, parse_token
+from blackstart.drivers.proxmox.api import NAME, Client, ProxmoxApi, name_of, parse_token
 from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.proxmox.look import ProxmoxLook
+from blackstart.drivers.proxmox.pvesh import Pvesh
 from blackstart.drivers.reach import Question, failed, reached, wrong
 from blackstart.drivers.tls import compare_first
 from blackstart.errors import DriverError, Rejected, Unreachable
@@ -37,21 +38,20 @@ class ProxmoxDriver(HypervisorDriver):
     """Proxmox VE, through its API."""
 
     api = "proxmox"
-    signs = ("/usr/bin/pveversion",)  # nothing below /etc/pve: that may hang
+    signs = ("/usr/bin/pveversion", "/usr/bin/pvesh")  # nothing below /etc/pve: that may hang
 
     def connect(self, wires: Wires) -> Connected | None:
         """Its drivers, where the inventory has ``proxmox:``."""
         access, clock = wires.inventory.proxmox, wires.clock
         if access is None:
             return None
-        api = api_of(wires, access, cluster_members(wires.inventory))
-        api.reachability = wires.reachability
+        api = client_of(wires, access)
         cluster = Cluster(
             view=ProxmoxCluster(api),
             facts=ProxmoxLook(api, clock, reachability=wires.reachability),
             archives=ProxmoxArchives(api),
             backups=ProxmoxBackups(api, clock),
-            greetings=_greetings(api),
+            greetings=_greetings(api) if isinstance(api, ProxmoxApi) else {},
         )
         guests = ProxmoxGuests(api, guests_under(wires.inventory, self.api), clock)
         return Connected(guests, cluster)
@@ -62,6 +62,12 @@ class ProxmoxDriver(HypervisorDriver):
         access, nodes = inventory.proxmox, cluster_members(inventory)
         if access is None or not nodes:
             return {}
+        if access.token is None:
+            return {
+                f"api {node}": partial(examine_node, inventory, Pvesh(wires.runner, [node]), node)
+                for node in nodes
+                if inventory.ssh_of(node) is not None
+            }
         questions: dict[str, Question] = {
             f"api {node}": partial(examine_node, inventory, api_of(wires, access, (node,)), node)
             for node in nodes
@@ -70,13 +76,24 @@ class ProxmoxDriver(HypervisorDriver):
         return questions
 
 
+def client_of(wires: Wires, access: ProxmoxAccess) -> Client:
+    """Return the cluster's client: HTTPS with a token, pvesh over ssh without one."""
+    inventory = wires.inventory
+    nodes = cluster_members(inventory)
+    if access.token is None:
+        return Pvesh(wires.runner, nodes, filter(inventory.ssh_of, nodes))
+    api = api_of(wires, access, nodes)
+    api.reachability = wires.reachability
+    return api
+
+
 def api_of(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, ...]) -> ProxmoxApi:
     """A client that asks these nodes, and is closed with the site."""
     declared = wires.inventory.nodes
     pinned = {name: node.fingerprint or access.fingerprint for name, node in declared.items()}
     api = ProxmoxApi(
         {name: str(declared[name].address) for name in nodes},
-        token=parse_token(wires.secrets.text(access.token)),
+        token=parse_token(wires.secrets.text(access.token or "")),
         ca=wires.secrets.authority(access.ca),
         port=access.port,
         fingerprints={name: it for name, it in pinned.items() if it is not None},
@@ -100,7 +117,7 @@ def _is_silent(api: ProxmoxApi, node: str) -> None:
         api.greet(node)
 
 
-def examine_node(inventory: Inventory, api: ProxmoxApi, node: str) -> tuple[Reach, ...]:
+def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, ...]:
     """One node's API, and whether it really belongs to that node."""
     thing = f"api {node}"
     try:
@@ -109,6 +126,8 @@ def examine_node(inventory: Inventory, api: ProxmoxApi, node: str) -> tuple[Reac
     except Rejected as error:
         return (failed(thing, error, remedy(api.who, str(error))),)
     except DriverError as error:
+        if isinstance(api, Pvesh):
+            return (failed(thing, error, error.because.fix if error.because else ""),)
         access, declared = inventory.proxmox, inventory.nodes[node]
         port = access.port if access is not None else 0
         return (failed(thing, error, compare_first(str(declared.address), port, str(error))),)
@@ -156,7 +175,7 @@ def _is_needed(need: Need, inventory: Inventory) -> bool:
     return need.privileges != SNIPPETS.privileges
 
 
-def _answers_as(api: ProxmoxApi) -> str | None:
+def _answers_as(api: Client) -> str | None:
     """The name of the node that answered; ``None`` when the token may not see it."""
     try:
         status = answers.records(api.get(STATUS), STATUS)

@@ -14,13 +14,15 @@ import re
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Literal, Protocol, TypeVar
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.access import ONE_CLUSTER, with_grant
-from blackstart.drivers.proxmox.api import ProxmoxApi
+from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.pvesh import Pvesh, workers_for
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.cause import offline
@@ -69,7 +71,7 @@ class Place:
 class _Cluster:
     """One answer of ``cluster/resources``: nodes' states and guests' places, or the error."""
 
-    def __init__(self, api: ProxmoxApi) -> None:
+    def __init__(self, api: Client) -> None:
         resources = answers.records(api.get(RESOURCES), RESOURCES)
         with answers.understood(RESOURCES):
             self.nodes = answers.node_states(resources)
@@ -79,7 +81,7 @@ class _Cluster:
 class GuestReader:
     """Reads guests for one snapshot: the cluster is asked once, and a dead node not again."""
 
-    def __init__(self, api: ProxmoxApi) -> None:
+    def __init__(self, api: Client) -> None:
         self._api = api
         self._lock = threading.Lock()
         self._cluster: _Cluster | DriverError | None = None
@@ -210,6 +212,7 @@ def _derived(seen: Observed[Any], read: Callable[[Any], T]) -> Observed[T]:
 WORKERS = 4
 OBSERVE_S = paced(30.0)
 TASK_POLL_S = 0.5
+STATUS_FRESH_S = 0.5
 TASKS_LOOKED_AT = 10
 
 Act = Literal["start", "stop", "shutdown", "reboot"]
@@ -218,17 +221,18 @@ Act = Literal["start", "stop", "shutdown", "reboot"]
 class ProxmoxGuests:
     """The declared guests of one cluster. Thread-safe."""
 
-    def __init__(self, api: ProxmoxApi, guests: Mapping[str, Guest], clock: Clock) -> None:
+    def __init__(self, api: Client, guests: Mapping[str, Guest], clock: Clock) -> None:
         self._api = api
         self._guests = dict(guests)
         self._clock = clock
+        self._statuses: tuple[float, dict[str, str | DriverError]] = 0.0, {}
 
     def observe(self) -> Mapping[str, GuestFacts]:
         """Facts of every declared guest, read in parallel, within about 40 s."""
         reader = GuestReader(self._api)
         readings = gather(
             {name: _read(reader, guest) for name, guest in self._guests.items()},
-            workers=WORKERS,
+            workers=workers_for(self._api, WORKERS),
             timeout_s=OBSERVE_S,
         )
         return {
@@ -238,6 +242,25 @@ class ProxmoxGuests:
 
     def status(self, guest: str) -> str:
         """``running`` or ``stopped``, from the guest's node itself. Raises ``DriverError``."""
+        if isinstance(self._api, Pvesh):
+            return self._batched_status(guest)
+        return self._status(guest)
+
+    def _batched_status(self, guest: str) -> str:
+        """Read the status of all guests of its node at once: callers ask for one after another."""
+        node = self._declared(guest).node
+        read_at, known = self._statuses
+        if guest not in known or self._clock.monotonic() - read_at > STATUS_FRESH_S:
+            names = [name for name, other in self._guests.items() if other.node == node]
+            calls = {name: partial(self._status, name) for name in names}
+            known = gather(calls, workers=len(calls), timeout_s=OBSERVE_S)
+            self._statuses = self._clock.monotonic(), known
+        status = known.pop(guest)  # used once, so that a caller who polls gets a new one
+        if isinstance(status, DriverError):
+            raise status
+        return status
+
+    def _status(self, guest: str) -> str:
         current = self._current(guest)
         with answers.understood(f"status/current of {guest}"):
             return str(current["status"])

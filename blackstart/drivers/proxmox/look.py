@@ -17,7 +17,8 @@ from blackstart.drivers.base import Clock
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox.access import PERMISSIONS, granting, observed
 from blackstart.drivers.proxmox.answers import Json, last_told
-from blackstart.drivers.proxmox.api import CircuitBreaker, ProxmoxApi, by_turns
+from blackstart.drivers.proxmox.api import CircuitBreaker, Client, by_turns
+from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError
@@ -57,7 +58,7 @@ class ProxmoxLook:
 
     def __init__(
         self,
-        api: ProxmoxApi,
+        api: Client,
         clock: Clock,
         *,
         deadline_s: float = DEADLINE_S,
@@ -120,7 +121,7 @@ class ProxmoxLook:
         paths = ((key, path) for key, (path, _) in questions.items())
         found = gather(
             {key: asking[key] for key in by_turns(paths)},
-            workers=WORKERS,
+            workers=workers_for(self._api, WORKERS),
             timeout_s=max(until - time.monotonic(), 0.01),
         )
         return {

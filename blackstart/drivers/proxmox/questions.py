@@ -17,7 +17,7 @@ from blackstart.drivers.proxmox.access import (
     whole_cluster,
 )
 from blackstart.drivers.proxmox.answers import Json
-from blackstart.drivers.proxmox.api import ProxmoxApi
+from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.cluster import HA, OPTIONS, RESOURCES, high_availability
 from blackstart.errors import Rejected
 from blackstart.model.proxmox_facts import GuestRow, Pool, Votes
@@ -42,7 +42,7 @@ Questions = Mapping[str, tuple[str, Ask]]
 class ProxmoxQuestions:
     """The questions, by subject. Building one sends nothing."""
 
-    def __init__(self, api: ProxmoxApi, clock: Clock) -> None:
+    def __init__(self, api: Client, clock: Clock) -> None:
         self._api = api
         self._clock = clock
 

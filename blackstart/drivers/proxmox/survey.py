@@ -15,8 +15,9 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.access import ACL, granting, hidden, lacking, observed
 from blackstart.drivers.proxmox.answers import Json, backup_job, guest_rows
-from blackstart.drivers.proxmox.api import ProxmoxApi
+from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.guests import GuestReader
+from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.facts import GuestFacts, unread
 from blackstart.model.observed import Observed
@@ -34,7 +35,7 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class _Listed:
+class ListedGuest:
     """A guest in the list of the cluster."""
 
     kind: Literal["qemu", "lxc"]
@@ -43,7 +44,7 @@ class _Listed:
     name: str
 
 
-def survey(api: ProxmoxApi) -> Survey:
+def survey(api: Client) -> Survey:
     """Read the whole cluster, within about three minutes.
 
     Raises ``Rejected`` with the necessary grant when the token is refused or lacks a privilege, and
@@ -58,19 +59,27 @@ def survey(api: ProxmoxApi) -> Survey:
     status = answers.records(api.get(STATUS), STATUS)
     members = _nodes(status, answers.records(api.get("nodes"), "nodes"))
     entries = answers.records(api.get(RESOURCES), RESOURCES)
+    listed, templates = list_guests(entries)
     with answers.understood(RESOURCES):
-        listed = [_listed(entry) for entry in entries if _is_guest(entry)]
         rows = [row for row in guest_rows(entries) if not row.template]
     rest = _rest(api, [node.name for node in members if node.online], rows)
     return Survey(
         name=_name(status, members),
         version=version,
         nodes=members,
-        guests=_guests(api, [guest for guest, template in listed if not template]),
-        templates=tuple(sorted(guest.vmid for guest, template in listed if template)),
+        guests=read_guests(api, listed),
+        templates=templates,
         hidden=observed(api, f"api GET {ACL}", lambda: hidden(api)),
         **rest,
     )
+
+
+def list_guests(resources: Iterable[Json]) -> tuple[list[ListedGuest], tuple[int, ...]]:
+    """Return the guests in ``cluster/resources``, and the vmids of its templates."""
+    with answers.understood(RESOURCES):
+        listed = [_listed(entry) for entry in resources if _is_guest(entry)]
+    templates = sorted(guest.vmid for guest, template in listed if template)
+    return [guest for guest, template in listed if not template], tuple(templates)
 
 
 def _name(status: Iterable[Json], members: tuple[NodeSeen, ...]) -> str:
@@ -100,29 +109,30 @@ def _is_guest(entry: Json) -> bool:
     return entry.get("type") in ("qemu", "lxc") and {"vmid", "node"} <= set(entry)
 
 
-def _listed(entry: Json) -> tuple[_Listed, bool]:
+def _listed(entry: Json) -> tuple[ListedGuest, bool]:
     """A guest, and whether it is a template."""
     kind: Literal["qemu", "lxc"] = "lxc" if entry["type"] == "lxc" else "qemu"
     name = str(entry.get("name") or "")  # guests of an offline node have none
-    listed = _Listed(kind, int(entry["vmid"]), str(entry["node"]), name)
+    listed = ListedGuest(kind, int(entry["vmid"]), str(entry["node"]), name)
     return listed, answers.flag(entry.get("template"))
 
 
-def _guests(api: ProxmoxApi, listed: Iterable[_Listed]) -> tuple[GuestSeen, ...]:
+def read_guests(api: Client, listed: Iterable[ListedGuest]) -> tuple[GuestSeen, ...]:
+    """Read the facts of these guests in parallel; an unreadable one says why."""
     reader = GuestReader(api)
     by_vmid = {guest.vmid: guest for guest in listed}
     calls = {vmid: partial(reader.read, guest) for vmid, guest in sorted(by_vmid.items())}
-    facts = gather(calls, workers=WORKERS, timeout_s=GUESTS_S)
+    facts = gather(calls, workers=workers_for(api, WORKERS), timeout_s=GUESTS_S)
     return tuple(_guest(by_vmid[vmid], answer) for vmid, answer in facts.items())
 
 
-def _guest(listed: _Listed, answer: GuestFacts | DriverError) -> GuestSeen:
+def _guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> GuestSeen:
     known = answer if isinstance(answer, GuestFacts) else unread(GuestFacts, "api", str(answer))
     name = listed.name or (known.config.value or {}).get("name", "")
     return GuestSeen(vmid=listed.vmid, kind=listed.kind, name=name, node=listed.node, facts=known)
 
 
-def _rest(api: ProxmoxApi, online: list[str], rows: list[GuestRow]) -> Mapping[str, Any]:
+def _rest(api: Client, online: list[str], rows: list[GuestRow]) -> Mapping[str, Any]:
     """Information beside nodes and guests; each part may be missing, and says why."""
     jobs, uncovered = "cluster/backup", "cluster/backup-info/not-backed-up"
     managed, domain = "cluster/ha/resources", f"nodes/{online[0]}/dns" if online else ""
@@ -136,7 +146,7 @@ def _rest(api: ProxmoxApi, online: list[str], rows: list[GuestRow]) -> Mapping[s
         calls["domain"] = (domain, lambda answer: _domain(answers.record(answer, domain)))
     found = gather(
         {key: partial(_observed, api, path, read) for key, (path, read) in calls.items()},
-        workers=WORKERS,
+        workers=workers_for(api, WORKERS),
         timeout_s=REST_S,
     )
     said = {
@@ -149,7 +159,7 @@ def _rest(api: ProxmoxApi, online: list[str], rows: list[GuestRow]) -> Mapping[s
     return {"domain": nobody, **said}
 
 
-def _observed(api: ProxmoxApi, path: str, read: Callable[[Any], T]) -> Observed[T]:
+def _observed(api: Client, path: str, read: Callable[[Any], T]) -> Observed[T]:
     source = f"api GET {path}"
     try:
         answer = api.get(path)

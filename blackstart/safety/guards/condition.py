@@ -17,6 +17,7 @@ from blackstart.model.mounting import server_in
 from blackstart.model.subjects import guest_behind, mounts_asked
 from blackstart.pace import paced
 from blackstart.safety.guards.base import Pass, Request, Said, not_looked_into
+from blackstart.safety.guards.undeclared import undeclared_problems
 
 # --- A NAS without a login, judged by what its clients have mounted from it.
 
@@ -89,7 +90,7 @@ class Healthy:
     name = "healthy"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse when a declared host, guest or mount is down or unreadable.
+        """Refuse when a host, guest or mount is down or unreadable, declared or not.
 
         A NAS without a login must serve every client that has something mounted from it.
         """
@@ -102,6 +103,7 @@ class Healthy:
         unseen_hosts = set(request.site.inventory.nodes) - set(request.facts.hosts)
         ill_hosts += [f"{name} was not looked at" for name in sorted(unseen_hosts)]
         ill_hosts += self._ill_mounts(request)
+        ill_hosts += dict.fromkeys(undeclared_problems(request))
         served = Served.by(request)
         ill_hosts += served.ill
         if ill_hosts:

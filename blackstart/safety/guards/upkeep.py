@@ -1,9 +1,8 @@
-"""Whether this is a good moment: backups are fresh, no maintenance runs, power is on mains."""
+"""Whether this is a good moment: no maintenance runs, power is on mains."""
 
 from __future__ import annotations
 
 from blackstart.model.inventory import Inventory, PowerSupply
-from blackstart.model.quantities import format_duration
 from blackstart.safety.guards.base import (
     Pass,
     Request,
@@ -15,8 +14,6 @@ from blackstart.safety.guards.base import (
 
 # Open consoles: the API lists them as tasks, but no work is going on.
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
-CLOCKS_APART_S = 120.0
-"""Seconds by which a file may be newer than its host's clock: coarse file systems."""
 ON_MAINS = frozenset({"OL", "ONLINE"})
 """In the words of NUT and of apcupsd."""
 _WAIT = "wait until it is on mains (OL)"
@@ -35,36 +32,6 @@ UNSAFE_SUPPLY = {
     **dict.fromkeys(("COMMLOST", "SLAVEDOWN"), "apcupsd has lost it: check its connection"),
 }
 """Words of a status that forbid a drill even beside ``ON_MAINS``, each with its remedy."""
-
-
-class EtcPveBackedUp:
-    """A fresh copy of ``/etc/pve`` must exist before a Proxmox node goes down."""
-
-    name = "etc-pve-backup"
-
-    def refuse(self, request: Request) -> Said:
-        """Refuse without a declared copy, or when its newest file is too old."""
-        if not request.members_down:
-            return Pass("no Proxmox node goes down")
-        declared = request.site.inventory.backups.etc_pve
-        if declared is None:
-            return (
-                "no backup of /etc/pve is declared; add backups: {etc_pve: {host: HOST, "
-                "path: /DIRECTORY}} to the inventory, or waive etc-pve-backup with a reason"
-            )
-        seen = request.site.circumstances.newest_file(declared.host, declared.path)
-        where = f"{declared.host}:{declared.path}"
-        if seen.value is None:
-            return f"{unseen('the backup of /etc/pve', seen)}; make one before the drill"
-        age_s = seen.value.age_s
-        if age_s < -CLOCKS_APART_S:
-            return f"the newest backup of /etc/pve in {where} is from the future; set its clock"
-        if age_s > declared.max_age:
-            return (
-                f"the newest backup of /etc/pve in {where} is {age_s / 86400:.1f} days old and "
-                f"may be {declared.max_age / 86400:.1f}; make one before the drill"
-            )
-        return Pass(f"the newest in {where} is {format_duration(max(age_s, 0.0))} old")
 
 
 class NothingAtWork:

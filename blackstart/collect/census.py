@@ -1,0 +1,183 @@
+"""Takes the census of a site: what its hosts run that the inventory omits. Only reads."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from blackstart.collect.host.census import HostContents, read_contents
+from blackstart.drivers.bounded import gather
+from blackstart.drivers.hypervisor import Wires
+from blackstart.drivers.hypervisors import OVER_SSH
+from blackstart.drivers.libvirt.model import CONNECTIONS
+from blackstart.drivers.proxmox.census import omitted
+from blackstart.drivers.proxmox.driver import client_of
+from blackstart.errors import DriverError
+from blackstart.invocation import command_line
+from blackstart.model.cause import Cause
+from blackstart.model.census import Census, FoundGuest, HostCensus, with_hypervisors
+from blackstart.model.guest_address import Known, Shown, address_of
+from blackstart.model.guest_ids import cluster_members, hypervisor_of
+from blackstart.model.guest_network import cards
+from blackstart.model.guest_tools import Hypervisor, hypervisor
+from blackstart.model.host_survey import Domains
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed, lost
+from blackstart.model.subjects import AT_ONCE, hosts_with_login, times_as_long
+from blackstart.pace import paced
+
+HOST_S = paced(40.0)
+GUESTS_S = paced(90.0)
+
+
+def take_census(wires: Wires, *, containers: bool) -> Census:
+    """List what the inventory omits. What cannot be listed is a gap of its host, not an error."""
+    inventory = wires.inventory
+    hosts = gather(
+        {host: partial(_of_host, wires, host, containers) for host in hosts_with_login(inventory)},
+        workers=AT_ONCE,
+        timeout_s=(HOST_S + GUESTS_S) * times_as_long(inventory),
+    )
+    census = Census(
+        hosts={
+            host: HostCensus(gaps=(_gap("guests and mounts", host, lost("ssh", found)),))
+            if isinstance(found, DriverError)
+            else found
+            for host, found in hosts.items()
+        }
+    )
+    return _with_proxmox_guests(
+        replace(wires, inventory=with_hypervisors(inventory, census)), census
+    )
+
+
+def _of_host(wires: Wires, host: str, containers: bool) -> HostCensus:
+    inventory = wires.inventory
+    seen = read_contents(wires.runner, inventory, host, containers=containers, timeout_s=HOST_S)
+    is_node = host in inventory.nodes
+    found = _hypervisors(wires, host, seen) if is_node else HostCensus()
+    parts: dict[str, Observed[Any] | None] = {
+        "hypervisors": seen.kinds if is_node else None,
+        "mounts": seen.mounts,
+        "containers": seen.containers,
+    }
+    gaps = (_gap(what, host, it) for what, it in parts.items() if it is not None and not it.known)
+    return found.model_copy(
+        update={
+            "mounts": seen.mounts.value or (),
+            "has_containers": seen.containers is not None and bool(seen.containers.value),
+            "gaps": (*gaps, *found.gaps),
+        }
+    )
+
+
+def _hypervisors(wires: Wires, node: str, seen: HostContents) -> HostCensus:
+    """Find a node's hypervisor, and its undeclared guests unless it is Proxmox VE.
+
+    A node has one ``api:``, so the guests of a further hypervisor are a gap.
+    """
+    inventory, kinds = wires.inventory, seen.kinds.value or ()
+    declared = inventory.nodes[node]
+    found = HostCensus(api=declared.api, libvirt_uri=declared.libvirt_uri)
+    if found.api is None and "proxmox" in kinds:
+        found = HostCensus(api="proxmox")
+    gaps: list[Cause] = []
+    for row, candidate in dict(_candidates(found, kinds)).items():
+        is_own = found.api is not None and row == hypervisor(found.api, found.libvirt_uri)
+        listed = _undeclared_domains(wires, node, candidate, is_own=is_own)
+        guests = tuple(_found(it.id, it.name, it) for it in listed.value or () if _is_meant(it))
+        if not listed.known:
+            gaps.append(_gap(f"{row.title} guests", node, listed))
+        elif is_own or (guests and found.api is None and not inventory.guests_of(node)):
+            found = candidate.model_copy(update={"guests": guests})
+        elif guests:
+            gaps.append(_second_hypervisor(node, row, guests))
+    return found.model_copy(update={"gaps": tuple(gaps)})
+
+
+def _candidates(own: HostCensus, kinds: tuple[str, ...]) -> Iterator[tuple[Hypervisor, HostCensus]]:
+    """Yield the hypervisors to ask over ssh, the declared one first."""
+    if own.api in OVER_SSH:
+        yield hypervisor(own.api, own.libvirt_uri), own
+    for uri in filter(kinds.__contains__, CONNECTIONS):
+        yield hypervisor("libvirt", uri), HostCensus(api="libvirt", libvirt_uri=uri)
+    for api in OVER_SSH:
+        if api in kinds and api != "libvirt":
+            yield hypervisor(api), HostCensus(api=api)
+
+
+def _undeclared_domains(wires: Wires, node: str, tried: HostCensus, *, is_own: bool) -> Domains:
+    inventory: Inventory = wires.inventory
+    if not is_own:
+        changes = {"api": tried.api, "libvirt_uri": tried.libvirt_uri}
+        nodes = {node: inventory.nodes[node].model_copy(update=changes)}
+        inventory = inventory.model_copy(update={"nodes": nodes, "guests": {}})
+    return OVER_SSH[hypervisor_of(inventory, node).api].undeclared(wires.runner, inventory, node)
+
+
+def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
+    inventory = wires.inventory
+    members = cluster_members(inventory)
+    if inventory.proxmox is None or not members:
+        return census
+    hosts = {**dict.fromkeys(members, HostCensus()), **census.hosts}
+    try:
+        cluster = omitted(client_of(wires, inventory.proxmox), inventory)
+    except DriverError as error:
+        gap = _gap("guests", ", ".join(members), lost("api", error))
+        return Census(hosts=_with_gap(hosts, members, gap))
+    if cluster.members:
+        problem = f"the cluster also has {', '.join(cluster.members)}, which the inventory omits"
+        fix = "declare every node below `nodes:`, with its `address:` and `api: proxmox`"
+        hosts = _with_gap(hosts, members, Cause("other nodes of the cluster", problem, fix))
+    meant = [it for it in cluster.guests if _is_meant(it) or str(it.vmid) in cluster.managed]
+    guests = {
+        node: tuple(_found(it.vmid, it.name, it) for it in meant if it.node == node)
+        for node in members
+    }
+    return Census(hosts=_changed(hosts, "guests", guests))
+
+
+def _with_gap(
+    hosts: Mapping[str, HostCensus], nodes: tuple[str, ...], gap: Cause
+) -> dict[str, HostCensus]:
+    return _changed(hosts, "gaps", {node: (*hosts[node].gaps, gap) for node in nodes})
+
+
+def _changed(
+    hosts: Mapping[str, HostCensus], field: str, values: Mapping[str, object]
+) -> dict[str, HostCensus]:
+    return {**hosts, **{it: hosts[it].model_copy(update={field: values[it]}) for it in values}}
+
+
+def _is_meant(guest: Shown) -> bool:
+    """Tell whether a guest is meant to run: all are, but those seen off and without autostart."""
+    return guest.facts.status.value != "stopped" or guest.facts.onboot.value is not False
+
+
+def _found(own_id: int | str, name: str, guest: Shown) -> FoundGuest:
+    known = address_of(guest, {})
+    if isinstance(known, Known):
+        return FoundGuest(
+            id=own_id, name=name, kind=guest.kind, address=known.address, mac=known.mac
+        )
+    mac = next(iter(cards(guest.facts.config.value or {})), None)
+    return FoundGuest(id=own_id, name=name, kind=guest.kind, mac=mac)
+
+
+def _gap(what: str, host: str, seen: Observed[Any]) -> Cause:
+    problem = f"the {what} of {host} cannot be listed: {seen.error}"
+    return seen.because or Cause(f"{what} of {host}", problem, command_line("doctor"))
+
+
+def _second_hypervisor(node: str, row: Hypervisor, guests: tuple[FoundGuest, ...]) -> Cause:
+    names = ", ".join(guest.name for guest in guests)
+    return Cause(
+        f"{row.title} on {node}",
+        f"{node} also has guests of {row.title} ({names}), and only one hypervisor of a node "
+        "is judged",
+        f"verify them with a second inventory that has `api: {row.api}` for {node}; then list "
+        "machine_shows_itself in not_applicable of both",
+    )

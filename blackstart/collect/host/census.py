@@ -1,0 +1,120 @@
+"""Reads a host's hypervisors, network mounts and Docker containers, in one round trip."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from blackstart.collect.host.docker import ACTIVE, read_engine
+from blackstart.collect.host.files import files_section
+from blackstart.collect.host.mounts import FSTAB, read_fstab, read_mounted
+from blackstart.collect.host.subject import Reader, Subject, part
+from blackstart.collect.host.survey import KINDS
+from blackstart.collect.host.survey import SECTIONS as OF_SURVEY
+from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.sections import builtin, run
+from blackstart.model import mounting
+from blackstart.model.census import FoundMount
+from blackstart.model.host_boot import FstabLine
+from blackstart.model.host_docker import DockerFacts
+from blackstart.model.host_storage import Mounted
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed, missing_because
+
+# libvirt counts where it has domains. Only root sees them; for others its socket must do.
+_LIBVIRT = """
+for driver in qemu lxc; do
+    for path in /run/libvirt/$driver/*.xml /etc/libvirt/$driver/*.xml; do
+        [ -e "$path" ] || continue
+        case $path in /etc/*) command -v virsh >/dev/null || continue ;; esac
+        echo "$driver:///system"
+        break
+    done
+done
+for path in /run/libvirt/libvirt-sock /run/libvirt/virtqemud-sock; do
+    [ ! -e "$path" ] || [ -w /etc/libvirt ] || echo qemu:///system
+done"""
+_DOCKER = tuple(it for it in OF_SURVEY if it.name == "docker")
+_SECTIONS = (
+    builtin("kinds", KINDS + _LIBVIRT, source="files of hypervisors"),
+    files_section((Subject(lambda _: {}, files={FSTAB: "table"}),)),
+    *(it for it in OF_SURVEY if it.name == "mounted"),
+)
+_OF_ENGINES = (*mounting.COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/containers")
+
+
+@dataclass(frozen=True, slots=True)
+class HostContents:
+    """``kinds``: its hypervisors by ``api:``, libvirt by its URIs. The rest is only undeclared."""
+
+    kinds: Observed[tuple[str, ...]]
+    mounts: Observed[tuple[FoundMount, ...]]
+    containers: Observed[tuple[str, ...]] | None
+
+
+def read_contents(
+    runner: CommandRunner, inventory: Inventory, host: str, *, containers: bool, timeout_s: float
+) -> HostContents:
+    """Read one host, and Docker only with ``containers``. Raises ``DriverError``."""
+    sections = (*_SECTIONS, *(_DOCKER if containers else ()))
+    reader = Reader(host, sections, run(runner, host, sections, timeout_s=timeout_s))
+    mounted = reader.fact("mounted", lambda lines: tuple(read_mounted(lines)))
+    fstab = reader.of_file(FSTAB, lambda rows: read_fstab(rows)[0])
+    declared = {mount.path for mount in inventory.mounts.values() if mount.host == host}
+
+    def undeclared(now: Iterable[Mounted]) -> tuple[FoundMount, ...]:
+        found = {it.path: it for it in _network_mounts(now, fstab.value or ())}
+        return tuple(mount for path, mount in found.items() if path not in declared)
+
+    return HostContents(
+        kinds=reader.fact("kinds", tuple),
+        mounts=part(mounted, undeclared) if fstab.known else missing_because(fstab),
+        containers=_containers(reader, inventory, host) if containers else None,
+    )
+
+
+def read_containers(
+    runner: CommandRunner, host: str, *, inventory: Inventory, timeout_s: float
+) -> Observed[tuple[str, ...]]:
+    """Name the running containers outside declared Compose projects. Raises ``DriverError``."""
+    reader = Reader(host, _DOCKER, run(runner, host, _DOCKER, timeout_s=timeout_s))
+    return _containers(reader, inventory, host)
+
+
+def _containers(reader: Reader, inventory: Inventory, host: str) -> Observed[tuple[str, ...]]:
+    projects = (it for it in inventory.compose.values() if it.guest == host)
+    declared = tuple(f"{project.directory.rstrip('/')}/" for project in projects)
+
+    def services(docker: DockerFacts) -> tuple[str, ...]:
+        """Leave out commands that end by themselves, and tasks that an orchestrator renames."""
+        return tuple(
+            sorted(
+                it.name
+                for it in docker.containers
+                if it.state == "running" and not (it.passing or it.one_off or it.swarm)
+                if not any(file.startswith(declared) for file in it.files)
+            )
+        )
+
+    return part(reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))), services)
+
+
+def _network_mounts(now: Iterable[Mounted], fstab: Iterable[FstabLine]) -> Iterator[FoundMount]:
+    """Yield what is mounted from a server, then the entries of fstab, which take precedence."""
+    mounted = {it.target: it for it in now if mounting.is_network(it.fstype)}
+    for path, item in mounted.items():
+        theirs = any(f"{path}/".startswith(f"{top}/") for top in _OF_ENGINES)
+        # The NFS client mounts a file system inside an export by itself, and drops it when idle.
+        nested = any(path.startswith(f"{other}/") for other in mounted)
+        automatic = any(path.startswith(it.target) for it in now if it.fstype == "autofs")
+        if not theirs:
+            yield _found(path, item.source, item.fstype, required=not (nested or automatic))
+    for line in fstab:
+        if mounting.is_network(line.fstype) and mounting.at_boot(line):
+            later = mounting.on_demand(line) or mounting.mounted_with(line)
+            yield _found(line.path, line.spec, line.fstype, required=not later)
+
+
+def _found(path: str, source: str, fstype: str, *, required: bool) -> FoundMount:
+    server = mounting.server_in(source, fstype)
+    return FoundMount(path=path, source=source, fstype=fstype, server=server, required=required)

@@ -1,0 +1,80 @@
+"""Adds to each snapshot of a drill the state of what the census has found."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from blackstart.collect.host.census import read_containers
+from blackstart.collect.host.state import look_at_mounts
+from blackstart.collect.host.subject import part
+from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.bounded import gather
+from blackstart.errors import DriverError
+from blackstart.model.census import Census, FoundMount, completed, undeclared_keys
+from blackstart.model.facts import AVAILABLE, Mount, SiteFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed, lost
+from blackstart.model.subjects import AT_ONCE
+from blackstart.pace import paced
+
+HOST_S = paced(40.0)
+
+
+@dataclass(frozen=True, slots=True)
+class WithUndeclared:
+    """``FactsSource`` around one that reads all guests, declared or not."""
+
+    source: Callable[[], SiteFacts]
+    inventory: Inventory
+    runner: CommandRunner
+    census: Census
+
+    def __call__(self) -> SiteFacts:
+        """Take a snapshot in which undeclared guests, containers and mounts have their fields."""
+        facts, hosts = self.source(), self.census.hosts
+        keys = undeclared_keys(completed(self.inventory, self.census))
+        read = self._read_hosts()
+        tables = {name: host.mounts for name, host in facts.hosts.items()}
+        return facts.model_copy(
+            update={
+                "guests": {name: it for name, it in facts.guests.items() if name not in keys},
+                "undeclared_guests": {
+                    key: facts.guests[name] for name, key in keys.items() if name in facts.guests
+                },
+                "undeclared_containers": {
+                    host: seen for (what, host), seen in read.items() if what == "containers"
+                },
+                "undeclared_mounts": {
+                    host: part(
+                        tables.get(host) or read["mounts", host], partial(_states, it.mounts)
+                    )
+                    for host, it in hosts.items()
+                    if it.mounts
+                },
+            }
+        )
+
+    def _read_hosts(self) -> dict[tuple[str, str], Observed[Any]]:
+        calls: dict[tuple[str, str], Callable[[], Observed[Any]]] = {}
+        for host, found in self.census.hosts.items():
+            if found.has_containers:
+                calls["containers", host] = partial(
+                    read_containers, self.runner, host, inventory=self.inventory, timeout_s=HOST_S
+                )
+            if found.mounts and host not in self.inventory.nodes:
+                calls["mounts", host] = partial(look_at_mounts, self.runner, host, timeout_s=HOST_S)
+        results = gather(calls, workers=AT_ONCE, timeout_s=2 * HOST_S)
+        return {
+            key: lost(f"ssh {key[1]}", it) if isinstance(it, DriverError) else it
+            for key, it in results.items()
+        }
+
+
+def _states(found: Iterable[FoundMount], table: Iterable[Mount]) -> dict[str, str]:
+    """Describe each mount. One that is mounted on demand is available while it is idle."""
+    answers = {it.target: it.answers for it in table if it.fstype != "autofs"}
+    states = {True: AVAILABLE, False: "not answering", None: "not mounted"}
+    return {it.path: states[answers.get(it.path, None if it.required else True)] for it in found}

@@ -1,0 +1,63 @@
+"""Lists the guests and the cluster members that an inventory omits."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from blackstart.drivers.bounded import gather
+from blackstart.drivers.proxmox import answers
+from blackstart.drivers.proxmox.access import must_see, whole_cluster
+from blackstart.drivers.proxmox.api import Client
+from blackstart.drivers.proxmox.cluster import HA, RESOURCES, high_availability
+from blackstart.drivers.proxmox.survey import list_guests, read_guests
+from blackstart.errors import DriverError
+from blackstart.model.inventory import Inventory
+from blackstart.model.survey import GuestSeen
+from blackstart.pace import paced
+
+LISTS_S = paced(40.0)
+
+
+@dataclass(frozen=True, slots=True)
+class Omitted:
+    """Undeclared guests of declared nodes, and undeclared nodes.
+
+    ``managed``: the vmids that high availability is asked to keep running.
+    """
+
+    guests: tuple[GuestSeen, ...]
+    managed: frozenset[str]
+    members: tuple[str, ...]
+
+
+def omitted(api: Client, inventory: Inventory) -> Omitted:
+    """Compare the cluster with the inventory. Raises ``DriverError``."""
+    calls: dict[str, Callable[[], Any]] = {
+        "status": partial(whole_cluster, api),
+        "allowed": partial(must_see, api, "/vms", "VM.Audit"),
+        "resources": partial(api.get, RESOURCES),
+        "ha": partial(api.get, HA),
+    }
+    results: dict[str, Any] = gather(calls, workers=len(calls), timeout_s=LISTS_S)
+    for name in ("status", "allowed", "resources"):
+        if isinstance(results[name], DriverError):
+            raise results[name]
+    declared = {(guest.kind, guest.vmid) for guest in inventory.guests.values()}
+    listed, _ = list_guests(answers.records(results["resources"], RESOURCES))
+    wanted = [it for it in listed if it.node in api.nodes and (it.kind, it.vmid) not in declared]
+    members = {str(it.get("name")) for it in results["status"] if it.get("type") == "node"}
+    return Omitted(
+        guests=read_guests(api, wanted),
+        managed=_managed(results["ha"]) if wanted else frozenset(),
+        members=tuple(sorted(members - {*api.nodes})),
+    )
+
+
+def _managed(answer: object) -> frozenset[str]:
+    if isinstance(answer, DriverError):
+        raise answer
+    services = high_availability(answers.records(answer, HA)).managed
+    return frozenset(str(it.vmid) for it in services if it.requested == "started")

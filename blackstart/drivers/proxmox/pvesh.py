@@ -1,0 +1,210 @@
+"""The Proxmox VE API through pvesh(1), as root over ssh: no token and no certificate.
+
+pvesh needs a second or more to start, so concurrent requests to one node are sent as one batch,
+which ``pvesh.pl`` runs there. pvesh has no status codes: it may print an error and exit with 0,
+and it prints warnings beside a good answer. A request has succeeded when its output ends in JSON.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+import shlex
+import threading
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote, unquote
+
+from blackstart.drivers.base import CommandResult, CommandRunner
+from blackstart.drivers.bounded import combine_errors
+from blackstart.drivers.proxmox.api import READ_S, Client, node_of
+from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
+from blackstart.model.cause import Cause, only_root
+from blackstart.pace import paced
+
+ROOT = "root@pam"
+WORKERS = 128
+PARALLEL = 8
+"""Commands of one batch that run at once on the node."""
+COLLECT_S = 0.05
+"""How long a batch waits for further requests."""
+START_S = paced(15.0)
+"""For the login and the start of Perl."""
+TASK_S = paced(180.0)
+"""For a task, beyond its own ``timeout``: unlike the HTTPS API, pvesh waits for its end."""
+
+Command = tuple[str, ...]
+_NOISE = re.compile(r"perl: warning|\s|ipcc_send_rec|pvesh \w+ <|proxy handler failed|Warning: P")
+_STATUS = re.compile(r"[45]\d\d ")
+_NO_PEER = re.compile(r"^ssh: .*|^Host key verification failed.*|^.*Permission denied \(.*", re.M)
+_NO_CLUSTER_FS = "Unable to load access control list"
+
+
+class Pvesh:
+    """``Client`` for one cluster, through any of its nodes that answers. Thread-safe."""
+
+    who = ROOT
+
+    def __init__(
+        self, runner: CommandRunner, nodes: Iterable[str], logins: Iterable[str] | None = None
+    ) -> None:
+        """``nodes`` must be members of the cluster; ``logins`` are the hosts that run pvesh."""
+        self.nodes = tuple(nodes)
+        hosts = self.nodes if logins is None else logins
+        self._batches = {host: _Batcher(runner, host) for host in hosts}
+        self._preferred = ""
+
+    def get(self, path: str, /, **fields: Any) -> Any:
+        """Return the result of ``pvesh get``.
+
+        Raises ``Rejected`` for an error of the API, ``Unreachable`` or ``TimedOut`` otherwise.
+        """
+        command = _command("get", path, fields)
+        failures: list[DriverError] = []
+        for host in self._hosts_for(path):
+            try:
+                answer = _parse(host, self._batches[host].run(command))
+            except (Unreachable, TimedOut) as error:
+                failures.append(error)
+                if isinstance(error, TimedOut) and host == node_of(path):
+                    break  # any other node would wait for the same one
+            else:
+                self._preferred = host
+                return answer
+        raise combine_errors(failures)
+
+    def post(self, path: str, **fields: Any) -> Any:
+        """Return the result of ``pvesh create``, once its task has ended. Never sent twice."""
+        host = self._hosts_for(path)[0]
+        timeout_s = TASK_S + float(fields.get("timeout", 0))
+        (result,) = self._batches[host].send([_command("create", path, fields)], timeout_s)
+        if isinstance(result, DriverError):
+            raise result
+        return _parse(host, result)
+
+    def _hosts_for(self, path: str) -> list[str]:
+        """Order the hosts: the node in the path, then the one that answered last."""
+        if not self._batches:
+            raise Unreachable("pvesh needs an ssh login on a node with `api: proxmox`")
+        return sorted(self._batches, key=lambda it: (it != node_of(path), it != self._preferred))
+
+
+class _Batcher:
+    """Joins the concurrent reads from one host."""
+
+    def __init__(self, runner: CommandRunner, host: str) -> None:
+        self._runner = runner
+        self._host = host
+        self._lock = threading.Lock()
+        self._waiting: dict[Command, Future[CommandResult]] = {}
+
+    def run(self, command: Command) -> CommandResult:
+        """Run a command in the next batch, which the first caller sends."""
+        with self._lock:
+            first = not self._waiting
+            future = self._waiting.setdefault(command, Future())
+        if first:
+            self._flush()
+        return future.result()
+
+    def _flush(self) -> None:
+        batch: dict[Command, Future[CommandResult]] = {}
+        try:
+            try:
+                time.sleep(COLLECT_S)
+            finally:
+                with self._lock:
+                    batch, self._waiting = self._waiting, {}
+            for future, result in zip(batch.values(), self.send([*batch], READ_S), strict=True):
+                if isinstance(result, DriverError):
+                    future.set_exception(result)
+                else:
+                    future.set_result(result)
+        finally:  # after a signal, no other thread may wait for ever
+            for future in batch.values():
+                if not future.done():
+                    future.set_exception(Unreachable(f"{self._host}: pvesh was interrupted"))
+
+    def send(
+        self, commands: Sequence[Command], timeout_s: float
+    ) -> list[CommandResult | DriverError]:
+        """Run commands in one round trip, each within ``timeout_s`` seconds."""
+        host = self._host
+        script = shlex.join(["perl", "-e", _program(), str(math.ceil(timeout_s)), str(PARALLEL)])
+        lines = ("\t".join(quote(word) for word in command) + "\n" for command in commands)
+        whole_s = START_S + timeout_s + paced(len(commands) / 2)
+        failure: DriverError
+        try:
+            done = self._runner.run(host, script, timeout_s=whole_s, stdin="".join(lines))
+        except DriverError as error:
+            output, failure = error.stdout if isinstance(error, TimedOut) else "", error
+        else:
+            reason = _message(done.stderr) or f"exit status {done.exit_code}"
+            output, failure = done.stdout, Unreachable(f"{host}: pvesh did not run: {reason}")
+        results: dict[str, CommandResult | DriverError] = {}
+        for line in output.split("\n")[:-1]:
+            match line.split("\t"):
+                case [index, "timeout", _, _]:
+                    results[index] = TimedOut(f"{host}: no answer within {timeout_s:.0f} s")
+                case [index, status, stdout, stderr] if status.isdecimal():
+                    results[index] = CommandResult(int(status), unquote(stdout), unquote(stderr))
+        return [results.get(str(index), failure) for index in range(len(commands))]
+
+
+@cache
+def _program() -> str:
+    return Path(__file__).with_suffix(".pl").read_text("utf-8")
+
+
+def workers_for(api: Client, default: int) -> int:
+    """Return how many requests to make at once: those to pvesh should share a batch."""
+    return WORKERS if isinstance(api, Pvesh) else default
+
+
+def _command(verb: str, path: str, fields: Mapping[str, Any]) -> Command:
+    options = (word for name, value in fields.items() for word in (f"--{name}", str(value)))
+    return (verb, f"/{path}", *options, "--output-format", "json")
+
+
+def _parse(host: str, result: CommandResult) -> Any:
+    """Return the JSON on the last line of stdout. Raises ``DriverError`` without it."""
+    if result.ok and result.stdout.strip():
+        with suppress(ValueError):
+            return json.loads(result.stdout.strip().rpartition("\n")[2])
+    message = _message(result.stderr)
+    if result.ok and not message and not result.stdout.strip():
+        return None  # an optional result, such as the interfaces of a stopped container
+    if "please run as root" in result.stderr or _NO_CLUSTER_FS in result.stderr:
+        raise _unusable(host, message)
+    if "proxy handler failed" in result.stderr and (peer := _NO_PEER.search(result.stderr)):
+        raise Unreachable(f"via {host}: {peer[0].strip()}")
+    if not message:
+        raise Rejected(f"{host}: pvesh printed no JSON (exit status {result.exit_code})")
+    # With the status that the HTTPS API gives to the same error.
+    status = "501" if re.match(r"No '\w+' handler defined", message) else "500"
+    raise Rejected(message if _STATUS.match(message) else f"{status} {message}")
+
+
+def _unusable(host: str, message: str) -> Unreachable:
+    """Explain why pvesh cannot reach the cluster file system."""
+    error = Unreachable(f"{host}: pvesh: {message}")
+    error.because = only_root(host)
+    if "Connection refused" in message:
+        problem = f"pve-cluster does not run on {host}, so pvesh does not work"
+        error.because = Cause(f"pve-cluster on {host}", problem, "systemctl status pve-cluster")
+    return error
+
+
+def _message(stderr: str) -> str:
+    """Extract the error: from the line with a status onwards, else the last line."""
+    lines = [line for line in stderr.splitlines() if line and not _NOISE.match(line)]
+    for number, line in enumerate(lines):
+        if _STATUS.match(line):
+            return " ".join(lines[number:])
+    return lines[-1] if lines else ""

@@ -1,0 +1,160 @@
+"""What a site's hosts run that its inventory omits, and the inventory with that added.
+
+Leaving something out of the inventory must not improve a verdict, so checks and drills begin with
+a census (``blackstart.collect.census``). Nothing that it adds has a consent or a login.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Collection, Iterator
+from ipaddress import ip_address
+from itertools import chain, count
+from typing import Any
+
+from blackstart.drivers.libvirt.model import LibvirtUri
+from blackstart.model.cause import Cause
+from blackstart.model.closed import names_of
+from blackstart.model.families import canonical
+from blackstart.model.guest_ids import hypervisor_of, identity
+from blackstart.model.guest_tools import Api, Kind
+from blackstart.model.inventory import Guest, Inventory, NfsMount, Node, ProxmoxAccess
+from blackstart.model.observed import Record, remembered
+
+NO_ADDRESS = ip_address(0)
+NO_MAC = "00:00:00:00:00:00"
+_PROTOCOLS = {"nfs": "nfs", "nfs4": "nfs", "cifs": "smb", "smb3": "smb"}
+
+
+class UndeclaredGuest(Guest):
+    """A guest that the census has added. Its address is ``NO_ADDRESS`` where none is known."""
+
+
+class FoundGuest(Record):
+    """An undeclared guest that runs, or that its hypervisor is set to start."""
+
+    id: int | str
+    name: str
+    kind: Kind
+    address: str | None = None
+    mac: str | None = None
+
+
+class FoundMount(Record):
+    """An undeclared network mount. ``required``: it is mounted now, or fstab mounts it at boot."""
+
+    path: str
+    source: str
+    fstype: str
+    server: str
+    required: bool
+
+
+class HostCensus(Record):
+    """What one host runs without a declaration. ``gaps``: what could not be listed or judged."""
+
+    api: Api | None = None
+    libvirt_uri: LibvirtUri | None = None
+    guests: tuple[FoundGuest, ...] = ()
+    mounts: tuple[FoundMount, ...] = ()
+    has_containers: bool = False
+    gaps: tuple[Cause, ...] = ()
+
+
+class Census(Record):
+    """The census of every host."""
+
+    hosts: dict[str, HostCensus] = {}  # noqa: RUF012 - pydantic copies it
+
+    def gaps_of(self, *hosts: str) -> tuple[Cause, ...]:
+        """Return what could not be listed or judged on these hosts, each cause once."""
+        found = (gap for host in hosts if host in self.hosts for gap in self.hosts[host].gaps)
+        return tuple(dict.fromkeys(found))
+
+
+def with_hypervisors(inventory: Inventory, census: Census) -> Inventory:
+    """Return the inventory with ``api:`` on every node that runs a hypervisor."""
+    nodes = {name: _with_api(it, census.hosts.get(name)) for name, it in inventory.nodes.items()}
+    if nodes == inventory.nodes:
+        return inventory
+    has_proxmox = any(node.api == "proxmox" for node in nodes.values())
+    proxmox = inventory.proxmox or (ProxmoxAccess() if has_proxmox else None)
+    return inventory.model_copy(update={"nodes": nodes, "proxmox": proxmox})
+
+
+def completed(inventory: Inventory, census: Census) -> Inventory:
+    """Return the inventory with the hypervisors, guests and mounts that the census has found."""
+    inventory = with_hypervisors(inventory, census)
+    guests, mounts = dict(inventory.guests), dict(inventory.mounts)
+    for host, found in census.hosts.items():
+        for guest in found.guests:
+            names = (guest.name, f"{guest.name or guest.kind}-{guest.id}", f"{guest.name}-{host}")
+            name = _unused(names if guest.name else names[1:2], {*inventory.nodes, *guests})
+            guests[name] = _as_guest(inventory, host, guest)
+        for mount in found.mounts:
+            if entry := _as_mount(inventory, host, mount):
+                mounts[_unused([f"{host}-{posixpath.basename(mount.path)}"], mounts)] = entry
+    if (guests.keys(), mounts.keys()) == (inventory.guests.keys(), inventory.mounts.keys()):
+        return inventory
+    return inventory.model_copy(update={"guests": guests, "mounts": mounts})
+
+
+@remembered
+def without_undeclared_guests(inventory: Inventory) -> Inventory:
+    """Return the inventory with only its owner's guests: nobody promised the others an address."""
+    guests = {name: it for name, it in inventory.guests.items() if not is_undeclared(it)}
+    return inventory.model_copy(update={"guests": guests})
+
+
+def is_undeclared(guest: Guest) -> bool:
+    """Tell whether the census has added this guest."""
+    return isinstance(guest, UndeclaredGuest)
+
+
+def undeclared_keys(inventory: Inventory) -> dict[str, str]:
+    """Map the name of each added guest to ``NODE/ID``, its key in facts and in ``tolerate:``."""
+    return {
+        name: f"{guest.node}/{identity(inventory, name).id}"
+        for name, guest in inventory.guests.items()
+        if is_undeclared(guest)
+    }
+
+
+def _with_api(node: Node, found: HostCensus | None) -> Node:
+    if found is None or found.api is None or node.api is not None:
+        return node
+    role = "hypervisor" if node.role == "host" else node.role
+    changes = {"api": found.api, "libvirt_uri": found.libvirt_uri, "role": role}
+    return node.model_copy(update=changes)
+
+
+def _as_guest(inventory: Inventory, node: str, found: FoundGuest) -> UndeclaredGuest:
+    own_id: dict[str, Any] = {hypervisor_of(inventory, node).id_key: found.id}
+    return UndeclaredGuest.model_construct(
+        node=node,
+        kind=found.kind,
+        address=ip_address(found.address) if found.address else NO_ADDRESS,
+        mac=found.mac or NO_MAC,
+        **own_id,
+    )
+
+
+def _as_mount(inventory: Inventory, host: str, found: FoundMount) -> NfsMount | None:
+    """Return the entry for an NFS or SMB mount whose server is a node."""
+    called = canonical(found.server).lower()
+    server = next((it for it in inventory.nodes if called in names_of(inventory, it)), None)
+    protocol: Any = _PROTOCOLS.get(found.fstype)
+    if server is None or protocol is None:
+        return None
+    export = "/" + found.source.removeprefix("//").partition("/")[2]
+    return NfsMount.model_construct(
+        host=host, path=found.path, server=server, export=export, protocol=protocol
+    )
+
+
+def _unused(wanted: Collection[str], taken: Collection[str]) -> str:
+    """Return the first of these names that is free as a label, else one with a number."""
+    labels = [re.sub(r"[^a-z0-9-]+", "-", it.lower()).strip("-")[:58] or "guest" for it in wanted]
+    numbered: Iterator[str] = (f"{labels[0]}-{number}" for number in count(2))
+    return next(name for name in chain(labels, numbered) if name not in taken)

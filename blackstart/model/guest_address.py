@@ -1,0 +1,119 @@
+"""Finds a guest's address in what its hypervisor shows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from ipaddress import ip_address
+from typing import Protocol
+
+from blackstart.model.facts import GuestFacts
+from blackstart.model.families import Ip
+from blackstart.model.guest_network import cards, configured
+from blackstart.model.guest_tools import Kind
+from blackstart.model.maas_facts import Reservation
+
+Reserved = Mapping[str, tuple[str, ...]]
+"""Addresses that MAAS reserves, by MAC."""
+
+
+@dataclass(frozen=True, slots=True)
+class Known:
+    """An address and its card. ``decide`` is a question for the owner."""
+
+    address: str
+    mac: str
+    decide: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Unknown:
+    """Why there is no address."""
+
+    why: str
+
+
+class Shown(Protocol):
+    """A guest as any hypervisor shows it."""
+
+    @property
+    def kind(self) -> Kind:
+        """A virtual machine or a container."""
+
+    @property
+    def facts(self) -> GuestFacts:
+        """Its configuration and its addresses."""
+
+
+def reserved_by_mac(reservations: Iterable[Reservation]) -> dict[str, tuple[str, ...]]:
+    """The addresses that MAAS gives to each MAC at every start."""
+    found: dict[str, set[str]] = {}
+    for held in reservations:
+        if held.mac is not None and held.fixes:
+            found.setdefault(held.mac.lower(), set()).add(held.ip)
+    return {mac: tuple(sorted(addresses)) for mac, addresses in found.items()}
+
+
+def address_of(guest: Shown, reserved: Reserved) -> Known | Unknown:
+    """The address seen in the guest, else the configured one, else MAAS' reservation.
+
+    IPv6 only where there is no IPv4 address.
+    """
+    found = _address_of(guest, reserved, 4)
+    other = _address_of(guest, reserved, 6) if isinstance(found, Unknown) else found
+    return other if isinstance(other, Known) else found
+
+
+def _address_of(guest: Shown, reserved: Reserved, version: int) -> Known | Unknown:
+    config = guest.facts.config
+    if config.value is None:
+        return Unknown(f"its configuration is not known: {config.error}")
+    macs = cards(config.value)
+    if not macs:
+        return Unknown("it has no network card")
+    seen = guest.facts.interfaces.value or {}
+    for mac in macs:
+        found = sorted(_usable(seen.get(mac, ()), version), key=int)
+        if found:
+            return _seen(guest, mac, found, reserved.get(mac, ()))
+    for mac in macs:
+        static = configured(guest.kind, config.value, mac, version)
+        for address in _usable([static.address or ""], version):
+            return Known(str(address), mac, f"configured ({static.key}), and not seen in the guest")
+    for mac in macs:
+        given = list(_usable(reserved.get(mac, ()), version))
+        if len(given) == 1:
+            return Known(str(given[0]), mac, "reserved by MAAS, and not seen in the guest")
+    return Unknown(_nowhere(guest))
+
+
+def _seen(guest: Shown, mac: str, found: list[Ip], reserved: tuple[str, ...]) -> Known:
+    """Of several addresses, a configured or reserved one, else the lowest."""
+    config = guest.facts.config.value or {}
+    static = configured(guest.kind, config, mac, found[0].version).address
+    kept = [address for address in found if str(address) in (static, *reserved)]
+    chosen = (kept or found)[0]
+    others = ", ".join(str(address) for address in found if address != chosen)
+    return Known(str(chosen), mac, f"it has {others} as well; which must it keep?" * bool(others))
+
+
+def _usable(texts: Iterable[str], version: int) -> Iterator[Ip]:
+    """The addresses of one family that other machines of the network can reach."""
+    for text in texts:
+        try:
+            address = ip_address(text)
+        except ValueError:
+            continue
+        special = address.is_link_local or address.is_loopback or address.is_unspecified
+        if address.version == version and not special:
+            yield address
+
+
+def _nowhere(guest: Shown) -> str:
+    """Why the address is unknown."""
+    facts = guest.facts
+    if facts.status.value == "stopped":
+        return "it is off, and its address stands in no configuration and no reservation"
+    if facts.interfaces.value is None:
+        return f"its addresses are not known: {facts.interfaces.error}"
+    return "it shows no address"

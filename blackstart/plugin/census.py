@@ -1,0 +1,148 @@
+"""Connects to the site while checks are collected, so that they cover what the inventory omits.
+
+Which guests and hypervisors there are decides the parameters of checks, so the census cannot wait
+for a fixture. Its connections are then used by the checks. ``verify`` also loads this module
+with ``-p``, for ``--census-file``. It has no assertion: PYTEST_DONT_REWRITE.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from dataclasses import dataclass
+from pathlib import Path
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from blackstart.errors import BlackstartError, not_installed
+
+if TYPE_CHECKING:
+    from blackstart.drivers.base import Site
+    from blackstart.model.census import Census
+    from blackstart.model.inventory import Inventory
+    from blackstart.wiring import Purpose
+
+SOURCES = ("inventory", "site", "looks", "facts", "host_boots", "readiness")
+"""Fixtures that read the site. Where a conftest.py replaces one, no census is taken."""
+
+
+@dataclass(frozen=True, slots=True)
+class Checked:
+    """The site as checks see it. ``error``: why no census could be taken."""
+
+    declared: Inventory
+    inventory: Inventory
+    census: Census | None = None
+    site: Site | None = None
+    error: BlackstartError | None = None
+
+
+CHECKED = pytest.StashKey[Checked]()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the option that names the file for the census."""
+    parser.addoption("--census-file", metavar="FILE", help="write what the inventory omits as JSON")
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Write the census, by which ``verify`` knows what an operation takes down."""
+    checked, file = session.config.stash.get(CHECKED, None), session.config.getoption("census_file")
+    if file and checked is not None and checked.census is not None:
+        Path(file).write_text(checked.census.model_dump_json(), "utf-8")
+
+
+def prepare_checks(metafunc: pytest.Metafunc, declared: Inventory) -> None:
+    """Take the census, once, unless the checks will not read the site."""
+    config = metafunc.config
+    if CHECKED in config.stash or config.option.collectonly or _has_own_facts(metafunc):
+        return
+    try:
+        config.stash[CHECKED] = _take(config, declared)
+    except BlackstartError as error:  # reported by each check, not as an error of collection
+        config.stash[CHECKED] = Checked(declared, declared, error=error)
+
+
+def checked_inventory(config: pytest.Config, declared: Inventory) -> Inventory:
+    """Return the inventory with what the census has found, if one was taken."""
+    checked = config.stash.get(CHECKED, None)
+    return declared if checked is None else checked.inventory
+
+
+def _checked_site(config: pytest.Config) -> Site | None:
+    """Return the site that the census has connected. Raises the error that prevented the census."""
+    checked = config.stash.get(CHECKED, None)
+    if checked is not None and checked.error is not None:
+        raise checked.error
+    return checked.site if checked is not None else None
+
+
+def read_site(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
+    """Take the snapshots for checks, here or on the workers of ``--engine``."""
+    from blackstart.collect.looking import FACTS, look_at_all
+
+    config = request.config
+    site, engine = _checked_site(config), config.getoption("engine")
+    if engine is None:
+        return look_at_all(site or request.getfixturevalue("site"))
+    looks = dict(_engine().look_on_workers(engine, inventory))
+    if CHECKED in config.stash and not isinstance(looks[FACTS], BlackstartError):
+        looks[FACTS] = looks[FACTS].model_copy(update={"census": config.stash[CHECKED].census})
+    return looks
+
+
+def _engine() -> ModuleType:
+    try:
+        from blackstart.plugin import engine
+    except ModuleNotFoundError as error:
+        raise not_installed(error) or error from None
+    return engine
+
+
+def session_site(session: pytest.Session, inventory: Inventory) -> AbstractContextManager[Site]:
+    """Return the ``site`` of a session: drills probe only what is declared, so get their own."""
+    drills = any(item.get_closest_marker("drill") for item in session.items)
+    site = None if drills else _checked_site(session.config)
+    if site is not None:
+        return nullcontext(site)
+    checked = session.config.stash.get(CHECKED, None)
+    declared = inventory if checked is None else checked.declared
+    return _connect(session.config, declared, "drills" if drills else None)
+
+
+def _has_own_facts(metafunc: pytest.Metafunc) -> bool:
+    fixtures = metafunc.definition.session._fixturemanager
+    defined = (fixtures.getfixturedefs(name, metafunc.definition) for name in SOURCES)
+    return any(it and not it[-1].func.__module__.startswith("blackstart.plugin") for it in defined)
+
+
+def _take(config: pytest.Config, declared: Inventory) -> Checked:
+    from blackstart.model.census import completed
+
+    site = None
+    if engine := config.getoption("engine"):
+        census: Census | None = _engine().census_on_workers(engine, declared)
+    else:
+        stack = ExitStack()
+        config.add_cleanup(stack.close)
+        site = stack.enter_context(_connect(config, declared, "checks"))
+        census = getattr(site, "census", None)
+    return Checked(declared, completed(declared, census) if census else declared, census, site)
+
+
+@contextmanager
+def _connect(config: pytest.Config, declared: Inventory, purpose: Purpose | None) -> Iterator[Site]:
+    from blackstart.locate import location_of
+    from blackstart.wiring import connect
+
+    location = location_of(declared)
+    with connect(
+        declared,
+        rack_secrets=location.secrets,
+        made_at=location.made_at,
+        here=config.getoption("here"),
+        purpose=purpose,
+    ) as site:
+        yield site

@@ -1,0 +1,78 @@
+"""Lets guards judge the guests and mounts that the inventory omits."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+
+from blackstart.model.census import completed, undeclared_keys
+from blackstart.model.differences import is_tolerated
+from blackstart.model.facts import AVAILABLE, GuestFacts
+from blackstart.model.guest_network import cards
+from blackstart.safety.guards.base import Guard, Request, Said
+
+
+@dataclass
+class WithUndeclaredGuests:
+    """Asks a guard as if every guest were declared."""
+
+    guard: Guard
+    name: str = ""
+
+    def __post_init__(self) -> None:
+        self.name = self.guard.name
+
+    def refuse(self, request: Request) -> Said:
+        """Return the guard's answer; undeclared guests go down with their node."""
+        census, facts, plan = request.facts.census, request.facts, request.plan
+        if census is None or not facts.undeclared_guests:
+            return self.guard.refuse(request)
+        inventory = completed(request.site.inventory, census)
+        keys = undeclared_keys(inventory)
+        guests = facts.guests | {name: facts.undeclared_guests[it] for name, it in keys.items()}
+        down = (name for name in keys if inventory.guests[name].node in plan.nodes_down)
+        return self.guard.refuse(
+            replace(
+                request,
+                site=replace(request.site, inventory=inventory),
+                plan=replace(plan, blast_radius=(*plan.blast_radius, *down)),
+                facts=facts.model_copy(update={"guests": guests}),
+            )
+        )
+
+
+def undeclared_problems(request: Request) -> Iterator[str]:
+    """Yield what is unhealthy among the undeclared, or unknown on a host that the fault affects."""
+    census = request.facts.census
+    if census is None:
+        return
+    for gap in census.gaps_of(*request.touched, *sorted(request.expected_down)):
+        yield f"{gap.problem} ({gap.fix})" if gap.fix else gap.problem
+    today = datetime.fromtimestamp(request.site.clock.wall(), UTC).date()
+    for path, problem in _unhealthy(request):
+        if not is_tolerated(path, request.site.inventory.tolerate, today):
+            entry = f"{{path: '{path}', reason: WHY, until: DATE}}"
+            yield f"{problem} (repair it, or add `tolerate: [{entry}]`)"
+
+
+def _unhealthy(request: Request) -> Iterator[tuple[str, str]]:
+    for key, facts in request.facts.undeclared_guests.items():
+        if problem := _guest_problem(facts):
+            node, _, guest = key.partition("/")
+            yield f"undeclared/{key}", f"undeclared guest {guest} on {node} {problem}"
+    for host, seen in request.facts.undeclared_mounts.items():
+        for path, state in (seen.value or {}).items():
+            if state != AVAILABLE:
+                yield f"undeclared/{host}/mounts/{path}", f"{path} on {host} is {state}"
+
+
+def _guest_problem(facts: GuestFacts) -> str:
+    """Whether a guest without an agent or a network has booted is unknown, and no problem."""
+    if not facts.status.known:
+        return f"cannot be seen: {facts.status.error}"
+    if facts.status.value != "running":
+        return f"is {facts.status.value}, although it ran or is set to start"
+    if facts.booted.value is False and cards(facts.config.value or {}):
+        return "runs, but has not booted or lacks the guest agent that it is configured for"
+    return ""
