@@ -63,8 +63,8 @@ _HARDWARE_HELPERS = re.compile(
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
 )
 _ERROR = re.compile(
-    r"error|fail|fatal|emerg|cannot|can't|could not|couldn't|unable|denied|invalid|no such|not found"
-    r"|bad |unknown|refus|in use|no space|cycle|exception|missing|timed out|not exist",
+    r"error|fail|fatal|emerg|cannot|can't|could not|couldn't|unable|denied|invalid|no such"
+    r"|not found|bad |unknown|refus|in use|no space|cycle|exception|missing|timed out|not exist",
     re.IGNORECASE,
 )
 _BOILERPLATE = re.compile(
