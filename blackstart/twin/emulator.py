@@ -155,6 +155,7 @@ def _command_in(tree: Path) -> tuple[str, ...]:
     """Use the release's own loader, because this computer's C library may be older."""
     libraries = tree / "usr/lib/x86_64-linux-gnu"
     return (
+        *("env", f"QEMU_MODULE_DIR={libraries}/qemu"),
         str(tree / "usr/lib64/ld-linux-x86-64.so.2"),
         *("--library-path", f"{libraries}:{libraries}/pulseaudio"),
         str(tree / "usr/bin" / PROGRAM),
