@@ -98,7 +98,7 @@ def _loss(problem: Problem, before: SystemState, after: SystemState) -> Loss:
     units = after.units.value
     if problem.part == "units" and problem.subject and units is not None:
         unit = units.units.get(problem.subject)
-        repairs = problem.fix.startswith(("systemctl enable", "systemctl unmask"))
+        repairs = problem.fix.split()[1:2] in (["enable"], ["unmask"])
         final = repairs or (unit is not None and unit.active == "failed")
         return replace(loss, unit=problem.subject, final=final, fix=problem.fix * repairs)
     if problem.part == "ports" and before.ports.value is not None:
