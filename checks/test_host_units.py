@@ -21,8 +21,10 @@ from blackstart.checking import HostBoots, HostView, boot_facts, expect, value_o
 from blackstart.checking.ordering import expect_no_cycle
 from blackstart.checking.volatile import ROOTS, is_made, making, never_made
 from blackstart.errors import Unproven
+from blackstart.model.cause import only_root
 from blackstart.model.host_acts import behind, starts, unclear
 from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_services import NEEDS_ROOT
 from blackstart.model.host_units import (
     INSTEAD,
     LIBVIRTS,
@@ -371,11 +373,14 @@ def test_services_ask_for_no_password(host: str, host_boots: HostBoots) -> None:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> None:
-    """Running services accept their present configuration: one that was changed since they started
-    may be refused at the next start (``sshd -t``).
+    """Active services accept their present configuration, according to their own checkers.
 
-    Notes: Covers sshd, named, unbound, dnsmasq, haproxy and nftables. Not checked: nginx, whose
-    test creates files.
+    Notes: Covers sshd, nginx, Apache, Caddy, lighttpd, HAProxy, PHP-FPM, PostgreSQL, MariaDB,
+    Redis, Mosquitto, Samba, Dovecot, BIND, Unbound, dnsmasq, chrony, WireGuard, nftables and
+    saved iptables rules. A checker gets the user, environment and options of its unit. One that
+    writes files runs only in a read-only mount namespace. A checker that lacks privileges or times
+    out leaves the result unproven. Not checked: units with a root directory, bind mounts,
+    credentials or a dynamic user.
     """
     facts = boot_facts(host_boots, host)
     refused = value_of(facts.refused)
@@ -386,9 +391,15 @@ def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> Non
         not wrong,
         "; ".join(f"{unit} would not start: {why}" for unit, why in wrong.items()),
         evidence=facts.refused.source,
-        fix="mend that line while the service still runs, then: systemctl restart "
-        + " ".join(next(iter(sorted(same.get(unit, {unit}) & active))) for unit in wrong),
+        fix="correct that while the service still runs, then: systemctl restart "
+        + shlex.join(min(same.get(unit, {unit}) & active) for unit in wrong),
     )
+    unchecked = {unit: why for unit, why in value_of(facts.unchecked).items() if unit in active}
+    if unchecked:
+        raise Unproven(
+            "; ".join(f"{unit} was not checked: {why}" for unit, why in unchecked.items()),
+            because=only_root(host) if {*unchecked.values()} == {NEEDS_ROOT} else None,
+        )
 
 
 def _taken(port: int, facts: HostBootFacts) -> str:

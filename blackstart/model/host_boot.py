@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Literal
 
+from blackstart.model.host_access import SavedFirewall, SshLogin
 from blackstart.model.host_acts import BootAct
 from blackstart.model.host_boot_files import BootFile, GrubImage
 from blackstart.model.host_by_hand import ByHand, IscsiSession, Routing, Unwritten
@@ -15,6 +16,7 @@ from blackstart.model.host_docker import DockerFacts, Starter
 from blackstart.model.host_network import Bridging, Card, GeneratedNetwork, OwnName, Stanza
 from blackstart.model.host_podman import PodmanContainer
 from blackstart.model.host_power import HostPower
+from blackstart.model.host_services import ChangedService, RejectedUnit, UnmetNeed
 from blackstart.model.host_storage import (
     Array,
     BlockDevice,
@@ -438,3 +440,15 @@ class HostBootFacts(Record):
     """Options in fstab that the kernel rejects, or that could not be validated."""
     pool_import: Observed[PoolImport] = _NOT_RECORDED
     """What limits the import of ZFS pools at boot."""
+    changed_services: Observed[tuple[ChangedService, ...]] = _NOT_RECORDED
+    """Running services whose configuration or program changed after they started."""
+    unchecked: Observed[dict[str, str]] = _NOT_RECORDED
+    """Services whose configuration checker could not do its work, and why."""
+    unmet_needs: Observed[tuple[UnmetNeed, ...]] = _NOT_RECORDED
+    """Users, programs, libraries and files that active services need and lack."""
+    rejected_units: Observed[tuple[RejectedUnit, ...]] = _NOT_RECORDED
+    """Active units that systemd would not start from the unit files on disk."""
+    ssh_login: Observed[SshLogin] = _NOT_RECORDED
+    """Whether sshd would accept the present login with its configuration on disk."""
+    firewalls: Observed[tuple[SavedFirewall, ...]] = _NOT_RECORDED
+    """The firewall rules that a boot loads, compared with the live ones."""

@@ -121,7 +121,7 @@ READS = {
     "routing_is_written": {"routing"},
     "nothing_serves_from_a_login": {"by_hand"},
     "settings_are_written": {"container", "unwritten"},
-    "services_accept_their_settings": {"refused", "units"},
+    "services_accept_their_settings": {"refused", "unchecked", "units"},
     "no_stopped_service_takes_a_port": {"docker", "unit_files", "units", "listening_wide"},
     "firewall_lets_the_same_in": {"opened"},
     "units_of_users_start_at_boot": {"user_units"},

@@ -12,10 +12,12 @@ from blackstart.collect.host.acts import ACTS
 from blackstart.collect.host.boot_files import BOOT_FILES
 from blackstart.collect.host.bound import BOUND
 from blackstart.collect.host.by_hand import BY_HAND
+from blackstart.collect.host.checkers import CHECKERS
 from blackstart.collect.host.conditions import CONDITIONS
 from blackstart.collect.host.device_drivers import DEVICE_DRIVERS
 from blackstart.collect.host.docker import DOCKER
 from blackstart.collect.host.files import files_section
+from blackstart.collect.host.firewall import FIREWALL
 from blackstart.collect.host.ifupdown import IFUPDOWN
 from blackstart.collect.host.kernel import KERNEL
 from blackstart.collect.host.machine import MACHINE
@@ -27,6 +29,8 @@ from blackstart.collect.host.networks import NETWORKS
 from blackstart.collect.host.podman import PODMAN
 from blackstart.collect.host.remote_unlock import REMOTE_UNLOCK
 from blackstart.collect.host.selinux import SELINUX
+from blackstart.collect.host.services import SERVICES
+from blackstart.collect.host.ssh_login import SSH_LOGIN
 from blackstart.collect.host.storage import STORAGE
 from blackstart.collect.host.subject import Reader
 from blackstart.collect.host.units import UNITS
@@ -48,6 +52,7 @@ SUBJECTS = (
     *(MACHINE, KERNEL, NETWORK, IFUPDOWN, NETWORKS, STORAGE, MOUNTS, NAMES, UNITS, DOCKER, PODMAN),
     *(BY_HAND, ACTS, UNWRITTEN, CONDITIONS, BOUND, MODULES),
     *(DEVICE_DRIVERS, SELINUX, UPS, UPGRADES, REMOTE_UNLOCK),
+    *(CHECKERS, SERVICES, SSH_LOGIN, FIREWALL),
     BOOT_FILES,
 )
 SECTIONS = tuple(

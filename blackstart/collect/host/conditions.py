@@ -52,14 +52,6 @@ def read_typed(lines: Lines) -> tuple[TypedKey, ...]:
     return tuple(TypedKey(unit=unit, file=file) for unit, file in pairs)
 
 
-def read_refused(lines: Lines) -> dict[str, str]:
-    """Why a service would not start, by its unit. Raises ``ValueError``."""
-    pairs = [line.partition(" ")[::2] for line in lines if line]
-    if not all(unit.endswith(".service") for unit, _ in pairs):
-        raise NotUnderstood(lines[0][:80])
-    return dict(pairs)
-
-
 def read_user_units(lines: Lines) -> tuple[UserUnit, ...]:
     """``USER LINGERS STARTS KIND UNIT``. Raises ``ValueError`` or ``KeyError``."""
     found = []
@@ -81,7 +73,6 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "conditions": reader.fact("conditions", read_conditions),
         "typed_keys": reader.fact("typed_keys", read_typed),
-        "refused": reader.fact("refused", read_refused),
         "user_units": reader.fact("user_units", read_user_units),
     }
 
@@ -104,7 +95,6 @@ CONDITIONS = Subject(
             ),
             *("/etc/openvpn", "/etc/nginx", "/etc/apache2"),
         ),
-        shell("refused", 8, _SH("refused"), source="sshd -t, and its kin of other services"),
         shell("user_units", 5, _SH("user_units"), source="units of users, /var/lib/systemd/linger"),
     ),
 )

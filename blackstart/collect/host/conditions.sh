@@ -102,31 +102,6 @@ keys() {
     /etc/apache2/conf-enabled/* /etc/apache2/sites-enabled/*
 :
 
-#: refused
-# Programs that check their configuration and start nothing. nginx makes files when it does.
-refused() {
-    case $2 in
-    *ermission*|*'privilege separation directory'*|*'no hostkeys'*|*'not found'*|'') ;;
-    *) printf '%s %s\n' "$1" "${2%%"
-"*}" ;;
-    esac
-}
-PATH=$PATH:/usr/sbin:/sbin
-[ ! -e /etc/ssh/sshd_config ] || said=$(timeout -k 1 3 sshd -t 2>&1) ||
-    refused ssh.service "$said"
-[ ! -e /etc/bind/named.conf ] || said=$(timeout -k 1 3 named-checkconf 2>&1) ||
-    refused named.service "$said"
-[ ! -e /etc/unbound/unbound.conf ] || said=$(timeout -k 1 3 unbound-checkconf 2>&1) ||
-    refused unbound.service "$said"
-[ ! -e /etc/dnsmasq.conf ] || said=$(timeout -k 1 3 dnsmasq --test 2>&1) ||
-    refused dnsmasq.service "$said"
-[ ! -e /etc/haproxy/haproxy.cfg ] || grep -qs '^[^#]* -f ' /etc/default/haproxy ||
-    said=$(timeout -k 1 3 haproxy -c -q -f /etc/haproxy/haproxy.cfg 2>&1) ||
-    refused haproxy.service "$said"
-[ ! -e /etc/nftables.conf ] || [ ! -d /sys/module/nf_tables ] ||
-    said=$(timeout -k 1 3 nft -c -f /etc/nftables.conf 2>&1) || refused nftables.service "$said"
-:
-
 #: user_units
 # Units that run in a user's own systemd, without those of desktops, which start with a login. One
 # that no other machine can reach may be for logins alone, as an agent for keys is.

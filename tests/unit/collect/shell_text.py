@@ -22,6 +22,7 @@ _RESERVED = {
     *("!", "{", "}"),
 }
 _RUNNERS = {"exec", "command", "env", "sudo", "nice", "xargs"}
+_RUNNERS |= {"as_service", "attempt", "check", "check_quietly"}  # of unit_settings.sh, checkers.sh
 
 
 @dataclass(frozen=True)
@@ -124,7 +125,9 @@ class _Reader:
         quote = ""
         while depth:
             char = self.text[at]
-            if quote:
+            if char == "\\" and quote != "'":
+                at += 1
+            elif quote:
                 quote = "" if char == quote else quote
             elif char in "'\"":
                 quote = char
@@ -237,6 +240,9 @@ def _unwrapped(command: Command) -> Iterator[Command]:
             words = words[1:]
         elif words[0] == "unshare" and words[1] == "--mount" and "private" in words:
             yield from _sealed(words[words.index("private") + 1 :])
+            return
+        elif words[:2] == ["unshare", "--net"] and words[2:4] == ["sh", "-c"]:
+            yield from (Command(("offline", *it.words), it.written) for it in commands(words[4]))
             return
         elif words[0] == "sh" and words[1:2] == ["-c"]:
             yield from commands(words[2])

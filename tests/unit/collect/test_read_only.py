@@ -18,7 +18,7 @@ from types import ModuleType
 import pytest
 
 from blackstart import collect
-from blackstart.collect import configuration_copy, dhcp, dhcp_servers
+from blackstart.collect import configuration_copy, dhcp, dhcp_servers, jump_hosts
 from blackstart.collect.circumstances import HostCircumstances
 from blackstart.collect.host import boot, files, paths
 from blackstart.collect.host.subject import Subject
@@ -27,7 +27,8 @@ from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.libvirt import domains, needs
 from blackstart.drivers.libvirt.model import LXC, Connection
 from blackstart.drivers.libvirt.needs import Named
-from blackstart.drivers.sections import Section, ShellFile
+from blackstart.drivers.sections import Section, ShellFile, script
+from blackstart.errors import Rejected
 
 from .shell_text import Command, commands
 
@@ -65,12 +66,6 @@ ALLOWED: dict[str, str] = {
     **dict.fromkeys(("findmnt", "getent", "id", "lsblk", "uname"), ANY),
     "date": r"\+.*",
     "ip": r"(-\S+ )*(addr|link|route)( show( proto boot| scope global permanent)?)?",
-    # They check a configuration, and start nothing.
-    "sshd": r"-t",
-    "nft": r"-c -f /etc/nftables\.conf",
-    "dnsmasq": r"--test",
-    "haproxy": r"-c -q -f \S+",
-    **dict.fromkeys(("named-checkconf", "unbound-checkconf"), r""),
     "iptables": r"-w 2 -t (nat -S|filter -S INPUT)",
     "firewall-cmd": r"(--permanent )?--list-all-zones",
     "bridge": r"(-\S+ )*(vlan|link) show",
@@ -135,14 +130,51 @@ ALLOWED["find"] += r"|.* -exec grep -[A-Za-z]+ -e \S+ \{\} \+"
 ALLOWED["podman"] += r"|info --format \S+"
 ALLOWED["runuser"] += r"|-u \S+ -- env \S+ \S+ podman info --format \S+"
 ALLOWED["ip"] += r"|-[46] -details rule show"
+# Checkers test a configuration and start nothing. `$program` is the daemon of a unit, with the
+# unit's arguments; Redis and Mosquitto stop at the invalid option that follows their file.
+ALLOWED |= {
+    "$program": r"(\$@ )?-t|\$@ (-[cp]|--test|-C \$wanted|-T -C \S+|--port 99999999)"
+    r"|\$@ --datadir=/tmp --help --verbose|-c \$@|-c \$value --check-only|strip \$1"
+    r"|adapt --config \$value",
+    **dict.fromkeys(("$program-checkconf", "named-checkconf"), ANY),
+    **dict.fromkeys(("dnsmasq", "iptables-restore", "ip6tables-restore"), r"--test \S+"),
+    "${program%/*}/psql": r"-XAtw -h \S+ -p \S+ -d postgres -c select [^;]*",
+    "testparm": r"-s -l \S+",
+    "doveconf": r"-n \S+ \S+",
+    "wg": r"setconf blackstart-none /dev/stdin",  # there is no such interface
+    "nft": r"-c -f \S+|-j (-t )?list ruleset",
+    "systemd-analyze": r"verify --man=no .*",
+    "/usr/bin/ldd": ANY,
+    "$runs": r"-n \$script",  # a shell that only parses
+    "$1": r"-B -c \$python_probe .*",  # Python, with python_probe.py
+    "awk": r'(?!.*(\bsystem\(|\| *getline|\bprintf? [^\n;}]*[^&|=] (>>?|\|) ["a-z]))' + ANY,
+    # The body of `may` and `as_service`, whose arguments are checked where they are called.
+    "setpriv": r"--reuid=\S+ --regid=\S+ --groups=\S+ test \$@",
+    "env": r"-i PATH=\$search HOME=\$home LC_ALL=C \$@",
+    "$@": r"",
+    "ip6tables": r"-w 2 -t filter -S",
+}
+ALLOWED["iptables"] += r"|-w 2 -t filter -S"
+ALLOWED["ip"] += r"|route show default|-o addr show scope global"
+ALLOWED["ip"] += r"|(route get|neigh show) \S+"
+ALLOWED["bridge"] += r"|fdb show"
+ALLOWED["sed"] += r"|-n s/[^/]*/[^/]*/p"
+ALLOWED["ss"] += r"|-H -l -n -t -u -p"
+SEALED["cp"] += r"|-ax --attributes-only /var/log /tmp/log"
+OFFLINE: dict[str, str] = {
+    # Only in an empty network namespace, which ends with the command.
+    "nft": rf"-f \S+|{ALLOWED['nft']}",
+    "ip": r"tuntap add dev \S+ mode tap|link add name \S+ type veth",
+}
 MAKERS = {"program", "shell", "builtin", "Section"}
 RAW = {("circumstances", "newest_file"), ("circumstances", "ups")}
+RAW |= {("jump_hosts", "login_source"), ("jump_hosts", "carried")}
 """Commands that are no sections: by module and function."""
 
 
 def objections(text: str) -> list[str]:
     """What a shell text does that nobody allowed."""
-    found = commands(text)
+    found = commands(script((), "T") + text)  # with the functions that every section may call
     said = [f"{' '.join(command.words)}" for command in found if not _allowed(command)]
     said += [
         f"writes {file}"
@@ -156,10 +188,10 @@ def objections(text: str) -> list[str]:
 
 
 def _allowed(command: Command) -> bool:
-    sealed = command.words[0] == "sealed"
-    name, *arguments = command.words[sealed:]
+    more = {"sealed": SEALED, "offline": OFFLINE}.get(command.words[0], {})
+    name, *arguments = command.words[bool(more) :]
     words = " ".join(arguments)
-    pattern = (ALLOWED | SEALED if sealed else ALLOWED).get(name)
+    pattern = (ALLOWED | more).get(name)
     return pattern is not None and re.fullmatch(pattern, words, re.DOTALL) is not None
 
 
@@ -263,6 +295,10 @@ def test_every_other_command_only_looks() -> None:
     asking = HostCircumstances(Recording())
     asking.newest_file("box", "/srv/backups of mine")
     asking.ups("box", "apc")
+    with pytest.raises(Rejected):
+        jump_hosts.login_source(Recording(), "box")
+    with pytest.raises(Rejected):
+        jump_hosts.carried(Recording(), "box", ["192.0.2.1"])
     assert len(ran) == len(RAW) + 1, "apcupsd is asked where upsc is missing"
     for command in ran:
         assert objections(command) == []
@@ -345,6 +381,12 @@ def test_no_command_is_run_where_nobody_looks() -> None:
         "command reboot",
         "mount -n -o remount,bind,ro /",
         "pve8to9",
+        "nft -f /etc/nftables.conf",
+        "unshare --net sh -c reboot",
+        'as_service "$program" "$@"',
+        "check nginx",
+        "awk 'BEGIN { system(x) }'",
+        "awk '{ print $0 > \"/etc/hosts\" }'",
         "unshare --mount --propagation shared sh -c pve8to9",
         "unshare --mount --propagation private sh -c reboot",
         "apt-get -s dist-upgrade",

@@ -208,25 +208,6 @@ def test_files_that_mounts_need(tmp_path: Path) -> None:
     assert facts.store_paths.value == ("/mnt/vm",)
 
 
-def test_configurations_that_are_refused(tmp_path: Path) -> None:
-    write(tmp_path, "etc/ssh/sshd_config")
-    write(tmp_path, "etc/unbound/unbound.conf")
-    tools = tmp_path / "tools"
-    tools.mkdir()
-    tool(tools, "sshd", "echo 'line 9: Bad option'; echo 'terminating, 1 bad option'; exit 255")
-    tool(tools, "unbound-checkconf", "echo 'no errors'")
-    write(tmp_path, "etc/dnsmasq.conf")
-    tool(tools, "dnsmasq", "[ $1 = --test ] && echo 'dnsmasq: bad option at line 3' >&2; exit 1")
-    found = asked("refused", tools=tools, etc=tmp_path / "etc").refused
-    assert found.value == {
-        "ssh.service": "line 9: Bad option",
-        "dnsmasq.service": "dnsmasq: bad option at line 3",
-    }
-    tool(tools, "dnsmasq", "echo 'dnsmasq: syntax check OK.' >&2")
-    tool(tools, "sshd", "echo 'Missing privilege separation directory: /run/sshd'; exit 255")
-    assert asked("refused", tools=tools, etc=tmp_path / "etc").refused.value == {}
-
-
 def test_what_firewalld_lets_in_until_it_starts_again(tmp_path: Path) -> None:
     write(tmp_path, "usr/bin/firewall-cmd")
     tools = tmp_path / "tools"

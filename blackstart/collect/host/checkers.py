@@ -1,0 +1,68 @@
+"""Asks the configuration checker of each active service, such as ``nginx -t``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from blackstart.collect.host.seal import sealed_if_possible
+from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.collect.host.unit_settings import for_each_service
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
+from blackstart.model.observed import Observed
+from blackstart.redaction import mask
+
+_SH = ShellFile(__file__)
+_LINE = re.compile(r"(unchecked )?(\S+\.service) (.+)")
+_HINDERED = re.compile(
+    r"not permitted|Read-only file system|Temporary failure in name resolution|you must be root"
+    r"|Cannot allocate memory|Protocol not supported"
+)
+"""Errors that are about the checker's circumstances, not about the configuration."""
+_TIMESTAMP = re.compile(
+    r"^\[?(\d\d-\w{3}-)?[\d/:TZ. -]{10,}\]?:? *|(?<=\]) (\d+#\d+:| *\(\d+\) :)|\b\d{10}: "
+    r"|^\d+:[CM] [\w :.]+ # "
+)
+"""Times and process ids, which would make the same finding differ between runs."""
+_LONGEST = 300
+
+
+def _results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
+    """Yield each unit, its checker's message, and whether the checker could do its work."""
+    for line in filter(None, lines):
+        match = _LINE.fullmatch(line)
+        if match is None:
+            raise NotUnderstood(line[:80])
+        message = mask(" ".join(_TIMESTAMP.sub("", match[3]).split()))[:_LONGEST]
+        yield match[2], message, not (match[1] or _HINDERED.search(message))
+
+
+def read_refused(lines: Lines) -> dict[str, str]:
+    """Parse the lines ``UNIT MESSAGE`` of checkers that reject a configuration."""
+    return {unit: message for unit, message, checked in _results(lines) if checked}
+
+
+def read_unchecked(lines: Lines) -> dict[str, str]:
+    """Parse the lines ``unchecked UNIT REASON``, and those of checkers that were hindered."""
+    return {unit: message for unit, message, checked in _results(lines) if not checked}
+
+
+def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+    return {
+        "refused": reader.fact("refused", read_refused),
+        "unchecked": reader.fact("refused", read_unchecked),
+    }
+
+
+CHECKERS = Subject(
+    _facts,
+    (
+        shell(
+            "refused",
+            30,
+            sealed_if_possible(for_each_service(_SH("checkers"))),
+            source="sshd -t, nginx -t and the checkers of other services",
+        ),
+    ),
+)

@@ -1,0 +1,199 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2046,SC2086 # lists are split into words on purpose
+# shellcheck disable=SC2154 # unit_settings.sh sets the variables
+# shellcheck disable=SC2034 # and reads some
+
+#: checkers
+# Each checker gets the user, environment and options of the unit, and starts nothing.
+refuse() { printf '%s %s\n' "$unit" "$1"; }
+unchecked() { printf 'unchecked %s %s\n' "$unit" "$1"; }
+# Keeps a checker's output in `said`; true if it accepts the configuration.
+attempt() { said=$(as_service "$@" 2>&1); status=$?; [ $status -eq 0 ]; }
+# Reports the first error in `said`.
+rejected() {
+    message=''
+    for line in $said; do
+        case $line in *[Ww]arn*|*WARN*|*NOTICE*|*'[Note]'*|*'"info"'*|*'syntax is ok'*|AH00558*|Load\ smb*|'Weak crypto'*) continue ;; esac
+        message="$message${message:+ }$line"
+        case $line in *:) ;; *) break ;; esac
+    done
+    case $status in
+    124|137) unchecked 'its checker timed out'; return ;;
+    # The checker is not installed, or a library is missing, which services.sh reports.
+    127) return ;;
+    esac
+    if [ "$own_uid" != 0 ]; then unchecked 'needs root'
+    elif has capable && [ "${message#*ermission denied}" != "$message" ]; then :
+    else refuse "${message:-its checker exits with status $status}"; fi
+}
+check() { attempt "$@" || rejected; }
+# For checkers that print the configuration, which may contain passwords.
+check_quietly() {
+    said=$(as_service "$@" 2>&1 >/dev/null); status=$?
+    # An older version may not have the option.
+    case $status/$said in 0/*|*Usage*|*'invalid option'*) ;; *) rejected ;; esac
+}
+# For checkers that create logs, PID files or directories.
+may_write() {
+    [ "$sealed" = no ] || return 0
+    if [ "$own_uid" = 0 ]; then unchecked 'its checker writes files, and no read-only mount namespace could be created'
+    else unchecked 'needs root'; fi
+    return 1
+}
+# Sets `value` to the argument of an option.
+option() {
+    wanted=$1 value=''; shift
+    while [ $# -gt 1 ]; do [ "$1" != "$wanted" ] || value=$2; shift; done
+}
+readable() {
+    for file in "$@"; do
+        file=${file#\"}; file=${file%\"}
+        case $file in /*) may -r "$file" || { refuse "its user cannot read $file"; return 1; } ;; esac
+    done
+}
+# Prints the values of some keys in files with lines `KEY VALUE`.
+values() {
+    keys=$1; shift
+    grep -hsE "^[[:space:]]*($keys)[[:space:]]" /dev/null "$@" | tr -d '\r' | grep -oE '[^[:space:]]+$'
+}
+check_nginx() {
+    may_write || return
+    # After it has accepted the configuration, nginx opens logs, which may be anywhere.
+    attempt "$program" "$@" -t || case $said in *'syntax is ok'*'Read-only file system'*) ;; *) rejected ;; esac
+}
+# Redis has no checker. It reads its file first, then stops at the invalid port that follows.
+check_redis() {
+    may_write || return
+    attempt "$program" "$@" --port 99999999
+    case $said in
+    *'port 99999999'*|*'port "99999999"'*) readable $(values 'tls-(cert|key|ca-cert)-file|aclfile' "$1") ;;
+    *'at line '*'>>> '*)
+        # The line itself may contain a password.
+        number=${said#*at line }; refuse "line ${number%%"$nl"*} of $1: ${said##*"$nl"}" ;;
+    *) rejected ;;
+    esac
+}
+# Mosquitto likewise stops at an unknown option. Version 2 opens files after it has dropped root.
+check_mosquitto() {
+    may_write || return
+    option -c "$@"; [ -n "$value" ] || return
+    attempt "$program" -c "$value" --check-only
+    case $said in
+    *'Unknown option'*'mosquitto version 1.'*) return ;;
+    *'Unknown option'*) ;;
+    *) said=$(printf '%s\n' "$said" | grep -E 'Error|error' | head -n 2 | tr '\n' ' '); rejected; return ;;
+    esac
+    set -- "$value"
+    for value in $(values include_dir "$1"); do set +f; set -- "$@" "$value"/*.conf; set -f; done
+    value=$(values user "$@"); value=${value##*"$nl"}
+    [ -n "$uid" ] || become "${value:-mosquitto}" || return
+    readable $(values '(cert|key|ca|crl|dhparam|password_|acl_|psk_)file' "$@")
+}
+setting() {
+    wanted=$1; shift
+    attempt "$program" "$@" -C "$wanted" && value=${said##*"$nl"}
+}
+check_postgres() {
+    may_write || return
+    [ -x "$program" ] || { refuse "$program is missing"; return; }
+    setting data_directory "$@" || { said=${said#*LOG:  }; rejected; return; }
+    data=$value
+    [ -f "$data/PG_VERSION" ] || { refuse "$data contains no database"; return; }
+    read -r version <"$data/PG_VERSION"
+    setting server_version "$@" && case $value in "$version"[!0-9]*) ;; *)
+        refuse "$data is of version $version, and the server of version ${value%% *}"; return ;;
+    esac
+    case $(stat -L -c '%u %a' "$data") in "$uid "7[05]0|"$uid "?7[05]0) ;; *)
+        refuse "$data must belong to the server's user, with mode 0700 or 0750"; return ;;
+    esac
+    if setting ssl "$@" && [ "$value" = on ]; then
+        setting ssl_cert_file "$@" && readable "$value" && setting ssl_key_file "$@" && readable "$value" || return
+        case $value in /*) case $(stat -L -c '%u %a' "$value") in "$uid "?00|'0 '?[04]0) ;; *)
+            refuse "$value has group or world access"; return ;; esac ;;
+        esac
+    fi
+    # Only the running server can parse pg_hba.conf; this view reads the file as it is on disk.
+    port='' socket=''
+    [ ! -r "$data/postmaster.pid" ] ||
+        { read -r _; read -r _; read -r _; read -r port; read -r socket; } <"$data/postmaster.pid"
+    [ -n "$socket" ] && attempt "${program%/*}/psql" -XAtw -h "$socket" -p "$port" -d postgres -c \
+        "select 'pg_hba.conf, line ' || line_number || ': ' || error from pg_hba_file_rules where error is not null limit 1" &&
+        case ${said##*"$nl"} in pg_hba.conf,*) refuse "${said##*"$nl"}" ;; esac
+}
+# wg(8) parses the file before it looks for the interface, which does not exist.
+check_wireguard() {
+    may_write || return
+    attempt "$program" strip "$1" || { rejected; return; }
+    said=$(printf '%s\n' "$said" | grep -viE '^[[:space:]]*(Endpoint|Warning)' |
+        timeout -k 1 5 wg setconf blackstart-none /dev/stdin 2>&1)
+    # Its messages quote the line, which may contain a key.
+    case $said in *'parsing error'*) said=${said%%"$nl"*}; refuse "$1: ${said%%: *}" ;; esac
+}
+check_rules() {
+    [ ! -s "$2" ] || ! command -v "$1" >/dev/null || case $1 in
+        iptables-restore) check iptables-restore --test "$2" ;;
+        *) check ip6tables-restore --test "$2" ;;
+    esac
+}
+# To print its help, the server reads its options. Its plugins must not find the real data.
+check_mariadb() {
+    may_write || return
+    said=$(as_service "$program" "$@" --datadir=/tmp --help --verbose 2>&1 >/dev/null); status=$?
+    said=$(printf '%s\n' "$said" | grep -E 'unknown (variable|option)|Error while setting|in config file' |
+        cut -d = -f 1)
+    case $status/$said in 0/*|*/) ;; *) rejected ;; esac
+}
+# Services that a distribution's script starts.
+by_script() {
+    case $program in
+    /usr/sbin/apachectl|/usr/sbin/apache2ctl) ! may_write || check "$program" -t ;;
+    /usr/bin/pg_ctlcluster)
+        cluster=${unit#*@}; cluster=${cluster%.service}
+        program=/usr/lib/postgresql/${cluster%%-*}/bin/postgres
+        cluster=/etc/postgresql/${cluster%%-*}/${cluster#*-}
+        [ "$state" = running ] && [ "$pid" != 0 ] || return
+        if [ "$own_uid" = 0 ]; then become "$(stat -c %u "/proc/$pid")" || return; fi
+        check_postgres -D "$cluster" ;;
+    /usr/bin/wg-quick) [ "$1" != up ] || check_wireguard "$2" ;;
+    /etc/init.d/dnsmasq|/usr/share/dnsmasq/systemd-helper)
+        value=$(grep -hs '^CONFIG_DIR=' /etc/default/dnsmasq | tr -d "\"'")
+        [ "$unit" != dnsmasq.service ] || check dnsmasq --test ${value:+"--conf-dir=${value##*=}"} ;;
+    /usr/lib/systemd/scripts/chronyd-starter.sh) program=/usr/sbin/chronyd; check_quietly "$program" "$@" -p ;;
+    /usr/sbin/netfilter-persistent)
+        check_rules iptables-restore /etc/iptables/rules.v4
+        check_rules ip6tables-restore /etc/iptables/rules.v6 ;;
+    /usr/libexec/iptables/iptables.init) check_rules iptables-restore /etc/sysconfig/iptables ;;
+    esac
+}
+# Daemons themselves. A script of the same name might ignore the option and start its daemon.
+by_binary() {
+    case ${program##*/} in
+    nginx|openresty) check_nginx "$@" ;;
+    httpd|apache2) case $unit in httpd*|apache2*) ! may_write || check "$program" "$@" -t ;; esac ;;
+    sshd) attempt "$program" "$@" -t || case $said in *'privilege separation directory'*) ;; *) rejected ;; esac ;;
+    unbound) option -c "$@"; check "$program-checkconf" $value ;;
+    named) option -t "$@"; root=$value; option -c "$@"; check named-checkconf ${root:+-t} $root $value ;;
+    dnsmasq) check "$program" "$@" --test ;;
+    haproxy) check "$program" "$@" -c ;;
+    nft) check "$program" -c "$@" ;;
+    chronyd) check_quietly "$program" "$@" -p ;;
+    mariadbd|mysqld) check_mariadb "$@" ;;
+    smbd|nmbd|winbindd) option -s "$@"; ! may_write || check_quietly testparm -s -l $value ;;
+    redis-server|valkey-server) case ${1:-} in /*) check_redis "$@" ;; esac ;;
+    mosquitto) check_mosquitto "$@" ;;
+    postgres|postmaster) check_postgres "$@" ;;
+    php-fpm*) ! may_write || check "$program" "$@" -t ;;
+    lighttpd) check "$program" "$@" -t ;;
+    caddy) option --config "$@"; case $value in *Caddyfile) check_quietly "$program" adapt --config "$value" ;; esac ;;
+    dovecot) option -c "$@"; check_quietly doveconf -n ${value:+-c} $value ;;
+    esac
+}
+examine() {
+    [ $# -gt 0 ] && ! has isolated && ! has dynamic && locate "$1" "$search" && [ -x "$found" ] || return
+    program=$found; shift
+    # Without its real arguments, a checker would test another configuration.
+    ! has unresolved || return
+    has privileged || [ "$own_uid" != 0 ] || become "$user" || return
+    if [ "$own_uid" != 0 ]; then case $program in /usr/*|/sbin/*|/bin/*|/etc/*) ;; *) return ;; esac; fi
+    if is_binary "$program"; then by_binary "$@"; else by_script "$@"; fi
+}

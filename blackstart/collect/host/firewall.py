@@ -1,0 +1,202 @@
+"""Compares the live firewall with the rules that a boot loads.
+
+The comparison is by effect: both sets of rules judge the connections that the host serves now.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface, ip_network
+from itertools import islice, permutations
+from typing import Any
+
+from blackstart.collect.host.firewall_iptables import read_iptables
+from blackstart.collect.host.firewall_nft import read_nft
+from blackstart.collect.host.firewall_rules import (
+    ACCEPT,
+    DROP,
+    Address,
+    Packet,
+    Ruleset,
+    Verdict,
+    combined,
+    tables_for,
+    verdicts,
+)
+from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
+from blackstart.model.host_access import SavedFirewall
+from blackstart.model.observed import Observed
+
+EPHEMERAL = 32768
+"""Ports from here on are assigned at random, and differ after a boot."""
+WIREGUARD = 51820
+MOST_INTERFACES, MOST_SOURCES = 8, 8
+_NOT_SERVED = {("udp", 68), ("udp", 546)}
+"""Ports of DHCP clients."""
+_FORWARDERS = ("docker-proxy", "conmon")
+"""They hold a published port, whose packets are forwarded to a container instead."""
+_SHARED = (("ip", "filter"), ("ip6", "filter"))
+"""The tables of iptables, to which Docker, libvirt, Tailscale and others add rules at each boot."""
+_SOURCE = re.compile(r'(?: -s |"saddr"\}\}, "right": (?:\{"prefix": \{"addr": )?")([0-9a-f.:]+)')
+_ELSEWHERE = ip_address("203.0.113.1")
+"""Stands for a machine beyond the router. Nothing is ever sent."""
+_SH = ShellFile(__file__)
+
+Interface = IPv4Interface | IPv6Interface
+
+
+@dataclass
+class _Host:
+    """What the script says about the host's network, by the first word of each line."""
+
+    lines: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
+
+    def addresses(self) -> list[tuple[str, Interface]]:
+        """Return the addresses with their interfaces, those of the uplinks first."""
+        pairs = [(name, ip_interface(text)) for name, text in map(str.split, self.lines["address"])]
+        return sorted(pairs, key=lambda pair: pair[0] not in self.lines["uplink"])
+
+    def login(self) -> Packet | None:
+        """Return the first packet of our own ssh connection."""
+        for client, client_port, server, port in map(str.split, self.lines["connection"]):
+            for name, own in self.addresses():
+                if str(own.ip) == server and client != server:
+                    source = ip_address(client)
+                    via = next((it for it, at in self.addresses() if source in at.network), name)
+                    return Packet("input", "tcp", source, own.ip, int(client_port), int(port), via)
+        return None
+
+    def listeners(self, own: Interface, interface: str) -> Iterator[tuple[str, int, str]]:
+        """Yield protocol, port and program of each server at an address."""
+        wildcards = ("*", "0.0.0.0" if own.version == 4 else "::", str(own.ip))  # noqa: S104
+        for protocol, place, *program in map(str.split, self.lines["listen"]):
+            address, _, text = place.rpartition(":")
+            address, _, device = address.partition("%")
+            port, name = int(text), " ".join(program)
+            lasting = port < EPHEMERAL or port == WIREGUARD
+            served = lasting and (protocol, port) not in _NOT_SERVED and name not in _FORWARDERS
+            if served and address.strip("[]") in wildcards and device in ("", interface):
+                yield protocol, port, name
+
+
+def _neighbour(own: Interface) -> Address | None:
+    candidates = (ip_address(str(it)) for it in islice(own.network.hosts(), 3))
+    return next((it for it in candidates if it != own.ip), None)
+
+
+def _named_sources(rules: str) -> list[Address]:
+    """Return source addresses that the live rules single out."""
+    found = []
+    for text in dict.fromkeys(_SOURCE.findall(rules)):
+        with suppress(ValueError):
+            found.append(ip_network(text).network_address)
+    return [it for it in found if not (it.is_loopback or it.is_unspecified or it.is_multicast)]
+
+
+def _connections(host: _Host, live: str, *, shared: bool) -> Iterator[tuple[str, Packet]]:
+    """Yield a description and the first packet of each connection that is worth comparing.
+
+    In a ``shared`` table, other programs open their own interfaces, so only uplinks are compared.
+    """
+    login = host.login()
+    if login is not None:
+        yield f"this ssh login (tcp/{login.port} from {login.source})", login
+    uplinks, addresses = host.lines["uplink"], host.addresses()[:MOST_INTERFACES]
+    others = [*([login.source] if login else []), *_named_sources(live)[:MOST_SOURCES]]
+    for name, own in addresses:
+        if shared and name not in uplinks:
+            continue
+        place = f" on {name}" * (name not in uplinks and bool(uplinks))
+        foreign = [it for it in others if not any(it in at.network for _, at in addresses)]
+        sources = [_neighbour(own), *(it for it in others if it in own.network)]
+        sources += foreign if name in uplinks else []
+        for protocol, port, program in host.listeners(own, name):
+            for source in (it for it in sources if it and it.version == own.version):
+                packet = Packet("input", protocol, source, own.ip, EPHEMERAL, port, name)
+                if login is None or (protocol, port) != ("tcp", login.port):
+                    yield f"{protocol}/{port}{f' ({program})' * bool(program)}{place}", packet
+    if shared or "forwarding" not in host.lines:
+        return
+    for (inner, own), (outer, _) in permutations(addresses, 2):
+        client = _neighbour(own)
+        if client and own.version == 4 and outer in uplinks and inner not in uplinks:
+            packet = Packet("forward", "tcp", client, _ELSEWHERE, EPHEMERAL, 443, inner, outer)
+            yield f"forwarding from {inner} to {outer}", packet
+
+
+def _is_lost(first: Packet, live: Ruleset, saved: Ruleset, *, established: bool) -> bool:
+    """Whether the live rules certainly accept a connection, and the saved ones certainly do not.
+
+    An ``established`` connection is known to pass the tables that the file does not define.
+    """
+
+    def after(packet: Packet) -> frozenset[Verdict]:
+        return combined(verdicts(table, packet) for table in tables_for(saved, packet).values())
+
+    def now(packet: Packet) -> frozenset[Verdict]:
+        return combined(
+            verdicts(table, packet, saved.get(key) if key in _SHARED else None)
+            for key, table in tables_for(live, packet).items()
+            if key in saved or not established
+        )
+
+    reply = first.reply()
+    return DROP in (after(first), after(reply)) and now(first) == ACCEPT and now(reply) != DROP
+
+
+def _compare(heading: str, lines: Mapping[str, list[str]], host: _Host) -> SavedFirewall:
+    syntax, _, file = heading.partition(" ")
+    if lines["unchecked"] or not lines["saved"]:
+        return SavedFirewall(file=file, unchecked="".join(lines["unchecked"]))
+    if syntax == "nft":
+        live, saved = (read_nft("".join(lines[it])) for it in ("live", "saved"))
+    else:
+        version = int(syntax.removeprefix("iptables"))
+        live, saved = (read_iptables(lines[it], version) for it in ("live", "saved"))
+    shared, login = any(key in _SHARED for key in saved), host.login()
+    blocked = dict.fromkeys(
+        description
+        for description, packet in _connections(host, " ".join(lines["live"]), shared=shared)
+        if _is_lost(packet, live, saved, established=packet == login)
+    )
+    return SavedFirewall(file=file, blocked=tuple(blocked), scripts=tuple(lines["script"]))
+
+
+def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
+    """Parse the output of ``firewall.sh``. Raises ``ValueError`` or ``KeyError``."""
+    host = _Host()
+    files: list[tuple[str, dict[str, list[str]]]] = []
+    for line in lines:
+        kind, _, rest = line.partition(" ")
+        if kind == "firewall":
+            files.append((rest, defaultdict(list)))
+        elif kind in ("live", "saved", "script", "unchecked") and files:
+            files[-1][1][kind].append(rest)
+        elif kind in ("connection", "address", "uplink", "forwarding", "listen"):
+            host.lines[kind].append(rest)
+        else:
+            raise NotUnderstood(line[:80])
+    return tuple(_compare(heading, parts, host) for heading, parts in files)
+
+
+def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+    return {"firewalls": reader.fact("firewall", read_firewalls)}
+
+
+FIREWALL = Subject(
+    _facts,
+    (
+        shell(
+            "firewall",
+            20,
+            _SH("firewall", LOAD=shlex.quote(_SH("load"))),
+            source="nft list ruleset, iptables -S, and the files that a boot loads",
+        ),
+    ),
+)

@@ -1,0 +1,96 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2086 # lists are split into words on purpose
+
+#: load
+# Runs in an empty network namespace, which ends with it: loads a file of nftables, and prints the
+# rules as nft(8) has understood them. Rules may name interfaces, which then have to exist.
+nft -f "$1" 2>/dev/null || {
+    for path in /sys/class/net/*; do
+        case ${path##*/} in lo|veth*|tap*|fw*|cali*) continue ;; esac
+        ip tuntap add dev "${path##*/}" mode tap || ip link add name "${path##*/}" type veth
+    done 2>/dev/null
+    nft -f "$1" 2>/dev/null || exit
+}
+rules=$(nft -j list ruleset) || exit
+[ ${#rules} -lt 1000000 ] || rules="terse $(nft -j -t list ruleset)" || exit
+printf '%s\n' "$rules"
+
+#: firewall
+shown=$(systemctl show --no-pager -p Id,UnitFileState,ExecStart nftables.service ufw.service \
+    netfilter-persistent.service iptables.service ip6tables.service) || exit
+nl='
+'
+enabled='' nft_file=''
+IFS=$nl; set -f
+for line in $(printf '%s\n\n' "$shown" | tr '\n' '\t' | grep -oE '([^	]+	)+'); do
+    id=${line#*Id=}; id=${id%%.service*}
+    case $line in *"UnitFileState=enabled	"*) enabled="$enabled $id " ;; *) continue ;; esac
+    case $id/$line in nftables/*'nft -f /'*) nft_file=${line#*nft -f }; nft_file=${nft_file%% *} ;; esac
+done
+set +f; unset IFS
+found=no
+# Starts the part about one file; false without the privileges to read the live rules.
+begin_file() {
+    found=yes
+    echo "firewall $1 $2"
+    [ "$(id -u)" = 0 ] || { echo 'unchecked needs root'; return 1; }
+    grep -rlsIE "^[^#]*$3" /etc/wireguard /etc/openvpn /etc/systemd/system /etc/rc.local /etc/rc.d/rc.local \
+        /etc/network /etc/NetworkManager/dispatcher.d /etc/networkd-dispatcher /etc/crontab /etc/cron.d \
+        /var/spool/cron /usr/local/bin /usr/local/sbin /etc/knockd.conf /etc/ufw/after.init | tagged script
+}
+tagged() { while IFS= read -r line; do printf '%s %s\n' "$1" "$line"; done; }
+# Comments may be private, and decide nothing.
+rules() { grep -hsE '^(\*|:|-[APN] )' "$@" | sed -E 's/ -m comment --comment ("[^"]*"|[^ ]*)//g' - | tagged "$tag"; }
+live_rules() {
+    if [ "$1" = 4 ]; then live=$(iptables -w 2 -t filter -S); else live=$(ip6tables -w 2 -t filter -S); fi ||
+        { echo 'unchecked the live rules cannot be listed'; return 1; }
+    tag=live; printf '%s\n' "$live" | rules -; tag=saved
+}
+adds='ip6?tables .*-[AI] INPUT|ip6?tables-restore'
+if [ -f "$nft_file" ] && begin_file nft "$nft_file" 'nft +(-[a-z]+ +)*.?(add|insert|-f) '; then
+    live=$(nft -j list ruleset) && { [ ${#live} -lt 1000000 ] || live="terse $(nft -j -t list ruleset)"; } ||
+        live=''
+    if [ -z "$live" ]; then echo 'unchecked the live rules cannot be listed'
+    elif saved=$(unshare --net sh -c @LOAD@ sh "$nft_file"); then
+        printf 'live %s\nsaved %s\n' "$live" "$saved" | sed -E 's/"comment": "(\\.|[^"\\])*"/"comment": ""/g' -
+    elif nft -c -f "$nft_file" 2>/dev/null; then
+        echo 'unchecked it cannot be loaded into an empty network namespace'
+    fi
+fi
+for version in 4 6; do
+    six=${version#4}
+    case $enabled in
+    *' netfilter-persistent '*) set -- "/etc/iptables/rules.v$version" ;;
+    *" ip${six}tables "*) set -- "/etc/sysconfig/ip${six}tables" "/etc/iptables/ip${six}tables.rules" ;;
+    *) set -- ;;
+    esac
+    # With ufw, a boot combines two sets of rules in one table.
+    case $enabled in *' ufw '*) ! grep -qsi '^ENABLED=.\?yes' /etc/ufw/ufw.conf || set -- ufw "$@" ;; esac
+    if [ "${1:-}" = ufw ]; then
+        [ ! -s "${2:-}" ] && [ ! -s "${3:-}" ] || continue
+        [ -z "$six" ] || grep -qsi '^IPV6=.\?yes' /etc/default/ufw || continue
+        begin_file "iptables$version" "/etc/ufw/user$six.rules" "($adds)" && live_rules "$version" || continue
+        policy=DROP; ! grep -qs '^DEFAULT_INPUT_POLICY=.\?ACCEPT' /etc/default/ufw || policy=ACCEPT
+        echo "saved -P INPUT $policy"
+        echo "saved -A ufw$six-skip-to-policy-input -j $policy"
+        for chain in before user after; do echo "saved -A INPUT -j ufw$six-$chain-input"; done
+        rules "/etc/ufw/before$six.rules" "/etc/ufw/user$six.rules" "/etc/ufw/after$six.rules"
+        continue
+    fi
+    for file in "$@"; do
+        [ -s "$file" ] && begin_file "iptables$version" "$file" "($adds)" && live_rules "$version" &&
+            rules "$file"
+    done
+done
+[ $found = yes ] || exit 0
+[ -z "${SSH_CONNECTION:-}" ] || echo "connection $SSH_CONNECTION"
+addresses=$(ip -o addr show scope global) && sockets=$(ss -H -l -n -t -u -p) || exit
+printf '%s\n' "$addresses" | while read -r number name family address rest; do
+    [ -z "$address" ] || echo "address $name $address"
+done
+ip route show default | grep -oE ' dev [^ ]+' | cut -d ' ' -f 3 | tagged uplink
+! grep -qs 1 /proc/sys/net/ipv4/ip_forward || echo forwarding
+printf '%s\n' "$sockets" | while read -r protocol state received sent address peer users; do
+    users=${users#*\"}
+    [ -z "$address" ] || echo "listen $protocol $address ${users%%\"*}"
+done

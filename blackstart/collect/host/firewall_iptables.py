@@ -1,0 +1,128 @@
+"""Translates the filter table of ``iptables -S`` or iptables-save(8) into rules to evaluate."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
+from ipaddress import ip_network
+
+from blackstart.collect.host.firewall_rules import (
+    Action,
+    Chain,
+    Condition,
+    Packet,
+    Rule,
+    Ruleset,
+    Table,
+    any_of,
+    negated,
+)
+
+_HOOKS = ("INPUT", "OUTPUT", "FORWARD")
+_ACTIONS: Mapping[str, Action] = {
+    "ACCEPT": "accept",
+    "DROP": "drop",
+    "REJECT": "drop",
+    "RETURN": "return",
+}
+_WITHOUT_EFFECT = ("", "LOG", "NFLOG", "MARK", "CONNMARK", "TCPMSS", "AUDIT")
+_ALWAYS_TRUE = ("-m", "--limit", "--limit-burst", "--set", "--name", "--mask", "--rsource")
+"""Options that load a module, only record the packet, or hold for a single connection."""
+_LONG_OPTIONS = {
+    "--match": "-m",
+    "--protocol": "-p",
+    "--source": "-s",
+    "--destination": "-d",
+    "--in-interface": "-i",
+    "--out-interface": "-o",
+    "--jump": "-j",
+    "--goto": "-g",
+    "--state": "--ctstate",
+    **dict.fromkeys(("--dports", "--destination-port", "--destination-ports"), "--dport"),
+    **dict.fromkeys(("--sports", "--source-port", "--source-ports"), "--sport"),
+}
+
+
+def _is_port(port: int, text: str) -> bool | None:
+    low, colon, high = text.partition(":")
+    if not f"{low}{high}".isdigit():
+        return None
+    return int(low or 0) <= port <= int(high or 65535) if colon else port == int(low)
+
+
+def _is_interface(name: str, text: str) -> bool:
+    return name.startswith(text[:-1]) if text.endswith("+") else name == text
+
+
+def _holds(option: str, text: str, packet: Packet) -> bool | None:  # noqa: PLR0911 - one an option
+    items = text.split(",")
+    match option:
+        case "-p":
+            number = "6" if packet.protocol == "tcp" else "17"
+            return text.lower() in ("all", "0", number, packet.protocol)
+        case "-s" | "-d":
+            address = packet.source if option == "-s" else packet.destination
+            try:
+                return any(address in ip_network(it, strict=False) for it in items)
+            except ValueError:
+                return None
+        case "-i" | "-o":
+            return _is_interface(packet.incoming if option == "-i" else packet.outgoing, text)
+        case "--sport" | "--dport":
+            port = packet.source_port if option == "--sport" else packet.port
+            return any_of(_is_port(port, it) for it in items)
+        case "--ctstate":
+            return packet.state.upper() in items
+        case "--dst-type" if packet.hook == "input":
+            return "LOCAL" in items
+        case "--update" | "--rcheck" | "--rt-type":
+            return False  # the first packet from an address, without extension headers
+    return True if option in _ALWAYS_TRUE else None
+
+
+def _fails(option: str, text: str, packet: Packet) -> bool | None:
+    return negated(_holds(option, text, packet))
+
+
+def _options(words: Iterable[str]) -> Iterator[tuple[bool, str, str]]:
+    """Yield each option: whether ``!`` precedes it, its name, and its arguments."""
+    groups: list[tuple[bool, str, list[str]]] = []
+    inverted = False
+    for word in words:
+        if word.startswith("-"):
+            groups.append((inverted, _LONG_OPTIONS.get(word, word), []))
+        elif groups and word != "!":
+            groups[-1][2].append(word)
+        inverted = word == "!"
+    return ((inverted, option, " ".join(rest)) for inverted, option, rest in groups)
+
+
+def _rule(words: Iterable[str]) -> Rule | None:
+    conditions: list[Condition] = []
+    how = target = ""
+    for inverted, option, text in _options(words):
+        if option in ("-j", "-g"):
+            how, target = option, text
+        elif not (target and option.startswith(("--reject-", "--log-"))):
+            conditions.append(partial(_fails if inverted else _holds, option, text))
+    if target in _WITHOUT_EFFECT:
+        return None
+    action = _ACTIONS.get(target, "goto" if how == "-g" else "jump")
+    return Rule(tuple(conditions), action, target)
+
+
+def read_iptables(lines: Iterable[str], version: int) -> Ruleset:
+    """Parse the rules for one IP version. Raises ``ValueError``."""
+    table: Table = {name: Chain(hook=name.lower()) for name in _HOOKS}
+    current = "*filter"
+    for line in lines:
+        current = line.strip() if line.startswith("*") else current
+        if current != "*filter" or line.startswith("*"):
+            continue
+        verb, name, *words = (f"-P {line[1:]}" if line.startswith(":") else line).split()
+        chain = table.setdefault(name, Chain())
+        if verb == "-P":
+            chain.policy = "drop" if words[:1] == ["DROP"] else "accept"
+        elif verb == "-A" and (rule := _rule(words)) is not None:
+            chain.rules.append(rule)
+    return {("ip" if version == 4 else "ip6", "filter"): table}

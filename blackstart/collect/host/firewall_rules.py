@@ -1,0 +1,145 @@
+"""Evaluates firewall rules for one packet, independently of their syntax.
+
+A condition that is not understood may be true or false, so the result is the set of possible
+verdicts. Callers draw conclusions only from a set with one member.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address, IPv6Address
+from typing import Literal
+
+Address = IPv4Address | IPv6Address
+Verdict = Literal["accept", "drop"]
+Action = Literal["accept", "drop", "return", "jump", "goto", "unknown"]
+ACCEPT: frozenset[Verdict] = frozenset({"accept"})
+DROP: frozenset[Verdict] = frozenset({"drop"})
+DEEPEST = 16
+"""The kernel's limit for nested jumps."""
+
+
+@dataclass(frozen=True, slots=True)
+class Packet:
+    """A TCP or UDP packet at one hook (``input``, ``output`` or ``forward``)."""
+
+    hook: str
+    protocol: str
+    source: Address
+    destination: Address
+    source_port: int
+    port: int
+    incoming: str = ""
+    outgoing: str = ""
+    state: str = "new"
+
+    def reply(self) -> Packet:
+        """Return the packet that answers this one."""
+        return Packet(
+            "output" if self.hook == "input" else self.hook,
+            self.protocol,
+            self.destination,
+            self.source,
+            self.port,
+            self.source_port,
+            incoming=self.outgoing,
+            outgoing=self.incoming,
+            state="established",
+        )
+
+
+Condition = Callable[[Packet], bool | None]
+"""Returns ``None`` where it cannot tell."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """An action for the packets that meet all conditions. ``target`` is the chain of a jump."""
+
+    conditions: tuple[Condition, ...]
+    action: Action
+    target: str = ""
+
+
+@dataclass(slots=True)
+class Chain:
+    """Rules in order. A base chain has a ``hook`` and a ``policy``."""
+
+    rules: list[Rule] = field(default_factory=list)
+    hook: str = ""
+    policy: Verdict = "accept"
+
+
+Table = dict[str, Chain]
+Ruleset = Mapping[tuple[str, str], Table]
+"""Tables by family (``ip``, ``ip6``, ``inet``) and name."""
+
+
+def all_of(results: Iterable[bool | None]) -> bool | None:
+    """Combine results that may be unknown with "and"."""
+    seen = set(results)
+    return False if False in seen else None if None in seen else True
+
+
+def any_of(results: Iterable[bool | None]) -> bool | None:
+    """Combine results that may be unknown with "or"."""
+    seen = set(results)
+    return True if True in seen else None if None in seen else False
+
+
+def negated(result: bool | None) -> bool | None:
+    """Negate a result that may be unknown."""
+    return None if result is None else not result
+
+
+def _run(table: Table, name: str, packet: Packet, trusted: Table | None, depth: int) -> set[str]:
+    """Return the ways in which a chain can end: ``accept``, ``drop`` or ``return``."""
+    if name not in table or depth > DEEPEST:
+        return {"accept", "drop", "return"}
+    outcomes: set[str] = set()
+    for rule in table[name].rules:
+        applies = all_of(condition(packet) for condition in rule.conditions)
+        if applies is False:
+            continue
+        if rule.action in ("jump", "goto", "unknown"):
+            result = _run(table, rule.target, packet, trusted, depth + 1)
+        else:
+            result = {rule.action}
+        if "accept" in result and trusted is not None and name not in trusted:
+            result = {*result, "drop"}
+        continues = rule.action in ("jump", "unknown") and "return" in result
+        outcomes |= result - {"return"} if continues else result
+        if applies and not continues:
+            return outcomes
+    return outcomes | {"return"}
+
+
+def verdicts(table: Table, packet: Packet, trusted: Table | None = None) -> frozenset[Verdict]:
+    """Return the possible verdicts of a table. The packet has to pass each of its base chains.
+
+    With ``trusted``, an accept in a chain that is not among those is uncertain.
+    """
+    hooks = {packet.hook}
+    hooks |= {"prerouting"} if packet.incoming else set()
+    hooks |= {"postrouting"} if packet.outgoing else set()
+    return combined(
+        frozenset(
+            chain.policy if it == "return" else "accept" if it == "accept" else "drop"
+            for it in _run(table, name, packet, trusted, 0)
+        )
+        for name, chain in table.items()
+        if chain.hook in hooks
+    )
+
+
+def combined(results: Iterable[frozenset[Verdict]]) -> frozenset[Verdict]:
+    """Return the possible verdicts for a packet that has to pass all of several filters."""
+    seen = set(results)
+    return DROP if DROP in seen else ACCEPT.union(*seen)
+
+
+def tables_for(ruleset: Ruleset, packet: Packet) -> Ruleset:
+    """Return the tables that see packets of this IP version."""
+    families = ("inet", "ip" if packet.source.version == 4 else "ip6")
+    return {key: table for key, table in ruleset.items() if key[0] in families}

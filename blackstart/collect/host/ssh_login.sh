@@ -1,0 +1,95 @@
+# shellcheck shell=sh
+# shellcheck disable=SC2086 # lists are split into words on purpose
+# shellcheck disable=SC2154 # unit_settings.sh sets the variables
+
+#: server
+# Finds the sshd that serves this login. When blackstart runs on the host itself, the login above
+# it is a person's, who may use a password.
+[ -n "${SSH_CONNECTION:-}" ] || exit 0
+server='' process=$$
+while [ "$process" -gt 1 ]; do
+    [ -r "/proc/$process/status" ] || { echo unprivileged; exit 0; }
+    while read -r key value; do
+        case $key in Name:) name=$value ;; PPid:) parent=$value; break ;; esac
+    done <"/proc/$process/status"
+    case $name in
+    sshd*) server=$process ;;
+    python*|pytest|blackstart) [ -n "$server" ] || exit 0 ;;
+    esac
+    process=$parent
+done
+[ -n "$server" ] || exit 0
+
+#: login
+effective() {
+    config=$("$program" "$@" -T -C "user=$login,host=$client_name,addr=$client,laddr=$address,lport=$port" 2>&1)
+}
+# With StrictModes, only the user and root may be able to change the file or a directory above it,
+# up to the home directory (sshd(8), "FILES"). Debian also allows the user's own group.
+unsafe() {
+    place=$(readlink -f "$1")
+    while [ -n "$place" ]; do
+        case $(stat -c '%A %u %G' "$place") in
+        ????????w*) return 0 ;;
+        *" 0 $login"|*" $number $login"|?????-*' 0 '*|?????-*" $number "*) ;;
+        *) return 0 ;;
+        esac
+        [ ! "$place" -ef "$login_home" ] || break
+        place=${place%/*}
+    done
+    return 1
+}
+key_file() {
+    rest=$1 file=''
+    while :; do
+        file=$file${rest%%%*}
+        case $rest in *%?*) rest=${rest#*%} ;; *) break ;; esac
+        case $rest in h*) file=$file$login_home ;; u*) file=$file$login ;; U*) file=$file$number ;; *) file=$file% ;; esac
+        rest=${rest#?}
+    done
+    case $file in /*) ;; *) file=$login_home/${file#'~/'} ;; esac
+    case $file in *[*?]*) echo "keys usable $file"; return ;; esac
+    if [ ! -s "$file" ]; then echo "keys missing $file"
+    elif ! may -r "$file"; then echo "keys unreadable $file"
+    elif unsafe "$file"; then echo "keys unsafe $file"
+    else echo "keys usable $file"; fi
+}
+examine() {
+    [ "$pid" = "$server" ] && [ "${1##*/}" = sshd ] && ! has unresolved || return
+    [ "$own_uid" = 0 ] || { echo unprivileged; return; }
+    program=$1; shift
+    login=${SUDO_USER:-root}
+    client=${SSH_CONNECTION%% *} port=${SSH_CONNECTION##* } address=${SSH_CONNECTION% *}
+    address=${address##* } client_name=$client
+    effective "$@" || { echo invalid; return; }
+    case $config in *'usedns yes'*)
+        for line in $(getent hosts "$client" | tr -s ' ' | cut -d ' ' -f 2); do client_name=$line; done
+        effective "$@" ;;
+    esac
+    echo "login $login $client $client_name $address $port"
+    for line in $(id -G "$login" | tr ' ' '\n'); do
+        line=$(getent group "$line") && echo "group ${line%%:*}"
+    done
+    case $(getent shadow "$login") in "$login:!"*) echo locked ;; esac
+    # A socket unit decides where sshd listens, unless Ubuntu's generator derives it from sshd_config.
+    if systemctl is-active --quiet ssh.socket sshd.socket; then
+        [ -e /usr/lib/systemd/system-generators/sshd-socket-generator ] &&
+            [ ! -e /etc/systemd/system/ssh.socket ] && [ ! -e /etc/systemd/system/ssh.socket.d ] &&
+            [ ! -e /etc/systemd/system-generators/sshd-socket-generator ] || echo socket
+    fi
+    group='' supplementary=''; become "$login"
+    number=${uid:-0} login_home=$(getent passwd "$login" | cut -d : -f 6)
+    for line in $config; do
+        case $line in
+        'forcecommand internal-sftp'*) echo 'config forcecommand internal-sftp' ;;
+        'authorizedkeysfile '*) IFS=' '; for word in ${line#* }; do IFS=$nl; key_file "$word"; done ;;
+        'authorizedkeyscommand none'|'trustedusercakeys none') ;;
+        'authorizedkeyscommand '*|'trustedusercakeys '*) echo "keys usable ${line%% *}" ;;
+        *) case ${line%% *} in
+            listenaddress|permitrootlogin|allowusers|denyusers|allowgroups|denygroups|usepam|strictmodes|\
+            pubkeyauthentication|authenticationmethods|chrootdirectory|maxsessions|refuseconnection)
+                printf 'config %s\n' "$line" ;;
+            esac ;;
+        esac
+    done
+}

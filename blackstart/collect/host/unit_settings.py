@@ -1,0 +1,19 @@
+"""Shell text that evaluates the unit files of active services as they are on disk."""
+
+from __future__ import annotations
+
+from blackstart.drivers.sections import ShellFile
+from blackstart.pace import paced_seconds
+
+PROGRAM_S = paced_seconds(12)
+"""Timeout of one checker or probe."""
+
+_SH = ShellFile(__file__)
+
+
+def for_each_service(definitions: str) -> str:
+    """Return a script that calls the function ``examine`` of ``definitions`` for each service.
+
+    ``unit_settings.sh`` describes the variables and helpers that the function can use.
+    """
+    return f"{_SH('records')}{_SH('each_service', SECONDS=PROGRAM_S)}{definitions}each_service\n"

@@ -1,0 +1,138 @@
+"""Could systemd start the active services again, from their unit files as they are on disk?
+
+Reads unit files and drop-ins, ``getent``, ``ldd``, the services' scripts and configuration files,
+and ``systemd-analyze verify``. Command lines and environment variables stay on the host.
+"""
+
+from __future__ import annotations
+
+from shlex import quote
+
+import pytest
+
+from blackstart.checking import HostBoots, HostView
+from blackstart.errors import Unproven
+from blackstart.model.cause import only_root
+from blackstart.model.host_services import NEEDS_ROOT, RejectedUnit, UnmetNeed
+from blackstart.model.host_units import Unit
+
+pytestmark = pytest.mark.check
+
+PROBLEMS = {
+    "user": "its user {name} does not exist",
+    "group": "its group {name} does not exist",
+    "account": "it runs as user id {name}, whose account was removed",
+    "program": "{name} ({detail}) is missing or not executable",
+    "interpreter": "the interpreter {name!r} of {detail} is missing",
+    "library": "{detail} needs the library {name}, which is missing",
+    "module": "{detail} needs the Python module {name}, which is missing",
+    "file": "{name} ({detail}) is missing",
+    "directory": "{name} ({detail}) is missing",
+    "access": "its user {detail} has no access to {name}",
+    "syntax": "{name} has a syntax error at {detail}",
+}
+FIXES = {
+    "user": "create the user {name} again with the id that owns its files, or correct User=",
+    "group": "create the group {name} again with the id that owns its files, or correct the unit",
+    "account": "create the account with user id {name} again",
+    "program": "restore {name} and make it executable, or correct the path",
+    "interpreter": "install the interpreter, or correct the first line of {detail}",
+    "library": "install {name}, or rebuild {detail}",
+    "module": "install {name} into the service's Python environment",
+    "file": "restore {name}, or correct the unit",
+    "directory": "create {name}, or correct the unit",
+    "access": "give {detail} access to {name} and to the directories above it",
+    "syntax": "correct {name}",
+}
+
+
+def _is_finished_job(unit: Unit) -> bool:
+    """Whether a unit has done its work, and no boot starts it again."""
+    return unit.sub == "exited" and (not unit.wanted_by or unit.enabled == "masked")
+
+
+def _problem(need: UnmetNeed) -> str:
+    if need.kind == "interpreter" and not need.name:
+        return f"{need.detail} does not begin with #!"
+    return PROBLEMS[need.kind].format(name=need.name, detail=need.detail)
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
+    """The users, groups, programs, libraries, directories and files that active services need
+    exist, and each service's user can access them.
+
+    Notes: Unit files and drop-ins are read from disk, whether systemd has reloaded them or not.
+    Covers interpreters, the program that a wrapper script executes, shared libraries, and the
+    leading imports of Python scripts. Scripts and JSON, TOML or YAML files that changed after the
+    service started must parse; this uses the host's Python. No code of a service is run. Of a unit
+    with a root directory or bind mounts, only the user and groups are checked.
+    """
+    boot = HostView(host_boots, host)
+    # conditions_of_units_hold reports these.
+    reported = {(it.unit, it.text.partition("=")[2]) for it in boot.facts.conditions.value or ()}
+    running = {unit.name for unit in boot.facts.units.value or () if unit.sub == "running"}
+    needs = [
+        it
+        for it in boot.unmet_needs
+        if not (it.unit in running and (it.unit, it.name) in reported)
+        and not any(unit.name == it.unit and _is_finished_job(unit) for unit in boot.units)
+    ]
+    unmet = [it for it in needs if it.kind != "unchecked"]
+    boot.expect(
+        not unmet,
+        "; ".join(f"{it.unit} would not start: {_problem(it)}" for it in unmet),
+        fix="; ".join(
+            dict.fromkeys(FIXES[it.kind].format(name=it.name, detail=it.detail) for it in unmet)
+        ),
+    )
+    if needs:
+        raise Unproven(
+            "; ".join(f"{it.name} was not checked: {it.detail}" for it in needs),
+            because=only_root(host) if all(it.detail == NEEDS_ROOT for it in needs) else None,
+        )
+
+
+def _rejection(item: RejectedUnit) -> str:
+    state = {
+        "masked": "is masked",
+        "missing": "does not exist",
+        "invalid": f"has an invalid unit file{': ' * bool(item.detail)}{item.detail}",
+        "cycle": "is in an ordering cycle",
+    }[item.reason]
+    if item.culprit == item.unit:
+        return f"{item.unit} {state}"
+    return f"{item.unit} requires {item.culprit}, which {state}"
+
+
+def _remedy(item: RejectedUnit) -> str:
+    if item.reason == "masked":
+        return f"systemctl unmask {quote(item.culprit)}"
+    if item.reason == "missing":
+        return f"restore {item.culprit}, or remove the dependency from {item.unit}"
+    return f"correct what this reports: systemd-analyze verify {quote(item.unit)}"
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_systemd_accepts_the_unit_files(host: str, host_boots: HostBoots) -> None:
+    """systemd can start every active service, socket and timer from the unit files on disk: none is
+    masked, invalid or in an ordering cycle, or requires a unit that is masked, invalid or missing.
+
+    Notes: Uses ``systemd-analyze verify``, and ignores what systemd only warns about.
+    """
+    boot = HostView(host_boots, host)
+    rejected = boot.rejected_units
+    units = {unit.name: unit for unit in boot.units if unit.active == "active"}
+    wrong = [
+        item
+        for item in rejected
+        if item.unit in units
+        # what_runs_is_enabled reports a unit whose own file is gone.
+        and (item.reason, item.culprit) != ("missing", item.unit)
+        and not _is_finished_job(units[item.unit])
+    ]
+    boot.expect(
+        not wrong,
+        f"would not start at boot: {'; '.join(map(_rejection, wrong))}",
+        fix="; ".join(dict.fromkeys(map(_remedy, wrong))),
+    )

@@ -1,0 +1,241 @@
+"""The general rules for services, with their real scripts on a real systemd.
+
+All services start healthy. Each then drifts in one way, and the host is read once.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import time
+
+import pytest
+
+from blackstart.collect.host.boot import SECTIONS, understand
+from blackstart.collect.host.services import STARTUP_S
+from blackstart.drivers.sections import run
+from tests.unit.host_boots import answers
+
+from .machine import machine
+
+UNITS = "/etc/systemd/system"
+NAMES = ("refused", "unit_needs", "unit_loading", "changed_services")
+SLEEP = "ExecStart=/bin/sleep infinity"
+PYTHON = "/usr/bin/python3"
+FILES = """
+cd /var; mkdir -p app/lib app/data app/closed app/gone log/web
+for name in mode crlf wrapped unparsable renewed; do
+    printf '#!/bin/sh\\nexec sleep infinity\\n' >app/$name; chmod 755 app/$name
+done
+for name in imports:helper optional:os syntax:os settings:os comments:os; do
+    printf 'import time, %s\\nCONFIG = "/var/app/%s-config.json"\\ntime.sleep(1e6)\\n' \\
+        "${name#*:}" "${name%:*}" >"app/${name%:*}.py"
+done
+touch app/lib/helper.py app/env app/optional.env app/a.env app/gone/app.yaml
+echo '{}' | tee app/settings-config.json >app/comments-config.json
+cp /bin/sleep app/linked
+# Stand-ins for daemons: binaries whose "configuration" is a script that obeys the test option.
+for name in dnsmasq nginx; do cp /bin/dash app/$name; done
+echo '[ "$1" = --test ] || exec sleep infinity' >app/dns.conf
+echo '[ "$1" = -t ] || exec sleep infinity' >app/web.conf
+printf '#!/bin/sh\\n[ $# -eq 0 ] || touch /var/app/started\\nexec sleep infinity\\n' >app/haproxy
+chmod 755 app/haproxy
+"""
+
+
+def drop_in(name, *lines):
+    text = "\\n".join(lines)
+    return f"mkdir -p {UNITS}/{name}.service.d; printf '{text}\\n' >{UNITS}/{name}.service.d/9.conf"
+
+
+def python(name):
+    return (f"ExecStart={PYTHON} -B /var/app/{name}.py", "Environment=PYTHONPATH=/var/app/lib")
+
+
+# Name: the lines of [Service], the drift, and what is reported.
+NEEDS = {
+    "user": ((SLEEP,), drop_in("user", "[Service]", "User=left"), ("user", "left")),
+    "group": (
+        (SLEEP,),
+        drop_in("group", "[Service]", "SupplementaryGroups=root left"),
+        ("group", "left"),
+    ),
+    "dynamic": ((SLEEP,), drop_in("dynamic", "[Service]", "User=left", "DynamicUser=yes"), None),
+    "env": ((SLEEP, "EnvironmentFile=/var/app/env"), "rm env", ("file", "/var/app/env")),
+    "optional": ((SLEEP, "EnvironmentFile=-/var/app/optional.env"), "rm optional.env", None),
+    "each@a": (
+        (SLEEP, "EnvironmentFile=/var/app/%i.env"),
+        "rm a.env",
+        ("file", "/var/app/a.env"),
+    ),
+    "reset": (
+        (SLEEP, "EnvironmentFile=/var/app/env"),
+        drop_in("reset", "[Service]", "EnvironmentFile="),
+        None,
+    ),
+    "sandbox": (
+        (SLEEP,),
+        drop_in("sandbox", "[Service]", "ReadWritePaths=-/var/a \\\\", " /var/b"),
+        ("directory", "/var/b"),
+    ),
+    "state": (
+        (SLEEP,),
+        drop_in("state", "[Service]", "StateDirectory=new", "WorkingDirectory=/var/lib/new"),
+        None,
+    ),
+    "closed": (
+        (SLEEP, "User=nobody", "WorkingDirectory=/var/app/closed"),
+        "chmod 700 closed",
+        ("access", "/var/app/closed"),
+    ),
+    "mode": (("ExecStart=/var/app/mode",), "chmod -x mode", ("program", "/var/app/mode")),
+    "crlf": (("ExecStart=/var/app/crlf",), "sed -i 's/$/\\r/' crlf", ("interpreter", "/bin/sh?")),
+    "wrapped": (
+        ("ExecStart=/var/app/wrapped",),
+        "sed -i s/sleep/slep/ wrapped",
+        ("program", "slep"),
+    ),
+    "unparsable": (
+        ("ExecStart=/var/app/unparsable",),
+        "sed -i '1a if true' unparsable",
+        ("syntax", "/var/app/unparsable"),
+    ),
+    "renewed": (("ExecStart=/var/app/renewed",), "sed -i '1a umask 022' renewed", None),
+    "linked": (
+        ("ExecStart=/var/app/linked infinity",),
+        "sed -i s/libc.so.6/libq.so.6/g linked",
+        ("library", "libq.so.6"),
+    ),
+    "config": (
+        ("ExecStart=/bin/sh -c 'exec sleep infinity' --config=/var/app/gone/app.yaml",),
+        "rm gone/app.yaml",
+        ("file", "/var/app/gone/app.yaml"),
+    ),
+    "imports": (python("imports"), "rm lib/helper.py", ("module", "helper")),
+    "tolerant": (
+        python("optional"),
+        "sed -i '1a try: import extra\\nexcept ImportError: pass' optional.py",
+        None,
+    ),
+    "syntax": (python("syntax"), "echo 'def (' >>syntax.py", ("syntax", "/var/app/syntax.py")),
+    "settings": (
+        python("settings"),
+        "echo '{\"a\": secret}' >settings-config.json",
+        ("syntax", "/var/app/settings-config.json"),
+    ),
+    "comments": (python("comments"), "echo '{\"a\": [1,], /* b */}' >comments-config.json", None),
+}
+LOADING = {
+    "second": ((SLEEP,), drop_in("second", "[Service]", SLEEP), ("invalid", "second.service")),
+    "replaced": ((SLEEP,), drop_in("replaced", "[Service]", "ExecStart=", SLEEP), None),
+    "unknown": ((SLEEP,), drop_in("unknown", "[Service]", "Restrat=always"), None),
+    "masked": ((SLEEP,), f"ln -sf /dev/null {UNITS}/masked.service", ("masked", "masked.service")),
+    "dependent": (
+        (SLEEP,),
+        drop_in("dependent", "[Unit]", "Requires=masked.service"),
+        ("masked", "masked.service"),
+    ),
+    "wanting": ((SLEEP,), drop_in("wanting", "[Unit]", "Wants=masked.service"), None),
+    "orphan": (
+        (SLEEP,),
+        drop_in("orphan", "[Unit]", "Requires=gone.service"),
+        ("missing", "gone.service"),
+    ),
+}
+CHECKED = {
+    "dns": (
+        ("ExecStart=/var/app/dnsmasq $CONFIG", "Environment=CONFIG=/var/app/dns.conf"),
+        "echo 'echo warning: old option; echo bad option at line 3; exit 1' >dns.conf",
+        "bad option at line 3",
+    ),
+    "web": (
+        ("ExecStart=/var/app/nginx /var/app/web.conf",),
+        "echo 'touch /var/app/written /run/written; echo x >/var/log/web/log' >web.conf",
+        None,
+    ),
+    "script": (("ExecStart=/var/app/haproxy",), ":", None),
+}
+EVERY = NEEDS | LOADING | CHECKED | {"untouched": ((SLEEP,), ":", None)}
+
+
+def do(host, line):
+    result = host.run("any", f"set -e; {line}", timeout_s=120)
+    assert result.exit_code == 0, (line, result.stderr)
+
+
+def read(host):
+    sections = [it for it in SECTIONS if it.name in NAMES]
+    said = run(host, "any", sections, timeout_s=240)
+    assert "secret" not in str(said)
+    return understand("a1", {**answers(), **said})
+
+
+@pytest.fixture(scope="module")
+def host(tmp_path_factory):
+    if not os.access(PYTHON, os.X_OK) or shutil.which("systemd-analyze") is None:
+        pytest.skip("needs Debian's Python and systemd-analyze: apt install python3 systemd")
+    with machine(tmp_path_factory.mktemp("rules") / "disk") as booted:
+        do(booted, FILES)
+        for name, (lines, _, _) in EVERY.items():
+            file = booted.disk / "units" / f"{name.replace('@a', '@')}.service"
+            file.write_text("\n".join(["[Service]", "Type=exec", *lines, ""]))
+        do(booted, f"systemctl daemon-reload; systemctl start {' '.join(EVERY)}")
+        yield booted
+
+
+@pytest.fixture(scope="module")
+def readings(host):
+    """Return the facts before and after all drifts."""
+    before = read(host)
+    time.sleep(STARTUP_S)
+    do(host, "; ".join(["cd /var/app", *(drift for _, drift, _ in EVERY.values())]))
+    return before, read(host)
+
+
+def test_a_healthy_host_has_nothing_to_report(readings):
+    facts = readings[0]
+    assert (facts.refused.value, facts.unchecked.value) == ({}, {})
+    assert (facts.unmet_needs.value, facts.rejected_units.value) == ((), ())
+    assert facts.changed_services.value == ()
+
+
+def expected(cases):
+    return {f"{name}.service": result for name, (_, _, result) in cases.items() if result}
+
+
+def test_unmet_needs(readings):
+    found = sorted((it.unit, (it.kind, it.name)) for it in readings[1].unmet_needs.value)
+    assert len(found) == len(dict(found))
+    assert dict(found) == expected(NEEDS)
+
+
+def test_units_that_systemd_rejects(readings):
+    found = {it.unit: (it.reason, it.culprit) for it in readings[1].rejected_units.value}
+    assert found == expected(LOADING)
+
+
+def test_checkers_get_the_arguments_of_their_unit(readings):
+    assert (readings[1].refused.value, readings[1].unchecked.value) == (expected(CHECKED), {})
+
+
+def test_checkers_write_nothing_and_start_no_daemon(host, readings):
+    written = "/var/app/written /run/written /var/log/web/log /var/app/started"
+    assert host.run("any", f"ls -d {written}", timeout_s=30).stdout == ""
+
+
+def test_services_that_changed_after_they_started(readings):
+    found = {it.unit: it.files for it in readings[1].changed_services.value}
+    assert found["renewed.service"] == ("/var/app/renewed",)
+    assert found["dns.service"] == ("/var/app/dns.conf",)
+    assert found["comments.service"] == ("/var/app/comments-config.json",)
+    assert found["replaced.service"] == (f"{UNITS}/replaced.service.d/9.conf",)
+    assert "untouched.service" not in found
+
+
+def test_a_restart_takes_a_service_off_that_list(host, readings):
+    do(host, "systemctl restart renewed")
+    (section,) = (it for it in SECTIONS if it.name == "changed_services")
+    facts = understand("a1", {**answers(), **run(host, "any", [section], timeout_s=60)})
+    units = {it.unit for it in facts.changed_services.value}
+    assert "dns.service" in units
+    assert "renewed.service" not in units
