@@ -31,7 +31,7 @@ from blackstart.model.families import canonical
 from blackstart.model.guest_volumes import Opened
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
-from blackstart.model.mounting import holding, is_remote, is_required
+from blackstart.model.mounting import holding, is_network, is_remote, is_required
 from blackstart.model.proxmox_facts import GuestRow, ProxmoxFacts, StoreDefinition
 from blackstart.model.redundancy import critical_guests
 from blackstart.model.whereabouts import address, inside
@@ -39,7 +39,6 @@ from blackstart.model.whereabouts import address, inside
 pytestmark = pytest.mark.check
 
 NEARLY_FULL = 0.9
-NETWORKED = ("nfs", "nfs4", "cifs", "smb3", "ceph", "fuse.sshfs", "glusterfs")
 _ADDRESS = re.compile(r"^([0-9.]+|[0-9a-fA-F:]*:[0-9a-fA-F:]+)$")
 
 
@@ -224,7 +223,7 @@ def test_no_store_comes_from_a_guest(
         for store in directories:
             mount = holding(mounts, store.path or "/")
             server = canonical(server_of(mount.source, mount.fstype) or "") if mount else ""
-            if mount is not None and mount.fstype in NETWORKED and server in serving:
+            if server in serving:
                 behind[store.name] = serving[server]
     expect(
         not behind,
@@ -315,7 +314,9 @@ def test_critical_guest_is_not_on_the_network(
             if host is None:
                 raise Unproven(f"{row.node} was not read")
             mount = holding(value_of(host.mounts), store.path)
-            if mount is not None and mount.fstype in NETWORKED:
+            if mount is not None and (
+                is_network(mount.fstype) or server_of(mount.source, mount.fstype)
+            ):
                 remote[store.name] = f"{store.name} ({mount.source})"
     expect(
         not remote,

@@ -196,7 +196,7 @@ class NextBoot:
         """Mounts without a line in fstab or a unit are for ``what_is_mounted_comes_back``."""
         target, units = mount.target, known(self.boot.units)
         line = next((it for it in known(self.boot.fstab) if it.path == target), None)
-        if (line is not None and mounting.is_required(line) and "bg" not in line.options) or any(
+        if (line is not None and mounting.is_required(line)) or any(
             it.fstype == "autofs" and PurePosixPath(target).is_relative_to(it.target)
             for it in known(self.boot.mounted)
         ):

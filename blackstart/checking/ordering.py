@@ -62,7 +62,7 @@ def _unit_of(path: str) -> str:
 
 def _orders(name: str, line: FstabLine) -> Iterator[tuple[str, str]]:
     """``(later, earlier)`` by a line of fstab, which systemd may not have read yet."""
-    if not {"nofail", "bg"} & {*line.options}:
+    if not mounting.is_optional(line):
         yield "remote-fs.target" if mounting.is_remote(line) else "local-fs.target", name
     for key, _, value in (option.partition("=") for option in line.options):
         other = _unit_of(value) if value.startswith("/") else value

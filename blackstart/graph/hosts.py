@@ -7,14 +7,8 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 
 from blackstart.graph.growing import NOT_READ, Growing, part_id
-from blackstart.graph.spec import (
-    is_address,
-    is_mounted_at_boot,
-    is_waited_for,
-    lies_on,
-    server_of,
-    written,
-)
+from blackstart.graph.spec import is_mounted_at_boot, lies_on, written
+from blackstart.model import mounting
 from blackstart.model.boot_graph import Link, LinkKind, Part, PartKind
 from blackstart.model.closed import is_seen_by_clients
 from blackstart.model.guest_ids import cluster_members
@@ -42,7 +36,7 @@ def need_server(grow: Growing, host: str, asker: str, server: str, *evidence: st
     """``asker``, on ``host``, needs the machine behind ``server``, and the name if it is one."""
     part, known = behind(grow, server)
     grow.needs(asker, part, f"asks {server}", *evidence, *([known] if known else []))
-    if not is_address(server) and _in_table(grow, host, server) is None:
+    if not mounting.is_address(server) and _in_table(grow, host, server) is None:
         name = _name(grow, host, full_name(grow.given.inventory, server))
         grow.needs(asker, name, f"names its server {server}", *evidence)
 
@@ -59,7 +53,7 @@ def behind(grow: Growing, server: str) -> tuple[str, str | None]:
     A name is looked up in the inventory, then in the resolvers' answers. An undeclared machine
     becomes an ``outside`` part.
     """
-    if is_address(server):
+    if mounting.is_address(server):
         return grow.at_address(server)
     inventory, facts = grow.given.inventory, grow.given.facts
     fqdn = full_name(inventory, server)
@@ -206,10 +200,10 @@ def fstab_of(grow: Growing, host: str) -> tuple[FstabLine, ...]:
 
 
 def _mounts(grow: Growing, host: str) -> None:
-    """All network mounts; local ones only where a store or another mount is on them."""
+    """Add network mounts and bind mounts of them; local ones only where something is on them."""
     entries = {line.path: line for line in fstab_of(grow, host)}
     for line in entries.values():
-        if server_of(line.spec, line.fstype) is not None:
+        if mounting.is_from_network(mounting.origin(line, entries.values())):
             _mount(grow, host, line, entries)
 
 
@@ -220,13 +214,13 @@ def _mount(grow: Growing, host: str, line: FstabLine, entries: dict[str, FstabLi
     said = written(host, line)
     grow.part(Part(id=mount, kind=PartKind.MOUNT, label=line.path, host=host, evidence=(said,)))
     grow.needs(mount, subject("node", host), f"is mounted by {host}", said)
-    server = server_of(line.spec, line.fstype)
-    if server is not None:
+    for server in mounting.servers(line)[:1] if mounting.is_from_network(line) else ():
         need_server(grow, host, mount, server, said)
-    source = line.spec if "bind" in line.options else line.path
+    # It needs the mount that holds its mount point, and the one that holds a bound directory.
     others = [path for path in entries if path != line.path]
-    top = lies_on(source, others)
-    if top is not None:
+    is_file = line.spec.startswith("/") and not line.spec.startswith(("//", "/dev/"))
+    tops = (lies_on(path, others) for path in (*[line.spec] * is_file, line.path))
+    for top in dict.fromkeys(filter(None, tops)):
         under = _mount(grow, host, entries[top], entries)
         grow.needs(mount, under, f"lies on {top}", said)
     _waited_for(grow, host, mount, line, said)
@@ -237,7 +231,7 @@ def _waited_for(grow: Growing, host: str, mount: str, line: FstabLine, said: str
     boot = part_id(PartKind.BOOT, host)
     if not grow.has(boot):
         return
-    if is_waited_for(line):
+    if mounting.is_required(line):
         grow.needs(boot, mount, f"waits for {line.path}, which is not nofail", said)
     else:
         wants, why = LinkKind.WANTS, f"goes on without {line.path}"

@@ -37,6 +37,15 @@ DISK = frozenset(
         *{"9p", "virtiofs", "vboxsf"},
     }
 )
+STRICT_TYPES = (
+    *("tmpfs", "ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "vfat", "exfat", "ntfs3"),
+    *("proc", "devpts", "hugetlbfs"),
+)
+"""Types whose driver refuses to mount with an unknown option."""
+NFS = ("nfs", "nfs4")
+_COMMON_OPTIONS = (
+    *("defaults", "nofail", "noauto", "noatime", "nodiratime", "relatime", "noexec", "_netdev"),
+)
 # Below these, mounts come and go while the system runs.
 COMES_AND_GOES = ("/proc", "/sys", "/dev", "/run", "/var/lib/docker")
 # Other programs mount below these: Proxmox VE (its stores), Kubernetes, container engines.
@@ -101,8 +110,39 @@ def waits_by_itself(line: FstabLine) -> bool:
 
 def is_from_network(line: FstabLine) -> bool:
     """The same for an entry; ``sshfs#USER@HOST:`` of type ``fuse`` names its program first."""
+    return is_network(_real_type(line))
+
+
+def _real_type(line: FstabLine) -> str:
+    """Return the type of an entry, which the source implies for ``fuse`` and ``auto``."""
     program, sign, _ = line.spec.partition("#")
-    return is_network(program if line.fstype == "fuse" and sign else line.fstype)
+    if line.fstype == "fuse" and sign:
+        return program
+    if line.fstype == "auto" and line.spec.startswith("//"):
+        return "cifs"
+    if line.fstype == "auto" and re.match(r"[^/=]+:/", line.spec):
+        return "nfs"
+    return line.fstype
+
+
+def misspelled(line: FstabLine) -> dict[str, str]:
+    """Map options that are one typing error away from a common one to that option."""
+    if line.fstype not in (*STRICT_TYPES, *NFS) or {"sloppy", "bind", "rbind"} & {*line.options}:
+        return {}
+    return {
+        option: meant
+        for option in line.options
+        for meant in _COMMON_OPTIONS
+        if option not in (*_COMMON_OPTIONS, "_rnetdev") and _is_typo(option, meant)
+    }
+
+
+def _is_typo(word: str, meant: str) -> bool:
+    """Return whether one letter was added, dropped or replaced, or two neighbours were swapped."""
+    same = next(at for at in range(len(word) + 2) if word[at : at + 1] != meant[at : at + 1])
+    one, other = word[same:], meant[same:]
+    swapped = one[:2] == other[1::-1] and one[2:] == other[2:]
+    return swapped or one[1:] in (other, other[1:]) or one == other[1:]
 
 
 def is_remote(line: FstabLine) -> bool:
@@ -149,8 +189,17 @@ def is_required(line: FstabLine) -> bool:
     if not at_boot(line) or on_demand(line):
         return False
     return any(f"{_WITH[1]}{it}" in line.options for it in ALL_OF_FSTAB) or not (
-        "nofail" in line.options or mounted_with(line)
+        is_optional(line) or mounted_with(line)
     )
+
+
+def is_optional(line: FstabLine) -> bool:
+    """Return whether it has ``nofail``, which systemd also adds to NFS's ``bg``."""
+    return "nofail" in line.options or _in_background(line)
+
+
+def _in_background(line: FstabLine) -> bool:
+    return line.fstype in NFS and "bg" in line.options
 
 
 def remedy(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
@@ -161,7 +210,7 @@ def remedy(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
     """
     wanted, besides = "x-systemd.automount", ""
     if facts.container.value:
-        if any(line.fstype not in ("nfs", "nfs4") for line in lines):
+        if any(line.fstype not in NFS for line in lines):
             return (
                 "mount it on this container's node, and hand it in; with Proxmox VE and a free "
                 "number N: pct set VMID -mpN DIR,mp=DIR"
@@ -183,7 +232,7 @@ def is_bounded(line: FstabLine) -> bool:
     """
     return (
         on_demand(line)
-        or "bg" in line.options
+        or _in_background(line)
         or any(_span_s(it.removeprefix(BOUND)) < inf for it in line.options if it.startswith(BOUND))
     )
 
@@ -197,7 +246,7 @@ def tries_s(line: FstabLine) -> float:
     if on_demand(line):
         return inf
     given = dict(option.partition("=")[::2] for option in line.options)
-    nfs, background = line.fstype in ("nfs", "nfs4"), "bg" in given and "fg" not in given
+    nfs, background = line.fstype in NFS, "bg" in given and "fg" not in given
     retries = given.get("retry", "10000" if background else "2") if nfs else "0"
     bound = given.get("x-systemd.mount-timeout", "infinity" if nfs and background else "90")
     minutes = float(retries) if retries.isdigit() else 2.0
@@ -218,19 +267,27 @@ def servers(line: FstabLine) -> tuple[str, ...]:
     # It needs no name then (mount.cifs(8)).
     if line.fstype in ("cifs", "smb3") and (address := given.get("ip") or given.get("addr")):
         return (address,)
-    if line.fstype in ("ceph", "fuse.ceph"):
-        monitors = given.get("mon_addr") or line.spec.rpartition(":/")[0]
+    if line.fstype in ("ceph", "fuse.ceph") and (monitors := given.get("mon_addr")):
+        return _servers(f"{monitors}:/", line.fstype)
+    return _servers(line.spec, _real_type(line))
+
+
+def _servers(source: str, fstype: str) -> tuple[str, ...]:
+    if fstype in ("ceph", "fuse.ceph"):
+        monitors = source.rpartition(":/")[0]
         return tuple(_without_port(part) for part in re.split("[,/]", monitors) if part)
-    if line.fstype.endswith("glusterfs"):
-        named = line.spec.rpartition(":/")[0] or line.spec.partition(":")[0]
+    if fstype.endswith("glusterfs"):
+        named = source.rpartition(":/")[0] or source.partition(":")[0]
         return tuple(part for part in named.split(",") if part)
-    found = _server(line.spec, line.fstype)
+    found = _server(source, fstype)
     return (found,) if found else ()
 
 
 def server_in(source: str, fstype: str) -> str:
     """Address or name of the first server of what is mounted; empty for a local file system."""
-    return _server(source, fstype) if is_network(fstype) else ""
+    if fstype == "fuse" and _URL.match(source):  # davfs2, once it is mounted
+        fstype = "davfs"
+    return next(iter(_servers(source, fstype)), "") if is_network(fstype) else ""
 
 
 def _server(source: str, fstype: str) -> str:

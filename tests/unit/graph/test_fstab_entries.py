@@ -1,0 +1,69 @@
+"""The boot graph reads an entry of fstab as the checks do."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from blackstart.graph.cycles import cycles
+from blackstart.graph.spec import server_of
+from tests.unit.invariants.site import seen
+
+from . import sites
+
+NAME = sites.NAS_NAME
+
+
+def deadlocks(*lines):
+    """Return the cycles through the boot of a host whose only resolver is its own guest."""
+    given = sites.with_fstab(sites.inputs(3), pve1=sites.fstab(sites.NOFAIL, sites.NAS, *lines))
+    own = replace(given.names["pve1"], resolvers=seen(("10.0.0.50",), "ssh pve1: resolv.conf"))
+    graph = sites.graph(replace(given, names={**given.names, "pve1": own}))
+    return [cycle for cycle in cycles(graph) if "boot/pve1" in cycle.parts]
+
+
+@pytest.mark.parametrize(
+    ("spec", "fstype"),
+    [
+        (f"https://{NAME}:8443/dav", "davfs"),
+        (f"me@{NAME}:/data", "sshfs"),
+        (f"sshfs#me@{NAME}:/data", "fuse"),
+        (f"{NAME}:/data", "auto"),
+        (f"//{NAME}/data", "smbfs"),
+        (f"{NAME}:6789,other:6789:/", "ceph"),
+        (f"{NAME}@tcp:/data", "lustre"),
+    ],
+)
+def test_deadlock_through_any_network_file_system(spec, fstype):
+    (cycle,) = deadlocks((spec, "/mnt/data", fstype, "_netdev"))
+    assert f"write the address of {NAME}" in cycle.fix
+    assert not deadlocks((spec, "/mnt/data", fstype, "_netdev,nofail"))
+
+
+@pytest.mark.parametrize(
+    ("options", "waits"),
+    [
+        ("bg", False),
+        ("noauto,x-systemd.automount", False),
+        ("x-systemd.wanted-by=backup.service", False),
+        ("nofail,x-systemd.required-by=remote-fs.target", True),
+    ],
+)
+def test_options_that_decide_whether_the_boot_waits(options, waits):
+    assert bool(deadlocks((f"{NAME}:/data", "/mnt/data", "nfs", options))) == waits
+
+
+def test_required_bind_mount_of_an_optional_share():
+    share = (f"{NAME}:/data", "/mnt/data", "nfs", "nofail")
+    assert deadlocks(share, ("/mnt/data/www", "/srv/www", "none", "rbind"))
+
+
+def test_share_with_its_address_in_an_option_needs_no_resolver():
+    assert not deadlocks((f"//{NAME}/data", "/mnt/data", "cifs", f"ip={sites.NAS}"))
+
+
+def test_server_of_a_mounted_file_system():
+    assert server_of("https://192.0.2.9/dav", "fuse") == "192.0.2.9"
+    assert server_of("a,b:/volume", "fuse.glusterfs") == "a"
+    assert server_of("/dev/sda1", "ext4") is None
