@@ -7,7 +7,7 @@ wait, and the mount is tried at each access. A container has no automount, so NF
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 import pytest
 
@@ -31,6 +31,19 @@ pytestmark = pytest.mark.check
 
 REQUIRES = ("x-systemd.requires=", "x-systemd.requires-mounts-for=")
 NEW_KEYS = ("/dev/urandom", "/dev/random", "/dev/hwrng")
+NOT_SHOWN = (
+    "umask",
+    "acl",
+    "user_xattr",
+    "barrier",
+    "data",
+    "errors",
+    "commit",
+    "mode",
+    "uid",
+    "gid",
+)
+"""Valid options that /proc/self/mounts renames, or omits when they have their default value."""
 
 
 def _network_lines(facts: HostBootFacts) -> list[FstabLine]:
@@ -103,6 +116,59 @@ def test_fstab_is_understood(host: str, host_boots: HostBoots) -> None:
     )
 
 
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_mount_options_are_valid(host: str, host_boots: HostBoots) -> None:
+    """The kernel accepts the options of each fstab entry that the boot requires or that is in use.
+
+    Notes: The kernel parses the options of local file systems without mounting anything, which
+    needs root, Perl and a driver with the fsconfig(2) interface. Without these, an option that the
+    present mount does not show is unproven if fstab changed since the boot. A misspelled common
+    option, such as ``defualts``, fails in any case, also for NFS. Not checked: options of CIFS and
+    FUSE, and options that conflict with each other or with the file system on the disk.
+    """
+    boot = HostView(host_boots, host)
+    lines = [
+        line
+        for line in boot.fstab
+        if mounting.is_required(line)
+        or (mounting.at_boot(line) and mounting.on_top(boot.mounted, line.path))
+    ]
+    _expect_valid(boot, {line: [*mounting.misspelled(line)] for line in lines})
+    parsed = [(line, it) for it in boot.mount_options for line in lines if it.line == line.line]
+    _expect_valid(
+        boot, {line: [it.name for at, it in parsed if at == line and it.rejected] for line in lines}
+    )
+    unchecked = [
+        f"{it.name} ({line.where})"
+        for line, it in parsed
+        if it.name not in (*NOT_SHOWN, *_live_options(boot, line))
+    ]
+    if unchecked:
+        raise Unproven(
+            f"the kernel could not be asked whether it accepts {', '.join(unchecked)}; that needs "
+            "root, Perl and a recent driver"
+        )
+
+
+def _live_options(boot: HostView, line: FstabLine) -> list[str]:
+    mount = mounting.on_top(boot.mounted, line.path)
+    return [option.partition("=")[0] for option in mount.options] if mount else []
+
+
+def _expect_valid(boot: HostView, invalid: Mapping[FstabLine, list[str]]) -> None:
+    lines = [line for line, names in invalid.items() if names]
+    boot.expect(
+        not lines,
+        "; ".join(
+            f"{line.path} would not be mounted: {line.fstype} rejects the option "
+            f"{', '.join(invalid[line])} in {line.where}"
+            for line in lines
+        ),
+        lines=lines,
+        fix="correct or remove the option there, then: systemctl daemon-reload",
+    )
+
+
 @pytest.mark.claim(
     severity="critical", breaks="boot", incident="2026-04-13-nas-mounts-after-power-loss"
 )
@@ -154,7 +220,7 @@ def test_network_mount_is_not_required(
     goes for what is mounted from there to a second place (``bind``, ``loop``), or only together
     with it (``x-systemd.requires``).
 
-    Notes: ``noauto`` and ``x-systemd.automount`` are as good as ``nofail``.
+    Notes: ``noauto``, ``x-systemd.automount`` and NFS's ``bg`` are as good as ``nofail``.
     """
     boot = HostView(host_boots, host)
     _network_lines(boot.facts)

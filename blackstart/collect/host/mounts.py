@@ -9,6 +9,7 @@ from itertools import takewhile
 from posixpath import basename
 from typing import Any
 
+from blackstart.collect.host.mount_options import MOUNT_OPTIONS, read_mount_options
 from blackstart.collect.host.subject import Lines, Reader, Rows, Subject, part
 from blackstart.drivers.sections import HIDDEN, ShellFile, builtin, shell
 from blackstart.model.host_boot import Bound, Content, CryptLine, FstabLine
@@ -247,6 +248,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "fstab": part(fstab, lambda it: at_real_paths(it[0], real, mounted.value or (), sources)),
         "misread": part(fstab, lambda found: found[1]),
+        "mount_options": reader.fact(MOUNT_OPTIONS.name, read_mount_options),
         "crypttab": _crypttab(reader),
         "mounted": mounted,
         "content": reader.fact("content", read_content),
@@ -266,6 +268,7 @@ MOUNTS = Subject(
             HIDDEN + _SH("mount_files"),
             source="files that /etc/fstab names, storage.cfg",
         ),
+        MOUNT_OPTIONS,
         shell(
             "content",
             READ_S + 3,

@@ -112,7 +112,8 @@ wait
 # would read it outside the bound. %b undoes the octal escapes of proc_pid_mounts(5).
 while read -r source target fstype rest; do
     # Made by the kernel or by engines. Types are excluded rather than included, so that unknown
-    # ones (a new network file system) are examined.
+    # ones (a new network file system) are examined. The root counts whatever its type.
+    [ "$target" = / ] ||
     case $fstype in autofs|binfmt_misc|bpf|cgroup|cgroup2|configfs|debugfs|devpts|devtmpfs|\
         efivarfs|fusectl|hugetlbfs|mqueue|nfsd|nsfs|overlay|proc|pstore|ramfs|rpc_pipefs|\
         securityfs|selinuxfs|squashfs|sysfs|tmpfs|tracefs) continue ;; esac
