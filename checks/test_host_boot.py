@@ -1,8 +1,8 @@
 """Would a host boot, with which kernel, and could a person log in if it did not?
 
-Reads /boot, /lib/modules, /sys/module, /etc/kernel, grub.cfg, ``grub-probe``, the firmware's
-LoaderInfo, ``stat -f``, ``getent``, ``timedatectl``, both copies of corosync.conf, and from
-/etc/shadow only whether root is locked.
+Reads /boot, the first sectors of disks (BIOS only), /lib/modules, /sys/module, /etc/kernel,
+grub.cfg, ``grub-probe``, the firmware's LoaderInfo, ``stat -f``, ``getent``, ``timedatectl``, both
+copies of corosync.conf, and from /etc/shadow only whether root is locked.
 """
 
 from __future__ import annotations
@@ -23,8 +23,10 @@ from blackstart.checking import (
 )
 from blackstart.errors import Unproven
 from blackstart.model import mounting
+from blackstart.model.cause import only_root
 from blackstart.model.guest_ids import cluster_members
 from blackstart.model.host_boot import HostBootFacts, Kernels
+from blackstart.model.host_boot_files import BootFile
 from blackstart.model.inventory import Inventory
 from blackstart.model.next_kernel import next_kernel
 
@@ -113,12 +115,15 @@ def _keeping(release: str) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
-    """The next kernel to boot has its image, its initrd and its modules.
+    """The next kernel to boot has its modules, and an image and initrd that are not truncated or
+    corrupt.
 
     One that has the drivers of its root built in needs no initrd, as the running one may show.
 
     Notes: The next one is the pinned one, else GRUB's default, else the newest (on a Raspberry Pi,
-    the newest for its board). Not checked: GRUB's own one-shot entries.
+    the newest for its board). Compressed data is decompressed at low priority; a file in an unknown
+    format passes. Not checked: GRUB's own one-shot entries, copies on an EFI or firmware partition,
+    and corruption within data that has no checksum (uncompressed, legacy LZ4).
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
@@ -126,19 +131,77 @@ def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
     wanted = next_kernel(kernels)
     parts = {"image": kernels.images, "initrd": kernels.initrds, "modules": kernels.modules}
     lacking = [name for name, there in parts.items() if wanted not in there]
-    if lacking == ["initrd"] and kernels.bare:
-        if kernels.initrds and wanted != kernels.running:
-            raise Unproven(
-                f"{boot.facts.kernels.source}: {wanted} has no initrd; {kernels.running} runs "
-                f"without one, {', '.join(kernels.initrds)} has one"
-            )
-        return
+    bare = lacking == ["initrd"] and kernels.bare
     boot.expect(
-        not lacking,
+        bare or not lacking,
         f"{wanted or 'no kernel is in /boot'}: no {', no '.join(lacking)}",
         fix=f"{INITRD[bool(RED_HAT.search(wanted or ''))]} {wanted or 'RELEASE'}, or install its "
         "package again",
     )
+    _expect_intact(boot, wanted)
+    if bare and kernels.initrds and wanted != kernels.running:
+        raise Unproven(
+            f"{boot.facts.kernels.source}: {wanted} has no initrd; {kernels.running} runs "
+            f"without one, {', '.join(kernels.initrds)} has one"
+        )
+
+
+def _expect_intact(boot: HostView, release: str | None) -> None:
+    """Fail if a file of this kernel is damaged. Raises ``Unproven`` if one was not verified."""
+    files = [item for item in boot.boot_files if item.release == release]
+    damaged = [item for item in files if item.state == "damaged"]
+    boot.expect(
+        not damaged,
+        "; ".join(f"the next boot loads {it.path}, and {it.reason}" for it in damaged),
+        fix="check for free space (df -h /boot), then "
+        + "; ".join(_rebuilding(item) for item in damaged),
+    )
+    if unchecked := [item for item in files if item.state in ("unchecked", "unreadable")]:
+        text = "; ".join(f"{it.path} was not verified: {it.reason}" for it in unchecked)
+        needs_root = any(it.state == "unreadable" for it in unchecked)
+        raise Unproven(text, because=only_root(boot.host) if needs_root else None)
+
+
+def _rebuilding(item: BootFile) -> str:
+    """Return the instruction that replaces a damaged kernel image or initrd."""
+    if item.kind == "image":
+        return f"reinstall the package of kernel {item.release}"
+    if "/initrd.img-" in item.path:
+        return f"rebuild the initrd: update-initramfs -u -k {item.release}"
+    if item.release not in item.path:
+        return "rebuild the initrd: mkinitcpio -P (Alpine Linux: mkinitfs)"
+    return f"rebuild the initrd: dracut --force --kver {item.release}"
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_grub_image_matches_its_modules(host: str, host_boots: HostBoots) -> None:
+    """On a BIOS host, GRUB's core image on the boot disk is of the same build as its modules.
+
+    An upgrade that writes the image to the wrong disk, or to none, ends the next boot in GRUB's
+    rescue shell with a missing symbol.
+
+    Notes: Applies where the modules in /boot were written after the last boot. If only some disks
+    have an old image the result is unproven, because the BIOS chooses among them.
+    """
+    boot = HostView(host_boots, host)
+    boot.skip_in_container()
+    images = boot.grub_images
+    if not images:
+        boot.skip("no GRUB for BIOS was installed or upgraded since the boot")
+    states = {item.state for item in images}
+    stale = ", ".join(item.disk for item in images if item.state == "stale")
+    directory = images[0].directory
+    problem = f"GRUB's core image on {stale} does not match the modules in {directory}"
+    fix = "run grub2-install DISK" if "grub2" in directory else "run grub-install DISK"
+    fix += " for each disk that boots this host"
+    if "grub2" not in directory:
+        fix += "; on Debian and Ubuntu select them for upgrades, too: dpkg-reconfigure grub-pc"
+    boot.expect(states != {"stale"}, problem, fix=fix)
+    if "unreadable" in states:
+        disks = ", ".join(item.disk for item in images if item.state == "unreadable")
+        raise Unproven(f"GRUB's core image on {disks} is not readable", because=only_root(host))
+    if stale:
+        raise Unproven(f"{problem}, and the BIOS may boot from there; {fix}")
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -180,7 +243,8 @@ def test_next_kernel_has_the_modules_in_use(host: str, host_boots: HostBoots) ->
     DKMS and akmods need that kernel's headers, and packaged modules a package for it. Without them
     ZFS, a network card or the network of containers is missing after the boot.
 
-    Notes: Services use modules such as ``vxlan`` and ``ip_tables``.
+    Notes: Services use modules such as ``vxlan`` and ``ip_tables``. The drivers of mounted file
+    systems, of disks and of network interfaces count, too.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()

@@ -11,7 +11,7 @@ from typing import Any
 
 from blackstart.collect.host.kernel import LIST_KERNELS, PARTITIONS, PINS
 from blackstart.collect.host.subject import Lines, Reader, Subject
-from blackstart.drivers.sections import HIDDEN, ShellFile, shell, where_there_is
+from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell, where_there_is
 from blackstart.model.host_boot_files import BootFile, GrubImage
 from blackstart.model.observed import Observed, missing_because
 
@@ -21,6 +21,8 @@ _SH = ShellFile(__file__)
 def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile, ...]:
     """Join ``KIND RELEASE PATH`` of each file with ``STATE PATH REASON``. Raises ``ValueError``."""
     results = {path: (state, why) for state, path, why in (f"{it} ".split(" ", 2) for it in lines)}
+    if not all(path.startswith("/") for path in results):
+        raise NotUnderstood(lines[0][:80])
     found = []
     for kind, release, path in listed:
         state, reason = results.get(path, ("unchecked", "it was not selected for verification"))

@@ -4,12 +4,20 @@
 # Helper modules are split, merged and renamed between releases. So those count that services ask
 # for by name, and drivers on which no other module builds: of hardware, or from outside the
 # kernel's tree. In modules.dep the module is left of the colon. An upgrade may have removed the
-# directory of the running kernel.
+# directory of the running kernel. The type of any mount counts, and so does the driver of any
+# network interface, disk or disk controller.
 read -r running </proc/sys/kernel/osrelease
 set -- /lib/modules/"$running"/modules.dep
 [ -e "$1" ] || set -- /lib/modules/*/modules.dep
 [ -e "$1" ] || exit 0
-loaded=/.ko found=''
+loaded=/.ko found='' used=' '
+while read -r source target kind rest; do
+    case $used in *" $kind "*) ;; *) used="$used$kind " ;; esac
+done </proc/self/mounts
+for driver in $(readlink /sys/class/net/*/device/driver/module /sys/block/*/device/driver/module \
+    /sys/class/scsi_host/*/device/../driver/module 2>/dev/null); do
+    used="$used${driver##*/} "
+done
 for module in /sys/module/*; do loaded="$loaded
 /${module##*/}.ko"; done
 for file in $(cut -d: -f1 -- "$@" | tr - _ | grep -F -e "$loaded"); do
@@ -25,7 +33,7 @@ for file in $(cut -d: -f1 -- "$@" | tr - _ | grep -F -e "$loaded"); do
     raid[0-9]*|bcache|dm_multipath)
         [ ! -r "/sys/module/$name/refcnt" ] || read -r users <"/sys/module/$name/refcnt"
         [ "$users" != 0 ] || continue ;;
-    *)
+    *) case $used in *" $name "*) ;; *)
         case $file in
         kernel/nvidia*|kernel/drivers/net/ethernet/*|kernel/drivers/net/usb/*|\
         kernel/drivers/net/wireless/*|kernel/drivers/usb/serial/*|kernel/drivers/scsi/*/*|\
@@ -33,6 +41,7 @@ for file in $(cut -d: -f1 -- "$@" | tr - _ | grep -F -e "$loaded"); do
         kernel/*) continue ;;
         esac
         for holder in "/sys/module/$name"/holders/*; do [ ! -e "$holder" ] || continue 2; done ;;
+        esac ;;
     esac
     while [ "$name" != "${name#*_}" ]; do name=${name%%_*}.${name#*_}; done
     found=$found${found:+'|'}$name
