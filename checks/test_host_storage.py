@@ -7,6 +7,7 @@ Reads /proc/mdstat, mdadm.conf, /etc/lvm, ``dmsetup status``, /sys/fs/btrfs, ``z
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from shlex import join, quote
 
 import pytest
@@ -18,7 +19,7 @@ from blackstart.model import mounting
 from blackstart.model.host_acts import BootAct, at_boot
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_storage import Dataset, Pool
-from blackstart.model.host_units import TRUENAS, ZFS_BY_MAKER, ZFS_IMPORTS, ZFS_MOUNTS
+from blackstart.model.host_units import TRUENAS, ZFS_BY_MAKER, ZFS_IMPORTS, ZFS_MOUNTS, Unit, before
 from blackstart.model.inventory import Inventory
 
 pytestmark = pytest.mark.check
@@ -33,6 +34,7 @@ REPLACE = {
     "lvconvert --repair {}",
 }
 KEYS = "zfs-load-key"
+CACHE, NO_CACHE = "/etc/zfs/zpool.cache", "cachefile=none"
 NFS_SERVERS = ("nfs-server.service", "nfs-kernel-server.service")
 
 
@@ -237,9 +239,10 @@ def _loads_keys(act: BootAct) -> bool:
 def test_zfs_pools_are_imported_at_boot(host: str, host_boots: HostBoots) -> None:
     """Where ZFS is mounted, a unit that imports pools and the one that mounts them are enabled.
 
-    Notes: fstab or a unit for each dataset may replace ``zfs-mount.service``. The pool must be in
-    the cache that the import reads. Not checked: the host id in the initrd, which takes seconds to
-    unpack.
+    Notes: fstab or a unit for each dataset may replace ``zfs-mount.service``. Each pool must be in
+    /etc/zfs/zpool.cache, unless a boot script or a Proxmox VE storage imports it; the scan runs
+    only while that file is empty. No earlier unit may empty it. Not checked: the host id in the
+    initrd, which takes seconds to unpack.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
@@ -256,24 +259,72 @@ def test_zfs_pools_are_imported_at_boot(host: str, host_boots: HostBoots) -> Non
         lacking.append(" or ".join(ZFS_IMPORTS))
     if files.get(ZFS_MOUNTS) != "enabled" and _mounted_by_zfs(facts):
         lacking.append(ZFS_MOUNTS)
-    # zfs-import-cache.service imports what the cache has. Proxmox VE imports its stores itself.
-    by_scan = files.get(ZFS_IMPORTS[1]) == "enabled" or files.get("pvestatd.service")
-    uncached = [] if by_scan else [*value_of(facts.uncached_pools)]
-    root = {item.source.partition("/")[0] for item in value_of(facts.mounted) if item.target == "/"}
-    own = {unit.name for unit in units}
-    uncached = [it for it in uncached if it not in root and f"zfs-import@{it}.service" not in own]
-    expect(
-        bool(lacking) or not uncached,
-        f"imported by hand, and in no cache: {', '.join(uncached)}",
-        evidence=facts.uncached_pools.source,
-        fix="; ".join(f"zpool set cachefile=/etc/zfs/zpool.cache {it}" for it in uncached),
-    )
     expect(
         not lacking,
         f"{mounted[0]} is mounted, and not enabled: {', '.join(lacking)}",
         evidence=(facts.unit_files.source, facts.mounted.source),
         fix="systemctl enable zfs-import-cache.service zfs-mount.service zfs-import.target",
     )
+    _expect_imported(host, facts, {source.partition("/")[0] for source in mounted})
+
+
+def _expect_imported(host: str, facts: HostBootFacts, mounted: set[str]) -> None:
+    """Fail for each pool that neither the cache, a scan, Proxmox VE nor a boot script imports."""
+    files, limits = value_of(facts.unit_files), value_of(facts.pool_import)
+    by_cache, by_scan = (files.get(name) == "enabled" for name in ZFS_IMPORTS)
+    if by_scan and not limits.scan_skipped:
+        return
+    units, uncached = value_of(facts.units), {*value_of(facts.uncached_pools)}
+    acts = at_boot(value_of(facts.acts), units)
+    imports = [act for act in acts if act.program == "zpool" and "import" in act.words]
+    root = {item.source.partition("/")[0] for item in value_of(facts.mounted) if item.target == "/"}
+    enabled = {unit.name for unit in units if unit.enabled == "enabled"}
+    left = sorted(
+        pool
+        for pool in (mounted | uncached) - root
+        if f"zfs-import@{pool}.service" not in enabled
+        and (not files.get("pvestatd.service") or pool in limits.not_in_proxmox)
+        and not any(pool in act.words or _imports_all(act) for act in imports)
+    )
+    cleared = "" if by_scan else _clearing_unit(imports, acts, units)
+    missing = [pool for pool in left if pool in uncached or not by_cache]
+    for act in imports if missing else ():
+        # A variable or a numeric id may name the pool.
+        if not any(word[:1].isalpha() for word in {*act.words} - {"import", NO_CACHE}):
+            raise Unproven(f"{act.file} imports a pool at boot, which may be {', '.join(missing)}")
+    fixes = [f"zpool set cachefile={CACHE} {quote(it)}" for it in missing if it in uncached]
+    expect(
+        not missing,
+        f"no boot imports {', '.join(missing)}: "
+        + (f"not in {CACHE}" if by_cache else f"{ZFS_IMPORTS[0]} is not enabled")
+        + f", and {ZFS_IMPORTS[1]} runs only while the cache is empty" * by_scan,
+        evidence=(f"ssh {host}: zpool list, {CACHE}", facts.unit_files.source),
+        fix="; ".join([*fixes, *[f"systemctl enable {ZFS_IMPORTS[0]}"] * (not by_cache)]),
+    )
+    expect(
+        not (cleared and left),
+        f"{cleared} imports a pool with {NO_CACHE}, which empties {CACHE} before "
+        f"{ZFS_IMPORTS[0]} imports {', '.join(left)}",
+        evidence=(facts.acts.source, facts.units.source),
+        fix=f"systemctl edit {cleared}, with [Service] ExecStartPre=-/bin/mv {CACHE} {CACHE}.boot "
+        f"and ExecStartPost=-/bin/mv {CACHE}.boot {CACHE}",
+    )
+
+
+def _imports_all(act: BootAct) -> bool:
+    return any(re.fullmatch(r"-[A-Za-z]*a[A-Za-z]*", word) for word in act.words)
+
+
+def _clearing_unit(imports: list[BootAct], acts: Sequence[BootAct], units: Sequence[Unit]) -> str:
+    """Return a unit that empties the cache before it is read, and does not set it aside first."""
+    earlier = before(units, ZFS_IMPORTS[0])
+    saving = [act for act in acts if "zpool.cache" in act.words]
+    clearing = [act for act in imports if NO_CACHE in act.words or "-R" in act.words]
+    for unit in (it for it in units if it.name in earlier):
+        own = {act for act in acts if act.file == unit.file or f"/{unit.name}.d/" in act.file}
+        if own & {*clearing} and not own & {*saving}:
+            return unit.name
+    return ""
 
 
 def _mounted_by_zfs(facts: HostBootFacts) -> bool:

@@ -21,7 +21,7 @@ from blackstart.drivers.sections import (
     shell,
     where_there_is,
 )
-from blackstart.model.host_storage import Array, Dataset, Exports, Pool, Room, unescape
+from blackstart.model.host_storage import Array, Dataset, Exports, Pool, PoolImport, Room, unescape
 from blackstart.model.located import Line
 from blackstart.model.observed import Observed, missing_because
 
@@ -109,16 +109,24 @@ def read_datasets(lines: Lines) -> tuple[Dataset, ...]:
     found = []
     for line in lines:
         word, key, name = line.split(" ", 2)
-        if word in ("noauto", "uncached", "locked"):
+        if word in ("noauto", "locked", "uncached", "unscanned", "unstored"):
             continue
         found.append(Dataset(name=name, key=key, key_there=_WORDS[word], typed=word != "fed"))
     return tuple(found)
 
 
 def read_marked(lines: Lines, word: str) -> Lines:
-    """Datasets that no boot mounts by itself (zfsprops(7), canmount=``noauto``), or pools that are
-    in no cache (zpoolprops(7), cachefile=none: ``uncached``)."""
+    """Return the names in lines of one kind: datasets with ``canmount=noauto``, or pools that are
+    missing from the cache (``uncached``) or from Proxmox VE's storage (``unstored``)."""
     return tuple(line.split(" ", 2)[2] for line in lines if line.startswith(f"{word} "))
+
+
+def read_pool_import(lines: Lines) -> PoolImport:
+    """Parse what limits the import of pools at boot."""
+    return PoolImport(
+        scan_skipped=bool(read_marked(lines, "unscanned")),
+        not_in_proxmox=read_marked(lines, "unstored"),
+    )
 
 
 def read_pool(line: str) -> Pool:
@@ -253,6 +261,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
         "datasets": reader.fact("datasets", read_datasets),
         "unmounted_datasets": reader.fact("datasets", lambda it: read_marked(it, "noauto")),
         "uncached_pools": reader.fact("datasets", lambda it: read_marked(it, "uncached")),
+        "pool_import": reader.fact("datasets", read_pool_import),
         "pools": reader.fact("pools", lambda lines: tuple(map(read_pool, lines))),
         "thin_checks": reader.fact("lvm", read_thin_checks),
         "active_volumes": reader.fact("lvm", read_active_volumes),
@@ -273,7 +282,12 @@ STORAGE = Subject(
     (
         ARRAYS,
         where_there_is(
-            shell("datasets", 8, HIDDEN + _SH("datasets"), source="zfs get keylocation, canmount"),
+            shell(
+                "datasets",
+                8,
+                HIDDEN + _SH("datasets") + _SH("pool_cache"),
+                source="zfs get keylocation, canmount",
+            ),
             "/sys/module/zfs",
         ),
         POOLS,

@@ -19,6 +19,35 @@ zfs get -H -o value,name -t filesystem canmount | while read -r value dataset; d
     [ "$value" != noauto ] || printf '%s - %s\n' "$value" "$dataset"
 done
 
+#: pool_cache
+# Runs after `datasets`. zfs-import-cache.service imports what the cache file lists, whatever the
+# property `cachefile` says now. The file is a packed list whose strings lie between control bytes.
+cache=/etc/zfs/zpool.cache cached='|'
+command -v zpool >/dev/null || exit 0
+pools=$(zpool list -H -o name) || exit
+[ -n "$pools" ] || exit 0
+! closed $cache && ! hidden $cache || exit 0
+if [ -s $cache ]; then
+    cached="|$(tr -cs ' -~' '|' <$cache)|"
+    # As packaged, the scan runs only without a cache.
+    scan=systemd/system/zfs-import-scan.service
+    [ -e /etc/$scan ] || [ -e /etc/$scan.d ] ||
+        ! grep -qs "^Condition[A-Za-z]*=!$cache" /usr/lib/$scan /lib/$scan || echo 'unscanned - -'
+fi
+stores=''
+[ ! -e /etc/pve/storage.cfg ] || closed /etc/pve/storage.cfg ||
+    stores="|$(grep -E '^[[:space:]]+pool[[:space:]]' /etc/pve/storage.cfg | tr -s '\t\n /' '|')"
+printf '%s\n' "$pools" | while read -r pool; do
+    # The host's name is in the file, too. The length of a long name is a printable byte.
+    names=$cached
+    while [ "$names" != "${names#*"|hostname|$pool|"}" ]; do
+        names="${names%%"|hostname|$pool|"*}|${names#*"|hostname|$pool|"}"
+    done
+    case $names in *"|$pool|"*) ;; *"|name|"?"$pool|"*) [ ${#pool} -ge 32 ] ;; *) [ -z "$pool" ] ;; esac ||
+        printf 'uncached - %s\n' "$pool"
+    case $stores in ''|*"|pool|$pool|"*) ;; *) printf 'unstored - %s\n' "$pool" ;; esac
+done
+
 #: pools
 if [ -e /sys/module/zfs ]; then
     zpool list -H -o health,name >/dev/null || exit
