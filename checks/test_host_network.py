@@ -35,6 +35,7 @@ from blackstart.model.host_units import (
     NETWORKD,
     OWNERS,
     TRUENAS,
+    Unit,
 )
 from blackstart.model.inventory import Inventory
 from blackstart.model.vlans import differences
@@ -49,10 +50,15 @@ CARD = re.compile(r"(en[a-z]\w*\d|eth\d|wl|ww|ib|nic\d)")
 FIXED = re.compile(r"enx[0-9a-f]{12}")
 """Names that are a MAC address, as those of USB cards."""
 OTHERS = (
-    *(NETWORK_MANAGER, TRUENAS, "dhcpcd.service", "connman.service", "wicked.service"),
+    *(NETWORK_MANAGER, TRUENAS, "connman.service", "wicked.service"),
     *("wickedd.service", "iwd.service", "ifplugd.service", "rc-local.service"),
 )
-"""Besides ifupdown and systemd-networkd, what may give an interface its address at boot."""
+"""Besides ifupdown, systemd-networkd and dhcpcd, what may give an interface its address at boot."""
+DHCPCD = "dhcpcd.service"
+CONFIGURES = re.compile(r"ifup|ifconfig|dhc|netctl|network")
+"""In the names of template units that configure the interface that is their instance."""
+NO_ADDRESS = re.compile(r"ifup@|wpa_supplicant|hostapd|.*wait-online")
+"""Units of an interface that give it no address, or only the one in /etc/network/interfaces."""
 BRING_UP = {
     "ifup": {"--force", "-a"},
     "nmcli": {"connection", "con", "c", "device", "dev", "d", "up", "connect", "id", "uuid"},
@@ -190,11 +196,11 @@ def _by_hand(facts: HostBootFacts) -> tuple[Card, ...]:
         and (unit.sub == "exited" or (unit.sub == "dead" and unit.wanted_by))
     ]
     files = (*value_of(facts.interfaces), *value_of(facts.managed))
-    programs = {stanza.by for stanza in files} | {IFUPDOWN}
+    programs = {stanza.by for stanza in files} | {IFUPDOWN, DHCPCD}
     # The kernel, or the initrd, had to have a network first (ip= of its command line).
     root = mounting.on_top(facts.mounted.value or (), "/")
     booted = root is not None and root.fstype.startswith("nfs")
-    if not active & programs or scripts or booted or active & {*OTHERS}:
+    if not active & programs or (scripts and not _misnamed(facts)) or booted or active & {*OTHERS}:
         return ()
     written = {stanza.name for stanza in files if stanza.by in active}
     return tuple(
@@ -204,7 +210,29 @@ def _by_hand(facts: HostBootFacts) -> tuple[Card, ...]:
         and CARD.match(card.name)
         and not (card.kind or card.master or written & {card.name, *card.other_names})
         and any(":" not in it and not it.startswith("169.254.") for it in card.addresses)
+        and (DHCPCD not in active or card.dhcpcd_ignores)
+        and not any(_configures(unit, card) for unit in units)
     )
+
+
+def _misnamed(facts: HostBootFacts) -> list[str]:
+    """Return NICs that ifupdown is told to bring up and that do not exist."""
+    there = {name for card in value_of(facts.cards) for name in (card.name, *card.other_names)}
+    return [
+        stanza.name
+        for stanza in value_of(facts.interfaces)
+        if stanza.auto and CARD.match(stanza.name) and stanza.name.partition(".")[0] not in there
+    ]
+
+
+def _configures(unit: Unit, card: Card) -> bool:
+    """Return whether a boot or udev starts this unit for the NIC, and it assigns the address."""
+    template, _, instance = unit.name.removesuffix(".service").partition("@")
+    if instance not in (card.name, *card.other_names) or NO_ADDRESS.match(unit.name):
+        return False
+    started = bool(unit.wanted_by) and unit.load == "loaded" and unit.active != "failed"
+    leased = all(it in card.leased for it in card.addresses if ":" not in it)
+    return started and (bool(CONFIGURES.search(template)) or (leased and unit.sub == "running"))
 
 
 def _is_brought_up(name: str, file: str, facts: HostBootFacts) -> bool:
@@ -273,15 +301,16 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
     Notes: ifupdown needs ``auto`` or ``allow-ovs`` for it, its bridge or its VLAN; NetworkManager a
     profile that connects by itself; systemd-networkd no ``ActivationPolicy=manual``. Where these
     files alone configure the network, each card with an address needs one. A boot script (``ifup``,
-    ``nmcli connection up``, ``ip link set``), FRR, Quagga or a DHCP client's unit may bring it up
-    instead. The kernel's command line generates files below /run, too. Not checked: networks of
-    wicked, connman and dhcpcd.
+    ``nmcli connection up``, ``ip link set``), FRR, Quagga, a unit for that NIC that a boot or udev
+    starts, or dhcpcd (unless dhcpcd.conf excludes it) may bring it up instead. The kernel's command
+    line generates files below /run, too. Not checked: networks of wicked and connman.
     """
     facts = boot_facts(host_boots, host)
     for card in _by_hand(facts):
         expect(
             _is_brought_up(card.name, card.name, facts),
-            f"{card.name} has {card.addresses[0]}, and no file configures it",
+            f"{card.name} has {card.addresses[0]}, and no file configures it"
+            + "".join(f"; {name} is configured, and does not exist" for name in _misnamed(facts)),
             evidence=(facts.cards.source, facts.interfaces.source, facts.managed.source),
             fix="write it into a file that is read at boot: source-directory (interfaces(5)) reads "
             "no name with a dot, [Match] (systemd.network(5)) wants the present name or MAC",

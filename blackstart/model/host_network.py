@@ -57,7 +57,7 @@ class Card(Record):
     ``other_names``: alternative names, which programs take as well (ip-link(8), altname).
     ``vlan_default`` is the untagged VLAN that a bridge gives each new port, 0 for none.
     ``by_daemon``: a daemon such as FRR, or a script, brings it up at boot with these addresses;
-    ``None`` where that is not seen.
+    ``None`` where that is not seen. ``dhcpcd_ignores``: dhcpcd.conf excludes it.
     """
 
     name: str
@@ -74,6 +74,7 @@ class Card(Record):
     other_names: tuple[str, ...] = ()
     vlan_default: int = 1
     by_daemon: bool | None = False
+    dhcpcd_ignores: bool = False
 
 
 class Bridging(Record):

@@ -25,7 +25,8 @@ interfaces_file() {
         for more in $pattern; do interfaces_file "$more" "$(($2 - 1))"; done
     done <"$1"
 }
-# configured VALUE IGNORED: a line that does not match IGNORED has VALUE, and so does the boot.
+# configured PATTERN IGNORED: succeed if a line matches PATTERN and not IGNORED, or a file is
+# unreadable; the line printed then makes the whole section unavailable.
 configured() (
     interfaces_file /etc/network/interfaces 3
     for place in /etc/systemd/network /run/systemd/network /usr/lib/systemd/network \
@@ -41,7 +42,7 @@ configured() (
     done
     for file in /etc/netplan/*.yaml /usr/lib/netplan/*.yaml /etc/dhcpcd.conf /etc/conf.d/net \
         /etc/default/vip-manager* /var/lib/connman/*.config /var/lib/connman/*/settings \
-        /etc/nixos/*.nix /etc/config/network; do
+        /etc/nixos/*.nix /etc/config/network /etc/network/routes; do
         [ ! -e "$file" ] || network_file "$file"
     done
     IFS='
@@ -59,8 +60,8 @@ configured() (
 ipv4_pattern() {
     sign=$1
     while [ "$sign" != "${sign#*.}" ]; do sign=${sign%%.*}@${sign#*.}; done
-    while [ "$sign" != "${sign#*@}" ]; do sign=${sign%%@*}[.]${sign#*@}; done
-    sign="[^0-9.#]$sign([^0-9.]|\$)"
+    while [ "$sign" != "${sign#*@}" ]; do sign="${sign%%@*}[.]${sign#*@}"; done
+    sign="(^|[^0-9.#])$sign([^0-9.]|\$)"
 }
 # Old DHCP clients add addresses without a lifetime. dhcpcd's leases are binary, and the kernel may
 # have its address from its command line, as for a root on the network.
@@ -87,6 +88,8 @@ for place in /etc/keepalived /etc/frr /etc/ctdb /var/lib/cloud; do
     [ ! -d $place ] || single=skip
 done
 other='^[[:space:]-]*((ipv[46]_?)?(default)?(gateway|gw)|dns|name|ntp|via|to:|static (rou|dom)|route)'
+# In netplan's lists an address without a prefix length is that of a name server.
+other="$other|^[[:space:]]*(addresses:|-)[^/]*\$|iptables"
 [ $leased = yes ] || [ -d /var/lib/kubelet ] || [ -d /var/lib/pacemaker ] ||
     ip -o addr show scope global permanent | while read -r number card family address rest; do
         case $card in en*|eth*|vmbr*|br[0-9]*|bond*|vlan*|wl*) ;; *) continue ;; esac

@@ -6,10 +6,11 @@ import json
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
 from typing import Any
 
 from blackstart.collect.host.hooks import HOOKS, brings_up, set_at_boot
-from blackstart.collect.host.subject import Files, Lines, Reader, Subject, part
+from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject, part
 from blackstart.drivers.sections import builtin, program
 from blackstart.model.host_network import Bridging, Card
 from blackstart.model.host_units import TUNNELS
@@ -27,6 +28,21 @@ _NONLOCAL = re.compile(r"^-?net[./]ipv(4|6)[./]ip_nonlocal_bind\s*=\s*(\d+)")
 _EVERYWHERE = re.compile(r"0+:")
 _PORT = re.compile(r"(?<=\]):\d+$|(?<=\.\d):\d+$|(?<=\.\d\d):\d+$|(?<=\.\d\d\d):\d+$")
 SSH_SERVER, SSH_UNIT = "/etc/ssh/sshd_config", "/etc/systemd/system/ssh.service"
+DHCPCD = "/etc/dhcpcd.conf"
+# The file may contain an authentication token.
+_DHCPCD_LINES = f"""\
+[ ! -r {DHCPCD} ] || {{
+    echo 'file {DHCPCD}'; row=0
+    while read -r word rest || [ -n "$word" ]; do
+        case $word in
+        allowinterfaces|denyinterfaces|interface|noipv4|ipv6only) kept="$word ${{rest%%#*}}" ;;
+        profile|ssid) kept=$word ;;
+        *) kept='' ;;
+        esac
+        row=$((row + 1)); printf '%s:%s|\\n' "$row" "$kept"
+    done <{DHCPCD}
+}}
+"""
 _LISTENING = """\
 for file in /proc/net/tcp /proc/net/tcp6; do
     [ -r "$file" ] || continue
@@ -128,6 +144,22 @@ def read_ssh_start(files: Files) -> tuple[Line, ...]:
     )
 
 
+def dhcpcd_ignores(rows: Rows, name: str) -> bool:
+    """Return whether dhcpcd.conf(5) keeps dhcpcd from giving this interface an IPv4 address."""
+    lists: dict[str, list[str]] = {"allowinterfaces": [], "denyinterfaces": []}
+    options: set[str] = set()
+    applies = True
+    for key, *words in filter(None, (text.replace(",", " ").split() for _, text in rows)):
+        if key in lists:
+            lists[key] += words
+        elif key in ("interface", "profile", "ssid"):
+            applies = key == "interface" and name in words
+        elif applies:
+            options.add(key)
+    allowed, denied = (any(fnmatchcase(name, it) for it in found) for found in lists.values())
+    return denied or (bool(lists["allowinterfaces"]) and not allowed) or bool(options)
+
+
 def _listed(lines: Sequence[str]) -> list[dict[str, Any]]:
     """A JSON list; older versions print nothing for an empty one."""
     found = json.loads("".join(lines) or "[]")
@@ -172,12 +204,18 @@ def _addresses(item: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def _cards(reader: Reader) -> Observed[tuple[Card, ...]]:
-    """The interfaces, and which of them a daemon brings up."""
+    """Return the interfaces, with which of them a daemon brings up or dhcpcd ignores."""
     stated = set_at_boot(reader).value
+    dhcpcd = reader.of_file(DHCPCD, lambda rows: rows).value or ()
     return part(
         reader.fact("cards", read_cards),
         lambda cards: tuple(
-            it.model_copy(update={"by_daemon": None if stated is None else brings_up(stated, it)})
+            it.model_copy(
+                update={
+                    "by_daemon": None if stated is None else brings_up(stated, it),
+                    "dhcpcd_ignores": dhcpcd_ignores(dhcpcd, it.name),
+                }
+            )
             for it in cards
         ),
     )
@@ -216,4 +254,5 @@ NETWORK = Subject(
         **{f"{directory}/*.link": "all" for directory in LINK_DIRECTORIES},
         **{f"{directory}/*.conf": "binding" for directory in SETTINGS},
     },
+    _DHCPCD_LINES,
 )
