@@ -13,10 +13,12 @@ what exists. A disk counts as missing only with ``Datastore.Allocate`` on its st
 from __future__ import annotations
 
 import re
+from posixpath import normpath
 
 import pytest
 
-from blackstart.checking import expect, value_of
+from blackstart.checking import HostBoots, boot_facts, expect, value_of
+from blackstart.checking.volatile import ROOTS, is_made
 from blackstart.checking_guests import (
     config_of,
     gone,
@@ -31,7 +33,15 @@ from blackstart.checking_guests import (
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.guest_stores import remedy
-from blackstart.model.guest_volumes import mapped_devices, opened, properties
+from blackstart.model.guest_volumes import (
+    Opened,
+    dynamic_majors,
+    mapped_devices,
+    opened,
+    properties,
+)
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_units import Unit
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import GuestRow, ProxmoxFacts
 from blackstart.model.readiness import Readiness
@@ -39,6 +49,21 @@ from blackstart.model.readiness import Readiness
 pytestmark = pytest.mark.check
 
 EFI = "efidisk0"
+EMPTIED = tuple(f"{root}/" for root in ROOTS)
+GUESTS = Unit(
+    name="pve-guests.service",
+    load="not-found",
+    active="inactive",
+    sub="dead",
+    enabled="",
+    source="",
+    where="",
+    file="/usr/lib/systemd/system/pve-guests.service",
+    stale=False,
+    wanted_by=(),
+    triggered_by=(),
+)
+"""The unit that starts the guests, for a node that has not loaded it."""
 _NUMBERED = re.compile(r"^(hostpci|usb|virtiofs)[0-9]+$")
 _USB_BY_ID = re.compile(r"^(0x)?[0-9a-fA-F]{4}:(0x)?[0-9a-fA-F]{4}$")
 
@@ -141,11 +166,17 @@ def test_every_store_of_the_guest_is_usable(
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_host_paths_of_the_guest_are_there(
-    guest: str, proxmox: ProxmoxFacts, readiness: Readiness, inventory: Inventory
+    guest: str,
+    proxmox: ProxmoxFacts,
+    readiness: Readiness,
+    inventory: Inventory,
+    host_boots: HostBoots,
 ) -> None:
     """Passed-through disks and devices and bind mounts exist: the start opens them.
 
-    Notes: Not checked: whether their mount comes before the guests, which the boot graph shows.
+    Notes: A path below /run, /tmp or /dev/shm must be created at each boot, by tmpfiles.d, a unit
+    or a boot script. Not checked: whether their mount comes before the guests, which the boot graph
+    shows.
     """
     row = row_of(proxmox, inventory, guest)
     paths = [item for item in opened(config_of(proxmox, row)) if item.is_path]
@@ -164,6 +195,31 @@ def test_host_paths_of_the_guest_are_there(
         fix=f"mount or plug it in on {row.node}, or take the entry out: "
         + "; ".join(dict.fromkeys(_without(row, item.key) for item in missing)),
     )
+    if volatile := [item for item in paths if _real_path(item).startswith(EMPTIED)]:
+        _expect_recreated(guest, volatile, proxmox, row, boot_facts(host_boots, row.node))
+
+
+def _real_path(item: Opened) -> str:
+    return re.sub("^/var/run/", "/run/", normpath(item.volid))
+
+
+def _expect_recreated(
+    guest: str, paths: list[Opened], proxmox: ProxmoxFacts, row: GuestRow, facts: HostBootFacts
+) -> None:
+    """Fail for those of these paths that nothing creates before the guests start."""
+    starter = next((it for it in value_of(facts.units) if it.name == GUESTS.name), GUESTS)
+    lost = [item for item in paths if not is_made(_real_path(item), starter, facts)]
+    config = config_of(proxmox, row)
+    if lost and ("hookscript" in config or "lxc.hook.pre-start" in config.get("lxc", "")):
+        raise Unproven(f"a boot removes {lost[0].volid}; the hook script of {guest} may create it")
+    expect(
+        not lost,
+        f"{guest} would not start: "
+        + ", ".join(f"a boot removes {it.key} {it.volid}, and nothing creates it" for it in lost),
+        evidence=(where_configured(proxmox, row), facts.volatile.source),
+        fix=f"on {row.node}, keep it on a disk, or write into a .conf file in /etc/tmpfiles.d: "
+        + " and ".join(f"d {_real_path(item)} 0755 USER GROUP" for item in lost),
+    )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -173,6 +229,9 @@ def test_devices_are_passed_through_by_a_lasting_name(
     """Passed-through devices have persistent names.
 
     ``/dev/sdX``, a PCI address or a USB port may change its device with new hardware (qm(1)).
+
+    Notes: A container's ``lxc.cgroup2.devices.allow`` must not name a dynamic major number, such as
+    that of /dev/nvidia-uvm.
     """
     row = row_of(proxmox, inventory, guest)
     config = config_of(proxmox, row)
@@ -193,6 +252,15 @@ def test_devices_are_passed_through_by_a_lasting_name(
         evidence=where_configured(proxmox, row),
         fix="name it as below /dev/disk/by-id, /dev/dri/by-path or /dev/serial/by-id; map PCI and "
         f"USB devices (Datacenter, Resource Mappings), then qm set {row.vmid} --KEY mapping=NAME",
+    )
+    rules = dynamic_majors(config)
+    expect(
+        not rules,
+        f"{guest} is allowed devices by a major number that may change at each boot: "
+        + ", ".join(rules),
+        evidence=where_configured(proxmox, row),
+        fix="replace that rule and its lxc.mount.entry by the device's path, with a free number N: "
+        f"pct set {row.vmid} --devN /dev/DEVICE",
     )
 
 

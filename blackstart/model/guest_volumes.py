@@ -18,6 +18,8 @@ _DISK = re.compile(r"(ide|sata|scsi|virtio)[0-9]+")
 _PASSED_THROUGH = re.compile(r"(hostpci|usb)[0-9]+")
 _DEVICE = re.compile(r"(dev|serial|parallel)[0-9]+")
 _MOUNT_ENTRY = "lxc.mount.entry"
+_DYNAMIC_MAJORS = {"c": (range(234, 255), range(384, 512)), "b": (range(240, 255),)}
+"""For character and block devices (the kernel's admin-guide/devices.txt)."""
 _STORE = re.compile(r"([A-Za-z][A-Za-z0-9._-]*[A-Za-z0-9]):(.+)")
 MAPPED = {"hostpci": "pci", "usb": "usb", "virtiofs": "dir"}
 """Devices that can be mapped (qm(1), Resource Mapping), and the kind of mapping."""
@@ -132,17 +134,29 @@ def opened(config: Mapping[str, str]) -> Iterator[Opened]:
                 yield from _one(key, part)
 
 
-def _own_mounts(text: str) -> Iterator[Opened]:
-    """Sources without which a container does not start (lxc.container.conf(5), lxc.mount.entry).
-
-    The API gives ``[[KEY, VALUE], ...]``, here as text.
-    """
+def _lxc_settings(text: str) -> list[tuple[str, str]]:
+    """Parse a container's raw LXC settings, which the API gives as ``[[KEY, VALUE], ...]``."""
     try:
-        pairs = literal_eval(text)
+        return [(key, str(value)) for key, value in literal_eval(text)]
     except (ValueError, SyntaxError):
-        return
-    for key, value in pairs:
-        source, _, _, options, *_ = (*str(value).split(), "", "", "", "")
+        return []
+
+
+def dynamic_majors(config: Mapping[str, str]) -> list[str]:
+    """Return the device rules whose major number the kernel may assign differently at each boot."""
+    return [
+        f"{key} {value}"
+        for key, value in _lxc_settings(config.get("lxc", "[]"))
+        if re.fullmatch(r"lxc\.cgroup2?\.devices\.allow", key)
+        and (rule := re.match(r"\s*([bc])\s+(\d+):", value))
+        and any(int(rule[2]) in numbers for numbers in _DYNAMIC_MAJORS[rule[1]])
+    ]
+
+
+def _own_mounts(text: str) -> Iterator[Opened]:
+    """Yield the sources without which a container does not start (``lxc.mount.entry``)."""
+    for key, value in _lxc_settings(text):
+        source, _, _, options, *_ = (*value.split(), "", "", "", "")
         if key == _MOUNT_ENTRY and "optional" not in options.split(","):
             path = unescape(source)
             yield from _one(key, path if re.match("/[^/]", path) else "")
