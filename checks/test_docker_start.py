@@ -6,13 +6,16 @@ policies apply only to containers that have run.
 Docker waits for a mount when its unit has ``RequiresMountsFor=`` (or ``After=`` and ``Requires=``)
 for it, when ``local-fs.target`` or ``remote-fs.target`` requires it and comes first, when it is
 mounted on access, when the volume is Docker's own (type ``nfs``), or when an ``ExecStartPre=``
-names it. Another command there, or a unit of the owner before Docker, makes it unproven.
+names it. Another command there, or a unit of the owner before Docker, makes it unproven. For a
+container without a restart policy, the unit that starts it may wait instead.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from shlex import quote
+from typing import NamedTuple
 
 import pytest
 
@@ -20,6 +23,7 @@ from blackstart.checking import HostBoots, HostView, boot_facts, expect, value_o
 from blackstart.checking.addresses import is_up_first
 from blackstart.checking.compose import compose_up
 from blackstart.checking.docker import (
+    LASTING,
     engine,
     engine_of,
     has_its_unit,
@@ -27,15 +31,19 @@ from blackstart.checking.docker import (
     late,
     other_waits,
     own_unit,
+    running,
     started_by_engine,
+    starting_units,
     touched,
+    unit_waits,
 )
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_docker import EngineContainer
 from blackstart.model.host_network import Card
 from blackstart.model.host_storage import Mounted
-from blackstart.model.host_units import ONLINE, TUNNELS, came_with
+from blackstart.model.host_units import ONLINE, TUNNELS, Unit, came_with
 from blackstart.model.inventory import Inventory
 from blackstart.model.virtual_addresses import virtual_of
 
@@ -49,16 +57,29 @@ IN_ORDER = 29
 """First major version that starts a container after the one whose network it joins."""
 
 
-def _late(facts: HostBootFacts) -> list[tuple[Mounted, list[str]]]:
-    """Mounts that containers need and Docker does not wait for, with the containers' names."""
-    docker = engine(facts)
+class Late(NamedTuple):
+    """A mount that may come after the containers that use it; ``starter`` starts them."""
+
+    mount: Mounted
+    names: list[str]
+    starter: Unit | None = None
+
+    @property
+    def who(self) -> str:
+        """Name the unit that should wait."""
+        return self.starter.name if self.starter else "Docker"
+
+
+def _paths(containers: Iterable[EngineContainer], facts: HostBootFacts) -> dict[str, list[str]]:
+    """Map each host path that these containers need to their names."""
+    home = engine(facts).home
     paths: dict[str, list[str]] = {}
-    for item in started_by_engine(docker):
+    for item in containers:
         for path in item.paths:
             # Volumes in Docker's own data directory are covered by the directory itself.
-            if not docker.home or not f"{path}/".startswith(f"{docker.home}/"):
+            if not home or not f"{path}/".startswith(f"{home}/"):
                 paths.setdefault(path, []).append(item.name)
-            # Of what is mounted below, it sees only what was there when it started.
+            # A container sees only those mounts below the path that existed when it started.
             for below in value_of(facts.mounted):
                 if (
                     path != "/"
@@ -67,28 +88,49 @@ def _late(facts: HostBootFacts) -> list[tuple[Mounted, list[str]]]:
                     and mounting.is_lasting(below)
                 ):
                     paths.setdefault(below.target, []).append(item.name)
+    return paths
+
+
+def _late(facts: HostBootFacts) -> list[Late]:
+    """Return the mounts that containers need, and that whatever starts them does not wait for."""
+    docker = engine(facts)
+    by_unit: dict[Unit, list[EngineContainer]] = {}
+    for item in running(docker):
+        for unit in starting_units(item, facts) if item.restart_policy not in LASTING else ():
+            by_unit.setdefault(unit, []).append(item)
+    by_engine = [item for item in running(docker) if item.restart_policy in LASTING]
+    if not by_engine and not by_unit:
+        pytest.skip("neither the engine nor a unit starts a container at boot (docker inspect)")
+    paths = _paths(by_engine, facts)
     if docker.home:
         paths[docker.home] = ["all containers"]
-    return [found for found in late(facts, paths) if not is_awaited(facts, found[0].target)]
+    found = [Late(*it) for it in late(facts, paths)]
+    for unit, containers in by_unit.items():
+        found += [Late(*it, unit) for it in late(facts, _paths(containers, facts), unit)]
+    return [it for it in found if not is_awaited(facts, it.mount.target)]
 
 
 def _expect_none(
-    wrong: list[tuple[Mounted, list[str]]],
+    wrong: list[Late],
     host: str,
     facts: HostBootFacts,
     inventory: Inventory,
     fix: str,
 ) -> None:
     """Report these mounts. Raises ``Unproven`` when the owner's own units may wait for them."""
-    targets = [item.target for item, _ in wrong]
+    targets = [item.mount.target for item in wrong]
     if wrong and (unknown := other_waits(facts)):
         raise Unproven(f"{unknown}: it is not known whether Docker waits for {', '.join(targets)}")
+    waits = [unit_waits(item.starter, facts) if item.starter else "" for item in wrong]
+    if wrong and all(waits):
+        raise Unproven(f"{waits[0]}: it is not known whether {wrong[0].who} waits for {targets[0]}")
+    wrong = [item for item, may_wait in zip(wrong, waits, strict=True) if not may_wait]
     lines = [line.where for line in value_of(facts.fstab) if line.path in targets] if wrong else []
     expect(
         not wrong,
         "; ".join(
-            f"Docker does not wait for {item.target}, used by {', '.join(names)}"
-            for item, names in wrong
+            f"{item.who} does not wait for {item.mount.target}, used by {', '.join(item.names)}"
+            for item in wrong
         ),
         evidence=(
             *(f"ssh {host}: {line}" for line in lines),
@@ -109,17 +151,19 @@ def _expect_none(
     )
 
 
-def _were_first(wrong: list[tuple[Mounted, list[str]]], facts: HostBootFacts) -> bool:
+def _were_first(wrong: list[Late], facts: HostBootFacts) -> bool:
     """Whether the last boot had these mounts from the network before their containers began."""
     units = {unit.where or unit.name: unit for unit in value_of(facts.units)}
     docker = own_unit(facts)
     leads = {item.name: item.lead_s for item in engine(facts).containers}
     return _began_at_boot(facts) and all(
-        mounting.is_network(item.fstype)
-        and item.target in units
-        and 0 < units[item.target].since_s < docker.since_s - (leads.get(name) or docker.since_s)
-        for item, names in wrong
-        for name in names
+        mounting.is_network(it.mount.fstype)
+        and it.mount.target in units
+        and 0
+        < units[it.mount.target].since_s
+        < docker.since_s - (leads.get(name) or docker.since_s)
+        for it in wrong
+        for name in it.names
     )
 
 
@@ -136,8 +180,8 @@ def test_containers_wait_for_network_mounts(
     stores below /mnt/pve and maps of autofs, which no unit orders.
     """
     facts = boot_facts(host_boots, host)
-    wrong = [(item, names) for item, names in _late(facts) if mounting.is_network(item.fstype)]
-    paths = {item.target for item, _ in wrong}
+    wrong = [item for item in _late(facts) if mounting.is_network(item.mount.fstype)]
+    paths = {item.mount.target for item in wrong}
     lines = [line for line in value_of(facts.fstab) if line.path in paths] if wrong else []
     _expect_none(wrong, host, facts, inventory, mounting.remedy(lines, facts))
 
@@ -149,10 +193,15 @@ def test_containers_wait_for_local_mounts(
     """Docker starts only after the disks that it and its containers use. The boot does not wait for
     a ``nofail`` disk, so one that spins up slowly is mounted too late."""
     facts = boot_facts(host_boots, host)
-    wrong = [(item, names) for item, names in _late(facts) if not mounting.is_network(item.fstype)]
-    paths = " ".join(f'"{item.target}"' if " " in item.target else item.target for item, _ in wrong)
-    engine_unit = own_unit(facts).name if wrong else ""
-    fix = f"systemctl edit {engine_unit}, with [Unit] RequiresMountsFor={paths}"
+    wrong = [item for item in _late(facts) if not mounting.is_network(item.mount.fstype)]
+    paths: dict[str, list[str]] = {}
+    for item in wrong:
+        unit, target = item.starter or own_unit(facts), item.mount.target
+        paths.setdefault(unit.name, []).append(f'"{target}"' if " " in target else target)
+    fix = "; ".join(
+        f"systemctl edit {quote(name)}, with [Unit] RequiresMountsFor={' '.join(targets)}"
+        for name, targets in paths.items()
+    )
     _expect_none(wrong, host, facts, inventory, fix)
 
 

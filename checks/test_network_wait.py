@@ -6,6 +6,7 @@ servers' configuration.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from ipaddress import ip_address
 
 import pytest
@@ -14,7 +15,7 @@ from blackstart.checking import HostBoots, boot_facts, cited, expect, value_of
 from blackstart.checking.addresses import configured, is_up_first, made_by
 from blackstart.errors import Unproven
 from blackstart.model import mounting
-from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_boot import BoundService, HostBootFacts
 from blackstart.model.host_units import (
     IFUPDOWN,
     IFUPDOWN_WAITER,
@@ -205,14 +206,49 @@ def test_servers_wait_for_their_address(
     ``bind-interfaces``, and the owner's sockets without ``FreeBind=``. A server that systemd
     restarts until the address is there passes. The address of a card that nothing waits for is
     unproven, unless the last boot had it in time. Not checked: other programs, such as Samba and
-    Prometheus' exporters; BIND finds new addresses by itself.
+    Prometheus' exporters; BIND finds new addresses by itself. dnsmasq and unbound may also name the
+    interface. A server in a Docker container fails if it listens at the container's dynamic address
+    and has that address in its arguments, environment or configuration files.
     """
     facts = boot_facts(host_boots, host)
     bound = value_of(facts.bound)
-    if not bound:
+    _expect_static_container_addresses(facts)
+    if bound:
+        _expect_addresses_first(host, facts, inventory)
+    listening = [it for it in value_of(facts.docker).containers if it.listens]
+    if unknown := [it.name for it in listening if "unknown" in it.listens.values()]:
+        raise Unproven(
+            f"a server in {', '.join(unknown)} listens at the container's dynamic address, and its "
+            "configuration could not be searched for that address"
+        )
+    if not bound and not listening:
         pytest.skip(f"none listens at a single address ({facts.bound.source})")
+
+
+def _expect_static_container_addresses(facts: HostBootFacts) -> None:
+    """Fail for servers configured with an address that Docker may give to another container."""
+    docker = facts.docker.value
+    wrong = [
+        f"a server in {item.name} is configured to listen at {address}, which Docker may give to "
+        "another container after a boot"
+        for item in (docker.containers if docker else ())
+        for address, origin in item.listens.items()
+        if origin == "written" and not (item.passing or item.one_off)
+    ]
+    expect(
+        not wrong,
+        "; ".join(wrong),
+        evidence=facts.docker.source,
+        fix="let the server listen at 0.0.0.0, or give the container a static address on a "
+        "user-defined network (--ip, or ipv4_address in Compose)",
+    )
+
+
+def _expect_addresses_first(host: str, facts: HostBootFacts, inventory: Inventory) -> None:
+    """Fail for servers of the host that start before their address or interface exists."""
+    bound = value_of(facts.bound)
     units = {unit.name: unit for unit in value_of(facts.units)}
-    cards = {address: card for card in value_of(facts.cards) for address in card.addresses}
+    cards = {key: card for card in value_of(facts.cards) for key in (*card.addresses, card.name)}
     moving = virtual_of(inventory, host)
     keepalived = units.get("keepalived.service")
     allowed = value_of(facts.nonlocal_bind)
@@ -221,7 +257,8 @@ def test_servers_wait_for_their_address(
         card, unit = cards.get(line.address), units.get(line.unit)
         if unit is None or unit.active != "active" or (unit.retries and not line.lasts):
             continue
-        if card is None or (6 if ":" in line.address else 4) in allowed:
+        by_address = mounting.is_address(line.address)
+        if card is None or (by_address and (6 if ":" in line.address else 4) in allowed):
             continue
         moves = keepalived is not None and keepalived.active == "active"
         made = card.kind in TUNNELS or bool(made_by(card))
@@ -239,10 +276,6 @@ def test_servers_wait_for_their_address(
     if late and own:
         told = f"whether {', '.join(sorted(own))} waits for {late[0].address} is not seen"
         raise Unproven(f"{facts.units.source}: {told}")
-    versions = sorted({"ipv6" if ":" in line.address else "ipv4" for line in late})
-    settings = " and, on a line of its own, ".join(
-        f"net.{version}.ip_nonlocal_bind=1" for version in versions
-    )
     expect(
         not late,
         "; ".join(
@@ -250,10 +283,27 @@ def test_servers_wait_for_their_address(
             for line in late
         ),
         evidence=(*cited(host, late), facts.cards.source),
-        fix=f"write {settings} into /etc/sysctl.d/90-bind.conf, then: sysctl --system",
+        fix="; ".join(_binding_later(late)),
     )
     if beside:
         told = "; ".join(
-            f"{line.unit} may start before {name} has {line.address}" for line, name in beside
+            f"{line.unit} may start before {name} has "
+            + ("an address" if name == line.address else line.address)
+            for line, name in beside
         )
         raise Unproven(f"{facts.units.source}: {told}")
+
+
+def _binding_later(late: list[BoundService]) -> Iterator[str]:
+    """Yield the fixes that let these servers start before their addresses and interfaces."""
+    addresses = [line.address for line in late if mounting.is_address(line.address)]
+    if versions := sorted({"ipv6" if ":" in address else "ipv4" for address in addresses}):
+        settings = " and, on a line of its own, ".join(
+            f"net.{version}.ip_nonlocal_bind=1" for version in versions
+        )
+        yield f"write {settings} into /etc/sysctl.d/90-bind.conf, then: sysctl --system"
+    for unit in dict.fromkeys(line.unit for line in late if line.address not in addresses):
+        if unit == "dnsmasq.service":
+            yield "replace bind-interfaces with bind-dynamic in the configuration of dnsmasq"
+        else:
+            yield f"systemctl edit {unit}, with [Service] Restart=on-failure and RestartSec=5s"

@@ -1,6 +1,6 @@
 """Would a boot start Podman's containers again?
 
-Reads ``podman inspect`` (as each user) and /var/lib/systemd/linger.
+Reads ``podman inspect`` (as each user), tmpfiles.d and /var/lib/systemd/linger.
 """
 
 from __future__ import annotations
@@ -34,7 +34,9 @@ def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
     """Every running container of Podman is started at boot: by a unit of its own, or by
     ``podman-restart.service`` for its restart policy; one of a user only where the user lingers.
 
-    Notes: A quadlet counts as a unit; ``unless-stopped`` counts since Podman 5.8.
+    Notes: A quadlet counts as a unit; ``unless-stopped`` counts since Podman 5.8. Podman's
+    temporary directory must be in memory, or be emptied by tmpfiles.d: that is how it notices a
+    reboot.
     """
     boot = HostView(host_boots, host)
     found = [item for item in boot.podman if not item.passing]
@@ -51,4 +53,14 @@ def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
             for item in wrong
         ),
         fix="; ".join(dict.fromkeys(map(_starting, wrong))),
+    )
+    stuck = [item for item in found if item.surviving_state]
+    directories = dict.fromkeys(item.surviving_state for item in stuck)
+    boot.expect(
+        not stuck,
+        f"Podman would not notice the reboot, and refuse to start "
+        f"{', '.join(item.name for item in stuck)}: no boot empties {', '.join(directories)}",
+        fix="if it holds nothing but Podman's run-time state, write into "
+        "/etc/tmpfiles.d/podman-state.conf: "
+        + " and, on a line of its own, ".join(f"R! {directory}" for directory in directories),
     )

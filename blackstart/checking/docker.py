@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 
 import pytest
@@ -132,12 +132,32 @@ def has_its_unit(item: EngineContainer, facts: HostBootFacts) -> bool:
         if unit.active != "failed"
     ):
         return True
-    return _in_a_script(item, facts)
+    return _in_a_script(item, value_of(facts.acts), value_of(facts.units))
 
 
-def _in_a_script(item: EngineContainer, facts: HostBootFacts) -> bool:
+def starting_units(item: EngineContainer, facts: HostBootFacts) -> list[Unit]:
+    """Return the owner's enabled units that start this container, directly or through a script."""
+    units = value_of(facts.units)
+    starters = {starter.file: starter for starter in value_of(facts.starters)}
+    names = {f"{prefix}{item.name}.service" for prefix in UNIT_PREFIXES}
+    return [
+        unit
+        for unit in units
+        if unit.enabled == "enabled"
+        and unit.active != "failed"
+        and unit.file.startswith(OWNERS)
+        and (
+            unit.name in names
+            or (unit.file in starters and _starts(starters[unit.file], unit.name, item))
+            or _in_a_script(
+                item, [it for it in value_of(facts.acts) if it.file == unit.file], units
+            )
+        )
+    ]
+
+
+def _in_a_script(item: EngineContainer, acts: Sequence[BootAct], units: Sequence[Unit]) -> bool:
     """Whether a script that a boot runs names the container, or Compose and its project."""
-    acts, units = value_of(facts.acts), value_of(facts.units)
     begun = [act for act in acts if {*act.words} & {"run", "up", *STARTS}]
     if named(begun, units, "docker", item.name):
         return True
@@ -208,8 +228,30 @@ def other_waits(facts: HostBootFacts) -> str:
     return ", ".join([*(line.where for line in value_of(facts.engine_waits)), *own])
 
 
-def late(facts: HostBootFacts, paths: dict[str, list[str]]) -> Iterator[tuple[Mounted, list[str]]]:
-    """Mounts that the engine does not wait for, each with the names that need it.
+def unit_waits(unit: Unit, facts: HostBootFacts) -> str:
+    """Name what may make a unit that starts containers wait for a mount; empty if nothing does."""
+    if any(it.file == unit.file and it.tests_mounts for it in value_of(facts.starters)) or any(
+        it.file == unit.file and it.program == "mount" for it in value_of(facts.acts)
+    ):
+        return unit.file
+    return ", ".join(
+        other.name
+        for other in value_of(facts.units)
+        if other.name in unit.after
+        and other.name.endswith(".service")
+        and other.name not in ENGINES
+        and other.file.startswith(OWNERS)
+        and not any(
+            it.file == other.file and (it.containers or it.projects)
+            for it in value_of(facts.starters)
+        )
+    )
+
+
+def late(
+    facts: HostBootFacts, paths: dict[str, list[str]], starter: Unit | None = None
+) -> Iterator[tuple[Mounted, list[str]]]:
+    """Yield the mounts that neither the engine nor ``starter`` waits for, with their containers.
 
     ``paths`` maps a host path to the containers that use it.
     """
@@ -219,11 +261,11 @@ def late(facts: HostBootFacts, paths: dict[str, list[str]]) -> Iterator[tuple[Mo
         if item is not None:
             needed.setdefault(item.target, (item, []))[1].extend(names)
     for item, names in needed.values():
-        if not _is_there_first(item, facts):
+        if not _is_there_first(item, facts, starter):
             yield item, sorted({*names})
 
 
-def _is_there_first(item: Mounted, facts: HostBootFacts) -> bool:
+def _is_there_first(item: Mounted, facts: HostBootFacts, starter: Unit | None) -> bool:
     """Whether the engine starts only after this mount succeeded, or it is mounted on access.
 
     Mounts without a unit file are the subject of ``what_is_mounted_comes_back``.
@@ -236,6 +278,8 @@ def _is_there_first(item: Mounted, facts: HostBootFacts) -> bool:
         return True
     engine = own_unit(facts)
     earlier = {engine.name, *before(units, engine.name)}
+    if starter is not None:
+        earlier |= {starter.name, *before(units, starter.name)}
     if own is None:
         by_maker = any(unit.name == TRUENAS and unit.active == "active" for unit in units)
         return by_maker or bool(earlier & {ZFS_MOUNTS, *ZFS_BY_MAKER})

@@ -43,7 +43,8 @@ class EngineContainer(Record):
     ``places``: where each host path is mounted in it. ``lead_s``: how long before
     its engine was ready it began, negative for one that was started later. ``read_only``: host
     paths that it cannot write to. ``old_compose``: made by Compose 1. ``removed``: when it stops
-    (``--rm``).
+    (``--rm``). ``listens``: its dynamic addresses at which a server listens, each ``written`` in
+    its arguments, environment or configuration, ``resolved`` at run time, or ``unknown``.
     """
 
     name: str
@@ -68,6 +69,7 @@ class EngineContainer(Record):
     read_only: tuple[str, ...] = ()
     old_compose: bool = False
     removed: bool = False
+    listens: Mapping[str, Literal["written", "resolved", "unknown"]] = {}
 
 
 class Definition(Record):
@@ -109,10 +111,12 @@ class Starter(Record):
     """Containers that a unit of the owner starts.
 
     ``file``: the unit file. ``containers``: their names. ``projects``: directories or files of
-    Compose projects, ``names`` the names that it gives them.
+    Compose projects, ``names`` the names that it gives them. ``tests_mounts``: one of its commands
+    tests whether something is mounted.
     """
 
     file: str
     containers: tuple[str, ...]
     projects: tuple[str, ...]
     names: tuple[str, ...] = ()
+    tests_mounts: bool = False

@@ -11,6 +11,7 @@ class PodmanContainer(Record):
     ``passing``: it ends with the work that it was started for. ``by``: the unit or file that starts
     it. ``lingers``: the owner's units start at boot. ``started_again``: restart policies whose
     containers ``podman-restart.service`` starts, none where it is not enabled.
+    ``surviving_state``: Podman's temporary directory, if no boot empties it.
     """
 
     name: str
@@ -20,3 +21,4 @@ class PodmanContainer(Record):
     by: str
     lingers: bool
     started_again: tuple[str, ...]
+    surviving_state: str = ""

@@ -22,7 +22,7 @@ class _Server:
 
     ``last``: a later line takes the place of an earlier one. ``lasts``: it starts without an
     address that is not there, and never listens at it. ``only`` and ``unless`` are options with and
-    without which it wants the address.
+    without which it wants the address. ``names``: the option names interfaces instead.
     """
 
     files: str
@@ -32,6 +32,7 @@ class _Server:
     lasts: bool = False
     only: str = ""
     unless: str = ""
+    names: bool = False
 
 
 _SQL = ("mariadb.service", "mysql.service", "mysqld.service")
@@ -54,9 +55,15 @@ _SERVERS = (
     _Server("/etc/(?:redis|valkey)", _MEMORY, "bind", True),
     _Server("/etc/mosquitto/", ("mosquitto.service",), r"listener\s+\d+|bind_address"),
     _Server("/etc/dnsmasq", ("dnsmasq.service",), "listen-address", only="bind-interfaces"),
+    _Server("/etc/dnsmasq", ("dnsmasq.service",), "interface", only="bind-interfaces", names=True),
     _Server(
         *("/etc/unbound/", ("unbound.service",), "interface|ip-address"),
         unless=r"(?:ip-freebind|ip-transparent|interface-automatic)\s*:\s*yes",
+    ),
+    _Server(
+        *("/etc/unbound/", ("unbound.service",), "interface|ip-address"),
+        unless=r"interface-automatic\s*:\s*yes",
+        names=True,
     ),
     _Server(
         *(r"/etc/systemd/system/([^/]+\.socket)", ("{}",), "Listen(?:Stream|Datagram)"),
@@ -112,13 +119,21 @@ def _of(server: _Server, files: Files) -> Iterator[BoundService]:
                     BoundService(
                         file=path, line=number, unit=unit, address=address, lasts=server.lasts
                     )
-                    for address in _addresses(match[1])
+                    for address in (_interfaces if server.names else _addresses)(match[1])
                 ]
     for unit, listed in found.items():
         if re.search(server.only, told[unit]) and not (
             server.unless and re.search(server.unless, told[unit])
         ):
             yield from listed
+
+
+def _interfaces(text: str) -> Iterator[str]:
+    """Yield the interface names in a list, without a port. A wildcard needs no interface."""
+    for word in re.split(r"[\s,'\"]+", text):
+        name = word.partition("@")[0]
+        if re.fullmatch(r"[A-Za-z][\w.-]*", name) and name != "lo":
+            yield name
 
 
 def _addresses(text: str) -> Iterator[str]:

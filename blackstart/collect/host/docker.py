@@ -80,15 +80,17 @@ _FIELDS = (
     f'index .Config.Labels "{_COMPOSE}.project.working_dir"',
     f'index .Config.Labels "{_COMPOSE}.version"',
     ".HostConfig.AutoRemove",
+    ".NetworkSettings.Networks",
+    ".State.Pid",  # last: the script reads it
 )
 _SH = ShellFile(__file__)
 _ASKED_FIRST = _SH("asked_first")
-_ENGINE = _ASKED_FIRST + _SH("engine", FORMAT=inspect_format(_FIELDS))
+_ENGINE = _ASKED_FIRST + _SH("engine", FORMAT=inspect_format(_FIELDS), LISTENERS=_SH("listeners"))
 
 _NO_FILES = ("-", "*/-", "/dev/stdin", "/dev/fd/*", "/proc/*/fd/*", "*://*", "git@*")
 """Definitions that came through a pipe, or from a registry or repository."""
 _DEFINITIONS = _ASKED_FIRST + _SH("definitions", NO_FILES="|".join(_NO_FILES))
-_ABOUT = ("volume", "version", "locked", "next", "ready", "volatile")
+_ABOUT = ("volume", "version", "locked", "next", "ready", "volatile", "listens")
 _UNTOLD = (None,) * len(_FIELDS)
 _EVERYWHERE = {"", "0.0.0.0", "::"}  # noqa: S104 - no address is bound here
 _PROPAGATES = ("rslave", "slave", "rshared", "shared")
@@ -116,7 +118,7 @@ def read_engine(lines: Lines, definitions: Lines) -> DockerFacts:
             # Of a volume that is a directory by another name, this is the directory.
             bound = {name: path for name, kind, path in about["volume"] if kind in ("none", "")}
             ready = "".join(time for (time,) in about["ready"])
-            containers = [_container(record, bound, ready) for record in records]
+            containers = [_container(record, bound, ready, about["listens"]) for record in records]
             return DockerFacts(
                 engine="active",
                 volumes=tuple(sorted(rest[:end])),
@@ -136,10 +138,13 @@ def _home(path: str) -> str:
     return path.partition("/containers/")[0]
 
 
-def _container(record: Sequence[Any], bound: Mapping[str, str], ready: str) -> EngineContainer:
+def _container(
+    record: Sequence[Any], bound: Mapping[str, str], ready: str, listens: Sequence[Any]
+) -> EngineContainer:
     name, state, policy, project, service, files, one_off, swarm, _, *more = record
     mounts, devices, ports, network, needs, made_of, typed, started, *rest = more
-    directory, version, removed = rest
+    directory, version, removed, networks, pid = rest
+    static = {(it.get("IPAMConfig") or {}).get("IPv4Address") for it in (networks or {}).values()}
     named = tuple(filter(None, (files or "").split(",")))
     sources = [bound.get(item.get("Name", ""), item["Source"]) for item in mounts or ()]
     published = [item["HostIp"] for items in (ports or {}).values() for item in items or ()]
@@ -175,6 +180,7 @@ def _container(record: Sequence[Any], bound: Mapping[str, str], ready: str) -> E
             )
         ),
         places={it["Source"]: it["Destination"] for it in mounts or () if it.get("Type") == "bind"},
+        listens={at: origin for owner, at, origin in listens if owner == pid and at not in static},
     )
 
 
@@ -252,6 +258,7 @@ def _starter(file: str, texts: Sequence[str]) -> Starter:
         ),
         projects=tuple(path for text in composes for path in (*_FILE.findall(text), *places)),
         names=tuple(name for text in composes for name in _PROJECT.findall(text)),
+        tests_mounts=bool({"mountpoint", "findmnt"} & {*texts}),
     )
 
 

@@ -36,12 +36,17 @@ _AGAIN = {"none": (), "always": ("always",), "both": ("always", "unless-stopped"
 
 
 def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
-    """``owner NUMBER LINGERS AGAIN``, then that owner's containers. Raises ``ValueError``."""
+    """Parse ``owner NUMBER LINGERS AGAIN``, an optional ``survives DIRECTORY``, then that owner's
+    containers. Raises ``ValueError``."""
     found = []
-    number, lingers, again = "", "", ""
+    number, lingers, again, surviving = "", "", "", ""
     for line in lines:
         if line.startswith("owner "):
             _, number, lingers, again = line.split(" ")
+            surviving = ""
+            continue
+        if line.startswith("survives "):
+            surviving = line.removeprefix("survives ")
             continue
         fields = [field.replace("<no value>", "") for field in line.split("|")]
         if len(fields) != len(_FIELDS) + 1 or not number:
@@ -59,6 +64,7 @@ def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
                 by=unit or by,
                 lingers=lingers == "yes",
                 started_again=_AGAIN[again],
+                surviving_state=surviving,
             )
         )
     return tuple(found)

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# shellcheck disable=SC2254 # paths of tmpfiles.d are patterns
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: podman
@@ -6,6 +7,35 @@
 # has run since the boot. A unit or script of the owner may start containers by name, or all.
 [ "$(id -u)" = 0 ] || { echo '@NO_RIGHT@/var/lib/containers'; exit 0; }
 cd /
+# Podman notices a reboot by the absence of a file in its temporary directory. A boot empties what is
+# in memory, and what a line of tmpfiles.d(5) removes.
+survives() {
+    case $1 in /run/*|/var/run/*|[!/]*|'') return 1 ;; esac
+    case $(stat -f -c %T "$1" 2>/dev/null) in tmpfs|ramfs|'') return 1 ;; esac
+    for file in /etc/tmpfiles.d/*.conf /usr/lib/tmpfiles.d/*.conf; do
+        [ -f "$file" ] || continue
+        [ "$file" -ef "/etc/tmpfiles.d/${file##*/}" ] || [ ! -e "/etc/tmpfiles.d/${file##*/}" ] ||
+            continue
+        while read -r type path mode user group age rest || [ -n "$type" ]; do
+            case $type/$age in [DRr]*|[de]*/0) ;; *) continue ;; esac
+            case $1/alive/ in ${path%/}/*) return 1 ;; esac
+        done <"$file"
+    done
+    return 0
+}
+# The monitor of each container has that directory among its arguments: `UID DIRECTORY`.
+monitors=$(grep -lsx conmon /proc/[0-9]*/comm | while read -r file; do
+    file=${file%/comm}
+    printf '%s %s\n' "$(stat -c %u "$file")" "$(tr '\0' '\n' <"$file/cmdline" |
+        grep -x -m 1 -A 2 -e --tmpdir | tail -n 1)"
+done 2>/dev/null | sort -u)
+temporary() {
+    directory=$(printf '%s\n' "$monitors" | grep -m 1 "^$id /") && directory=${directory#* } &&
+        return
+    if [ "$id" = 0 ]; then directory=$(podman info --format '{{.Store.RunRoot}}' 2>/dev/null)
+    else directory=$(runuser -u "$name" -- env "HOME=$home" "XDG_RUNTIME_DIR=$runtime" \
+        podman info --format '{{.Store.RunRoot}}' 2>/dev/null); fi
+}
 ask() {
     lingers=yes again=none by=''
     if [ "$id" = 0 ]; then
@@ -14,11 +44,12 @@ ask() {
         [ -n "$found" ] || return 0
         found=$(podman inspect --type container --format @FORMAT@ $found) || exit
     else
-        kind=user own=$home/.config/systemd/user
-        found=$(runuser -u "$name" -- env "HOME=$home" "XDG_RUNTIME_DIR=/run/user/$id" \
+        kind=user own=$home/.config/systemd/user runtime=/run/user/$id
+        [ -d "$runtime/libpod" ] || runtime=''
+        found=$(runuser -u "$name" -- env "HOME=$home" "XDG_RUNTIME_DIR=$runtime" \
             podman ps -q) || exit
         [ -n "$found" ] || return 0
-        found=$(runuser -u "$name" -- env "HOME=$home" "XDG_RUNTIME_DIR=/run/user/$id" \
+        found=$(runuser -u "$name" -- env "HOME=$home" "XDG_RUNTIME_DIR=$runtime" \
             podman inspect --type container --format @FORMAT@ $found) || exit
         [ -e "/var/lib/systemd/linger/$name" ] || lingers=no
     fi
@@ -31,6 +62,7 @@ ask() {
         "$own/podman-restart.service" /etc/systemd/$kind/podman-restart.service.d/*.conf \
         "$own/podman-restart.service.d"/*.conf || again=both
     printf 'owner %s %s %s\n' "$id" $lingers $again
+    temporary; ! survives "$directory" || printf 'survives %s\n' "$directory"
     files=$(grep -lsw podman "$own"/*.service /etc/systemd/$kind/*.service /etc/rc.local \
         /etc/crontab /etc/cron.d/* /var/spool/cron/* /var/spool/cron/crontabs/*)
     printf '%s\n' "$found" | while IFS= read -r line; do
@@ -40,8 +72,12 @@ ask() {
     done
 }
 id=0; ask
-for directory in /run/user/*/libpod; do
-    id=${directory#/run/user/}; id=${id%/libpod}
-    [ -d "$directory" ] && [ "$id" != 0 ] && told=$(getent passwd "$id") || continue
+asked=' 0 '
+for id in /run/user/*/libpod $monitors; do
+    id=${id#/run/user/}; id=${id%/libpod}
+    case $id in *[!0-9]*) continue ;; esac
+    case $asked in *" $id "*) continue ;; esac
+    asked="$asked$id "
+    told=$(getent passwd "$id") || continue
     name=${told%%:*}; home=${told%:*}; home=${home##*:}; ask
 done
