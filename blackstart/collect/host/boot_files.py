@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from blackstart.collect.host.kernel import LIST_KERNELS, PARTITIONS, PINS
+from blackstart.collect.host.kernel import LIST_KERNELS, PARTITIONS, PINS, read_kernels
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell, where_there_is
 from blackstart.model.host_boot_files import BootFile, GrubImage
@@ -31,11 +31,14 @@ def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile
     return tuple(found)
 
 
+def _listed(lines: Lines) -> list[list[str]]:
+    read_kernels(lines)  # rejects output that is not a list of kernels
+    return [line.split(" ", 3)[1:] for line in lines if line.startswith("path ")]
+
+
 def _boot_files(reader: Reader) -> Observed[tuple[BootFile, ...]]:
     """Return the state of each file that the ``kernels`` section lists with its path."""
-    listed = reader.fact(
-        "kernels", lambda lines: [it.split(" ", 3)[1:] for it in lines if it.startswith("path ")]
-    )
+    listed = reader.fact("kernels", _listed)
     if listed.value is None:
         return missing_because(listed)
     if not (rows := listed.value):
