@@ -21,4 +21,4 @@ if __name__ == "__main__":
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))  # a core dump would hold the host's secrets
     if libc.prctl(PR_SET_PDEATHSIG, int(signal.SIGKILL)) != 0 or os.getppid() != int(sys.argv[1]):
         sys.exit("the parent has ended")
-    os.execv(sys.argv[2], sys.argv[2:])  # noqa: S606
+    os.execvp(sys.argv[2], sys.argv[2:])  # noqa: S606
