@@ -23,7 +23,8 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_due import UNMANAGED, Change, HostDue, Plan, UsedModule, listed
 from blackstart.model.inventory import Inventory
 from blackstart.model.next_kernel import next_kernel
-from blackstart.model.versions import series, version_key
+from blackstart.model.releases import skipped_release
+from blackstart.model.versions import series, version_key, without_epoch
 
 pytestmark = pytest.mark.check
 
@@ -33,7 +34,8 @@ SPARE = 1.1
 """A new kernel and its initrd are a little larger than the old ones."""
 VITAL = re.compile(
     r"proxmox-ve|pve-manager|proxmox-backup-server|openssh-server|systemd|systemd-sysv|udev|sudo"
-    r"|(proxmox-default|proxmox)-kernel|linux-image-[a-z].*|linux-(generic|virtual)(-hwe-.*)?"
+    r"|(proxmox-default|proxmox)-kernel|raspberrypi-kernel|linux-image-[a-z].*"
+    r"|linux-(generic|virtual)(-hwe-.*)?"
     r"|zfsutils-linux|zfs-initramfs|lvm2|mdadm|cryptsetup-initramfs"
 )
 ONE_OF = (
@@ -49,6 +51,9 @@ EXTRA_MERGED = (6, 17)
 """From this kernel on, Ubuntu may have no linux-modules-extra."""
 NEW_INITRD = re.compile(r".*(initramfs.*|microcode|-dkms)|udev|dracut|linux-firmware|pve-firmware")
 """Packages whose upgrade writes the initrd again, beside the old one."""
+NETWORKD = "systemd-networkd.service"
+KEEP_FOREIGN_RULES = [(version,) for version in range(200, 247)]
+"""Versions of systemd whose networkd leaves the rules of other programs alone."""
 ENGINES = ("docker-ce", "docker.io", "moby-engine")
 DATABASES = (
     # Packages of the server, its units, and how many numbers of a version name its format.
@@ -151,7 +156,7 @@ def _removed(plan: Plan, boot: HostBootFacts) -> tuple[dict[str, str], list[str]
     for it in plan.to("remove"):
         if it.renamed:
             continue
-        if OF_ONE_KERNEL.fullmatch(it.name):
+        if it.kernel or it.name in plan.installonly or OF_ONE_KERNEL.fullmatch(it.name):
             if it.kernel and not plan.kernels and it.kernel == value_of(boot.kernels).running:
                 vital[it.name] = f"{it.name} (the running kernel)"
         elif units := () if it.successor else plan.units_of(it.name, _running(boot)):
@@ -204,10 +209,12 @@ def test_upgrade_removes_nothing_else(
 def test_upgrade_holds_nothing_back(host: str, host_dues: HostDues) -> None:
     """No package stays at its old version while the others move on.
 
-    Notes: Not seen: what dnf's ``exclude`` and ``versionlock`` hide.
+    Notes: Phased updates do not count. Not seen: what dnf's ``exclude`` and ``versionlock`` hide.
     """
     plan, source = _plan(host_dues, host)
-    why = "apt-mark showhold" if plan.manager == "apt" else "dnf --assumeno upgrade --best"
+    why = "dnf --assumeno upgrade --best"
+    if plan.manager == "apt":
+        why = f"apt-mark showhold; {shlex.join(['apt-get', '-s', 'install', *plan.held[:1]])}"
     expect(
         not plan.held,
         f"the upgrade would hold back {listed(plan.held)}",
@@ -239,6 +246,13 @@ def _is_mixed(plan: Plan) -> bool:
     return len(plan.releases) > 1 and any(it.name in CORE for it in _foreign(plan))
 
 
+def _skipped(plan: Plan) -> str:
+    """Return the release that the base system would skip; empty for none."""
+    targets = (it.release for it in _foreign(plan) if it.name in CORE)
+    skipped = (skipped_release(plan.release, it, plan.release_numbers) for it in targets)
+    return next(filter(None, skipped), "")
+
+
 def _from_where(changes: Iterable[Change]) -> str:
     """Packages of the base system first."""
     ordered = sorted(changes, key=lambda it: it.name not in CORE)
@@ -253,10 +267,11 @@ def _sources(plan: Plan) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
 def test_due_packages_are_of_one_release(host: str, host_dues: HostDues) -> None:
-    """The base system does not move to another release while some sources stay behind.
+    """The base system does not skip a release, nor move to another while some sources stay behind.
 
-    Notes: Only sources of Debian, Ubuntu, Proxmox and Raspbian count. With dnf, the tag in a
-    package's version (``el9``, ``fc42``) tells its release.
+    Notes: Ubuntu may go to the next LTS, Fedora two releases on. Only sources of Debian, Ubuntu,
+    Proxmox and Raspbian count. With dnf, the tag in a package's version (``el9``, ``fc42``) tells
+    its release.
     """
     plan, source = _plan(host_dues, host)
     if _is_mixed(plan):
@@ -267,6 +282,15 @@ def test_due_packages_are_of_one_release(host: str, host_dues: HostDues) -> None
             fix=f"name one release in {_sources(plan)} (the host has {plan.release}), and refresh "
             "the package lists",
         )
+    if skipped := _skipped(plan):
+        expect(
+            False,
+            f"the upgrade from {plan.release} would skip release {skipped}, which is not "
+            f"supported: {_from_where(_foreign(plan))}",
+            evidence=source,
+            fix=f"name release {skipped} in {_sources(plan)}, upgrade and reboot; then go on to "
+            "the next one",
+        )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("upgrade",))
@@ -275,7 +299,7 @@ def test_upgrade_keeps_the_release(host: str, host_dues: HostDues) -> None:
     Debian 12. A source that names ``stable`` changes its release by itself."""
     plan, source = _plan(host_dues, host)
     foreign = _foreign(plan)
-    if foreign and not _is_mixed(plan):
+    if foreign and not _is_mixed(plan) and not _skipped(plan):
         releases = listed(it.release for it in foreign)
         expect(
             False,
@@ -311,6 +335,8 @@ def _due_kernel(plan: Plan, boot: HostBootFacts) -> str:
     if not plan.kernels:
         pytest.skip("no kernel is due")
     has_own_kernel(boot)
+    if replacing := [it.kernel for it in plan.incoming if it.in_place]:
+        return replacing[0]
     kernels = value_of(boot.kernels)
     # dnf makes each new kernel the default.
     pinned = kernels.pinned if plan.manager == "apt" else ""
@@ -321,18 +347,33 @@ def _due_kernel(plan: Plan, boot: HostBootFacts) -> str:
     return release
 
 
+def _package_of(plan: Plan, release: str) -> Change:
+    """Return the package that brings one of the plan's kernels."""
+    return next(it for it in plan.incoming if it.kernel == release)
+
+
+def _is_kernel(package: str, plan: Plan, release: str) -> bool:
+    """Return whether an installed package is the kernel itself, and no package of extra modules."""
+    return package == _package_of(plan, release).name or bool(KERNEL_ITSELF.fullmatch(package))
+
+
 def _headers(plan: Plan, release: str) -> str:
     """The package of headers for this kernel, if it is neither installed nor due."""
     there = [*plan.for_kernels]
     there += [
-        it.name if plan.manager == "apt" else f"{it.name}-{it.new}.{it.arch}"
+        it.name if plan.manager == "apt" else f"{it.name}-{without_epoch(it.new)}.{it.arch}"
         for it in plan.incoming
     ]
-    kind = "headers" if plan.manager == "apt" else "devel"
-    if any(it.endswith(f"-{kind}-{release}") for it in there):
-        return ""
+    kernel = _package_of(plan, release)
+    if kernel.in_place:
+        flavour = kernel.name.removeprefix("linux-image-")
+        name = f"{kernel.name}-headers" if flavour == kernel.name else f"linux-headers-{flavour}"
+        return "" if name in there or f"{name}={kernel.new}" in there else name
     if plan.manager == "dnf":
-        return f"kernel-devel-{release}"
+        name = f"{kernel.name.removesuffix('-core')}-devel-{release.partition('+')[0]}"
+        return "" if name in there else name
+    if any(it.endswith(f"-headers-{release}") for it in there):
+        return ""
     return f"{'proxmox' if release.endswith('-pve') else 'linux'}-headers-{release}"
 
 
@@ -347,7 +388,7 @@ def _missing(module: UsedModule, plan: Plan, now: str, release: str) -> str | No
         # Debian's DKMS and VirtualBox build these again; other ones were put there by hand.
         rebuilt = plan.manager == "dnf" or module.file.startswith(("updates/dkms/", "misc/"))
         return _headers(plan, release) or ("" if rebuilt else None)
-    if not package or KERNEL_ITSELF.fullmatch(package):
+    if not package or _is_kernel(package, plan, release):
         return ""
     if now in package:
         wanted = package.replace(now, release)
@@ -376,7 +417,7 @@ def _dropped(plan: Plan, release: str) -> list[str]:
         for it in plan.modules
         if not it.shipped
         and it.file.startswith("kernel/")
-        and (KERNEL_ITSELF.fullmatch(it.package) if it.package else "nvidia" not in it.file)
+        and (_is_kernel(it.package, plan, release) if it.package else "nvidia" not in it.file)
     ]
 
 
@@ -425,7 +466,10 @@ def test_due_kernel_gets_an_initrd(host: str, host_dues: HostDues, host_boots: H
     plan, source = _plan(host_dues, host)
     boot, ground = boot_facts(host_boots, host), _due(host_dues, host).ground
     release, kernels = _due_kernel(plan, boot), value_of(boot.kernels)
-    if kernels.running in kernels.images and kernels.running not in kernels.initrds:
+    package = _package_of(plan, release)
+    # A Raspberry Pi's firmware loads a kernel that is not among the images.
+    seen = kernels.running in kernels.images or package.name.startswith("raspberrypi")
+    if seen and kernels.running not in kernels.initrds:
         pytest.skip(f"{kernels.running} has no initrd ({boot.kernels.source})")
     makers = {*value_of(ground).initrd_makers} - {it.name for it in plan.to("remove")}
     makers |= {it.name for it in plan.to("install")} & {"initramfs-tools", "dracut"}
@@ -435,7 +479,7 @@ def test_due_kernel_gets_an_initrd(host: str, host_dues: HostDues, host_boots: H
         f"{release} is due, and no hook below /etc/kernel would make its initrd",
         evidence=(source, ground.source),
         fix="restore the hook of initramfs-tools or dracut; or, before the reboot: "
-        + f"{command} {shlex.quote(release)}",
+        + f"{command} {'all' if ' ' in release else shlex.quote(release)}",
     )
 
 
@@ -484,7 +528,8 @@ def test_upgrade_has_room(host: str, host_dues: HostDues) -> None:
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("upgrade",))
 def test_upgrade_keeps_changed_configuration(host: str, host_dues: HostDues) -> None:
     """No package brings a new version of a configuration file that the owner has changed: dpkg
-    would stop and ask, and rpm would move the owner's file to ``.rpmsave``.
+    would stop and ask, also about a deleted one, and rpm would move the owner's file to
+    ``.rpmsave``.
 
     Notes: This is certain only where the .deb is downloaded, and never for files of ucf or rpm.
     """
@@ -504,14 +549,17 @@ def test_upgrade_keeps_changed_configuration(host: str, host_dues: HostDues) -> 
             if plan.manager == "apt"
             else "look for .rpmsave files after the upgrade"
         )
-        raise Unproven(f"you have changed {files}, and the upgrade may bring another; {advice}")
+        raise Unproven(
+            f"you have changed or deleted {files}, and the upgrade may bring another; {advice}"
+        )
 
 
 @pytest.mark.claim(severity="warning", breaks="delay", harms=("upgrade",))
 def test_upgrade_restarts_nothing_that_others_need(
     host: str, host_dues: HostDues, host_boots: HostBoots
 ) -> None:
-    """No service that the upgrade restarts takes along others that require it.
+    """No service that the upgrade restarts takes along others that require it, and no restart of
+    systemd-networkd removes the routing policy rules of a tunnel or another program.
 
     Notes: The scripts of the installed version tell whether a package restarts its services. Not
     checked: restarts by needrestart.
@@ -533,6 +581,22 @@ def test_upgrade_restarts_nothing_that_others_need(
         ),
         evidence=(source, boot.units.source),
         fix="upgrade at a time when these may be interrupted",
+    )
+    if NETWORKD not in restarted or any(
+        it.name == "systemd" and series(it.new, 1) in KEEP_FOREIGN_RULES for it in plan.incoming
+    ):
+        return
+    fact = _due(host_dues, host).rules
+    rules, up = value_of(fact), {it.name for it in value_of(boot.units) if it.active == "active"}
+    tunnels = [it for it in rules.tunnels if f"wg-quick@{it}.service" in up]
+    whose = f"of {listed(tunnels)}" if tunnels else f"with priority {listed(rules.priorities)}"
+    expect(
+        not (rules.removed and (tunnels or rules.priorities)),
+        f"the upgrade restarts {NETWORKD}, which removes the routing policy rules {whose}: that "
+        "traffic then takes the main routing table",
+        evidence=(source, fact.source),
+        fix="before the upgrade, write ManageForeignRoutingPolicyRules=no under [Network] into "
+        "/etc/systemd/networkd.conf.d/keep-rules.conf (needs systemd 249)",
     )
 
 

@@ -12,6 +12,7 @@ import click
 from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.cli.output import console, put
 from blackstart.collect.looking import HOSTS, READINESS, require_all
+from blackstart.collect.power import reread_timed_out
 from blackstart.invocation import command_line
 from blackstart.locate import entered
 from blackstart.model.inventory import Inventory
@@ -73,5 +74,6 @@ def _forecast(inventory: Inventory, drills: Path) -> Forecast:
     """Read the site. Raises ``Unproven`` without any answer."""
     with connect(inventory, rack_secrets=entered(inventory).secrets) as site:
         looks = require_all(site, only=(HOSTS, READINESS))
+        hosts = reread_timed_out(site, looks[HOSTS])
     stops = measured_stops(inventory.site, drills)
-    return site_forecast(inventory, looks[HOSTS], looks.get(READINESS, Readiness()), stops)
+    return site_forecast(inventory, hosts, looks.get(READINESS, Readiness()), stops)

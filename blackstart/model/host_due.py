@@ -19,13 +19,20 @@ DAY_S = 86400
 OLDEST_DAYS = 7
 """Of package lists that tell what is due: security archives change more often than that."""
 NAMED = 6
-_KERNEL = re.compile(
+DEB_KERNEL = re.compile(
     r"linux-image-(?:unsigned-)?(\d+\.\d+\.\d.*?)(?:-unsigned)?(?<!-dbg)(?<!-dbgsym)"
     r"|(?:proxmox|pve)-kernel-(\d+\.\d+\.\d+-\d+-(?:bpo\d+-)?pve)(?:-signed)?"
 )
+IN_PLACE_KERNEL = re.compile(
+    r"linux-image-(current|edge|legacy|vendor|midstream|next|dev)-[\w-]+(?<!-dbg)|raspberrypi-kernel"
+)
+"""Armbian's and older Raspberry Pi OS's; any other is recognised by its installed files."""
 _NEVER_RESTARTED = re.compile(r"user@|[\w-]*getty|systemd-logind\.|dbus(-broker)?\.")
 """Their packages restart other units, but not these: that would end sessions."""
-_RPM_KERNELS = ("kernel", "kernel-core", "kernel-uek", "kernel-uek-core", "kernel-lt", "kernel-ml")
+RPM_KERNEL = re.compile(
+    r"kernel[\d.]*(-(uek|lt|ml|rt|plus|longterm|\d+k))*(-core)?|raspberrypi\d*-kernel\d*"
+)
+"""Well-known names; any other is recognised by what its installed version provides."""
 
 Action = Literal["install", "upgrade", "downgrade", "remove"]
 
@@ -36,6 +43,10 @@ class Change(Record):
     ``source`` is the repository. ``release`` names the distribution's release that the package is
     from, where that is not the host's. ``successor`` takes over the files of a removed package, and
     ``renamed`` says that it provides its name, too.
+
+    ``kernel`` is the release of the kernel in the package, empty for any other package. An
+    ``in_place`` package replaces the installed kernel under the same name; if its release is not
+    known before the installation, ``kernel`` is the package's name and version.
     """
 
     name: str
@@ -47,14 +58,8 @@ class Change(Record):
     release: str = ""
     successor: str = ""
     renamed: bool = False
-
-    @property
-    def kernel(self) -> str:
-        """The release of the kernel that is in this package; empty for any other package."""
-        if self.name in _RPM_KERNELS:
-            return f"{(self.new or self.old).rpartition(':')[2]}.{self.arch}"
-        match = _KERNEL.fullmatch(self.name)
-        return match[1] or match[2] if match else ""
+    kernel: str = ""
+    in_place: bool = False
 
 
 class EditedFile(Record):
@@ -90,7 +95,8 @@ class Plan(Record):
     interrupted run. ``services`` are the units of each package that changes; ``restarting`` are the
     packages whose installed version restarts them in an upgrade. ``for_kernels``: installed headers
     and akmods. ``inspected``: packages of a due kernel that are downloaded, and whose modules were
-    listed. ``growth`` and ``download`` are bytes.
+    listed. ``growth`` and ``download`` are bytes. ``release_numbers`` are by code name.
+    ``installonly`` are the packages of which dnf keeps several versions.
     """
 
     manager: Literal["apt", "dnf", ""]
@@ -109,6 +115,8 @@ class Plan(Record):
     inspected: tuple[str, ...] = ()
     growth: int = 0
     download: int = 0
+    release_numbers: Mapping[str, str] = {}
+    installonly: tuple[str, ...] = ()
 
     def to(self, *actions: Action) -> tuple[Change, ...]:
         """The changes of these kinds."""
@@ -122,7 +130,8 @@ class Plan(Record):
     @property
     def kernels(self) -> tuple[str, ...]:
         """Releases of the kernels that the upgrade adds."""
-        return tuple(dict.fromkeys(it.kernel for it in self.to("install") if it.kernel))
+        added = (it for it in self.incoming if it.action == "install" or it.in_place)
+        return tuple(dict.fromkeys(it.kernel for it in added if it.kernel))
 
     def units_of(self, package: str, units: Iterable[str]) -> tuple[str, ...]:
         """Which of these units a package has, itself or as a template."""
@@ -178,6 +187,18 @@ class Ground(Record):
     live_restore: bool = False
 
 
+class ForeignRules(Record):
+    """Routing policy rules that systemd-networkd did not create.
+
+    ``removed``: it deletes them when it starts. ``tunnels`` are the WireGuard configurations for
+    which wg-quick adds rules, ``priorities`` those of the rules that exist now.
+    """
+
+    removed: bool = True
+    tunnels: tuple[str, ...] = ()
+    priorities: tuple[str, ...] = ()
+
+
 class HostDue(Record):
     """What is due on one host. ``plan`` is unknown where the package lists are missing or old."""
 
@@ -187,6 +208,7 @@ class HostDue(Record):
     """Failures that the vendor's checker reports of a release change."""
     checker: Observed[str]
     """Its name; empty where none was run."""
+    rules: Observed[ForeignRules]
 
 
 def listed(names: Iterable[str]) -> str:

@@ -228,7 +228,9 @@ def _machine(
         unread = f"{name} was not read"
     elif not facts.power.known:
         unread = f"{facts.power.source}: {facts.power.error}"
-        fix = facts.power.because.fix if facts.power.because is not None else ""
+        if (cause := facts.power.because) is not None:
+            fix = cause.fix
+            unread = cause.problem if cause.name == facts.power.source else unread
     elif len(obeyed) > 1:
         unread = f"{name} monitors several UPS ({', '.join(obeyed)}), which is not calculated"
     elif obeyed:

@@ -3,18 +3,24 @@
 ``== due``, ``== due_ground`` and ``== due_checker`` are what ``collect/host/due.sh`` prints; with
 ``+`` and ``-WORD`` they change a Debian 12 on which nothing is due. ``== running`` names further
 services that run, each with those that require it. ``== containers`` has a name and a restart
-policy in each line.
+policy in each line. The real script prints ``due_rules`` for a case with ``== file`` parts, or with
+``== policy rules``, the output of ``ip -details rule``.
 """
 
 from __future__ import annotations
 
+import tempfile
 from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
-from blackstart.collect.host.due import understand
-from blackstart.drivers.sections import Answer
+from blackstart.collect.host.capture import WHOLE
+from blackstart.collect.host.due import SECTIONS, understand
+from blackstart.drivers.sections import Answer, run
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import DockerFacts, EngineContainer
+from tests.unit.collect.local import LocalRunner, tool
 from tests.unit.invariants.site import seen, site
 
 HEALTHY = {
@@ -42,12 +48,29 @@ image 8000000
 initrd 40000000
 maker initramfs-tools""",
     "due_checker": "",
+    "due_rules": "",
 }
 
 
 def answers() -> dict[str, Answer]:
     """What the healthy host says."""
     return {name: Answer(tuple(text.splitlines())) for name, text in HEALTHY.items()}
+
+
+def _rules(parts: Mapping[str, str]) -> Mapping[str, Answer]:
+    """Run the section about routing policy rules on the files of a case."""
+    files = {title[5:]: text for title, text in parts.items() if title.startswith("file /")}
+    if WHOLE in parts or not (files or "policy rules" in parts):
+        return {}
+    with tempfile.TemporaryDirectory() as top:
+        for name, text in files.items():
+            path = Path(top + name.partition(" ")[0])
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(f"{text}\n")
+        tool(Path(top), "ip", f"cat <<'END'\n{parts.get('policy rules', '')}\nEND")
+        (section,) = (it for it in SECTIONS if it.name == "due_rules")
+        section = replace(section, line=section.line.replace("within=/", f"within={top}/"))
+        return run(LocalRunner(Path(top)), "a1", [section], timeout_s=60)
 
 
 def given(parts: Mapping[str, str], said: Mapping[str, Answer], boot: HostBootFacts) -> Any:
@@ -70,6 +93,6 @@ def given(parts: Mapping[str, str], said: Mapping[str, Answer], boot: HostBootFa
     return {
         "host": "a1",
         "host_boots": {"a1": boot},
-        "host_dues": {"a1": understand("a1", said)},
+        "host_dues": {"a1": understand("a1", {**said, **_rules(parts)})},
         "inventory": site(),
     }

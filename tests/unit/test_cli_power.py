@@ -20,6 +20,7 @@ from blackstart import wiring
 from blackstart.cli import monitoring
 from blackstart.cli.main import blackstart
 from blackstart.drivers.reachability import Reachability
+from blackstart.drivers.sections import NOT_REACHED, Answer
 from blackstart.errors import Found, Unproven, Unreachable
 from blackstart.model.act import parse_act
 from blackstart.model.finding import FINDINGS, Finding, decide
@@ -57,7 +58,9 @@ class Site:
 
     def _connect(self, inventory: Any, **_: Any) -> Any:
         looks = {"facts": None, "readiness": Readiness, "host_boots": self.hosts}
-        site = SimpleNamespace(inventory=inventory, greetings={}, reachability=Reachability())
+        site = SimpleNamespace(
+            inventory=inventory, greetings={}, runner=None, reachability=Reachability()
+        )
         return nullcontext(SimpleNamespace(**vars(site), **looks))
 
     def of(self, home: Home, *, ups: bool = True) -> Site:
@@ -89,6 +92,17 @@ class Site:
 @pytest.fixture
 def site(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> Site:
     return Site(pytester, monkeypatch)
+
+
+def test_power_reads_a_section_that_timed_out_again(site: Site, monkeypatch) -> None:
+    hosts = HEALTHY.hosts()
+    late = Observed(source="ssh pve1", error=NOT_REACHED)
+    site.of(HEALTHY).hosts = lambda: (
+        hosts | {"pve1": hosts["pve1"].model_copy(update={"power": late})}
+    )
+    printed = {"power": Answer(tuple(HEALTHY._nut("pve1")))}
+    monkeypatch.setattr("blackstart.collect.power.run_with_retry", lambda *_, **__: printed)
+    assert site.power()[0] == 0
 
 
 def lines(output: str, label: str) -> list[str]:

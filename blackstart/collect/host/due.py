@@ -11,16 +11,18 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 
+from blackstart.collect.host.access import with_access_checks
 from blackstart.collect.host.due_plan import StaleLists, read_plan, tagged
 from blackstart.collect.host.modules import IN_USE
 from blackstart.collect.host.subject import Lines, Reader, part
+from blackstart.collect.host.timeouts import explain_timeout, run_with_retry
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
-from blackstart.drivers.sections import Answer, NotUnderstood, ShellFile, longest, run, shell
+from blackstart.drivers.sections import HIDDEN, Answer, NotUnderstood, ShellFile, longest, shell
 from blackstart.errors import DriverError
 from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_due import Ground, HostDue, Plan, Space
+from blackstart.model.host_due import ForeignRules, Ground, HostDue, Plan, Space
 from blackstart.model.observed import Observed, missing_because, unread
 from blackstart.model.subjects import AT_ONCE
 from blackstart.pace import paced
@@ -43,19 +45,25 @@ def _sealed(text: str, *, scratch: str, offline: bool) -> str:
 _SHARED = _SH("shared", IN_USE=IN_USE)
 _PLAN = _SH(
     "manager",
-    APT=_SHARED + _SH("apt", UNWRITTEN=_UNWRITTEN),
+    APT=HIDDEN + _SHARED + _SH("apt", UNWRITTEN=_UNWRITTEN),
     DNF=_sealed(_SHARED + _SH("dnf"), scratch="/var/log /run /tmp", offline=True),
 )
 _CHECKER = _SH("checker_wanted") + _sealed(
     _SH("checker"), scratch="/var/log /var/lib/pve-manager /var/cache/apt /tmp", offline=False
 )
-SECTIONS = (
-    shell("due_ground", 20, _SH("ground"), source="stat -f, /boot, /etc/kernel, daemon.json"),
-    shell("due", 240, _PLAN, source="apt-get -s dist-upgrade, or dnf --assumeno upgrade"),
-    shell("due_checker", 120, _CHECKER, source="pve8to9"),
+SECTIONS = with_access_checks(
+    (
+        shell("due_ground", 20, _SH("ground"), source="stat -f, /boot, /etc/kernel, daemon.json"),
+        shell("due", 240, _PLAN, source="apt-get -s dist-upgrade, or dnf --assumeno upgrade"),
+        shell("due_checker", 120, _CHECKER, source="pve8to9"),
+        shell(
+            "due_rules", 10, HIDDEN + _SH("rules"), source="ip rule, networkd.conf, /etc/wireguard"
+        ),
+    )
 )
-LONGEST_S = longest(SECTIONS) + paced(20.0)
-"""For the hosts that are read at once."""
+_ATTEMPT_S = longest(SECTIONS) + paced(20.0)
+LONGEST_S = 2 * _ATTEMPT_S
+"""For the hosts that are read at once, with the retry of sections that timed out."""
 
 
 def look_at_dues(
@@ -76,7 +84,7 @@ def look_at_dues(
 def _look(runner: CommandRunner, host: str, boot: HostBootFacts) -> HostDue:
     if not boot.container.known:
         return HostDue(**dict.fromkeys(HostDue.model_fields, missing_because(boot.container)))
-    return understand(host, run(runner, host, SECTIONS, timeout_s=LONGEST_S))
+    return understand(host, run_with_retry(runner, host, SECTIONS, timeout_s=_ATTEMPT_S))
 
 
 def understand(host: str, answers: Mapping[str, Answer]) -> HostDue:
@@ -85,19 +93,20 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostDue:
         name: replace(it, error=mask(it.error)) if it.error else it for name, it in answers.items()
     }
     reader = Reader(host, SECTIONS, masked)
-    checked = reader.fact("due_checker", read_checker)
+    checked = explain_timeout(reader.fact("due_checker", read_checker))
     return HostDue(
         plan=_plan(host, reader),
-        ground=reader.fact("due_ground", read_ground),
+        ground=explain_timeout(reader.fact("due_ground", read_ground)),
         checker=part(checked, lambda it: it[0]),
         obstacles=part(checked, lambda it: it[1]),
+        rules=explain_timeout(reader.fact("due_rules", read_rules)),
     )
 
 
 def _plan(host: str, reader: Reader) -> Observed[Plan]:
     """The plan. Whatever hides it hides all checks of it, and is reported once."""
     try:
-        plan = reader.fact("due", read_plan)
+        plan = explain_timeout(reader.fact("due", read_plan), f"packages of {host}")
     except StaleLists as error:
         cause = Cause(f"packages of {host}", f"{host}: {error}", error.fix)
         return Observed(source=f"ssh {host}", error=str(error), because=cause)
@@ -121,6 +130,23 @@ def read_ground(lines: Lines) -> Ground:
         copies=tuple({it.rstrip("/"): None for it in rows["copy"]}),
         initrd_makers=tuple(dict.fromkeys(rows["maker"])),
         live_restore=bool(rows["live-restore"]),
+    )
+
+
+def read_rules(lines: Lines) -> ForeignRules:
+    """Parse ``setting FILE [VALUE]``, ``tunnel NAME`` and ``rule PRIORITY``.
+
+    Of files with the same name the first counts; drop-ins follow the main file, sorted by name.
+    """
+    rows = tagged(lines)
+    files: dict[str, str] = {}
+    for name, _, value in (row.partition(" ") for row in rows["setting"]):
+        files.setdefault(name, value.strip().lower())
+    values = ["yes", *(value for _, value in sorted(files.items()) if value)]
+    return ForeignRules(
+        removed=values[-1] not in ("0", "no", "n", "false", "f", "off"),
+        tunnels=tuple(rows["tunnel"]),
+        priorities=tuple(rows["rule"]),
     )
 
 

@@ -53,13 +53,23 @@ done
 states=$(dpkg-query -W -f '${db:Status-Status} ${Package}\n') || exit
 printf '%s\n' "$states" | grep -E '^(half-|unpacked)' | cut -d ' ' -f 2 | tagged unfinished
 printf '%s\n' "$states" | grep -E '^installed \S*-headers-[0-9]' | cut -d ' ' -f 2 | tagged tool
-plan=$(printf '#clear AptCli::Hooks;\n' |
-    apt-get @UNWRITTEN@ -c /dev/stdin -o quiet=1 -s dist-upgrade 2>&1)
+simulate() {
+    printf '#clear %s;\n' APT::Install::Pre-Invoke APT::Install::Post-Invoke-Success AptCli::Hooks |
+        apt-get @UNWRITTEN@ -c /dev/stdin -o quiet=1 -o APT::Get::Show-Versions=false "$@" \
+        -s dist-upgrade 2>&1
+}
+plan=$(simulate)
 printf 'status %s\n' $?
 printf '%s\n' "$plan" | grep -v '^Conf ' | tagged plan
+# apt 2.4 and 2.6 list phased updates, and all that waits for them, as kept back. What is kept back
+# even with them has another cause.
+case $plan in *'kept back:'*)
+    unphased=$(simulate -o APT::Get::Always-Include-Phased-Updates=true) &&
+        printf '%s\n' "$unphased" | grep -vE '^(Inst|Conf|Remv) ' | tagged unphased ;;
+esac
 
 rows=$(printf '%s\n' "$plan" | grep -E '^(Inst|Remv) ' | cut -d ' ' -f 1-4 | tr ' []' ',||')
-old='' new='' kernels='' debs='' lists='' scripts='' last=''
+old='' new='' kernels='' debs='' lists='' scripts='' last='' replaced=' '
 # A row is `Inst,NAME,|OLD|,(NEW`, `Inst,NAME,(NEW,...` or `Remv,NAME,|OLD|`.
 for row in $rows; do
     name=${row#*,}; name=${name%%,*}
@@ -75,7 +85,8 @@ for row in $rows; do
 done
 if [ -n "$new" ]; then
     shown=$(apt-cache @UNWRITTEN@ show $new) || exit
-    printf '%s\n' "$shown" | grep -E '^(Package|Installed-Size|Size|Replaces|Provides): ' |
+    printf '%s\n' "$shown" |
+        grep -E '^(Package|Installed-Size|Size|Replaces|Provides|Armbian-Kernel-Version-Family): ' |
         tagged show
 fi
 
@@ -86,6 +97,13 @@ if [ -n "$old" ]; then
             [ ! -f "$list" ] || lists="$lists $list"
         done
     done
+    # Packages that hold a kernel, and have no release in their name, replace it in place.
+    for row in $(grep -HE '^(/usr)?/lib/modules/[^/]+/modules\.builtin$' /dev/null $lists); do
+        stem=${row%%.list:*}; name=${stem##*/}; name=${name%:*}; file=${row%/*}
+        case $name in *"${file##*/}"*) continue ;; esac
+        kernels=yes replaced="$replaced$name "
+        printf 'kernel %s %s\n' "$name" "${file##*/}"
+    done
     for row in $(grep -HE '/systemd/system/[^/]+\.service$' /dev/null $lists); do
         stem=${row%%.list:*}; name=${stem##*/}
         printf 'unit %s %s\n' "${name%:*}" "${row##*/}"
@@ -95,12 +113,15 @@ if [ -n "$old" ]; then
     for file in $(grep -lsE '^[^#]*(_dh_action=|(invoke|systemctl).*[ -])restart' /dev/null $scripts)
     do name=${file##*/}; name=${name%.*}; printf 'restarts %s\n' "${name%:*}"; done
 
-    # dpkg asks about a file that the owner and the package have both changed, and not alike. Files
-    # of ucf are made during the installation. No digest leaves the host.
+    # dpkg asks about a file that the owner and the package have both changed, and not alike; to it
+    # a deletion is a change, to ucf it is not. Files of ucf are made during the installation. No
+    # digest leaves the host.
+    diverted=$newline$(cat /var/lib/dpkg/diversions 2>/dev/null)$newline
     shipped() {
         dpkg-query -W -f '${Package}\n${Conffiles}\n' $old | while read -r path sum flag; do
             if [ -z "$sum" ]; then name=${path:-$name}
-            elif [ -z "$flag" ] && [ -f "$path" ]; then printf '%s %s %s dpkg\n' "$sum" "$path" "$name"
+            elif [ -z "$flag" ] && { [ -f "$path" ] || [ ! -e "$path" ]; }; then
+                printf '%s %s %s dpkg\n' "$sum" "$path" "$name"
             fi
         done
         [ ! -r /var/lib/ucf/registry ] || while read -r name path; do
@@ -114,12 +135,15 @@ if [ -n "$old" ]; then
     sums=$(md5sum /dev/null $(printf '%s\n' "$known" | cut -d ' ' -f 2) 2>/dev/null)
     printf '%s\n' "$known" | while read -r sum path name keeper; do
         case $sums$newline in *"$sum  $path$newline"*) continue ;; esac
-        [ -f "$path" ] || continue
+        case $diverted in *"$newline$path$newline"*) continue ;; esac
+        [ -f "$path" ] || [ "$keeper" = dpkg ] || continue
         case $keeper$debs in
         dpkg*"$newline$name "*) file=${debs#*"$newline$name "}; file=${file%%"$newline"*} ;;
         *) printf 'edited %s possible %s\n' "$name" "$path"; continue ;;
         esac
-        [ -r "$path" ] || { printf 'edited %s possible %s\n' "$name" "$path"; continue; }
+        if hidden "$path" >/dev/null || closed "$path" >/dev/null; then
+            printf 'edited %s possible %s\n' "$name" "$path"; continue
+        fi
         dpkg-deb --ctrl-tarfile "$file" | tar -xOf - ./conffiles 2>/dev/null | grep -qxF "$path" ||
             continue
         next=$(dpkg-deb --fsys-tarfile "$file" | tar -xOf - ".$path" | md5sum)
@@ -131,6 +155,10 @@ if [ -n "$old" ]; then
 fi
 
 [ -n "$kernels" ] || exit 0
+for name in $replaced; do
+    dpkg-query -W -f 'tool ${Package}=${Version}\n' "linux-headers-${name#linux-image-}" \
+        "$name-headers" 2>/dev/null
+done
 set --; names=''
 for row in $(modules); do
     printf 'module %s\n' "${row#*:}"
@@ -145,7 +173,9 @@ done
 dpkg-query -S "$@" 2>/dev/null | tagged owner
 names="/($(printf '%s\n' "${names#|}" | tr _- ..))\.ko"
 printf '%s\n' "$debs" | while read -r name file; do
-    case $name in *headers*|*-dbg*) continue ;; *-[0-9]*.[0-9]*.[0-9]*) ;; *) continue ;; esac
+    case $replaced in *" $name "*) ;; *)
+        case $name in *headers*|*-dbg*) continue ;; *-[0-9]*.[0-9]*.[0-9]*) ;; *) continue ;; esac ;;
+    esac
     files=$(dpkg-deb --fsys-tarfile "$file" | tar -tf -) || continue
     case $files in *.ko*) printf 'inspected %s\n' "$name" ;; esac
     builtin=$(printf '%s\n' "$files" | grep -m 1 '/modules\.builtin$')
@@ -181,6 +211,14 @@ for place in /usr/lib/sysimage/libdnf5 /var/lib/dnf; do
     cp -rL $place "/tmp/state_${place##*/}" && mount -n --rbind "/tmp/state_${place##*/}" $place || exit
 done
 rpm -qa --qf 'have %{NAME} %{ARCH} %{EVR}\n' || exit
+# dnf keeps several versions of whatever provides one of these names (installonlypkgs, dnf.conf(5)).
+own=$(grep -sE '^installonlypkgs[[:blank:]]*=' /etc/dnf/dnf.conf | cut -d = -f 2- | tr -d '\r' | tr , ' ')
+rpm -q --qf 'installonly %{NAME}\n' --whatprovides kernel kernel-PAE 'installonlypkg(kernel)' \
+    'installonlypkg(kernel-module)' 'installonlypkg(vm)' 'multiversion(kernel)' $own |
+    grep '^installonly '
+kernels=$(rpm -q --qf '[kernel %{=NAME} %{PROVIDENAME} %{PROVIDEVERSION}\n]' \
+    --whatprovides kernel kernel-uname-r | grep -E '^kernel \S+ kernel(-uname-r)? ')
+[ -z "$kernels" ] || printf '%s\n' "$kernels"
 export LC_ALL=C.UTF-8 LANGUAGE=C FORCE_COLUMNS=400 DNF5_FORCE_COLUMNS=400
 plan=$(dnf --assumeno --cacheonly --setopt=cachedir=/tmp/cache --setopt=system_cachedir=/tmp/cache \
     --setopt=persistdir=/tmp/state_dnf --setopt=logdir=/tmp \
@@ -204,7 +242,9 @@ printf '%s\n' "$files" | while read -r name flags sum path; do
         printf 'edited %s possible %s\n' "$name" "$path" ;;
     esac
 done
-case $newline$names in *"${newline}kernel"*) ;; *) exit 0 ;; esac
+due=no
+for name in $names; do case $name/$kernels in kernel*|*/*"kernel $name "*) due=yes ;; esac; done
+[ $due = yes ] || exit 0
 for row in $(modules); do
     printf 'module %s\n' "${row#*:}"
     for file in "${row%/modules.*:*}/${row#*:}"*; do
@@ -255,6 +295,38 @@ done
 # Before version 8, Red Hat's kernels call dracut through this program.
 ! command -v new-kernel-pkg >/dev/null || echo 'maker dracut'
 ! grep -qsE '"live-restore"\s*:\s*true' /etc/docker/daemon.json || echo live-restore
+
+#: rules
+# Routing policy rules that a restart of systemd-networkd removes, and the setting that keeps them.
+# Only names of tunnels and priorities leave the host.
+within=/
+top=${within%/}
+for place in /etc /run /usr/local/lib /usr/lib; do
+    for file in "$top$place/systemd/networkd.conf" "$top$place"/systemd/networkd.conf.d/*.conf; do
+        [ -e "$file" ] && ! closed "$file" || continue
+        value='' section=''
+        while read -r line || [ -n "$line" ]; do
+            case $line in '['*) section=${line%%]*} ;; esac
+            case $section/$line in
+            '[Network/ManageForeignRoutingPolicyRules'[=[:blank:]]*) value=${line#*=} ;;
+            esac
+        done <"$file"
+        printf 'setting %s %s\n' "${file#"$top$place"/systemd/}" "$value"
+    done
+done
+# wg-quick adds rules for a default route, unless Table names a table or is off.
+for file in "$top"/etc/wireguard/*.conf; do
+    [ -r "$file" ] || continue
+    if grep -qiE '^\s*P(re|ost)Up\s*=[^#]*\bip (-[46] )?rule add' "$file" || {
+        grep -qiE '^\s*AllowedIPs\s*=[^#]*/0\s*(,|#|$)' "$file" &&
+        ! grep -iE '^\s*Table\s*=' "$file" | grep -qvE '=\s*auto\b'; }
+    then file=${file##*/}; printf 'tunnel %s\n' "${file%.conf}"; fi
+done
+# networkd marks its own rules as static. Tailscale, with 5210 to 5270, puts its rules back.
+! command -v ip >/dev/null || { ip -4 -details rule show; ip -6 -details rule show; } 2>/dev/null |
+    grep -E ' proto ' | grep -vE '^(0|3276[67]|52[1357]0):| proto (kernel|static|dhcp|ra)\b' |
+    cut -d : -f 1 | sort -u | sed -E 's/^/rule /' -
+:
 
 #: checker_wanted
 # pve8to9 speaks of the change to version 9 alone, so it is asked once a source names that release.

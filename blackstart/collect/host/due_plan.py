@@ -14,7 +14,10 @@ from typing import Any
 from blackstart.drivers.sections import NotUnderstood
 from blackstart.model.host_due import (
     DAY_S,
+    DEB_KERNEL,
+    IN_PLACE_KERNEL,
     OLDEST_DAYS,
+    RPM_KERNEL,
     Action,
     Change,
     EditedFile,
@@ -23,7 +26,7 @@ from blackstart.model.host_due import (
     listed,
 )
 from blackstart.model.system_state import module_name
-from blackstart.model.versions import version_key
+from blackstart.model.versions import version_key, without_epoch
 from blackstart.redaction import mask
 
 KIB = 1024
@@ -138,7 +141,18 @@ def _apt(rows: Rows, lines: Sequence[str]) -> Plan:
     if failed and (not errors or any("Permission denied" in it for it in errors)):
         raise NotUnderstood(_error(output))
     shown = _shown(rows["show"])
-    changes = tuple(_apt_changes(output, shown, suites, own))
+    changes = tuple(
+        _with_deb_kernel(it, shown.get(it.name, {}), tagged(rows["kernel"]).get(it.name, []))
+        for it in _apt_changes(output, shown, suites, own)
+    )
+    held = _paragraph(output, "kept back")
+    if rows["unphased"]:
+        held = tuple(it for it in held if it in _paragraph(rows["unphased"], "kept back"))
+    numbers = {
+        _codename(it): it["Version"]
+        for it in _releases(lines)
+        if "Version" in it and it["Origin"] != "Proxmox"
+    }
     freed = sum(int(row.partition(" ")[2] or 0) for row in rows["size"])
     return Plan(
         manager="apt",
@@ -147,7 +161,8 @@ def _apt(rows: Rows, lines: Sequence[str]) -> Plan:
         releases=tuple(sorted({name for names in suites.values() for name in names})),
         unlisted=unlisted,
         changes=changes,
-        held=_paragraph(output, "kept back"),
+        release_numbers={own: system.get("VERSION_ID", ""), **numbers},
+        held=held,
         unfinished=tuple(rows["unfinished"]),
         for_kernels=tuple(rows["tool"]),
         growth=(sum(int(it.get("Installed-Size", 0)) for it in shown.values()) - freed) * KIB,
@@ -157,8 +172,8 @@ def _apt(rows: Rows, lines: Sequence[str]) -> Plan:
     )
 
 
-def _suites(lines: Sequence[str]) -> dict[str, set[str]]:
-    """The distribution's releases, by the name that apt gives each suite in a plan."""
+def _releases(lines: Sequence[str]) -> list[dict[str, str]]:
+    """Return the fields of each Release file that belongs to the distribution."""
     releases: list[dict[str, str]] = []
     for line in lines:
         if line == "suite":
@@ -166,14 +181,33 @@ def _suites(lines: Sequence[str]) -> dict[str, set[str]]:
         elif line.startswith("field "):
             key, _, value = line.removeprefix("field ").partition(": ")
             releases[-1][key] = value.strip()
+    return [it for it in releases if it.get("Origin") in DISTRIBUTIONS and "Codename" in it]
+
+
+def _codename(release: Mapping[str, str]) -> str:
+    return re.split("[-/]", release["Codename"])[0]
+
+
+def _suites(lines: Sequence[str]) -> dict[str, set[str]]:
+    """Return the distribution's releases, by the name that apt gives each suite in a plan."""
     suites: dict[str, set[str]] = {}
-    for it in releases:
-        if it.get("Origin") in DISTRIBUTIONS and "Codename" in it:
-            label = f"{it['Label']}:" if "Label" in it else ""
-            version = f"{it['Version']}/" if "Version" in it else ""
-            name = f"{label}{version}{it.get('Suite', '')}"
-            suites.setdefault(name, set()).add(re.split("[-/]", it["Codename"])[0])
+    for it in _releases(lines):
+        label = f"{it['Label']}:" if "Label" in it else ""
+        version = f"{it['Version']}/" if "Version" in it else ""
+        suites.setdefault(f"{label}{version}{it.get('Suite', '')}", set()).add(_codename(it))
     return suites
+
+
+def _with_deb_kernel(change: Change, fields: Mapping[str, str], installed: list[str]) -> Change:
+    """Add the kernel that a package holds; ``installed`` are the releases in its old version."""
+    if match := DEB_KERNEL.fullmatch(change.name):
+        return change.model_copy(update={"kernel": match[1] or match[2]})
+    release = fields.get("Armbian-Kernel-Version-Family", "")
+    holds_one = release or installed or IN_PLACE_KERNEL.fullmatch(change.name)
+    if change.action == "remove" or not holds_one or release in installed:
+        return change
+    kernel = release or f"{change.name} {change.new}"
+    return change.model_copy(update={"kernel": kernel, "in_place": True})
 
 
 def _shown(rows: Iterable[str]) -> dict[str, dict[str, str]]:
@@ -254,11 +288,13 @@ _ROW = re.compile(
     r"^ (\S+)\s+(\w+)\s+(\S+)\s+(\S+)\s+([\d.]+) *(\w*) *$((?:\n +replacing .*)*)", re.MULTILINE
 )
 _REPLACED = re.compile(r"replacing +(?:(\S+)\.\w+ (\S+) *$|(\S+) +\w+ +(\S+))", re.MULTILINE)
-_TABLE = re.compile(rf"^({'|'.join(_HEADINGS)})\b.*:\n((?: .*\n)*)", re.MULTILINE)
+# A hint in parentheses may follow a heading.
+_TABLE = re.compile(rf"^({'|'.join(_HEADINGS)})\b.*:\n(?:\(.*\n)?((?: .*\n)*)", re.MULTILINE)
+_SKIPPED = re.compile(r"^ ?Skip(ping:)? +[1-9]", re.MULTILINE)
 _DOWNLOAD = re.compile(r"(?:Total download size:|Need to download) ([\d.]+) ?(\w*)")
 _GROWTH = re.compile(r"After this operation, ([\d.]+) (\w+) extra")
-_SIDE_BY_SIDE = ("kernel", "kmod-", "gpg-pubkey")
-"""Packages of which rpm keeps several versions."""
+_SIDE_BY_SIDE = re.compile(r"(kernel|raspberrypi\d*-kernel|kmod-|gpg-pubkey)")
+"""Beginnings of names of which rpm keeps several versions, whatever they provide."""
 
 
 def _bytes(number: str, unit: str) -> int:
@@ -270,16 +306,22 @@ def _dnf(rows: Rows) -> Plan:
     text = "".join(f"{line}\n" for line in rows["plan"])
     _require_fresh(rows, "dnf makecache", there="no cache for" not in text)
     have = [row.split() for row in rows["have"]]
-    counted = Counter((name, arch) for name, arch, _ in have if not name.startswith(_SIDE_BY_SIDE))
+    installonly = tuple(dict.fromkeys(rows["installonly"]))
+    counted = Counter(
+        (name, arch)
+        for name, arch, _ in have
+        if name not in installonly and not _SIDE_BY_SIDE.match(name)
+    )
     own = _system(rows).get("VERSION_ID", "").partition(".")[0]
     known: dict[str, Any] = {
         "manager": "dnf",
         "release": own,
+        "installonly": installonly,
         "unfinished": tuple(name for (name, _), count in counted.items() if count > 1),
         "for_kernels": tuple(
-            f"{name}-{version}.{arch}"
+            f"{name}-{without_epoch(version)}.{arch}"
             for name, arch, version in have
-            if re.fullmatch(r"akmod-.*|kernel.*-devel", name)
+            if re.fullmatch(r"akmod-.*|.*kernel.*-devel", name)
         ),
     }
     if "Nothing to do" not in text and "Operation aborted" not in text:
@@ -298,18 +340,33 @@ def _dnf(rows: Rows) -> Plan:
             row = Change(name=name, action=action, arch=arch, source=source)
             changes += _dnf_changes(row, version.removeprefix("0:"), below, versions, own)
             added += _bytes(size, unit) * (action == "install")
-    if "Operation aborted" in text and not changes:
+    if ("Operation aborted" in text and not changes) or (_SKIPPED.search(text) and not held):
         raise NotUnderstood(_error(rows["plan"]))
     # dnf 4 tells only the size of archives: new packages take at least that.
     download, growth = _DOWNLOAD.search(text), _GROWTH.search(text)
     return Plan(
-        changes=tuple(changes),
+        changes=tuple(_with_rpm_kernel(it, tagged(rows["kernel"])) for it in changes),
         releases=tuple(sorted({it.release or own for it in changes if it.new}, key=version_key)),
         held=tuple(dict.fromkeys(held)),
         download=_bytes(*download.groups()) if download else 0,
         growth=_bytes(*growth.groups()) if growth else added * ("be freed" not in text),
         **known,
     )
+
+
+def _with_rpm_kernel(change: Change, provided: Rows) -> Change:
+    """Add the kernel that a package holds; ``provided`` is what installed kernel packages provide.
+
+    The release of a flavour ends in a suffix such as ``+rt``, which the version lacks.
+    """
+    if change.name not in provided and not RPM_KERNEL.fullmatch(change.name):
+        return change
+    # `kernel-rt` only depends on `kernel-rt-core`, which has the files.
+    rows = provided.get(f"{change.name}-core") or provided.get(change.name, [])
+    suffixes = (re.search(r"^kernel-uname-r .*(\+\w[\w-]*)$", row) for row in rows)
+    suffix = next((match[1] for match in suffixes if match), "")
+    release = f"{without_epoch(change.new or change.old)}.{change.arch}{suffix}"
+    return change.model_copy(update={"kernel": release})
 
 
 def _dnf_changes(

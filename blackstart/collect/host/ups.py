@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from blackstart.collect.host.subject import Lines, Reader, Subject
+from blackstart.collect.host.timeouts import explain_timeout
 from blackstart.collect.host.ups_scripts import (
     SENDS_MESSAGES,
     Command,
@@ -361,7 +362,7 @@ def read_shutdowns(lines: Lines) -> tuple[float, ...]:
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "ups": reader.fact("ups", read_ups),
-        "power": reader.fact("power", read_power),
+        "power": explain_timeout(reader.fact("power", read_power)),
         "shutdowns": reader.fact("shutdowns", read_shutdowns),
     }
 

@@ -62,6 +62,9 @@ class Debian:
         write(self.root / "etc/os-release", 'VERSION_ID="12"\nVERSION_CODENAME=bookworm\n')
         write(self.root / "var/lib/dpkg/info/format", "1\n")
         hook = f'AptCli::Hooks::Upgrade:: "touch {self.root}/hooked";\n'
+        for event in ("APT::Install::Pre-Invoke", "Binary::apt-get::APT::Install::Pre-Invoke"):
+            hook += f'{event}:: "touch {self.root}/hooked";\n'
+        hook += f'APT::Machine-ID "{"0123" * 8}";\n'
         write(self.root / "etc/apt/apt.conf.d/hook", hook)
         write(top / "apt.conf", f'Dir "{self.root}/"; APT::Sandbox::User "root";\n')
         self._environment = {
@@ -120,7 +123,7 @@ class Debian:
             line = line.replace("${place#/lib}", f"${{place#{self.root}/lib}}")
             sections.append(replace(section, line=line))
         answers = run(LocalRunner(None, self._environment), "a1", sections, timeout_s=300)
-        return due.understand("a1", {**answers, "due_checker": Answer()})
+        return due.understand("a1", {**answers, "due_checker": Answer(), "due_rules": Answer()})
 
     def state(self) -> dict[Path, tuple[int, int]]:
         return {it: (it.lstat().st_ctime_ns, it.lstat().st_size) for it in self.root.rglob("*")}
@@ -238,6 +241,50 @@ class TestRealApt:
         lists.mkdir()
         assert debian.read().plan.error == "there are no package lists"
 
+    def test_a_deleted_conffile_raises_the_same_question(self, tmp_path: Path) -> None:
+        debian = Debian(tmp_path)
+        shipped = hashlib.md5(b"old").hexdigest()
+        files = {it: f"{debian.root}/etc/{it}.conf" for it in ("asks", "same", "diverted")}
+        debian.has(
+            "web", more="Conffiles:\n" + "".join(f" {it} {shipped}\n" for it in files.values())
+        )
+        debian.offers("web")
+        debian.downloaded("web", "2", dict(zip(files.values(), ("new", "old", "new"), strict=True)))
+        diverted = files["diverted"]
+        write(debian.root / "var/lib/dpkg/diversions", f"{diverted}\n{diverted}.distrib\n:\n")
+        debian.update()
+        edited = debian.read().plan.value.edited
+        assert [(Path(it.path).name, it.certain) for it in edited] == [("asks.conf", True)]
+
+    def test_phased_updates_are_not_held_back(self, tmp_path: Path) -> None:
+        debian = Debian(tmp_path)
+        phased = "Phased-Update-Percentage: 0"
+        for name, more in {"phased": phased, "waits": "Depends: phased (>= 2)"}.items():
+            debian.has(name)
+            debian.offers(name, more=more)
+        debian.has("stuck")
+        debian.offers("stuck", more="Depends: gone")
+        debian.update()
+        assert debian.read().plan.value.held == ("stuck",)
+
+    @pytest.mark.parametrize(
+        ("release", "kernels", "result"),
+        [(NEXT, (NEXT,), "fail"), ("", ("board-linux 2",), "fail"), (NOW, (), "pass")],
+    )
+    def test_a_kernel_that_is_replaced_in_place(self, release, kernels, result, tmp_path) -> None:
+        debian = Debian(tmp_path)
+        write(debian.root / f"lib/modules/{NOW}/modules.dep", "updates/dkms/zfs.ko:\n")
+        (debian.root / "sys/module/zfs").mkdir(parents=True)
+        debian.has("board-linux", files=f"{debian.root}/lib/modules/{NOW}/modules.builtin")
+        debian.has("board-linux-headers")
+        debian.offers("board-linux", more=release and f"Armbian-Kernel-Version-Family: {release}")
+        debian.update()
+        host = debian.read()
+        assert host.plan.value.kernels == kernels
+        assert "board-linux-headers=1" in host.plan.value.for_kernels
+        found = verdict(DUE["due_kernel_has_the_modules_in_use"], _given(host))
+        assert (found == "fail") == (result == "fail")
+
     def test_dependencies_that_are_broken(self, tmp_path: Path) -> None:
         debian = Debian(tmp_path)
         debian.has("web", more="Depends: gone")
@@ -314,7 +361,7 @@ def host_boots():
 @pytest.fixture(scope="session")
 def site():
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(due, "run", lambda *_, **__: answers())
+        patch.setattr(due, "run_with_retry", lambda *_, **__: answers())
         yield type("Site", (), {"runner": None})
 """
 

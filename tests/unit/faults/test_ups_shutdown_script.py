@@ -193,6 +193,7 @@ SERVES = {"clients": "127.0.0.1\n10.0.0.11\n"}
         ({**APCUPSD, "status": "COMMLOST\n"}, "says COMMLOST"),
         ({"run/systemd/shutdown/scheduled": ""}, "scheduled or under way"),
         ({"etc/nut/upsmon.conf": PRIMARY + REST, **SERVES}, "to 10.0.0.11"),
+        ({"etc/nut/upsmon.conf": PRIMARY.replace("master", "MASTER") + REST, **SERVES}, "to 10."),
         ({"etc/nut/ups.conf": "[ups]\n", **SERVES}, "to 10.0.0.11"),
         ({"etc/nut/upsmon.conf": PRIMARY + REST}, "does not say who else"),
         ({**APCUPSD, "etc/apcupsd/apcupsd.conf": "UPSTYPE usb\nNISIP 0.0.0.0\n"}, "(NISIP)"),

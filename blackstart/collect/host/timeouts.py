@@ -1,0 +1,55 @@
+"""Retries sections that ran out of time, and reports those that still do as timeouts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import TypeVar
+
+from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.sections import CUT_OFF, NOT_REACHED, Answer, Section, run
+from blackstart.errors import DriverError
+from blackstart.model.cause import Cause
+from blackstart.model.observed import Observed
+from blackstart.pace import VARIABLE
+
+T = TypeVar("T")
+_TIMEOUT = re.compile(r"no answer within \d+ s")
+FIX = (
+    "run the command again when the host is less busy, or double every timeout with the "
+    f"environment variable {VARIABLE}=2"
+)
+
+
+def is_timeout(error: str | None) -> bool:
+    """Return whether a section's error means that its own time, or the script's, ran out."""
+    return error in (NOT_REACHED, CUT_OFF) or _TIMEOUT.fullmatch(error or "") is not None
+
+
+def run_with_retry(
+    runner: CommandRunner, host: str, sections: Sequence[Section], *, timeout_s: float
+) -> Mapping[str, Answer]:
+    """Run the sections, then run those that timed out once more, when the host's caches are warm.
+
+    Each attempt has ``timeout_s`` seconds. Raises ``DriverError`` if the first has no output.
+    """
+    answers = dict(run(runner, host, sections, timeout_s=timeout_s))
+    if late := [it for it in sections if is_timeout(answers[it.name].error)]:
+        with suppress(DriverError):
+            answers |= run(runner, host, late, timeout_s=timeout_s)
+    for section in late:
+        if is_timeout(answers[section.name].error):
+            limit_s = min(section.seconds or timeout_s, timeout_s)
+            error = f"no answer within {limit_s:.0f} s"
+            answers[section.name] = replace(answers[section.name], error=error)
+    return answers
+
+
+def explain_timeout(fact: Observed[T], subject: str = "") -> Observed[T]:
+    """Name the timeout as the cause of a missing fact; ``subject`` groups its findings."""
+    if fact.because is not None or not is_timeout(fact.error):
+        return fact
+    cause = Cause(subject or fact.source, f"{fact.source} timed out ({fact.error})", FIX)
+    return fact.model_copy(update={"because": cause})

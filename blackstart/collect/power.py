@@ -1,0 +1,49 @@
+"""Completes the facts that the power forecast needs, where the first snapshot ran out of time."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from blackstart.collect.host.boot import DEADLINE_S, GRACE_S, SECTIONS, understand
+from blackstart.collect.host.timeouts import is_timeout, run_with_retry
+from blackstart.drivers.base import Site
+from blackstart.drivers.bounded import gather
+from blackstart.drivers.sections import NOT_REACHED, Answer
+from blackstart.errors import DriverError
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.subjects import AT_ONCE
+
+NEEDED = {
+    **{name: (name,) for name in ("power", "shutdowns", "container", "mounted", "cards", "units")},
+    "hosts_file": ("files",),
+    "docker": ("docker", "definitions"),
+}
+"""The facts that ``power.setup`` uses, each with its sections; the most important come first."""
+
+
+def reread_timed_out(site: Site, hosts: Mapping[str, HostBootFacts]) -> dict[str, HostBootFacts]:
+    """Read the needed facts that timed out again, without the rest of the boot script."""
+    late = {
+        host: names
+        for host, facts in hosts.items()
+        if (names := [it for it in NEEDED if is_timeout(getattr(facts, it).error)])
+    }
+    if not late:
+        return dict(hosts)
+    reread = gather(
+        {host: partial(_reread, site, host, hosts[host], names) for host, names in late.items()},
+        workers=AT_ONCE,
+        timeout_s=2 * DEADLINE_S * -(-len(late) // AT_ONCE) + GRACE_S,
+    )
+    return {**hosts, **{host: it for host, it in reread.items() if not isinstance(it, DriverError)}}
+
+
+def _reread(site: Site, host: str, facts: HostBootFacts, names: list[str]) -> HostBootFacts:
+    by_name = {it.name: it for it in SECTIONS}
+    # `container` also shows whether the login is root, which explains other errors.
+    wanted = dict.fromkeys(["container", *(it for name in names for it in NEEDED[name])])
+    sections = [by_name[it] for it in wanted]
+    answers = run_with_retry(site.runner, host, sections, timeout_s=DEADLINE_S)
+    fresh = understand(host, {**dict.fromkeys(by_name, Answer(error=NOT_REACHED)), **answers})
+    return facts.model_copy(update={name: getattr(fresh, name) for name in names})

@@ -1,0 +1,32 @@
+"""Which release changes a distribution supports in one upgrade."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from blackstart.model.versions import series
+
+_NUMBERS = {
+    **{"stretch": "9", "buster": "10", "bullseye": "11", "bookworm": "12", "trixie": "13"},
+    **{"forky": "14", "duke": "15"},
+    **{"xenial": "16.04", "bionic": "18.04", "focal": "20.04", "jammy": "22.04", "noble": "24.04"},
+}
+"""Debian's testing, Proxmox and derivatives such as Mint do not publish these numbers."""
+_FEDORA_FROM = 22
+"""The first Fedora with dnf; Enterprise Linux has lower numbers."""
+
+
+def skipped_release(own: str, target: str, numbers: Mapping[str, str]) -> str:
+    """Return the number of a release that must be installed between these two; empty for none.
+
+    Debian and Enterprise Linux support an upgrade to the next release only, Fedora to the next two,
+    and Ubuntu up to the next LTS. ``numbers`` has the numbers of code names.
+    """
+    old, new = (series(_NUMBERS.get(it) or numbers.get(it, it), 2) for it in (own, target))
+    if not old or not new:
+        return ""
+    if old[1:] in ((4,), (10,)) and old[0] >= 16:  # Ubuntu's YY.MM
+        lts = (old[0] + 2 - old[0] % 2, 4)
+        return f"{lts[0]}.04" if new > lts else ""
+    furthest = old[0] + (2 if own.isdigit() and old[0] >= _FEDORA_FROM else 1)
+    return str(furthest) if new[0] > furthest else ""
