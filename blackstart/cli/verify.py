@@ -32,6 +32,7 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import command_line, program, pytest_command
 from blackstart.model.act import ACTS, UPGRADE, Act, parse_act
 from blackstart.model.applicability import declared
+from blackstart.model.census import Census, completed
 from blackstart.model.expectation import Expectation
 from blackstart.model.finding import (
     FINDINGS,
@@ -144,6 +145,7 @@ def verify(  # noqa: PLR0913 - an option each
     act = _act(before or after or (named.act if named is not None else None), inventory)
     today = datetime.now(UTC).date()
     read = _checked(checks, site, engine, when, act=act, drills=drills, only_own=only_own)
+    inventory = completed(inventory, read.census)
     asked, now = read.findings, datetime.now(UTC)
     upgrade = Upgrading(inventory, named, now, everything)
     if when == BEFORE:
@@ -257,6 +259,7 @@ class _Read:
     hosts: Mapping[str, HostReading]
     due: Mapping[str, str]
     expected: Expectation | None
+    census: Census
 
 
 @dataclass(frozen=True, slots=True)
@@ -401,6 +404,8 @@ def _checked(  # noqa: PLR0913 - a keyword each
         words += ["--engine", engine] if engine is not None else []
         words += [f"--drills={drills}", "--keep-forecast"] if site.named is None else []
         words.append(f"--shipped={'none' if only_own else 'checks'}")
+        listed = Path(scratch, "census.json")
+        words += ["-p", "blackstart.plugin.census", f"--census-file={listed}"]
         bound_s = BOUND_S
         if when:
             from blackstart.collect.host.due import LONGEST_S as DUE_S
@@ -431,7 +436,8 @@ def _checked(  # noqa: PLR0913 - a keyword each
             hosts = dict.fromkeys(hosts_with_login(site.inventory), unread)
         lines = json.loads(due.read_bytes()) if due.exists() else {}
         expected = None if ahead is None else _expected(forecast)
-        return _Read(FINDINGS.validate_json(file.read_bytes()), hosts, lines, expected)
+        census = Census.model_validate_json(listed.read_bytes() if listed.exists() else "{}")
+        return _Read(FINDINGS.validate_json(file.read_bytes()), hosts, lines, expected, census)
 
 
 def _run_pytest(

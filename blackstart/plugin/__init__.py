@@ -27,6 +27,7 @@ from blackstart.invocation import command_line, started_with
 from blackstart.model.cause import Cause
 from blackstart.model.printable import printable
 from blackstart.pace import SLOWNESS, paced
+from blackstart.plugin.census import checked_inventory, prepare_checks, session_site
 from blackstart.plugin.looking import (
     boot_graph,
     boot_prediction,
@@ -307,6 +308,10 @@ def _inventory_of(config: pytest.Config) -> Inventory:
     return inventory
 
 
+def _checked_inventory(config: pytest.Config) -> Inventory:
+    return checked_inventory(config, _inventory_of(config))
+
+
 def pytest_report_teststatus(
     report: pytest.TestReport, config: pytest.Config
 ) -> tuple[str, str, str] | None:
@@ -342,12 +347,14 @@ def pytest_pycollect_makeitem(
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """One drill for each target that opted in to its fault; one check for each guest or server."""
-    check = metafunc.definition.get_closest_marker("check")
+    check, stash = metafunc.definition.get_closest_marker("check"), metafunc.config.stash
+    if check and INVENTORY in stash and SIMULATED not in stash and not stash.get(UNASKED, False):
+        prepare_checks(metafunc, stash[INVENTORY])
     if check and "guest" in metafunc.fixturenames and not is_owners(metafunc, "guest"):
-        running = guests_checked(_inventory_of(metafunc.config), metafunc.fixturenames)
+        running = guests_checked(_checked_inventory(metafunc.config), metafunc.fixturenames)
         guests = parameters(metafunc, "guest", running)
         metafunc.parametrize("guest", guests or [None], indirect=True)
-    parametrize_servers(metafunc, lambda: _inventory_of(metafunc.config))
+    parametrize_servers(metafunc, lambda: _checked_inventory(metafunc.config))
     assumed = SIMULATED in metafunc.config.stash
     parametrize(metafunc, lambda: _inventory_of(metafunc.config), consent_assumed=assumed)
     parametrize_turns(metafunc)
@@ -379,7 +386,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def guest(request: pytest.FixtureRequest) -> str:
     """The name of a guest: one check for each that is meant to run."""
     if request.param is None:
-        site = _inventory_of(request.config)
+        site = _checked_inventory(request.config)
         if not site.guests and site.proxmox is None:
             pytest.skip("the inventory declares neither a guest nor a Proxmox VE")
         _nothing_runs(request, site)
@@ -389,7 +396,7 @@ def guest(request: pytest.FixtureRequest) -> str:
 def _nothing_runs(request: pytest.FixtureRequest, site: Inventory) -> None:
     """Skip a check where the cluster has no guest either. Raises ``Unproven`` otherwise."""
     rows = request.getfixturevalue("proxmox").guests if site.proxmox is not None else None
-    if rows is not None and rows.value is not None and not any(row.running for row in rows.value):
+    if rows and rows.known and not any(it.running for it in rows.value if it.node in site.nodes):
         pytest.skip(f"no guest runs ({rows.source})")
     raise Unproven(NO_GUEST.problem, because=NO_GUEST)
 
@@ -397,25 +404,18 @@ def _nothing_runs(request: pytest.FixtureRequest, site: Inventory) -> None:
 @pytest.fixture(scope="session")
 def inventory(pytestconfig: pytest.Config) -> Inventory:
     """The site's inventory: ``inventory.nodes``, ``inventory.guests`` ..."""
-    return _inventory_of(pytestconfig)
+    return _checked_inventory(pytestconfig)
 
 
 @pytest.fixture(scope="session")
-def site(inventory: Inventory, pytestconfig: pytest.Config) -> Iterator[Site]:
+def site(
+    request: pytest.FixtureRequest, inventory: Inventory, pytestconfig: pytest.Config
+) -> Iterator[Site]:
     """The site's drivers, connected once for the whole session."""
     if SIMULATED in pytestconfig.stash:
         yield pytestconfig.stash[SIMULATED].site
         return
-    from blackstart.locate import location_of
-    from blackstart.wiring import connect
-
-    location = location_of(inventory)
-    with connect(
-        inventory,
-        rack_secrets=location.secrets,
-        made_at=location.made_at,
-        here=pytestconfig.getoption("here"),
-    ) as connected:
+    with session_site(request.session, inventory) as connected:
         yield connected
 
 

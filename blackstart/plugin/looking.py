@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from blackstart.errors import DriverError, Unproven, not_installed
+from blackstart.errors import DriverError, Unproven
+from blackstart.plugin.census import read_site
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
@@ -30,16 +31,7 @@ NO_PROXMOX = "the inventory declares no Proxmox VE"
 @pytest.fixture(scope="session")
 def looks(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
     """The snapshots from which the others are made, each with its result or a ``DriverError``."""
-    engine = request.config.getoption("engine")
-    if engine is not None:
-        try:
-            from blackstart.plugin.engine import look_on_workers
-        except ModuleNotFoundError as error:
-            raise not_installed(error) or error from None
-        return look_on_workers(engine, inventory)
-    from blackstart.collect.looking import look_at_all
-
-    return look_at_all(request.getfixturevalue("site"))
+    return read_site(request, inventory)
 
 
 @pytest.fixture(scope="session")
