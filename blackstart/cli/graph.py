@@ -49,7 +49,8 @@ def graph(
     """
     inventory = load(Path(inventory_file))
     occasion = Occasion(fault=COLD_START)
-    with connect(inventory, rack_secrets=entered(inventory).secrets) as site:
+    with connect(inventory, rack_secrets=entered(inventory).secrets, purpose="checks") as site:
+        inventory = site.inventory
         given = boot_inputs_of(site)
         boots = read_boots(site, given.facts, occasion)
     expected = expect(given, occasion, partial(past_drills, inventory.site, drills), boots)

@@ -95,9 +95,16 @@ def _roll_back(
     inventory: Inventory, location: Location, owner: int, drills: Path, aside: BackgroundPrinter
 ) -> bool:
     """Revert, prove, and look for leftovers; true when nothing is open and all is on disk."""
+    # A drill may have stopped a guest through a hypervisor that only its census had found.
+    lacks_api = any(inventory.nodes[it.node].api is None for it in inventory.guests.values())
     with (
         _without_terminal(),
-        connect(inventory, rack_secrets=location.secrets, made_at=location.made_at) as site,
+        connect(
+            inventory,
+            rack_secrets=location.secrets,
+            made_at=location.made_at,
+            purpose="drills" if lacks_api else None,
+        ) as site,
     ):
         recovering = Recovering(
             site, drills, lease_directory(), lambda text: aside.say(f"  {text}"), owner

@@ -47,6 +47,8 @@ class NothingElseChanged:
         good = f"differs as declared in {len(declared)}, and in nothing else"
         if closed:
             good += f" that was seen; not seen: the inside of {', '.join(closed)} (`ssh: none`)"
+        if others := len(evidence.before.undeclared):
+            good += f"; undeclared guests compared: {others}"
         return (findings.judgement(good),)
 
     def _expiry(self, item: Difference, inventory: Inventory) -> str:

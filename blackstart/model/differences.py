@@ -457,9 +457,12 @@ def compare(
     ``converging``, because it may be readable again in a moment.
     """
     was, now = fingerprint(before), fingerprint(after)
+    inner = tuple(f"undeclared/{key}/" for key in before.undeclared_guests)
     found: list[Difference] = []
     for path in sorted({*was, *now}):
-        found += _of(path, was.get(path), now.get(path))
+        # An undeclared guest that is off has no inside to compare; that it is off is a difference.
+        if (path in was and path in now) or not path.startswith(inner):
+            found += _of(path, was.get(path), now.get(path))
     expected = (
         *(f"hosts/{name}/boot_id" for name in rebooted),
         *(f"hosts/{name}/oom_lines/" for name in filled),

@@ -26,7 +26,7 @@ _LIBVIRT = """
 for driver in qemu lxc; do
     for path in /run/libvirt/$driver/*.xml /etc/libvirt/$driver/*.xml; do
         [ -e "$path" ] || continue
-        case $path in /etc/*) command -v virsh >/dev/null || continue ;; esac
+        case $path in */etc/*) command -v virsh >/dev/null || continue ;; esac
         echo "$driver:///system"
         break
     done

@@ -1,0 +1,343 @@
+"""Omitting guests, an API, cluster nodes or mounts from an inventory never improves a verdict.
+
+Healthy sites get seeded faults and seeded omissions. Only the transports are replaced: the census,
+pvesh's client, checks, guards and comparisons are those of a real run.
+"""
+
+from __future__ import annotations
+
+import copy
+import json
+import random
+import shutil
+from datetime import UTC, datetime
+from types import SimpleNamespace
+from urllib.parse import quote, unquote
+
+import pytest
+import yaml
+
+from blackstart import wiring
+from blackstart.drill.undeclared import after_the_fault, before_the_fault, with_all_guests
+from blackstart.drivers.base import CommandResult
+from blackstart.drivers.proxmox import pvesh
+from blackstart.drivers.proxmox.api import ProxmoxApi
+from blackstart.drivers.proxmox.model import PROXMOX
+from blackstart.drivers.sections import Answer
+from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.errors import Rejected, Unreachable
+from blackstart.faults.base import Plan, Reversibility
+from blackstart.invariants.base import Evidence
+from blackstart.invariants.nothing_else_changed import nothing_else_changed
+from blackstart.model.act import parse_act
+from blackstart.model.census import Census, completed
+from blackstart.model.finding import FINDINGS, decide
+from blackstart.reading.inventory import parse
+from blackstart.safety.guard import GUARDS, Request, answers
+from tests.unit import inner
+from tests.unit.calling import CHECKS
+
+from . import loading
+
+TODAY = datetime.now(UTC).date()
+FILES = ("guest_boot", "guest_volumes", "mounts", "visibility")
+ASKED_GUARDS = [it for it in GUARDS if it.name in ("guest-identity", "healthy", "guest-locks")]
+SHARE = "192.0.2.20:/srv/media /mnt/media nfs4 rw,vers=4.2"
+MEDIA = {"host": "pve1", "path": "/mnt/media", "server": "nas", "export": "/srv/media"}
+GUESTS = {"web": "qemu/100", "pihole": "lxc/101"}
+
+
+class Lab:
+    """A recorded site whose state a test changes."""
+
+    def __init__(self, name, tmp_path, monkeypatch):
+        self.path = shutil.copytree(loading.HERE / name, tmp_path / name)
+        self.document = yaml.safe_load((self.path / "inventory.yaml").read_text())
+        common = ["cluster.yaml"] * (name == "two-nodes") + ["proxmox.yaml"]
+        self.api = loading.Api(self.path / "proxmox.yaml", *(loading.COMMON / it for it in common))
+        self.changed, self.silent = {}, set()
+        self.api.answers.insert(0, self.changed)
+        if name == "debian-nfs":
+            self.document["mounts"] = {"media": MEDIA}
+            self.append(
+                "pve1", f"== file /etc/fstab +\n{SHARE},nofail 0 0\n== mounted +\n{SHARE} 0 0"
+            )
+        self.reload()
+        monkeypatch.setenv("TOKEN", "look@pve!audit=00000000-0000-4000-8000-000000000000")
+        monkeypatch.setattr(wiring, "SystemClock", loading.Clock)
+        monkeypatch.setattr(pvesh, "COLLECT_S", 0.0)
+        monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: self.run(*given, **more))
+        monkeypatch.setattr(ProxmoxApi, "get", lambda _, path, /, **it: self.api.get(path, **it))
+        monkeypatch.setattr(ProxmoxApi, "greet", lambda *_: None)
+
+    def append(self, host, text):
+        with (self.path / f"{host}.look").open("a") as file:
+            file.write(f"{text}\n")
+
+    def reload(self):
+        self.hosts = {}
+        for name, node in self.document["nodes"].items():
+            self.hosts[name] = loading.host(name, node["address"], self.path / f"{name}.look")
+            self.hosts[name]["kinds"] = Answer(("proxmox",) if node.get("api") else ())
+
+    def run(self, host, command, *, timeout_s, stdin=None):
+        if command.startswith("perl "):
+            lines = (self.pvesh(*it) for it in enumerate(stdin.splitlines()))
+            return CommandResult(0, "".join(lines), "")
+        if command == PROXMOX.running:
+            return CommandResult(0, "".join(self.running_on(host)), "")
+        if "kinds" in (stdin or "") and host in self.silent:
+            raise Unreachable(f"{host}: the connection broke")
+        return loading.Runner(self.hosts).run(host, command, timeout_s=timeout_s, stdin=stdin)
+
+    def pvesh(self, index, line):
+        try:
+            answer = self.api.get(unquote(line.split("\t")[1])[1:])
+        except Rejected as error:
+            return f"{index}\t255\t\t{quote(str(error))}\n"
+        return f"{index}\t0\t{quote(json.dumps(answer))}\t\n"
+
+    def running_on(self, node):
+        for name, guest in self.document["guests"].items():
+            status = self.api.get(self.api_path(name, "status/current"))["status"]
+            if guest["node"] == node and status == "running":
+                yield f"{'qm' if guest['kind'] == 'qemu' else 'pct'} {guest['vmid']}\n"
+
+    def node_of(self, guest):
+        return self.document["guests"][guest]["node"]
+
+    def api_path(self, guest, what):
+        return f"nodes/{self.node_of(guest)}/{GUESTS[guest]}/{what}"
+
+    def change(self, guest, what, **values):
+        path = self.api_path(guest, what)
+        self.changed[path] = {**self.api.get(path), **values}
+
+
+def no_autostart(lab, guest):
+    lab.change(guest, "config", onboot=0)
+
+
+def locked(lab, guest):
+    lab.change(guest, "config", lock="migrate")
+
+
+def lost_disk(lab, guest):
+    key = "scsi0" if guest == "web" else "rootfs"
+    storage = lab.api.get(lab.api_path(guest, "config"))[key].partition(":")[0]
+    lab.change(guest, "config", **{key: f"{storage}:vm-{GUESTS[guest][-3:]}-disk-9,size=8G"})
+
+
+def stopped(lab, guest):
+    lab.change(guest, "status/current", status="stopped")
+
+
+def did_not_start(lab, guest):
+    lost_disk(lab, guest)
+    stopped(lab, guest)
+
+
+def hung(lab, guest):
+    if guest == "pihole":
+        lab.changed[lab.api_path(guest, "interfaces")] = []
+        return
+    get = lab.api.get
+
+    def without_agent(path, /, **fields):
+        if "/agent/" in path:
+            raise Rejected("500 QEMU guest agent is not running")
+        return get(path, **fields)
+
+    lab.api.get = without_agent
+
+
+def unmounted(lab, _):
+    lab.append("pve1", "== mounted -/mnt/media")
+    lab.reload()
+
+
+def healthy(lab, guest):
+    pass
+
+
+def omissions(lab, guest, rng):
+    """Return the inventory without the subject of the fault, and at random without more."""
+    document = copy.deepcopy(lab.document)
+    document.pop("mounts", None)
+    document.pop("backups", None)
+    others = {name: it for name, it in document["guests"].items() if name != guest}
+    document["guests"] = {name: it for name, it in others.items() if rng.random() < 0.5}
+    level = rng.choice(["token", "pvesh", "node", "plain host"])
+    if level != "token":
+        del document["proxmox"]
+    for node in document["nodes"].values():
+        if level in ("node", "plain host") and node.pop("api", None) and level == "plain host":
+            node["role"], document["guests"] = "host", {}
+    return document
+
+
+def inventory_of(document):
+    return parse(yaml.safe_dump(document), "the test's inventory")
+
+
+def verify(pytester, document, node):
+    """Decide as ``blackstart verify --before reboot:NODE`` does."""
+    (pytester.path / "lab.yaml").write_text(yaml.safe_dump(document))
+    files = (str(CHECKS / f"test_{name}.py") for name in FILES)
+    options = ("--inventory", "lab.yaml", "--findings", "found.json", "--census-file=census.json")
+    quiet = ("-q", "--tb=no", "--assert=plain", "--together", "-p", "blackstart.plugin.census")
+    inner.run(pytester, *files, *options, *quiet)
+    census = Census.model_validate_json((pytester.path / "census.json").read_bytes())
+    inventory = completed(inventory_of(document), census)
+    found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
+    return decide(found, parse_act(f"reboot:{node}", inventory), inventory, TODAY)
+
+
+def drill(document, node, meanwhile=lambda: None):
+    """Ask the guards of a reboot, and compare the facts around ``meanwhile``."""
+    with wiring.connect(inventory_of(document), purpose="drills") as site:
+        radius = (node, *site.inventory.guests_of(node))
+        plan = Plan("reboot", node, Reversibility.SELF_HEALING, radius, (), nodes_down=(node,))
+        plan = with_all_guests(site, plan)
+        before = before_the_fault(site.inventory, site.facts(), [plan])
+        request = Request(site, SimpleNamespace(waive={}), plan, before)
+        if refusals := [it.refusal for it in answers(request, ASKED_GUARDS) if it.stands]:
+            return "refused", "; ".join(refusals)
+        meanwhile()
+        after = after_the_fault(site, before, site.facts())
+    # The recorded hosts have no corosync to count votes.
+    before, after = (it.model_copy(update={"cluster": counted(it)}) for it in (before, after))
+    evidence = Evidence(site.inventory, "reboot", node, radius, before, (), after, 0.0, 1.0, 1.0)
+    (judgement,) = nothing_else_changed(TODAY).judge(evidence)
+    return judgement.verdict.value, judgement.reason
+
+
+def counted(facts):
+    if facts.cluster is None:
+        return None
+    two = facts.cluster.quorate.model_copy(update={"value": 2})
+    return facts.cluster.model_copy(update={"votes": two, "quorum": two})
+
+
+@pytest.fixture
+def lab_of(tmp_path, monkeypatch):
+    return lambda name: Lab(name, tmp_path, monkeypatch)
+
+
+def draw(lab_of, seed, fault):
+    """Return a site, the guest that gets the fault, the node to reboot, and a smaller inventory."""
+    rng = random.Random(f"{fault.__name__} {seed}")
+    sites = ["debian-nfs"] if fault is unmounted else ["debian-nfs", "two-nodes", "proxmox-9-zfs"]
+    lab, guest = lab_of(rng.choice(sites)), rng.choice(sorted(GUESTS))
+    node = "nas" if fault is unmounted else lab.node_of(guest)
+    return lab, guest, node, omissions(lab, guest, rng)
+
+
+@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize(
+    "fault", [healthy, no_autostart, locked, lost_disk, did_not_start, unmounted]
+)
+def test_verify_decides_the_same_with_less_declared(lab_of, pytester, fault, seed):
+    lab, guest, node, less = draw(lab_of, seed, fault)
+    fault(lab, guest)
+    whole, partial = verify(pytester, lab.document, node), verify(pytester, less, node)
+    assert whole.word == ("go" if fault is healthy else "no-go")
+    assert partial.word == whole.word, (less, partial.unseen)
+    assert {it.key for it in partial.blockers} == {it.key for it in whole.blockers}
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("fault", [locked, stopped, hung, unmounted])
+def test_a_refused_drill_stays_refused(lab_of, fault, seed):
+    lab, guest, node, less = draw(lab_of, seed, fault)
+    fault(lab, guest)
+    assert drill(lab.document, node)[0] == "refused"
+    assert drill(less, node)[0] == "refused", less
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("fault", [healthy, stopped, hung, no_autostart, unmounted])
+@pytest.mark.parametrize("declared", ["all", "less"])
+def test_a_drill_fails_for_what_does_not_come_back(lab_of, fault, seed, declared):
+    lab, guest, node, less = draw(lab_of, seed, fault)
+    document = lab.document if declared == "all" else less
+    verdict, reason = drill(document, node, lambda: fault(lab, guest))
+    assert verdict == ("pass" if fault is healthy else "fail"), (reason, document)
+
+
+def test_a_guest_of_another_node_must_survive(lab_of):
+    lab = lab_of("two-nodes")
+    verdict, reason = drill({**lab.document, "guests": {}}, "pve1", lambda: stopped(lab, "pihole"))
+    assert verdict == "fail"
+    assert "undeclared/pve2/101: runs -> does not run" in reason
+
+
+def test_an_omitted_node_of_the_cluster_allows_nothing(lab_of, pytester):
+    lab_of("two-nodes")
+    alone = {"site": "lab", "domain": "lab.test", "nodes": {"pve1": {"address": "192.0.2.11"}}}
+    decision = verify(pytester, alone, "pve1")
+    assert decision.word == "unproven"
+    assert [it.problem for it in decision.unseen] == [
+        "the cluster also has pve2, which the inventory omits"
+    ]
+    verdict, reason = drill(alone, "pve1")
+    assert verdict == "refused"
+    assert "the cluster also has pve2" in reason
+
+
+def test_a_census_that_fails_allows_nothing(lab_of, pytester):
+    lab = lab_of("proxmox-9-zfs")
+    lab.silent.add("pve1")
+    alone = {"site": "lab", "domain": "lab.test", "nodes": {"pve1": {"address": "192.0.2.11"}}}
+    assert verify(pytester, alone, "pve1").word == "unproven"
+    verdict, reason = drill(alone, "pve1")
+    assert verdict == "refused"
+    assert "cannot be listed" in reason
+
+
+def test_a_guest_that_is_off_without_autostart_is_left_alone(lab_of, pytester):
+    lab = lab_of("proxmox-9-zfs")
+    for fault in (no_autostart, did_not_start):
+        fault(lab, "web")
+    less = {**lab.document, "guests": {}}
+    assert verify(pytester, less, "pve1").word == "go"
+    assert drill(less, "pve1")[0] == "pass"
+
+
+def test_a_guest_without_an_agent_or_a_known_address_is_judged(lab_of, pytester):
+    lab = lab_of("proxmox-9-zfs")
+    hung(lab, "web")
+    lab.change("web", "config", agent="0")
+    less = {**lab.document, "guests": {}}
+    assert drill(less, "pve1")[0] == "pass"
+    no_autostart(lab, "web")
+    assert [it.problem for it in verify(pytester, less, "pve1").blockers] == ["web would stay off"]
+    assert drill(less, "pve1", lambda: stopped(lab, "web"))[0] == "fail"
+
+
+def test_the_printed_tolerance_lifts_the_refusal(lab_of):
+    lab = lab_of("proxmox-9-zfs")
+    hung(lab, "web")
+    less = {**lab.document, "guests": {}}
+    _, reason = drill(less, "pve1")
+    entry = reason.split("`")[1].replace("DATE", "2099-12-31")
+    assert drill({**less, **yaml.safe_load(entry)}, "pve1")[0] == "pass"
+
+
+@pytest.mark.parametrize("returns", [True, False])
+def test_containers_outside_compose_must_run_again(monkeypatch, returns):
+    path = loading.HERE / "debian-13-docker"
+    document = yaml.safe_load((path / "inventory.yaml").read_text())
+    document.pop("compose", None)
+    said = loading.host("docker1", "192.0.2.21", path / "docker1.look") | {"kinds": Answer()}
+    runner = loading.Runner({"docker1": said})
+    monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: runner.run(*given, **more))
+
+    def reboot():
+        if not returns:
+            lines = (it.replace('db-1","running', 'db-1","exited') for it in said["docker"].lines)
+            said["docker"] = Answer(tuple(lines))
+
+    verdict, reason = drill(document, "docker1", reboot)
+    assert verdict == ("pass" if returns else "fail"), reason
+    assert ("undeclared/docker1/containers/web-db-1: running -> absent" in reason) is not returns

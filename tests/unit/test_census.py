@@ -1,0 +1,208 @@
+"""The census of libvirt, Incus and network mounts, and the wait for undeclared guests."""
+
+from __future__ import annotations
+
+import subprocess
+from contextlib import ExitStack
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.collect import census as collecting
+from blackstart.collect.host import census as host_census
+from blackstart.collect.host.census import HostContents
+from blackstart.drill.undeclared import BOUND_S, wait_for_undeclared
+from blackstart.drivers.base import CommandResult
+from blackstart.drivers.hypervisor import Wires
+from blackstart.drivers.sections import Answer
+from blackstart.errors import InventoryError, Unreachable
+from blackstart.model.census import (
+    NO_ADDRESS,
+    Census,
+    FoundGuest,
+    HostCensus,
+    completed,
+    undeclared_keys,
+)
+from blackstart.model.differences import compare
+from blackstart.model.facts import GuestFacts, Observed, SiteFacts
+from blackstart.model.inventory import Inventory
+from blackstart.reading.inventory import parse
+from blackstart.simulation.world import World
+from tests.looks.looking import shown
+from tests.machine import incus_answers, libvirt_answers
+from tests.simulation.inventories import small_site
+from tests.simulation.site import site_of
+from tests.sites.loading import Runner
+
+QEMU = "qemu:///system"
+MAC = "bc:24:11:00:00:01"
+
+
+def seen(value):
+    return Observed(source="test", value=value)
+
+
+def lab(**changes):
+    nodes = {"kvm1": {"address": "192.0.2.11"}, "nas": {"address": "192.0.2.20", "role": "nas"}}
+    return Inventory.model_validate({"site": "lab", "domain": "lab.test", "nodes": nodes} | changes)
+
+
+def census_of(monkeypatch, runner, inventory, *kinds):
+    contents = HostContents(seen(kinds), seen(()), None)
+    monkeypatch.setattr(collecting, "read_contents", lambda *_, **__: contents)
+    wires = Wires(inventory, runner, None, None, ExitStack())
+    return collecting.take_census(wires, containers=False)
+
+
+@pytest.mark.parametrize("role", ["hypervisor", "host"])
+def test_domains_of_a_node_without_an_api_are_found(monkeypatch, tmp_path, role):
+    inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "role": role}})
+    runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
+    whole = completed(inventory, census_of(monkeypatch, runner, inventory, QEMU))
+    assert (whole.nodes["kvm1"].api, whole.nodes["kvm1"].role) == ("libvirt", "hypervisor")
+    assert {"web", "held", "fleeting"} <= whole.guests.keys()
+    assert not any(it.ssh or it.may_break for it in whole.guests.values())
+
+
+def test_only_the_instance_that_is_omitted_is_added(monkeypatch, tmp_path):
+    inventory = incus_answers.declared()
+    census = census_of(monkeypatch, incus_answers.recorded(tmp_path), inventory, "incus")
+    assert undeclared_keys(completed(inventory, census)) == {
+        "manual": f"{incus_answers.NODE}/manual"
+    }
+
+
+def test_guests_of_a_second_hypervisor_are_a_gap(monkeypatch, tmp_path):
+    inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "api": "incus"}})
+    runner = libvirt_answers.recorded(tmp_path, libvirt_answers.VERSIONS[0])
+    problems = [
+        it.problem for it in census_of(monkeypatch, runner, inventory, QEMU).gaps_of("kvm1")
+    ]
+    assert any("kvm1 also has guests of libvirt" in it and "web" in it for it in problems)
+
+
+def test_a_hypervisor_that_does_not_answer_is_a_gap(monkeypatch):
+    def run(host, *_, **__):
+        raise Unreachable(f"{host}: the connection broke")
+
+    census = census_of(monkeypatch, SimpleNamespace(run=run), lab(), QEMU)
+    (gap,) = census.gaps_of("kvm1")
+    assert gap.problem.startswith("the libvirt guests of kvm1 cannot be listed")
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        (["run/libvirt/libvirt-sock", "etc/libvirt/qemu/networks/default.xml"], []),
+        (["run/libvirt/qemu/web.xml"], [QEMU]),
+        (["etc/libvirt/lxc/web.xml", "bin/virsh"], ["lxc:///system"]),
+        (["etc/libvirt/qemu/of-a-removed-libvirt.xml"], []),
+        (["run/libvirt/virtqemud-sock"], [QEMU]),
+    ],
+)
+def test_libvirt_counts_where_it_may_have_domains(tmp_path, files, expected):
+    for name in files:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch(0o755)
+    script = host_census._LIBVIRT.replace(" /run/", " ./run/").replace(" /etc/", " ./etc/")
+    done = subprocess.run(
+        ["/bin/sh", "-c", script],
+        cwd=tmp_path,
+        env={"PATH": "bin"},
+        capture_output=True,
+        check=True,
+    )
+    assert done.stdout.decode().split() == expected
+
+
+def test_network_mounts_are_found_in_fstab_and_in_the_mount_table():
+    fstab = """\
+nas:/media /mnt/media nfs defaults 0 0
+//192.0.2.20/photos /mnt/photos cifs x-systemd.automount 0 0
+nas:/old /mnt/old nfs noauto 0 0
+nas:/declared /mnt/declared nfs defaults 0 0
+"""
+    mounted = (
+        "/dev/sda1 / ext4 rw 0 0",
+        "192.0.2.99:/iso /mnt/pve/iso nfs4 rw 0 0",
+        "192.0.2.99:/iso/old /mnt/pve/iso/old nfs4 rw 0 0",
+        "nas:/volume /var/lib/docker/volumes/a/_data nfs4 rw 0 0",
+    )
+    said = {"kinds": Answer(), "mounted": Answer(mounted), **shown({"/etc/fstab": fstab})}
+    entry = {"host": "kvm1", "path": "/mnt/declared", "server": "nas", "export": "/declared"}
+    inventory = lab(mounts={"declared": entry})
+    found = host_census.read_contents(
+        Runner({"kvm1": said}), inventory, "kvm1", containers=False, timeout_s=5
+    ).mounts.value
+    assert {it.path: it.required for it in found} == {
+        "/mnt/media": True,
+        "/mnt/photos": False,
+        "/mnt/pve/iso": True,
+        "/mnt/pve/iso/old": False,
+    }
+    mounts = completed(inventory, Census(hosts={"kvm1": HostCensus(mounts=found)})).mounts
+    assert {name: (it.server, it.export, it.protocol) for name, it in mounts.items()} == {
+        "declared": ("nas", "/declared", "nfs"),
+        "kvm1-media": ("nas", "/media", "nfs"),
+        "kvm1-photos": ("nas", "/photos", "smb"),
+    }
+
+
+def test_every_found_guest_gets_a_name_of_its_own():
+    names = {100: "Web", 101: "web", 102: "", 103: "nas", 104: "\x1b[2J"}
+    guests = tuple(FoundGuest(id=vmid, name=name, kind="qemu") for vmid, name in names.items())
+    whole = completed(lab(), Census(hosts={"kvm1": HostCensus(api="proxmox", guests=guests)}))
+    assert list(whole.guests) == ["web", "web-101", "qemu-102", "nas-103", "2j"]
+    assert whole.guests["web"].address == NO_ADDRESS
+    assert whole.proxmox.token is None
+
+
+def test_proxmox_ve_needs_a_token_or_a_login():
+    text = "site: lab\ndomain: lab.test\nnodes: {pve1: {address: 192.0.2.11, api: proxmox}}\n"
+    assert parse(text, "lab.yaml").proxmox.token is None
+    with pytest.raises(InventoryError, match="nothing says how to log in"):
+        parse(f"{text}ssh: none\n", "lab.yaml")
+
+
+def snapshot(status="running", address="192.0.2.31"):
+    guest = GuestFacts(
+        node=seen("a1"),
+        status=seen(status),
+        onboot=seen(True),
+        config=seen({"net0": f"virtio={MAC},bridge=vmbr0"}),
+        booted=seen(address is not None),
+        interfaces=seen({MAC: (address,) if address else ()}),
+    )
+    runs = {"a1/900": seen("runs" if status == "running" else "does not run")}
+    return SiteFacts(taken_at=0.0, undeclared=runs, undeclared_guests={"a1/900": guest})
+
+
+@pytest.mark.parametrize(
+    ("after", "paths"),
+    [
+        (snapshot(), []),
+        (snapshot("stopped", None), ["undeclared/a1/900"]),
+        (snapshot(address="192.0.2.32"), [f"undeclared/a1/900/inside/{MAC}"]),
+        (
+            snapshot(address=None),
+            [f"undeclared/a1/900/inside/{MAC}", "undeclared/a1/900/inside/booted"],
+        ),
+    ],
+)
+def test_what_an_undeclared_guest_loses_is_a_difference(after, paths):
+    assert [it.path for it in compare(snapshot(), after)] == paths
+
+
+@pytest.mark.parametrize(("boots_s", "waited_s"), [(0, 0), (100, 100), (10**6, BOUND_S)])
+def test_a_drill_waits_until_an_undeclared_guest_has_booted(boots_s, waited_s):
+    site = site_of(World(small_site()))
+    began = site.clock.monotonic()
+
+    def facts():
+        return snapshot() if site.clock.monotonic() - began >= boots_s else snapshot(address=None)
+
+    runner = SimpleNamespace(run=lambda *_, **__: CommandResult(0, "qm 900\n", ""))
+    wait_for_undeclared(replace(site, facts=facts, runner=runner), snapshot())
+    assert site.clock.monotonic() - began == pytest.approx(waited_s, abs=6)
