@@ -351,6 +351,51 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
         raise Unproven(f"whether a boot generates {passing[0].file} again is not seen")
 
 
+def _users(host: str, facts: HostBootFacts, inventory: Inventory) -> dict[str, str]:
+    """Map each address that something depends on to a description of that."""
+    active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
+    machine = inventory.nodes.get(host) or inventory.guests.get(host)
+    users = {it: "a server listens at it" for card in value_of(facts.cards) for it in card.served}
+    users |= {str(machine.address): f"it is the address of {host}"} if machine else {}
+    users |= {line.text: "sshd listens at it" for line in value_of(facts.ssh_addresses)}
+    for item in value_of(facts.docker).containers:
+        if item.state == "running":
+            users |= dict.fromkeys(item.addresses, f"{item.name} publishes a port at it")
+    for line in value_of(facts.bound):
+        if line.unit in active:
+            users[line.address] = f"{line.unit} listens at it ({line.where})"
+    return {canonical(address): user for address, user in users.items()}
+
+
+@pytest.mark.claim(severity="critical", breaks="address")
+def test_addresses_in_use_are_configured(
+    host: str, host_boots: HostBoots, inventory: Inventory
+) -> None:
+    """No server depends on an address that was added by hand, which a boot removes.
+
+    Notes: The address must be in the network's configuration, or be added by a boot script or a
+    failover daemon; a mention in any other file does not count. An unused one is only a warning
+    (``settings_are_written``).
+    """
+    boot = HostView(host_boots, host)
+    boot.skip_in_container()
+    added = [item.text for item in boot.unwritten if item.kind == "address"]
+    if added and any(unit.name == TRUENAS and unit.active == "active" for unit in boot.units):
+        boot.skip("TrueNAS keeps its addresses in a database")
+    users = _users(host, boot.facts, inventory) if added else {}
+    lost = {text: users.get(canonical(text.partition("/")[0])) for text in added}
+    boot.expect(
+        not any(lost.values()),
+        "; ".join(
+            f"{text} was added by hand and is gone after a boot, but {user}"
+            for text, user in lost.items()
+            if user
+        ),
+        fix="add the address to that interface in the network's configuration "
+        "(/etc/network/interfaces, netplan, systemd-networkd or NetworkManager)",
+    )
+
+
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_bridge_ports_exist(host: str, host_boots: HostBoots) -> None:
     """Every port of a bridge or bond exists: without it the bridge comes up, but is not

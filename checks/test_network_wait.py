@@ -15,6 +15,7 @@ from blackstart.checking import HostBoots, boot_facts, cited, expect, value_of
 from blackstart.checking.addresses import configured, is_up_first, made_by
 from blackstart.errors import Unproven
 from blackstart.model import mounting
+from blackstart.model.families import canonical
 from blackstart.model.host_boot import BoundService, HostBootFacts
 from blackstart.model.host_units import (
     IFUPDOWN,
@@ -248,19 +249,27 @@ def _expect_addresses_first(host: str, facts: HostBootFacts, inventory: Inventor
     """Fail for servers of the host that start before their address or interface exists."""
     bound = value_of(facts.bound)
     units = {unit.name: unit for unit in value_of(facts.units)}
-    cards = {key: card for card in value_of(facts.cards) for key in (*card.addresses, card.name)}
+    cards = {
+        canonical(key): card
+        for card in value_of(facts.cards)
+        for key in (*card.addresses, card.name, *card.other_names)
+    }
     moving = virtual_of(inventory, host)
     keepalived = units.get("keepalived.service")
     allowed = value_of(facts.nonlocal_bind)
-    late, beside = [], []
+    late, beside, absent = [], [], []
     for line in bound:
-        card, unit = cards.get(line.address), units.get(line.unit)
+        card, unit = cards.get(canonical(line.address)), units.get(line.unit)
         if unit is None or unit.active != "active" or (unit.retries and not line.lasts):
             continue
         by_address = mounting.is_address(line.address)
-        if card is None or (by_address and (6 if ":" in line.address else 4) in allowed):
+        if by_address and (6 if ":" in line.address else 4) in allowed:
             continue
         moves = keepalived is not None and keepalived.active == "active"
+        if card is None:
+            if not (line.lasts or moves or line.address in moving or _is_loopback(line.address)):
+                absent.append(line)
+            continue
         made = card.kind in TUNNELS or bool(made_by(card))
         if line.address in moving or (moves and line.address in card.alone and not made):
             late.append(line)
@@ -271,6 +280,15 @@ def _expect_addresses_first(host: str, facts: HostBootFacts, inventory: Inventor
                 late.append(line)
             elif made or (unit.after and not in_time and not _is_loopback(line.address)):
                 beside.append((line, card.name))
+    expect(
+        not absent,
+        "; ".join(
+            f"{it.unit} is configured to listen at {it.address}, which this host does not have"
+            for it in absent
+        ),
+        evidence=(*cited(host, absent), facts.cards.source),
+        fix="correct that line, or add the address to the network's configuration",
+    )
     waits = {name for line in late for name in before(units.values(), line.unit)}
     own = [name for name in waits if name in units and units[name].file.startswith(OWNERS)]
     if late and own:

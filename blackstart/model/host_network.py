@@ -57,7 +57,8 @@ class Card(Record):
     ``other_names``: alternative names, which programs take as well (ip-link(8), altname).
     ``vlan_default`` is the untagged VLAN that a bridge gives each new port, 0 for none.
     ``by_daemon``: a daemon such as FRR, or a script, brings it up at boot with these addresses;
-    ``None`` where that is not seen. ``dhcpcd_ignores``: dhcpcd.conf excludes it.
+    ``None`` where that is not seen. ``dhcpcd_ignores``: dhcpcd.conf excludes it. ``served``: its
+    IPv4 addresses with a TCP port that is open at no other address.
     """
 
     name: str
@@ -75,6 +76,7 @@ class Card(Record):
     vlan_default: int = 1
     by_daemon: bool | None = False
     dhcpcd_ignores: bool = False
+    served: tuple[str, ...] = ()
 
 
 class Bridging(Record):

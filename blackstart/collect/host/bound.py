@@ -11,7 +11,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.collect.host.subject import Files, Reader, Subject
+from blackstart.collect.host.network import read_loopback
+from blackstart.collect.host.subject import Files, Reader, Subject, part
+from blackstart.model.families import canonical
 from blackstart.model.host_boot import BoundService
 from blackstart.model.observed import Observed
 
@@ -147,12 +149,19 @@ def _addresses(text: str) -> Iterator[str]:
         if match is None and not re.fullmatch(r"localhost|\*|-\S+", word):
             return
         address = (match[1] or match[2] or match[3]) if match else ""
-        if address and address not in _ANY:
+        if address and canonical(address) not in _ANY:
             yield address
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    return {"bound": reader.of_all("configuration of servers in /etc", read_bound)}
+    bound = reader.of_all("configuration of servers in /etc", read_bound)
+    # The checks know no loopback interface, and would take its further addresses for missing.
+    own = reader.fact("cards", read_loopback).value or ()
+    return {
+        "bound": part(
+            bound, lambda found: tuple(it for it in found if canonical(it.address) not in own)
+        )
+    }
 
 
 BOUND = Subject(_facts, files=dict.fromkeys(_FILES, "bound"))

@@ -7,6 +7,7 @@ import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
+from ipaddress import IPv4Address
 from typing import Any
 
 from blackstart.collect.host.hooks import HOOKS, brings_up, set_at_boot
@@ -26,6 +27,8 @@ _UDEV_NAME = re.compile(r'\bNAME:?="([^"]+)"')
 SETTINGS = ("/etc/sysctl.d", "/run/sysctl.d", "/usr/local/lib/sysctl.d", "/usr/lib/sysctl.d")
 _NONLOCAL = re.compile(r"^-?net[./]ipv(4|6)[./]ip_nonlocal_bind\s*=\s*(\d+)")
 _EVERYWHERE = re.compile(r"0+:")
+_MAPPED = "0000000000000000FFFF0000"
+"""How /proc/net/tcp6 begins an IPv4 address."""
 _PORT = re.compile(r"(?<=\]):\d+$|(?<=\.\d):\d+$|(?<=\.\d\d):\d+$|(?<=\.\d\d\d):\d+$")
 SSH_SERVER, SSH_UNIT = "/etc/ssh/sshd_config", "/etc/systemd/system/ssh.service"
 DHCPCD = "/etc/dhcpcd.conf"
@@ -66,6 +69,13 @@ def read_cards(lines: Sequence[str]) -> tuple[Card, ...]:
     )
 
 
+def read_loopback(lines: Sequence[str]) -> Lines:
+    """Return the addresses that were added to the loopback interface."""
+    loopbacks = (item for item in _listed(lines) if item and not _is_card(item))
+    found = (address["local"] for item in loopbacks for address in _addresses(item))
+    return tuple(address for address in found if address not in ("127.0.0.1", "::1"))
+
+
 def read_bridging(lines: Sequence[str]) -> dict[str, Bridging]:
     """VLANs by port. Raises ``ValueError`` or ``KeyError`` on invalid input."""
     found: dict[str, Bridging] = {}
@@ -103,6 +113,19 @@ def read_wide_ports(lines: Lines) -> tuple[int, ...]:
     """Those at which a program listens at every address."""
     everywhere = read_ports(tuple(line for line in lines if _EVERYWHERE.match(line)))
     return tuple(port for port in read_ports(lines) if port in everywhere)
+
+
+def read_served(lines: Lines) -> frozenset[str]:
+    """Return the IPv4 addresses with a port of their own.
+
+    A server that opens a port at several addresses may simply take all that it finds.
+    """
+    by_port: dict[str, set[str]] = {}
+    for line in lines:
+        address, _, port = line.removeprefix(_MAPPED).partition(":")
+        by_port.setdefault(port, set()).add(address)
+    single = {address for found in by_port.values() if len(found) == 1 for address in found}
+    return frozenset(str(IPv4Address(bytes.fromhex(it)[::-1])) for it in single if len(it) == 8)
 
 
 def read_nonlocal(files: Files) -> tuple[int, ...]:
@@ -207,6 +230,7 @@ def _cards(reader: Reader) -> Observed[tuple[Card, ...]]:
     """Return the interfaces, with which of them a daemon brings up or dhcpcd ignores."""
     stated = set_at_boot(reader).value
     dhcpcd = reader.of_file(DHCPCD, lambda rows: rows).value or ()
+    served = reader.fact("listening", read_served).value or frozenset()
     return part(
         reader.fact("cards", read_cards),
         lambda cards: tuple(
@@ -214,6 +238,7 @@ def _cards(reader: Reader) -> Observed[tuple[Card, ...]]:
                 update={
                     "by_daemon": None if stated is None else brings_up(stated, it),
                     "dhcpcd_ignores": dhcpcd_ignores(dhcpcd, it.name),
+                    "served": tuple(address for address in it.addresses if address in served),
                 }
             )
             for it in cards
