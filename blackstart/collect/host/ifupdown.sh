@@ -4,9 +4,10 @@
 # interfaces(5) can source files anywhere, and these can source others.
 sourced() {
     [ -r "$1" ] && [ "$2" -gt 0 ] || return 0
-    while read -r word pattern rest; do
+    while read -r word pattern rest || [ -n "$word" ]; do
         case $word in source) ;; source-directory) pattern="$pattern/*" ;; *) continue ;; esac
         case $pattern in /*) ;; *) pattern=${1%/*}/$pattern ;; esac
+        blocked 'hidden ' find "$pattern"
         for more in $pattern; do
             case $more in "$1".d/*|/etc/network/interfaces.d/*) ;; *) show "$more" words ;; esac
             sourced "$more" "$(($2 - 1))"

@@ -78,7 +78,7 @@ store() {
 }
 path='' content=''
 [ ! -r /etc/pve/storage.cfg ] || {
-    while read -r key value; do
+    while read -r key value || [ -n "$key" ]; do
         case $key in path) path=$value ;; content) content=:$value ;; '') store ;; esac
     done </etc/pve/storage.cfg
     store
