@@ -201,6 +201,39 @@ def rack_start(result: dict[str, Any]) -> Iterator[str]:
     yield goal("1.3 times, and 10 s from saved state", met, why)
 
 
+TWIN_ROWS = {
+    "floor": "QEMU boots a local file (the floor)",
+    "near": "twin, 1 ms round trip",
+    "large": "the same, on a disk ten times as large",
+    "far": "twin, 20 ms round trip",
+    "far_again": "the same, prefetching what the last twin read",
+    "dd": "`dd` copies the disk over ssh at 1 ms, and nothing boots",
+}
+
+
+def twin(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the boot of a twin."""
+    rows = result["rows"]
+    floor, near, large = rows["floor"], rows["near"], rows["large"]
+    yield f"An sshd on loopback serves the demo disk; {result['emulator']}. Time until the"
+    yield f"login works and systemd has started everything; medians of {result['rounds']} rounds."
+    yield "The larger disk has the same file system, followed by empty space.\n"
+    yield "| | seconds | relative to the floor | MiB read | blackstart's processor time, s |"
+    yield "|---|---|---|---|---|"
+    for name, title in TWIN_ROWS.items():
+        row = rows[name]
+        times = f"{row['seconds']} | {row['seconds'] / floor['seconds']:.2f}"
+        yield f"| {title} | {times} | {row['mib']:.0f} | {row.get('cpu_s', '')} |"
+    growth = max(large[key] / near[key] for key in ("seconds", "mib"))
+    for what, figure, most in (
+        ("boot time at 1 ms, relative to the floor", near["seconds"] / floor["seconds"], 1.3),
+        ("bytes read, relative to the floor", near["mib"] / floor["mib"], 1.5),
+        ("time and bytes for a disk ten times as large, relative", growth, 1.1),
+        ("peak memory in MiB, without QEMU", result["memory_mib"], 300),
+    ):
+        yield goal(f"{what}, at most {most} (it is {figure:.3g})", figure <= most, "see the table")
+
+
 SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "startup": ("Start of a command", startup),
     "verification": ("Reading hosts", verification),
@@ -212,6 +245,7 @@ SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {
     "rack_start": ("Start of the rack", rack_start),
     "analysis": ("Boot graph of large sites", analysis),
     "forecast": ("Forecast of an outage", forecast),
+    "twin": ("Booting a twin", twin),
 }
 
 

@@ -68,6 +68,19 @@ def build(topology: str) -> None:
 
 @rack.command()
 @_guarded
+def twin() -> None:
+    """Watch a twin find a drift that the checks miss, on one small virtual machine.
+
+    The first run builds the machine's disk, which needs root and Debian's packages. Exit code 0:
+    the twin found the drift.
+    """
+    from blackstart.rack.twin_demo import tour  # noqa: PLC0415 - loads the ssh stack
+
+    tour.run(Phases())
+
+
+@rack.command()
+@_guarded
 def down() -> None:
     """End the rack and remove everything that it left on this host except its cache."""
     host.require_root()

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from blackstart.location import give_to_caller
+from blackstart.location import caller_environment, caller_prefix, give_to_caller
 from blackstart.rack.command import SYSTEM_PATH, stream
 from blackstart.rack.errors import HostError, RackError
 from blackstart.rack.phases import Say
@@ -145,6 +145,13 @@ def require_root() -> None:
     words = [sudo, "--", "env", *kept, sys.executable]
     # The arguments as given to the interpreter, "-m" included.
     os.execv(sudo, [*words, *sys.orig_argv[1:]])  # noqa: S606 - replaces this process
+
+
+def drop_root() -> None:
+    """After ``require_root``, run this command again as the user who called sudo, if any."""
+    if prefix := caller_prefix():
+        sys.stdout.flush()
+        os.execvpe(prefix[0], [*prefix, sys.executable, *sys.orig_argv[1:]], caller_environment())  # noqa: S606
 
 
 def ask_for_root() -> None:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import fcntl
 import hashlib
+import shlex
 import shutil
 import uuid
 from collections.abc import Callable, Iterator, Sequence
@@ -150,7 +151,7 @@ def mirror() -> list[str]:
 
 
 @contextmanager
-def _exclusive(images: Path) -> Iterator[None]:
+def exclusive(images: Path) -> Iterator[None]:
     """One build at a time; also tells leftovers of a killed build from a running one."""
     images.mkdir(parents=True, exist_ok=True)
     with (images / "lock").open("w") as lock:
@@ -179,9 +180,9 @@ def ensure(cache: Path, say: Say, more: Sequence[str] = ()) -> Image:
     image = Image(images / content_hash(more))
     if image.directory.exists():
         return image
-    with _exclusive(images):
+    with exclusive(images):
         for leftover in images.glob("*.partial"):
-            _discard(leftover)
+            discard(leftover)
         if not image.directory.exists():
             partial = images / f"{image.directory.name}.partial"
             partial.mkdir()
@@ -190,7 +191,7 @@ def ensure(cache: Path, say: Say, more: Sequence[str] = ()) -> Image:
     return image
 
 
-def _discard(partial: Path) -> None:
+def discard(partial: Path) -> None:
     """Remove an interrupted build; never through something mounted inside it."""
     mounts = Path("/proc/self/mountinfo").read_text("utf-8")
     if f" {partial}/" in mounts:
@@ -216,7 +217,7 @@ def _build(image: Image, log: Path, say: Say, more: Sequence[str]) -> None:
     # Downloading the one leaves a processor to the other.
     with ThreadPoolExecutor(max_workers=1) as beside:
         unpacking = beside.submit(unpack, image.qemu.parent, extract)
-        words = _mmdebstrap(root, [*packages(), *more])
+        words = mmdebstrap_command(root, [*packages(), *more], RECIPE / "customize.sh")
         stream(words, timeout=BUILD_TIMEOUT_S, log=log, line=progress, env=environment)
         unpacking.result()
     say("making the file system")
@@ -271,7 +272,8 @@ def _extraction(directory: Path, packages: str) -> list[str | Path]:
     ]
 
 
-def _mmdebstrap(root: Path, included: Sequence[str]) -> list[str | Path]:
+def mmdebstrap_command(root: Path, included: Sequence[str], hook: Path) -> list[str | Path]:
+    """Return the command that installs Debian into ``root`` and then runs ``hook`` on it."""
     excludes = [f"--dpkgopt=path-exclude=/usr/share/{name}/*" for name in NOT_NEEDED]
     return [
         "mmdebstrap",
@@ -281,7 +283,7 @@ def _mmdebstrap(root: Path, included: Sequence[str]) -> list[str | Path]:
         f"--include={','.join(included)}",
         *APT,
         *excludes,
-        f'--customize-hook={RECIPE / "customize.sh"} "$1"',
+        f'--customize-hook={shlex.quote(str(hook))} "$1"',
         SUITE,
         root,
         *mirror(),

@@ -52,7 +52,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "simulation": {"errors", "model", "reading", "drivers", "faults", "safety", "power"},
     "location": {"signals"},
-    "rack": {"errors", "model", "location", "signals", "drivers"},
+    "rack": {"twin", "errors", "model", "location", "signals", "drivers"},
     "locate": {"invocation", "model", "location", "rack"},
 }
 for allowed in MAY_IMPORT.values():

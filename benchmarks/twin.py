@@ -1,0 +1,176 @@
+"""Time a twin's boot over ssh, beside the same boot from a local file and a copy with dd.
+
+The disk is that of ``blackstart rack twin``. An ordinary sshd on loopback serves it as a file, so
+that the ssh of an emulated host is not what is measured. A boot ends when our login works and
+systemd has started everything.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import resource
+import socket
+import subprocess
+import sys
+import threading
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+
+import results
+
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.rack.phases import Phases
+from blackstart.rack.twin_demo import host as demo
+from blackstart.rack.twin_demo.tour import prepare
+from blackstart.twin import hardware, snapshot
+from blackstart.twin.blocks import BlockCache, Key
+from blackstart.twin.boot import Boot, Expected, twin_target
+from blackstart.twin.host import describe
+from blackstart.twin.machine import Machine, Plan
+from blackstart.twin.reader import Reader
+from tests import programs
+
+TIMEOUT_S = 900.0
+MIB = 1 << 20
+
+
+class LocalMachine(Machine):
+    """The same virtual machine, but QEMU reads the disk from a local file by itself."""
+
+    disk: Path
+
+    def _arguments(
+        self, monitor: socket.socket, serial: socket.socket, exports: Sequence[socket.socket]
+    ) -> list[str]:
+        arguments = super()._arguments(monitor, serial, exports)
+        at = arguments.index("-blockdev") + 1
+        backing = {"driver": "file", "filename": str(self.disk), "read-only": True}
+        arguments[at] = json.dumps(json.loads(arguments[at]) | {"backing": backing})
+        return arguments
+
+
+@contextmanager
+def delayed(target: SshTarget, host_key: str, round_trip_ms: int) -> Iterator[SshTarget]:
+    """Yield the same login through a proxy that adds a round-trip time."""
+    proxy = [sys.executable, Path(__file__).with_name("delay_proxy.py")]
+    command = [*proxy, str(target.port), str(round_trip_ms)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        port = int(process.stdout.readline())
+        with target.known_hosts.open("a") as file:
+            file.write(f"[127.0.0.1]:{port} {host_key}\n")
+        yield replace(target, port=port)
+
+
+def boot(  # noqa: PLR0913
+    plan: Plan,
+    expected: Expected,
+    server: SshTarget,
+    disk: Path,
+    *,
+    local: bool = False,
+    prefetch: Sequence[Key] = (),
+) -> tuple[dict[str, float], list[Key]]:
+    """Boot once. Return the figures, and the chunks that the boot read."""
+    disks = (replace(plan.host.disks[0], size=disk.stat().st_size),)
+    plan = replace(plan, host=replace(plan.host, disks=disks))
+    began, cpu = time.monotonic(), time.process_time()
+    with closing(SshRunner({"disk": server})) as runner:
+        reader = Reader(partial(runner.stream, "disk", timeout_s=60), [str(disk)])
+        with closing(BlockCache(reader, disks, 4 << 30)) as cache:
+            threading.Thread(target=cache.prefetch, args=(prefetch,), daemon=True).start()
+            LocalMachine.disk = disk
+            with (LocalMachine if local else Machine)(plan, cache) as machine:
+                Boot(machine, expected, lambda _: None, lambda _: None).wait_for_login()
+                with closing(SshRunner({"twin": twin_target(machine, expected)})) as twin:
+                    done = twin.run("twin", "systemctl is-system-running --wait", timeout_s=300)
+                assert done.stdout == "running\n", done
+                figures = {"seconds": time.monotonic() - began, "cpu_s": time.process_time() - cpu}
+                read = machine.execute("query-blockstats")[0]["stats"]["rd_bytes"]
+            return figures | {"mib": (read if local else cache.fetched) / MIB}, list(cache.used)
+
+
+def copy(server: SshTarget, disk: Path) -> dict[str, float]:
+    """Copy the whole disk with dd over OpenSSH, and discard it."""
+    options = ["-F", os.devnull, "-i", server.key, "-p", str(server.port)]
+    options += ["-o", f"UserKnownHostsFile={server.known_hosts}"]
+    began = time.monotonic()
+    subprocess.run(
+        ["ssh", *options, f"{server.user}@127.0.0.1", f"dd if={disk} bs=1M status=none"],
+        stdout=subprocess.DEVNULL,
+        timeout=TIMEOUT_S,
+        check=True,
+    )
+    return {"seconds": time.monotonic() - began, "mib": disk.stat().st_size / MIB}
+
+
+def main() -> None:
+    """Measure, and store the result."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rounds", type=int, default=3)
+    rounds = parser.parse_args().rounds
+    programs.to_path()
+    from tests.unit.drivers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
+
+    image, emulator = prepare(Phases())
+    runs: dict[str, list[dict[str, float]]] = defaultdict(list)
+    with demo.started(image, emulator) as live, TemporaryDirectory(dir="/var/tmp") as scratch:
+        live.wait_until_booted()
+        host, state = describe(live.runner, demo.NAME), snapshot.take(live.runner, demo.NAME)
+        live.process.kill()
+        plan = Plan(host, emulator, hardware.devices(host, [0]), demo.MEMORY_MIB)
+        expected = Expected(
+            name=demo.NAME,
+            target=live.target,
+            address=host.login.server,
+            port=host.login.port,
+            same_path=True,
+            snapshot=state,
+            probes=(),
+            hold_s=0,
+            timeout_s=TIMEOUT_S,
+        )
+        small, large = image.disk, Path(scratch, "large.raw")
+        subprocess.run(["cp", "--sparse=always", small, large], check=True)
+        os.truncate(large, 10 * small.stat().st_size)
+        with (
+            running(Path(scratch)) as sshd,
+            delayed(sshd.target(), sshd.host_key, 1) as near,
+            delayed(sshd.target(), sshd.host_key, 20) as far,
+        ):
+            run = partial(boot, plan, expected)
+            for _ in range(rounds):
+                runs["floor"].append(run(near, small, local=True)[0])
+                figures, chunks = run(near, small)
+                runs["near"].append(figures)
+                runs["large"].append(run(near, large)[0])
+                runs["far"].append(run(far, small)[0])
+                runs["far_again"].append(run(far, small, prefetch=chunks)[0])
+                runs["dd"].append(copy(near, small))
+                print({name: found[-1] for name, found in runs.items()}, flush=True)
+    rows = {
+        name: {key: round(median(it[key] for it in found), 1) for key in found[0]}
+        for name, found in runs.items()
+    }
+    pairs = zip(runs["near"], runs["floor"], strict=True)
+    ratios = [twin["seconds"] / floor["seconds"] for twin, floor in pairs]
+    result = {
+        "emulator": str(emulator),
+        "rounds": rounds,
+        "rows": rows,
+        "memory_mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss >> 10,
+    }
+    results.keep("twin", result, {"boot at 1 ms, relative": ratios})
+
+
+if __name__ == "__main__":
+    main()
