@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 
 from blackstart.errors import DriverError
+from blackstart.model.census import is_undeclared
 from blackstart.model.circumstances import Here
 from blackstart.model.families import Ip, canonical
 from blackstart.model.inventory import Inventory
@@ -207,7 +208,8 @@ def _asked(inventory: Inventory) -> Iterator[tuple[str, Ip]]:
             if controller is not None:
                 yield f"the controller of {name}", controller
     for name, guest in inventory.guests.items():
-        yield name, guest.address
+        if not is_undeclared(guest):  # a drill never contacts those
+            yield name, guest.address
 
 
 def _controllers(inventory: Inventory, node: str) -> tuple[str, ...]:
