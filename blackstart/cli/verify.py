@@ -136,10 +136,7 @@ def verify(  # noqa: PLR0913 - an option each
     """
     when = _around_an_upgrade(before, after, engine)
     twin = take_twin_options(given)
-    checks = checks_directory(CHECKS)
-    own = own_checks(checks)
-    if only_own and own is None:
-        raise UsageError("--only-own: there is no checks/ of your own here; leave it out")
+    checks, own = _find_checks(only_own=only_own)
     site = _site(hosts, inventory_file, engine, given)
     inventory, named = site.inventory, site.named
     act = _act(before or after or (named.act if named is not None else None), inventory)
@@ -154,10 +151,7 @@ def verify(  # noqa: PLR0913 - an option each
         upgrade.after(read.hosts)
     twins = boot_twins(twin, inventory, act, named.here if named else (), upgrade.command(""))
     every = (*each_once(asked), *upgrade.findings, *twins.findings)
-    judged = declared(every, inventory, whole=not only_own)
-    found = [*filterfalse(_is_about_an_upgrade, judged), *expired(inventory, today)]
-    if named is not None:
-        found = [*named.told(found)]
+    found = _with_declarations(every, inventory, named, today, whole=not only_own)
     decision = decide(found, act, inventory, today)
     if only_own:
         decision = in_part(decision)
@@ -165,11 +159,10 @@ def verify(  # noqa: PLR0913 - an option each
     findings = told.in_order(decision, found)
     file = _kept(inventory.site, only_own=only_own) if named is None else named.record
     new = _new(findings, _last(file))
-    late: tuple[str, ...] = ()
-    trouble = ""
-    if named is None:  # the book of a site knows only what its owner has declared
-        lasting = (item for item in found if item.check not in CLAIMS)  # no plain run closes these
-        late, trouble = kept(inventory, drills, run_of_verify(lasting, now, whole=not only_own))
+    lasting = (item for item in found if item.check not in CLAIMS)  # no plain run closes these
+    run = run_of_verify(lasting, now, whole=not only_own)
+    # The book of a site knows only what its owner has declared.
+    late, trouble = kept(inventory, drills, run) if named is None else ((), "")
     whole = told.Report(
         decision,
         findings,
@@ -186,6 +179,7 @@ def verify(  # noqa: PLR0913 - an option each
         save=free_name("home.yaml"),
         upgrade=tuple(upgrade.lines),
         after=when == AFTER,
+        changed=read.changed,
         twins=twins.lines,
         twin_booted=twins.booted,
         with_twin=_with_twin(upgrade, act, before, after) if not (twin or engine) else "",
@@ -195,14 +189,11 @@ def verify(  # noqa: PLR0913 - an option each
     document = {
         **told.document(decision, findings, inventory.site, taken_at, whole.own_checks),
         **({"outage": read.expected.model_dump(mode="json")} if read.expected else {}),
+        "changed_services": read.changed,
+        **twins.document,
     }
-    document |= twins.document
     if when:
-        document = {
-            **document,
-            UPGRADE: upgrade.document,
-            **({"due": read.due} if read.due else {}),
-        }
+        document |= {UPGRADE: upgrade.document, **({"due": read.due} if read.due else {})}
     # Kept before it is shown: the reader of a pipe may leave after the first line.
     try:
         if named is None:
@@ -216,6 +207,29 @@ def verify(  # noqa: PLR0913 - an option each
     if named is None:
         monitoring.tell_declared(inventory, drills)
     sys.exit(decision.verdict.exit_code)
+
+
+def _find_checks(*, only_own: bool) -> tuple[Path, str | None]:
+    """Return the directory to run, and its full path if it is the user's. Raises ``UsageError``."""
+    checks = checks_directory(CHECKS)
+    own = own_checks(checks)
+    if only_own and own is None:
+        raise UsageError("--only-own: there is no checks/ of your own here; leave it out")
+    return checks, own
+
+
+def _with_declarations(
+    findings: Iterable[Finding],
+    inventory: Inventory,
+    named: Named | None,
+    today: date,
+    *,
+    whole: bool,
+) -> list[Finding]:
+    """Apply the inventory's exceptions, and adapt the findings to hosts without an inventory."""
+    judged = declared(findings, inventory, whole=whole)
+    found = [*filterfalse(_is_about_an_upgrade, judged), *expired(inventory, today)]
+    return found if named is None else [*named.told(found)]
 
 
 def _with_twin(run: Upgrading, act: Act | None, before: str | None, after: str | None) -> str:
@@ -260,6 +274,7 @@ class _Read:
     due: Mapping[str, str]
     expected: Expectation | None
     census: Census
+    changed: told.ChangedServices
 
 
 @dataclass(frozen=True, slots=True)
@@ -401,6 +416,8 @@ def _checked(  # noqa: PLR0913 - a keyword each
         words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
         if own_checks(checks) is None:  # the user's settings are for other tests
             words += ["-o", "addopts=", "-o", "python_files=test_*.py"]
+        changed = Path(scratch, "changed.json")
+        words.append(f"--changed-services={changed}")
         words += ["--engine", engine] if engine is not None else []
         words += [f"--drills={drills}", "--keep-forecast"] if site.named is None else []
         words.append(f"--shipped={'none' if only_own else 'checks'}")
@@ -437,7 +454,16 @@ def _checked(  # noqa: PLR0913 - a keyword each
         lines = json.loads(due.read_bytes()) if due.exists() else {}
         expected = None if ahead is None else _expected(forecast)
         census = Census.model_validate_json(listed.read_bytes() if listed.exists() else "{}")
-        return _Read(FINDINGS.validate_json(file.read_bytes()), hosts, lines, expected, census)
+        findings = FINDINGS.validate_json(file.read_bytes())
+        services = _changed(changed, act, completed(site.inventory, census))
+        return _Read(findings, hosts, lines, expected, census, services)
+
+
+def _changed(file: Path, act: Act | None, inventory: Inventory) -> told.ChangedServices:
+    """Read the changed services of the hosts that the operation affects."""
+    hosts = json.loads(file.read_bytes()) if file.exists() else {}
+    scope = act.touches(inventory) if act else None
+    return {host: services for host, services in hosts.items() if scope is None or host in scope}
 
 
 def _run_pytest(

@@ -1,16 +1,22 @@
 """Adapts a pytest run to ``blackstart verify``, which loads this plugin with ``-p``.
 
-It overrides the options that would split or shorten the run, and reports the run's progress.
+It overrides the options that would split or shorten the run, reports the run's progress, and
+passes on the services that changed after they started.
 It has no assertion: PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator
+import json
+from collections.abc import Generator, Mapping
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import pytest
+
+if TYPE_CHECKING:
+    from blackstart.model.host_boot import HostBootFacts
 
 OVERRIDES = {
     # pytest-xdist: one process reads the site once, and writes all findings.
@@ -35,7 +41,8 @@ STEPS = {
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the option that names the progress file."""
+    """Add the options that name the files for the parent process."""
+    parser.addoption("--changed-services", metavar="FILE", help="write them as JSON, by host")
     parser.addoption("--progress-file", metavar="FILE", help="append each step to this file")
 
 
@@ -46,6 +53,12 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
     return (yield)
 
 
+def pytest_collectstart(collector: pytest.Collector) -> None:
+    """Report the collection, during which the census connects to the site."""
+    if isinstance(collector, pytest.Session):
+        report_step(collector.config, "connecting to the site and loading checks")
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Report the check that begins."""
     report_step(item.config, f"running {item.name}")
@@ -54,15 +67,28 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_fixture_setup(
     fixturedef: pytest.FixtureDef[object], request: pytest.FixtureRequest
-) -> Generator[None, object, object]:
-    """Report the fixtures that wait for the site."""
-    if fixturedef.argname not in STEPS:
-        return (yield)
-    report_step(request.config, STEPS[fixturedef.argname])
+) -> Generator[None, Any, Any]:
+    """Report the fixtures that wait for the site, and take the changed services from its facts."""
+    step, config = STEPS.get(fixturedef.argname), request.config
+    if step:
+        report_step(config, step)
     try:
-        return (yield)
+        value = yield
     finally:
-        report_step(request.config, "running checks")
+        if step:
+            report_step(config, "running checks")
+    if fixturedef.argname == "host_boots" and (file := config.getoption("changed_services")):
+        _write_changed_services(Path(file), value)
+    return value
+
+
+def _write_changed_services(file: Path, hosts: Mapping[str, HostBootFacts]) -> None:
+    """Write each host's changed services; ``null`` where they could not be read."""
+    changed = {
+        host: facts.changed_services.model_dump(mode="json")["value"]
+        for host, facts in hosts.items()
+    }
+    file.write_text(json.dumps(changed), "utf-8")
 
 
 def report_step(config: pytest.Config, step: str) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from rich.cells import cell_len
@@ -95,6 +95,9 @@ LABEL_WIDTH = 10
 _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 Line = tuple[str, str, str]
 """The label to search for, the text, the style."""
+ChangedServices = Mapping[str, Sequence[Mapping[str, Any]] | None]
+"""By host, the ``unit`` and ``files`` of each running service that changed after it started;
+``None`` where that could not be read."""
 
 
 def document(
@@ -195,6 +198,7 @@ class Report:
     upgrade: tuple[tuple[str, str], ...] = ()
     after: bool = False
     then: str = ""
+    changed: ChangedServices = field(default_factory=dict)
     twins: tuple[str, ...] = ()
     twin_booted: bool = False
     with_twin: str = ""
@@ -268,6 +272,7 @@ def _lines(told: Report, room: LineLimits, details: Sequence[forecast.Line]) -> 
     decision = told.decision
     headline = _cut(_headline(decision, "" if told.hosts else told.site, after=told.after), room)
     yield decision.word.upper(), headline + _meaning_of_go(told), _STYLES[decision.verdict]
+    yield from _changed(told, room)
     yield from (("twin", _cut(text, room), "") for text in told.twins)
     if told.own_checks is not None:
         text = (
@@ -315,6 +320,24 @@ def _meaning_of_go(told: Report) -> str:
         "a twin was booted (hardware is not tested)" if told.twin_booted else "nothing was booted"
     )
     return f"; no known cause of failure was found{besides}, and {booted}"
+
+
+def _changed(told: Report, room: LineLimits) -> Iterator[Line]:
+    """List below a GO the services that have never started in their present form."""
+    if told.decision.verdict is not Verdict.PASS:
+        return
+    services = {
+        f"{service['unit']} [{host}]": service["files"]
+        for host, changed in told.changed.items()
+        for service in changed or ()
+    }
+    if services:
+        text = f"running, but never started in their present form: {_some([*services], room)}"
+        yield "changed", printable(text), _STYLES[Verdict.UNPROVEN]
+    if room.rows is None:
+        yield from (("", f"  {name}: {', '.join(files)}", "") for name, files in services.items())
+        if unknown := [host for host, changed in told.changed.items() if changed is None]:
+            yield "changed", f"not known for {', '.join(unknown)}", ""
 
 
 def _cut(text: str, room: LineLimits) -> str:

@@ -134,6 +134,37 @@ def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
     assert "--twin" not in "".join(rest)
 
 
+CHANGED = """
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_services import ChangedService
+from blackstart.model.observed import Observed, unread
+
+@pytest.fixture(scope="session")
+def host_boots():
+    facts = unread(HostBootFacts, "ssh", "denied")
+    web = ChangedService(unit="nginx.service", files=("/etc/nginx/nginx.conf",))
+    changed = facts.model_copy(update={"changed_services": Observed(value=(web,), source="ssh")})
+    return {"a1": changed, "box": facts, "a2": changed}
+"""
+
+
+def test_a_go_lists_the_services_that_changed_after_they_started(home: Home) -> None:
+    home.site()
+    with home.path.joinpath("conftest.py").open("a") as conftest:
+        conftest.write(CHANGED)
+    go, changed, *_ = home.verify("--before", "reboot:a1").stdout.splitlines()
+    assert go.startswith("GO ")
+    assert (
+        changed == "changed   running, but never started in their present form: nginx.service [a1]"
+    )
+    everything = home.verify("--before", "reboot:a1", "--all", "--json", "out.json").stdout
+    assert "nginx.service [a1]: /etc/nginx/nginx.conf\nchanged   not known for box\n" in everything
+    assert json.loads(home.path.joinpath("out.json").read_text())["changed_services"] == {
+        "a1": [{"unit": "nginx.service", "files": ["/etc/nginx/nginx.conf"]}],
+        "box": None,
+    }
+
+
 def test_an_act_is_forecast_from_its_drills(home: Home) -> None:
     home.site()
     harness = Harness(home.path / "reports", World(small_site()))
