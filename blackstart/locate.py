@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from blackstart.invocation import module_command
 from blackstart.location import HERE, Location
 
 if TYPE_CHECKING:
@@ -30,5 +31,5 @@ def location_of(inventory: Inventory) -> Location:
 def entered(inventory: Inventory) -> Location:
     """The same, once the present ``blackstart`` command runs there."""
     found = location_of(inventory)
-    found.enter([sys.executable, "-m", "blackstart", *sys.argv[1:]])
+    found.enter(module_command("blackstart", *sys.argv[1:]))
     return found

@@ -28,7 +28,8 @@ TIMEOUT_S = paced(60.0)
 _ARCHIVE = """\
 exec 4>&1; cd {} || exit 1
 [ -d nodes ] || {{ echo "$PWD is not mounted; start pve-cluster.service" >&2; exit 1; }}
-{{ {{ tar --exclude=priv --exclude='./.*' --exclude='*.key' --exclude='*.pem' -czf - .
+{{ {{ tar --exclude=priv --exclude='./.*' --exclude='*.key' --exclude='*.pem' \\
+    --exclude='*.pub' -czf - .
     echo $? >&3; }} | base64 >&4; }} 3>&1 | {{ [ "$(cat)" -le 1 ]; }}"""
 _BACKUP_KEYS = 'cd {} && for key in priv/storage/*.enc; do [ ! -e "$key" ] || echo "$key"; done'
 

@@ -124,6 +124,8 @@ def _held(summary: Summary) -> Iterator[Line]:
 
 
 def _guests(summary: Summary) -> str:
+    if not summary.guests:
+        return "none is declared, so none was timed"
     fell = [guest for guest in summary.guests if guest.recovery_s is not None]
     unknown = [guest for guest in summary.guests if guest.within is None and guest not in fell]
     stayed = len(summary.guests) - len(fell) - len(unknown)
