@@ -30,6 +30,7 @@ PROBLEMS = {
     "directory": "{name} ({detail}) is missing",
     "access": "its user {detail} has no access to {name}",
     "syntax": "{name} has a syntax error at {detail}",
+    "job": "it started the server {name} at the last boot, and no crontab has an @reboot line now",
 }
 FIXES = {
     "user": "create the user {name} again with the id that owns its files, or correct User=",
@@ -43,6 +44,7 @@ FIXES = {
     "directory": "create {name}, or correct the unit",
     "access": "give {detail} access to {name} and to the directories above it",
     "syntax": "correct {name}",
+    "job": "restore the @reboot line for {name}, or give that server a unit",
 }
 
 
@@ -52,9 +54,11 @@ def _is_finished_job(unit: Unit) -> bool:
 
 
 def _problem(need: UnmetNeed) -> str:
+    text = PROBLEMS[need.kind].format(name=need.name, detail=need.detail)
     if need.kind == "interpreter" and not need.name:
-        return f"{need.detail} does not begin with #!"
-    return PROBLEMS[need.kind].format(name=need.name, detail=need.detail)
+        text = f"{need.detail} does not begin with #!"
+    of_cron = need.detail.startswith("@reboot")
+    return f"{need.unit} would not start{' a job' * of_cron}: {text}"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -65,8 +69,9 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
     Notes: Unit files and drop-ins are read from disk, whether systemd has reloaded them or not.
     Covers interpreters, the program that a wrapper script executes, shared libraries, and the
     leading imports of Python scripts. Scripts and JSON, TOML or YAML files that changed after the
-    service started must parse; this uses the host's Python. No code of a service is run. Of a unit
-    with a root directory or bind mounts, only the user and groups are checked.
+    service started must parse; this uses the host's Python. The programs of cron's ``@reboot``
+    jobs count too. No code of a service is run. Of a unit with a root directory or bind mounts,
+    only the user and groups are checked.
     """
     boot = HostView(host_boots, host)
     # conditions_of_units_hold reports these.
@@ -81,7 +86,7 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
     unmet = [it for it in needs if it.kind != "unchecked"]
     boot.expect(
         not unmet,
-        "; ".join(f"{it.unit} would not start: {_problem(it)}" for it in unmet),
+        "; ".join(map(_problem, unmet)),
         fix="; ".join(
             dict.fromkeys(FIXES[it.kind].format(name=it.name, detail=it.detail) for it in unmet)
         ),
@@ -94,6 +99,8 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
 
 
 def _rejection(item: RejectedUnit) -> str:
+    if item.reason == "target":
+        return f"{item.unit}, because the default target is {item.culprit}"
     state = {
         "masked": "is masked",
         "missing": "does not exist",
@@ -106,6 +113,8 @@ def _rejection(item: RejectedUnit) -> str:
 
 
 def _remedy(item: RejectedUnit) -> str:
+    if item.reason == "target":
+        return f"systemctl set-default {item.unit}"
     if item.reason == "masked":
         return f"systemctl unmask {quote(item.culprit)}"
     if item.reason == "missing":
@@ -118,7 +127,8 @@ def test_systemd_accepts_the_unit_files(host: str, host_boots: HostBoots) -> Non
     """systemd can start every active service, socket and timer from the unit files on disk: none is
     masked, invalid or in an ordering cycle, or requires a unit that is masked, invalid or missing.
 
-    Notes: Uses ``systemd-analyze verify``, and ignores what systemd only warns about.
+    Notes: Uses ``systemd-analyze verify``, and ignores what systemd only warns about. The default
+    target must not be one for rescue or shutdown.
     """
     boot = HostView(host_boots, host)
     rejected = boot.rejected_units

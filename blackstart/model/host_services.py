@@ -21,6 +21,7 @@ NeedKind = Literal[
     "directory",
     "access",
     "syntax",
+    "job",
     "unchecked",
 ]
 
@@ -42,11 +43,12 @@ class UnmetNeed(Record):
 class RejectedUnit(Record):
     """A unit that systemd would not start once it reads the unit files again.
 
-    ``culprit`` is the unit itself or a unit that it requires. ``detail`` is systemd's message.
+    ``culprit`` is the unit itself, a unit that it requires, or the default ``target`` at which a
+    boot stops instead. ``detail`` is systemd's message.
     """
 
     unit: str
-    reason: Literal["masked", "missing", "invalid", "cycle"]
+    reason: Literal["masked", "missing", "invalid", "cycle", "target"]
     culprit: str
     detail: str = ""
 

@@ -152,6 +152,8 @@ by_script() {
         program=/usr/lib/postgresql/${cluster%%-*}/bin/postgres
         cluster=/etc/postgresql/${cluster%%-*}/${cluster#*-}
         [ "$state" = running ] && [ "$pid" != 0 ] || return
+        ! grep -qsE '^\s*(manual|disabled)' "$cluster/start.conf" || ! changed "$cluster/start.conf" ||
+            { refuse "$cluster/start.conf does not say auto"; return; }
         if [ "$own_uid" = 0 ]; then become "$(stat -c %u "/proc/$pid")" || return; fi
         check_postgres -D "$cluster" ;;
     /usr/bin/wg-quick) [ "$1" != up ] || check_wireguard "$2" ;;

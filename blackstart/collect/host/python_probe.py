@@ -23,7 +23,7 @@ JSON_EXTENSIONS = re.compile(r"""("(?:\\.|[^"\\])*")|//.*|#.*|/\*[\s\S]*?\*/|,(?
 
 def report(kind: str, name: str, detail: str) -> None:
     """Print one problem."""
-    print(kind, name, detail, sep="\t")  # noqa: T201
+    print(kind, name, detail, sep="\t")
 
 
 def read(path: str) -> bytes:

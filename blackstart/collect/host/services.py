@@ -25,6 +25,7 @@ STARTUP_S = 1.0
 _SH = ShellFile(__file__)
 _PROBE = "import sys; del sys.path[0]\n" + Path(__file__).with_name("python_probe.py").read_text()
 """``python -c`` puts the service's directory first in the search path, even for the probe."""
+_DEFAULT = "default target: "
 _RUNTIME_MASK = "masked until the next boot: "
 _NOT_PLANNED = re.compile(r"(\S+): Failed to create \S+/start: (.*)")
 _OF_A_UNIT = re.compile(r"Unit (\S+) (is masked|not found|has a bad unit|failed to load).*")
@@ -63,6 +64,9 @@ def read_rejected(lines: Lines) -> tuple[RejectedUnit, ...]:
             )
         elif match := _DELETED.fullmatch(line):
             item = RejectedUnit(unit=match[1], reason="cycle", culprit=match[1])
+        elif line.startswith(_DEFAULT):
+            culprit = line.removeprefix(_DEFAULT)
+            item = RejectedUnit(unit="multi-user.target", reason="target", culprit=culprit)
         elif planned and "cyclic" in message:
             item = RejectedUnit(unit=unit, reason="cycle", culprit=unit)
         elif planned or _REFUSED.fullmatch(line) or line.startswith(_RUNTIME_MASK):

@@ -190,7 +190,28 @@ configuration() {
         esac
     done
 }
+# cron starts its @reboot jobs as it starts itself, and they stay in its control group.
+boot_jobs() {
+    set +f; set -- /etc/crontab /etc/cron.d/* /var/spool/cron/* /var/spool/cron/crontabs/*; set -f
+    [ "$own_uid" = 0 ] || { hidden /var/spool/cron/crontabs/root; return; }
+    jobs=$(grep -hsE '^[[:space:]]*@reboot' "$@")
+    for file in $(printf '%s\n' "$jobs" | grep -oE '^\s*@reboot\s+([a-z_][a-z0-9_-]*\s+)?/[A-Za-z0-9_./-]+(\s|$)' |
+        grep -vE '@reboot\s+(mkdir|touch|rm|test|rmdir|cd)\s' | grep -oE '/\S+'); do
+        # A job that was already missing at the last boot loses nothing.
+        up=$file; while [ -n "$up" ] && [ ! -e "$up" ]; do up=${up%/*}; done
+        ! lasts "$file" || [ -e "$file" ] || ! changed "${up:-/}" || lacks program "$file" '@reboot in a crontab'
+    done
+    [ -z "$jobs" ] && [ -r "/sys/fs/cgroup/system.slice/$unit/cgroup.procs" ] || return
+    for line in $(ss -H -l -t -n -p | grep -oE '\("[^"]*",pid=[0-9]+'); do
+        grep -qx "${line##*=}" "/sys/fs/cgroup/system.slice/$unit/cgroup.procs" || continue
+        later=$(($(ps -o etimes= -p "$pid") - $(ps -o etimes= -p "${line##*=}")))
+        line=${line#??}
+        [ "$later" -gt 5 ] || ! { changed /var/spool/cron/crontabs || changed /var/spool/cron ||
+            changed /etc/cron.d || changed /etc/crontab; } || lacks job "${line%%\"*}" @reboot
+    done
+}
 examine() {
+    case $unit in cron.service|crond.service) boot_jobs ;; esac
     # A one-time job may have removed its own files; its condition then skips it.
     [ "$state" = running ] || ! has conditional || return
     ! has unreadable || { lacks unchecked "$unit" 'needs root'; return; }
@@ -243,6 +264,10 @@ esac
 for file in /run/systemd/system/*.*; do
     [ ! "$file" -ef /dev/null ] || echo "masked until the next boot: ${file##*/}"
 done
+case $(systemctl get-default) in
+rescue.target|emergency.target|poweroff.target|reboot.target|halt.target)
+    echo "default target: $(systemctl get-default)" ;;
+esac
 # Other messages may quote a command line.
 printf '%s\n' "$said" | grep -E -e '^[^ ]+: Failed to create [^ ]+/start: ' -e '^Unit [^ ]+ (is masked|has a bad unit|failed to load)' \
     -e '^[^ ]+: [^:]*Refusing\.$' -e '^[^ ]+: Job [^ ]+/start deleted to break ordering cycle' \

@@ -70,7 +70,7 @@ ALLOWED: dict[str, str] = {
     "firewall-cmd": r"(--permanent )?--list-all-zones",
     "bridge": r"(-\S+ )*(vlan|link) show",
     "journalctl": r"(?!.*--(rotate|vacuum|flush|sync|setup|update|relinquish))" + ANY,
-    "systemctl": r"(cat|is-\S+|list-\S+|show|status)( .*)?",
+    "systemctl": r"(cat|get-default|is-\S+|list-\S+|show|status)( .*)?",
     "dpkg-query": r"-[WS] .*",
     "dpkg-deb": r"--(ctrl|fsys)-tarfile \S+",  # to standard output
     "apt-cache": rf"{NO_CACHE} (-o \S+ )*(policy|show) .*",
