@@ -79,6 +79,7 @@ scripts() {
         /bin/*|/sbin/*|/usr/bin/*|/usr/sbin/*|/usr/lib/*) continue ;; /*/*) ;; *) continue ;;
         esac
         word=$within${word#/}
+        case $word in *.sh|*/bin/*|*/sbin/*) hidden "$word" || closed "$word" ;; esac
         [ -f "$word" ] && [ -r "$word" ] && IFS= read -r first <"$word" || continue
         case $first in '#!'*) printf 'by %s %s\n' "$1" "$word" ;; esac
     done

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from blackstart.collect.host.access import with_access_checks
 from blackstart.collect.host.acts import ACTS
 from blackstart.collect.host.boot_files import BOOT_FILES
 from blackstart.collect.host.bound import BOUND
@@ -55,7 +56,7 @@ SUBJECTS = (
     *(CHECKERS, SERVICES, SSH_LOGIN, FIREWALL),
     BOOT_FILES,
 )
-SECTIONS = tuple(
+SECTIONS = with_access_checks(
     sorted(
         (
             files_section(SUBJECTS),

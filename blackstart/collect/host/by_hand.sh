@@ -30,7 +30,7 @@ for session in /sys/class/iscsi_session/session*; do
     for file in /etc/iscsi/nodes/"$target"/* /etc/iscsi/nodes/"$target"/*/* \
         /var/lib/iscsi/nodes/"$target"/* /var/lib/iscsi/nodes/"$target"/*/*; do
         [ -f "$file" ] || continue
-        while read -r key is value; do
+        while read -r key is value || [ -n "$key" ]; do
             case $key in node.startup) startup=$value ;; esac
         done <"$file"
     done
@@ -76,7 +76,7 @@ if [ -n "$left" ]; then
     timeout -k 1 @SECONDS@ ss -H -l -t -n -p &&
     for file in /etc/crontab /etc/cron.d/* /var/spool/cron/* /var/spool/cron/crontabs/*; do
         [ -f "$file" ] || continue
-        while read -r line; do
+        while read -r line || [ -n "$line" ]; do
             case $line in @reboot*) printf '%s\n' "$file"; break ;; esac
         done <"$file"
     done
