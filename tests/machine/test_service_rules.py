@@ -34,6 +34,8 @@ done
 touch app/lib/helper.py app/env app/optional.env app/a.env app/gone/app.yaml
 echo '{}' | tee app/settings-config.json >app/comments-config.json
 cp /bin/sleep app/linked
+mkdir -p spool/cron/crontabs; echo '@reboot /var/app/job >/dev/null' >spool/cron/crontabs/root
+touch app/job
 # Stand-ins for daemons: binaries whose "configuration" is a script that obeys the test option.
 for name in dnsmasq nginx; do cp /bin/dash app/$name; done
 echo '[ "$1" = --test ] || exec sleep infinity' >app/dns.conf
@@ -111,6 +113,7 @@ NEEDS = {
         "rm gone/app.yaml",
         ("file", "/var/app/gone/app.yaml"),
     ),
+    "cron": ((SLEEP,), "rm job", ("program", "/var/app/job")),
     "imports": (python("imports"), "rm lib/helper.py", ("module", "helper")),
     "tolerant": (
         python("optional"),
@@ -230,6 +233,15 @@ def test_services_that_changed_after_they_started(readings):
     assert found["comments.service"] == ("/var/app/comments-config.json",)
     assert found["replaced.service"] == (f"{UNITS}/replaced.service.d/9.conf",)
     assert "untouched.service" not in found
+
+
+def test_a_default_target_for_rescue(host, readings):
+    host.unit("rescue.target", "[Unit]")
+    do(host, "systemctl set-default rescue.target")
+    (section,) = (it for it in SECTIONS if it.name == "unit_loading")
+    facts = understand("a1", {**answers(), **run(host, "any", [section], timeout_s=60)})
+    found = [it.culprit for it in facts.rejected_units.value if it.reason == "target"]
+    assert found == ["rescue.target"]
 
 
 def test_a_restart_takes_a_service_off_that_list(host, readings):

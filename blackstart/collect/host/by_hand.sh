@@ -73,6 +73,11 @@ for unit in /run/systemd/transient/*.service; do
 done
 if [ -n "$left" ]; then
     printf 'left%s\n' "$left"
+    # ss names only the processes whose open files this user can list.
+    for process in $left; do
+        [ -r "/proc/$process/fd" ] || [ ! -e "/proc/$process" ] ||
+            { echo "no right to look into /proc/$process/fd"; break; }
+    done
     timeout -k 1 @SECONDS@ ss -H -l -t -n -p &&
     for file in /etc/crontab /etc/cron.d/* /var/spool/cron/* /var/spool/cron/crontabs/*; do
         [ -f "$file" ] || continue

@@ -36,3 +36,4 @@ done
 for file in /etc/libvirt/*/autostart/*.xml; do
     case $file in */storage/*) ;; *) [ ! -e "$file" ] || printf 'file %s\n' "$file" ;; esac
 done
+blocked 'hidden ' find '/etc/libvirt/*/autostart/*.xml'

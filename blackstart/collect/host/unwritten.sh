@@ -5,17 +5,22 @@
 #: unwritten
 # Kubernetes sets kernel settings by containers that run at each boot, Proxmox VE pages for guests.
 # Routes of ifupdown and ip(8) are of the protocol "boot"; so are those of DHCP and of tunnels.
+unreadable_places() { [ -O / ] || echo 'no right to look into all of /etc'; }
 written() {
     kind=$1 text=$2; shift 2
     grep -rqsIF "$@" $places
-    [ $? -ne 1 ] || printf '%s %s\n' "$kind" "$text"
+    case $? in
+    0) ;;
+    1) printf '%s %s\n' "$kind" "$text" ;;
+    *) unreadable_places ;;
+    esac
 }
 # The shell's `read` takes one byte at a time, and a number in /proc/sys ends after the first read.
 # A comment does not set it, nor does a line with another number.
 setting() {
     value=$(cat "/proc/sys$2" 2>/dev/null) && [ "$value" != "$3" ] || return 0
     lines=$(grep -rhsIE "^[^#]*${1##*.}" $places)
-    [ $? -le 1 ] || [ -n "$lines" ] || return 0
+    [ $? -le 1 ] || [ -n "$lines" ] || { unreadable_places; return 0; }
     printf '%s\n' "$lines" | grep -vE '^[[:space:]]*(;|$)' |
         grep -qvE "${1##*.}[[:space:]]*=[[:space:]]*[0-9]+[[:space:]]*\$" ||
         printf '%s\n' "$lines" | grep -qE "^[^;]*=[[:space:]]*${value}[[:space:]]*\$" ||

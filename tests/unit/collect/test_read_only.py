@@ -159,6 +159,7 @@ ALLOWED["ip"] += r"|route show default|-o addr show scope global"
 ALLOWED["ip"] += r"|(route get|neigh show) \S+"
 ALLOWED["bridge"] += r"|fdb show"
 ALLOWED["sed"] += r"|-n s/[^/]*/[^/]*/p"
+ALLOWED["docker"] += r"|compose version"
 ALLOWED["ss"] += r"|-H -l -n -t -u -p"
 SEALED["cp"] += r"|-ax --attributes-only /var/log /tmp/log"
 OFFLINE: dict[str, str] = {
