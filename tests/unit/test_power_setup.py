@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 
 import pytest
 
@@ -183,6 +184,20 @@ def test_a_timer_that_upssched_never_starts_is_not_played() -> None:
     assert alone(parts).machines["a1"].monitor.timers
     broken = {title: text.replace(PIPES, "") for title, text in parts.items()}
     assert alone(broken).machines["a1"].monitor.timers == ()
+
+
+@pytest.mark.parametrize(
+    ("change", "starts"),
+    [({}, False), ({NUT_CONF: 'UPSMON_OPTIONS="-p"'}, True)],
+    ids=["unprivileged", "upsmon -p"],
+)
+@pytest.mark.skipif(os.geteuid() == 65534, reason="the files must not belong to nobody")
+def test_a_timer_needs_a_pipe_that_upsmon_may_create(change: dict[str, str], starts: bool) -> None:
+    parts = {
+        key: it.replace("/run/nut/", "/etc/nut/") for key, it in timed("upsmon -c fsd").items()
+    }
+    parts[UPSMON] += "\nRUN_AS_USER nobody"
+    assert bool(alone(parts | change).machines["a1"].monitor.timers) == starts
 
 
 def test_minsupplies_and_the_hook_timeout_reach_the_setup() -> None:

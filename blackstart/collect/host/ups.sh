@@ -138,7 +138,7 @@ script() {
 # of the shipped system.conf show it; Fedora has 45 s since release 38.
 hook_timeout() {
     for file in /usr/lib/systemd/system.conf /etc/systemd/system.conf; do
-        [ ! -r "$top$file" ] || while read -r line; do
+        [ ! -r "$top$file" ] || while read -r line || [ -n "$line" ]; do
             case $line in '#DefaultTimeoutSt'*Sec=[0-9]*s|'#DefaultDeviceTimeoutSec='[0-9]*s)
                 printf 'systemd-timeout %s %s\n' "$file" "${line#*=}" ;;
             esac
@@ -146,7 +146,7 @@ hook_timeout() {
     done
     file=$top/etc/os-release
     [ -r "$file" ] || file=$top/usr/lib/os-release
-    [ ! -r "$file" ] || while read -r line; do
+    [ ! -r "$file" ] || while read -r line || [ -n "$line" ]; do
         case $line in ID=*|VERSION_ID=*)
             unquote "${line#*=}"; printf 'os %s %s\n' "${line%%=*}" "$word" ;;
         esac
@@ -160,7 +160,7 @@ hooks() {
     for hook in "$top$place"/*; do
         [ -f "$hook" ] && [ -x "$hook" ] && ! closed "$hook" || continue
         has='' pause=''
-        while read -r line; do
+        while read -r line || [ -n "$line" ]; do
             case $line in
             '#'*) continue ;;
             *'sleep '[0-9]*) pause=${line#*sleep }; pause=${pause%%[!0-9.smh]*} ;;
@@ -197,7 +197,8 @@ cannot_create() {
     case $folder/ in /run/nut/*|/var/run/nut/*) [ -d "$top/run/nut" ] || return 1 ;; esac
     hidden "$top$folder/." >/dev/null && return 1
     [ -d "$top$folder" ] || return 0
-    [ "$account" != root ] && groups=$(id -Gn "$account" 2>/dev/null) || return 1
+    [ $privileged = no ] && [ "$account" != root ] || return 1
+    groups=$(id -Gn "$account" 2>/dev/null) || return 1
     # shellcheck disable=SC2046 # mode, links, owner and group; `+` after the mode marks an ACL
     set -- $(ls -ldL "$top$folder")
     case $1/$3 in *+/*|??w*/"$account"|????????w*) return 1 ;; esac
@@ -254,7 +255,7 @@ nut() {
     readable "$1/upsmon.conf" || [ -f "$top$1/ups.conf" ] || return 0
     printf 'software nut %s\n' "$1"
     used=no running=no watched='' flag='' order='' notify='' handler='' timers=' '
-    account=nut supplies=0
+    account=nut privileged=no supplies=0
     if readable "$1/nut.conf"; then
         while read -r line || [ -n "$line" ]; do
             # The hook of NUT 2.8.0 passes the rest of each such line to sleep, as it is written.
@@ -263,6 +264,7 @@ nut() {
             POWEROFF_WAIT=*) printf 'wait-verbatim %s\n' "${line#*=}" ;;
             esac
             line=${line#export }
+            case $line in UPSMON_OPTIONS=*-p*) privileged=yes ;; esac
             case $line in MODE=*|POWEROFF_WAIT=*)
                 word=${line#*=}
                 case $word in
