@@ -11,7 +11,7 @@
 [ -e /etc/crypttab ] || exit 0
 read -r line </proc/cmdline
 case " $line" in *' ip='*|*' rd.neednet=1'*) echo online ;; esac
-while read -r volume device key rest; do
+while read -r volume device key rest || [ -n "$volume" ]; do
     case $volume$key in '#'*) ;; */*)
         if [ -e "$key" ]; then printf '%s\n' "$key"; else hidden "$key"; fi ;;
     esac
