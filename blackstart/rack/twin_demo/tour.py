@@ -70,6 +70,6 @@ def _verify(host: DemoHost, phases: Phases, *options: str) -> dict[str, Any]:
         # In a directory of its own, so that the user's checks and records are not involved.
         subprocess.run([*command, f"--json={output}"], cwd=scratch, env=environment, check=False)
         if not output.exists():
-            raise MachineError("blackstart verify gave no result", "see its output above")
+            raise MachineError("the check of the demo host gave no result", "see its output above")
         document: dict[str, Any] = json.loads(output.read_text())
         return document
