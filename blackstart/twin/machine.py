@@ -195,9 +195,15 @@ class Machine:
         self.network.reset()
         self._serial_output.clear()
         self.shutdown_reason = ""
+        self.execute("set-action", reboot="reset")  # or this reset would stop it, too
+        self.execute("stop")
         self.execute("system_reset")
-        while self.execute("query-status")["status"] == "shutdown":
+        deadline = time.monotonic() + MONITOR_TIMEOUT_S
+        while self.execute("query-status")["status"] != "prelaunch":
+            if time.monotonic() > deadline:
+                raise Unproven("QEMU does not reset the twin")
             time.sleep(0.05)
+        self.execute("set-action", reboot="shutdown")
         self.execute("cont")
 
     def busy_seconds(self) -> float:

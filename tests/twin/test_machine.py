@@ -96,6 +96,18 @@ def pci_places(devices):
         yield from pci_places(device.get("pci_bridge", {}).get("devices", ()))
 
 
+def test_a_twin_that_reboots_stops_and_can_be_restarted(qemu, image):
+    with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
+        for _ in range(2):
+            wait_for_prompt(machine)
+            keys = [{"type": "qcode", "data": key} for key in ("ctrl", "alt", "delete")]
+            machine.execute("send-key", keys=keys)
+            wait_until(machine.has_stopped)
+            served = cache.served
+            machine.restart()
+            wait_until(lambda served=served: cache.served > served)
+
+
 def test_a_qemu_that_dies_is_unproven(qemu, image):
     with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
         machine.process.kill()
