@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# shellcheck disable=SC2013,SC2086 # lists are split into words on purpose
+# shellcheck disable=SC2012,SC2013,SC2086 # lists are split into words on purpose
 # shellcheck disable=SC2154 # unit_settings.sh sets the variables
 # shellcheck disable=SC2034 # and reads some
 # shellcheck disable=SC2317,SC2329 # and calls `examine`
@@ -150,6 +150,10 @@ follow() {
         case $module${script:-$1} in /usr/local/*) ;; /usr/*|/bin/*|/sbin/*|/lib/*|/etc/init.d/*) return ;; esac
         lacks unchecked "$1" 'needs root'; return
     }
+    # The last boot has shown that the distribution's programs fit its libraries.
+    case $system_changed/${script:-$1} in //usr/local/*) ;; //usr/*|//bin/*|//sbin/*|//lib/*)
+        [ -n "$module" ] || case $runs in /usr/bin/*|/usr/sbin/*|/usr/lib*|/bin/*|/sbin/*|/lib/*) return ;; esac ;;
+    esac
     libraries "$runs"
     [ -z "$script" ] || { [ -f "$script" ] && permitted -r "$script"; } || return
     case ${runs##*/} in
@@ -232,6 +236,10 @@ examine() {
     configuration
 }
 linked='' python_probe=@PROBE@
+first_start=$(ls -dtr /run/systemd/units/invocation:* | head -n 1)
+system_changed=$(find -H /etc/ld.so.cache /usr/bin /usr/sbin /usr/lib /usr/lib64/ /usr/local/lib -maxdepth 3 \
+    \( -type d -o -name ld.so.cache \) -cnewer "$first_start" -print -quit 2>/dev/null)
+[ -n "$first_start" ] && [ -z "$system_changed" ] || system_changed=yes
 
 #: loading
 # systemd-analyze loads the unit files as a boot would, and plans the start of each unit. It runs no

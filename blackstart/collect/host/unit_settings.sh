@@ -224,10 +224,11 @@ become() {
     done
     [ -z "$group" ] || gid=${entry%%:*}
 }
-# test(1) with the permissions of that user.
+# test(1) with the permissions of that user. Only status 1 is an answer of test itself.
 may() {
     if [ -z "$uid" ]; then test "$@"
     else setpriv --reuid="$uid" --regid="$gid" --groups="$gids" test "$@"; fi
+    [ $? -ne 1 ]
 }
 workdir() { case $directory in '~'|%h) echo "$home" ;; %h/*) echo "$home${directory#%h}" ;; *) echo "${directory:-/}" ;; esac; }
 # Runs a program as that user, in the directory and environment of the service. The variables go
