@@ -17,7 +17,7 @@ from .authoring import write_page
 from .reference import commands_page, inventory_page, world_table
 
 ROOT = Path(__file__).parents[2]
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+PAGES = [ROOT / "README.md", ROOT / "reports/README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 
 
 def first_column(page: str) -> set[str]:
@@ -60,3 +60,39 @@ def test_commands_and_pages_that_are_named_exist(page: Path) -> None:
     named = re.findall(r"`([\w/-]+\.md)`", text)
     missing = [it for it in named if not any((at / it).exists() for at in (ROOT, page.parent))]
     assert [it for it in missing if not (ROOT / "docs" / it).exists()] == []
+
+
+def links(page: Path) -> list[tuple[Path, str]]:
+    """Return the file and the anchor of every relative link on a page, ignoring code."""
+    prose = re.sub(r"(?s)```.*?```|`[^`\n]*`", "", page.read_text())
+    targets = re.findall(r"\]\((?!\w+:)([^)#]*)#?([^)]*)\)", prose)
+    return [((page.parent / file).resolve() if file else page, anchor) for file, anchor in targets]
+
+
+def anchors(page: Path) -> set[str]:
+    """Return the anchors that GitHub generates for the headings of a page."""
+    headings = re.findall(r"(?m)^#+ (.*)", page.read_text())
+    return {re.sub(r"[^\w -]", "", it).lower().replace(" ", "-") for it in headings}
+
+
+def broken_links(page: Path) -> list[str]:
+    return [
+        f"{file.name}#{anchor}" if anchor else file.name
+        for file, anchor in links(page)
+        if not file.exists() or (anchor and anchor not in anchors(file))
+    ]
+
+
+@pytest.mark.parametrize("page", PAGES, ids=[str(page.relative_to(ROOT)) for page in PAGES])
+def test_links_are_not_broken(page: Path) -> None:
+    assert broken_links(page) == []
+
+
+def test_a_missing_page_or_heading_is_a_broken_link(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_text(
+        "## What `doctor` tests\n"
+        "[a](page.md) [b](#what-doctor-tests) [c](https://example.org/) `[d](code.md)`\n"
+        "[e](gone.md) [f](page.md#gone)\n"
+    )
+    assert broken_links(page) == ["gone.md", "page.md#gone"]
