@@ -96,6 +96,10 @@ def pci_places(devices):
         yield from pci_places(device.get("pci_bridge", {}).get("devices", ()))
 
 
+def writes(machine):
+    return machine.execute("query-blockstats")[0]["stats"]["wr_operations"]
+
+
 def test_a_twin_that_reboots_stops_and_can_be_restarted(qemu, image):
     with cache_of(image) as cache, Machine(parts.plan(qemu, parts.host()), cache) as machine:
         for _ in range(2):
@@ -103,9 +107,9 @@ def test_a_twin_that_reboots_stops_and_can_be_restarted(qemu, image):
             keys = [{"type": "qcode", "data": key} for key in ("ctrl", "alt", "delete")]
             machine.execute("send-key", keys=keys)
             wait_until(machine.has_stopped)
-            served = cache.served
+            written = writes(machine)
             machine.restart()
-            wait_until(lambda served=served: cache.served > served)
+            wait_until(lambda written=written: writes(machine) > written)
 
 
 def test_a_qemu_that_dies_is_unproven(qemu, image):
