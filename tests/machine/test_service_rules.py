@@ -115,6 +115,11 @@ NEEDS = {
     ),
     "cron": ((SLEEP,), "rm job", ("program", "/var/app/job")),
     "imports": (python("imports"), "rm lib/helper.py", ("module", "helper")),
+    "wildcard": (
+        python("imports"),
+        drop_in("wildcard", "[Service]", "EnvironmentFile=-/var/app/*.env"),
+        None,
+    ),
     "tolerant": (
         python("optional"),
         "sed -i '1a try: import extra\\nexcept ImportError: pass' optional.py",

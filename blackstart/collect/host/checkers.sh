@@ -66,7 +66,8 @@ check_redis() {
     may_write || return
     attempt "$program" "$@" --port 99999999
     case $said in
-    *'port 99999999'*|*'port "99999999"'*) readable $(values 'tls-(cert|key|ca-cert)-file|aclfile' "$1") ;;
+    *'port 99999999'*|*'port "99999999"'*)
+        case $(values tls-port "$1") in ''|0) ;; *) readable $(values 'tls-(cert|key|ca-cert)-file' "$1") ;; esac ;;
     *'at line '*'>>> '*)
         # The line itself may contain a password.
         number=${said#*at line }; refuse "line ${number%%"$nl"*} of $1: ${said##*"$nl"}" ;;
@@ -186,7 +187,8 @@ by_binary() {
     postgres|postmaster) check_postgres "$@" ;;
     php-fpm*) ! may_write || check "$program" "$@" -t ;;
     lighttpd) check "$program" "$@" -t ;;
-    caddy) option --config "$@"; case $value in *Caddyfile) check_quietly "$program" adapt --config "$value" ;; esac ;;
+    caddy) option --config "$@"
+        case $*$value in *--envfile*) ;; *Caddyfile) check_quietly "$program" adapt --config "$value" ;; esac ;;
     dovecot) option -c "$@"; check_quietly doveconf -n ${value:+-c} $value ;;
     esac
 }

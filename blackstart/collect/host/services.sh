@@ -150,6 +150,8 @@ follow() {
         case $module${script:-$1} in /usr/local/*) ;; /usr/*|/bin/*|/sbin/*|/lib/*|/etc/init.d/*) return ;; esac
         lacks unchecked "$1" 'needs root'; return
     }
+    # Its libraries and modules may depend on variables that are not known here.
+    ! has unknown_variables || return
     # The last boot has shown that the distribution's programs fit its libraries.
     case $system_changed/${script:-$1} in //usr/local/*) ;; //usr/*|//bin/*|//sbin/*|//lib/*)
         [ -n "$module" ] || case $runs in /usr/bin/*|/usr/sbin/*|/usr/lib*|/bin/*|/sbin/*|/lib/*) return ;; esac ;;

@@ -75,7 +75,7 @@ function environment(    at, count, i, list, file, status, line, value) {
     for (at = 1; at <= size["EnvironmentFile"]; at++) {
         file = setting["EnvironmentFile", at]
         if (!sub(/^-/, "", file)) print "need EnvironmentFile " file
-        if (file ~ /[*?%]/) { print "flag unresolved"; continue }
+        if (file ~ /[*?%]/) { print "flag unresolved unknown_variables"; continue }
         print "file " file
         while ((status = (getline line < file)) > 0) {
             value = trim(substr(line, index(line, "=") + 1))
@@ -148,6 +148,7 @@ function report(    at, i, count, name, chosen, order, main, value) {
     }
     for (i = 1; i <= count; i++) load(chosen[order[i]])
     environment()
+    if (last("PassEnvironment") last("PAMName") != "") print "flag unknown_variables"
     if (conditional) print "flag conditional"
     if (last("DynamicUser") ~ /^(yes|true|on|1)$/) print "flag dynamic"
     if (last("AmbientCapabilities") != "") print "flag capable"
