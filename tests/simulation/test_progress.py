@@ -1,0 +1,57 @@
+"""A long wait of a drill says every 30 seconds what it waits for."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from blackstart.drill import DrillFailed
+from blackstart.faults.reboot import reboot
+from blackstart.invariants import guests_boot
+from blackstart.simulation.world import World
+
+from .copying import LiesOfCopies
+from .drilling import Harness, Watcher
+from .families import shared_site
+from .test_rehearsal import SCENARIO, TURN
+from .test_upgrade import Told, tried  # noqa: F401 - a fixture
+
+
+def test_a_rehearsal_names_the_copy_and_what_it_lacks(tmp_path: Path) -> None:
+    lies = LiesOfCopies(never_answers=frozenset({"dns1"}))
+    harness = Harness(tmp_path, World(shared_site(), lies))
+    with suppress(DrillFailed):
+        SCENARIO["test_restore"](harness.drill(budget_s=900.0), TURN)
+    notes = harness.watcher.notes
+    assert "hold: at most 10m00s with the fault active" in notes
+    line = "still waits for the copy of dns1 to be ready (dns/dns1: nothing listens on port 53)"
+    assert 15 <= notes.count(line) <= 20
+
+
+def test_an_upgrade_names_its_step(tried, monkeypatch: pytest.MonkeyPatch) -> None:  # noqa: F811
+    notes: list[str] = []
+    monkeypatch.setattr("blackstart.drill.reminder.EVERY_S", 0.0)
+    monkeypatch.setattr(Watcher, "note", lambda _, text: notes.append(text))
+    tried(Told(job="running 1"), drilled=True)
+    prefix = "still waits for the copy of box "
+    steps = {it.removeprefix(prefix).partition(" (")[0] for it in notes if it.startswith(prefix)}
+    assert steps >= {"to boot", "to stay up", "to finish the step 'install packages'"}
+
+
+def test_an_own_condition_is_named_and_a_recovery_is_repeated(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def never() -> bool:
+        return False
+
+    monkeypatch.setattr("blackstart.drill.reminder.EVERY_S", 2.0)
+    harness = Harness(tmp_path, World(shared_site()))
+    drill = harness.drill()
+    with drill.fault(reboot("a1")):
+        drill.recovers(guests_boot("a1"))
+        drill.hold_until(never, 5)
+    assert harness.watcher.notes.count("still waits for never()") == 2
+    shown = [it for it in harness.watcher.notes if " answer; waiting for " in it]
+    assert len(shown) > len(harness.journal().of("recover.progress")) + 3
