@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -34,6 +34,7 @@ STALE = timedelta(days=7)
 """An older state belongs to an earlier upgrade."""
 
 KEPT, WAY_BACK, NEW_KERNEL = "state_is_kept", "way_back_is_open", "new_kernel_runs"
+GUEST_RUNS = "guest_is_running"
 SURVIVES: Mapping[Part, str] = {
     part: f"{'modules' if part == 'system' else part}_survive_the_upgrade" for part in PARTS
 }
@@ -152,6 +153,17 @@ class Upgrading:
                 self._away(host, reading.state, Severity.CRITICAL)
             else:
                 self._compare(host, file, kept, reading)
+
+    @staticmethod
+    def escalated(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+        """Return the checks' findings after an upgrade, when a stopped guest blocks.
+
+        The host's state does not show it: a virtual machine runs in a transient scope.
+        """
+        critical = {"severity": Severity.CRITICAL}
+        return tuple(
+            it.model_copy(update=critical) if it.check == GUEST_RUNS else it for it in findings
+        )
 
     def command(self, words: str) -> str:
         """``verify`` for the same hosts."""

@@ -11,14 +11,16 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.cli.verify_upgrade import STATES, Upgrading
+from blackstart.cli.verify_upgrade import GUEST_RUNS, STATES, Upgrading
 from blackstart.collect.system_states import unread_host
 from blackstart.drivers import sections, way_back
+from blackstart.model.finding import Finding, decide
 from blackstart.model.inventory import Inventory
 from blackstart.model.upgrade_order import upgrade_order
 from blackstart.model.verdict import Verdict
 from blackstart.model.way_back import HostReading, kernel_way, snapshot_way
 
+from .calling import checks_in
 from .first_contact import typed
 from .test_system_state import FAILED, WEB, state, system, units
 
@@ -285,3 +287,14 @@ def test_the_commands_that_upgrade_and_reboot_are_shown_only_on_go(verdict: Verd
     assert ("do not upgrade yet" in text(run)) is not go
     assert [bool(turn["steps"]) for turn in run.document["order"]] == [go] * 4
     assert "way back: " in text(run)
+
+
+def test_a_stopped_guest_blocks_after_an_upgrade_and_other_warnings_do_not() -> None:
+    def verdict(check: str) -> Verdict:
+        assert check in checks_in("test_guest_boot")
+        about = {"target": "box", "claim": "it holds", "problem": "it does not", "fix": "fix it"}
+        warning = Finding(check=check, verdict="fail", severity="warning", breaks="boot", **about)
+        return decide(Upgrading.escalated([warning]), None, SITE, EVENING.date()).verdict
+
+    assert verdict(GUEST_RUNS) is Verdict.FAIL
+    assert verdict("no_change_waits_for_the_next_start") is not Verdict.FAIL
