@@ -61,25 +61,25 @@ class Plan:
     nodes_down: tuple[str, ...] = ()
     """The nodes that will boot."""
     consents: tuple[str, ...] = ()
-    """Who must have opted in; the target alone, when empty."""
+    """The nodes and guests that must consent; if empty, only the target."""
     parameters: Mapping[str, Any] = field(default_factory=dict)
-    """The changes, and what the fault must know of them."""
+    """The changes to make, and any other data that the fault needs."""
     prior: Mapping[str, Any] = field(default_factory=dict)
-    """The earlier state that shows an effect."""
+    """The state before the fault, used to prove that it took effect."""
     undo: tuple[Annotated[SerializeAsAny[Undo], BeforeValidator(_known_undo)], ...] = ()
     """The actions that undo it, in this order."""
     undo_host: str | None = None
-    """Where they run; on the target, when ``None``."""
+    """The host on which the undo runs; ``None`` means the target."""
     deadman: DeadMan | None = None
-    """What runs them when the harness is gone."""
+    """The timer that runs the undo if blackstart dies."""
     off_s: float = 0.0
-    """Seconds for which a fault that ends by itself keeps its targets down; no budget has them."""
+    """Planned downtime in seconds of a fault that ends by itself. Budgets do not count it."""
     later_s: Mapping[str, float] = field(default_factory=dict)
-    """What is added to that for single subjects (``node/nas1``)."""
+    """Extra planned downtime in seconds for individual subjects, such as ``node/nas1``."""
     unheard_s: float = 0.0
-    """Seconds for which it may cut its target off from the harness: a lease is never shorter."""
+    """Seconds for which the target may be unreachable. The dead-man waits at least this long."""
     needs: tuple[str, ...] = ()
-    """What must answer (``dhcp/lan``) before it begins, when it follows another fault."""
+    """For a follow-up fault, the subjects (such as ``dhcp/lan``) that must respond first."""
 
 
 PLAN: TypeAdapter[Plan] = TypeAdapter(Plan)

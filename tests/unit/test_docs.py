@@ -96,3 +96,9 @@ def test_a_missing_page_or_heading_is_a_broken_link(tmp_path: Path) -> None:
         "[e](gone.md) [f](page.md#gone)\n"
     )
     assert broken_links(page) == ["gone.md", "page.md#gone"]
+
+
+def test_the_index_links_to_every_page() -> None:
+    index = (ROOT / "docs/README.md").resolve()
+    linked = {index, *(file for file, _ in links(index))}
+    assert [page.name for page in index.parent.glob("*.md") if page not in linked] == []
