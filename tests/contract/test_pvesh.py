@@ -37,6 +37,7 @@ from tests.contract.pve_served import served
 from tests.contract.pve_site import LOOPBACK, members_file
 
 pytestmark = pytest.mark.skipif(shutil.which("perl") is None, reason="needs perl")
+MAC = "bc:24:11:00:00:64"
 ERRORS = {
     "get /nodes/pve1/lxc/999/config": (
         "Configuration file 'nodes/pve1/lxc/999.conf' does not exist\n"
@@ -135,8 +136,28 @@ def test_concurrent_reads_share_a_round_trip(pvesh, runner, monkeypatch):
     assert [found[number]["name"] for number in range(2, 22)] == ["web", "wiki"] * 10
 
 
+def test_the_facts_of_all_guests_take_two_round_trips(pvesh, runner, monkeypatch):
+    monkeypatch.setattr(client, "COLLECT_S", 1.0)
+    monkeypatch.setattr(client, "RECENT_S", 30.0)
+    declared = {
+        name: Guest(vmid=vmid, kind="qemu", node="pve1", address="192.0.2.9", mac=MAC)
+        for name, vmid in (("web", 100), ("wiki", 101))
+    }
+    facts = ProxmoxGuests(pvesh, declared, SystemClock()).observe()
+    assert [(it.status.value, it.booted.value) for it in facts.values()] == [("running", True)] * 2
+    assert [batch.count("\n") for batch in runner.batches] == [1, 6]
+
+
+def test_a_prefetched_answer_expires(pvesh, node, monkeypatch):
+    path = "nodes/pve1/qemu/100/config"
+    client.prefetch(pvesh, path)
+    node.change(100, onboot="0")
+    monkeypatch.setattr(client, "RECENT_S", 0.0)
+    assert pvesh.get(path)["onboot"] == 0
+
+
 def test_a_task_decides_whether_a_change_succeeded(pvesh, node):
-    web = Guest(vmid=100, kind="qemu", node="pve1", address="192.0.2.9", mac="bc:24:11:00:00:64")
+    web = Guest(vmid=100, kind="qemu", node="pve1", address="192.0.2.9", mac=MAC)
     guests = ProxmoxGuests(pvesh, {"web": web}, SystemClock())
     assert guests.status("web") == "running"
     with pytest.raises(Rejected, match="already running"):

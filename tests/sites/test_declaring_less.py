@@ -10,6 +10,7 @@ import copy
 import json
 import random
 import shutil
+import time
 from datetime import UTC, datetime
 from types import SimpleNamespace
 from urllib.parse import quote, unquote
@@ -66,6 +67,7 @@ class Lab:
         monkeypatch.setenv("TOKEN", "look@pve!audit=00000000-0000-4000-8000-000000000000")
         monkeypatch.setattr(wiring, "SystemClock", loading.Clock)
         monkeypatch.setattr(pvesh, "COLLECT_S", 0.0)
+        monkeypatch.setattr(pvesh, "RECENT_S", 0.05)
         monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: self.run(*given, **more))
         monkeypatch.setattr(ProxmoxApi, "get", lambda _, path, /, **it: self.api.get(path, **it))
         monkeypatch.setattr(ProxmoxApi, "greet", lambda *_: None)
@@ -204,6 +206,7 @@ def drill(document, node, meanwhile=lambda: None):
         if refusals := [it.refusal for it in answers(request, ASKED_GUARDS) if it.stands]:
             return "refused", "; ".join(refusals)
         meanwhile()
+        time.sleep(pvesh.RECENT_S)
         after = after_the_fault(site, before, site.facts())
     # The recorded hosts have no corosync to count votes.
     before, after = (it.model_copy(update={"cluster": counted(it)}) for it in (before, after))

@@ -229,7 +229,7 @@ class ProxmoxApi:
             if left <= 0:
                 break
             try:
-                answer = endpoint.ask(method, path, dict(fields), left)
+                answer = _ask_again_if_cut(endpoint, method, path, fields, left)
             except (ResourceException, requests.RequestException, KeyError, TypeError) as error:
                 failure = explain(endpoint, path, error)
                 if isinstance(failure, Rejected) or (method != "GET" and _may_have_arrived(error)):
@@ -265,6 +265,18 @@ class ProxmoxApi:
 def name_of(node: str) -> str:
     """The name in ``Reachability`` of one node's endpoint."""
     return f"{NAME} of {node}"
+
+
+def _ask_again_if_cut(
+    endpoint: _Endpoint, method: str, path: str, fields: Mapping[str, Any], timeout_s: float
+) -> Any:
+    """Repeat a GET once if the proxy lost its connection to pvedaemon, as it may under load."""
+    try:
+        return endpoint.ask(method, path, dict(fields), timeout_s)
+    except ResourceException as error:
+        if (method, error.status_code, str(error.content).strip()) != ("GET", 596, "Broken pipe"):
+            raise
+    return endpoint.ask(method, path, dict(fields), timeout_s)
 
 
 def _version(endpoint: _Endpoint) -> None:

@@ -14,7 +14,6 @@ import re
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from functools import partial
 from typing import Any, Literal, Protocol, TypeVar
 
 from blackstart.drivers.base import Clock
@@ -22,7 +21,7 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.access import ONE_CLUSTER, with_grant
 from blackstart.drivers.proxmox.api import Client
-from blackstart.drivers.proxmox.pvesh import Pvesh, workers_for
+from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.cause import offline
@@ -115,6 +114,8 @@ class GuestReader:
             place = self.place(guest)
         except DriverError as error:
             return unread(GuestFacts, f"api GET {RESOURCES}", error)
+        inside = "agent/network-get-interfaces" if guest.kind == "qemu" else "interfaces"
+        prefetch(self._api, *(f"{place.path}/{it}" for it in ("status/current", "config", inside)))
         status = self._observe(place, "status/current", _status)
         config = self._observe(place, "config", lambda answer: answers.record(answer, "config"))
         booted, interfaces = self._inside(place, guest, status)
@@ -212,7 +213,6 @@ def _derived(seen: Observed[Any], read: Callable[[Any], T]) -> Observed[T]:
 WORKERS = 4
 OBSERVE_S = paced(30.0)
 TASK_POLL_S = 0.5
-STATUS_FRESH_S = 0.5
 TASKS_LOOKED_AT = 10
 
 Act = Literal["start", "stop", "shutdown", "reboot"]
@@ -225,7 +225,6 @@ class ProxmoxGuests:
         self._api = api
         self._guests = dict(guests)
         self._clock = clock
-        self._statuses: tuple[float, dict[str, str | DriverError]] = 0.0, {}
 
     def observe(self) -> Mapping[str, GuestFacts]:
         """Facts of every declared guest, read in parallel, within about 40 s."""
@@ -242,25 +241,11 @@ class ProxmoxGuests:
 
     def status(self, guest: str) -> str:
         """``running`` or ``stopped``, from the guest's node itself. Raises ``DriverError``."""
-        if isinstance(self._api, Pvesh):
-            return self._batched_status(guest)
-        return self._status(guest)
-
-    def _batched_status(self, guest: str) -> str:
-        """Read the status of all guests of its node at once: callers ask for one after another."""
+        # Callers ask for one guest of a node after another.
         node = self._declared(guest).node
-        read_at, known = self._statuses
-        if guest not in known or self._clock.monotonic() - read_at > STATUS_FRESH_S:
-            names = [name for name, other in self._guests.items() if other.node == node]
-            calls = {name: partial(self._status, name) for name in names}
-            known = gather(calls, workers=len(calls), timeout_s=OBSERVE_S)
-            self._statuses = self._clock.monotonic(), known
-        status = known.pop(guest)  # used once, so that a caller who polls gets a new one
-        if isinstance(status, DriverError):
-            raise status
-        return status
-
-    def _status(self, guest: str) -> str:
+        near = (it for it in self._guests.values() if it.node == node)
+        paths = (f"nodes/{node}/{it.kind}/{it.vmid}/status/current" for it in near)
+        prefetch(self._api, RESOURCES, *paths)
         current = self._current(guest)
         with answers.understood(f"status/current of {guest}"):
             return str(current["status"])

@@ -16,13 +16,13 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.bounded import combine_errors
+from blackstart.drivers.bounded import combine_errors, gather
 from blackstart.drivers.proxmox.api import READ_S, Client, node_of
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.cause import Cause, only_root
@@ -38,6 +38,10 @@ START_S = paced(15.0)
 """For the login and the start of Perl."""
 TASK_S = paced(180.0)
 """For a task, beyond its own ``timeout``: unlike the HTTPS API, pvesh waits for its end."""
+RECENT_S = 1.0
+"""How long a prefetched answer, or one of ``SHARED``, is used again."""
+SHARED = ("cluster/status", "cluster/resources")
+PREFETCH_S = paced(90.0)
 
 Command = tuple[str, ...]
 _NOISE = re.compile(r"perl: warning|\s|ipcc_send_rec|pvesh \w+ <|proxy handler failed|Warning: P")
@@ -59,12 +63,32 @@ class Pvesh:
         hosts = self.nodes if logins is None else logins
         self._batches = {host: _Batcher(runner, host) for host in hosts}
         self._preferred = ""
+        self._recent: dict[str, tuple[float, Any]] = {}
 
     def get(self, path: str, /, **fields: Any) -> Any:
         """Return the result of ``pvesh get``.
 
         Raises ``Rejected`` for an error of the API, ``Unreachable`` or ``TimedOut`` otherwise.
         """
+        read_at, answer = self._recent.get(path, (-math.inf, None))
+        if fields or time.monotonic() - read_at > RECENT_S:
+            answer = self._get(path, fields)
+            if path in SHARED and not fields:
+                self._recent[path] = time.monotonic(), answer
+        if isinstance(answer, DriverError):
+            raise answer
+        return answer
+
+    def prefetch(self, paths: Iterable[str]) -> None:
+        """Read paths in one batch, for calls of ``get`` that follow at once."""
+        since = time.monotonic() - RECENT_S
+        fresh = {path for path, (read_at, _) in self._recent.copy().items() if read_at > since}
+        calls = {path: partial(self._get, path, {}) for path in paths}
+        if not fresh.issuperset(calls):
+            answers = gather(calls, workers=len(calls), timeout_s=PREFETCH_S)
+            self._recent.update({path: (time.monotonic(), it) for path, it in answers.items()})
+
+    def _get(self, path: str, fields: Mapping[str, Any]) -> Any:
         command = _command("get", path, fields)
         failures: list[DriverError] = []
         for host in self._hosts_for(path):
@@ -84,6 +108,7 @@ class Pvesh:
         host = self._hosts_for(path)[0]
         timeout_s = TASK_S + float(fields.get("timeout", 0))
         (result,) = self._batches[host].send([_command("create", path, fields)], timeout_s)
+        self._recent.clear()
         if isinstance(result, DriverError):
             raise result
         return _parse(host, result)
@@ -160,6 +185,12 @@ class _Batcher:
 @cache
 def _program() -> str:
     return Path(__file__).with_suffix(".pl").read_text("utf-8")
+
+
+def prefetch(api: Client, *paths: str) -> None:
+    """Announce reads that follow one after another, so that pvesh starts only once for them."""
+    if isinstance(api, Pvesh):
+        api.prefetch(paths)
 
 
 def workers_for(api: Client, default: int) -> int:

@@ -19,6 +19,7 @@ from blackstart.drivers.proxmox.access import (
 from blackstart.drivers.proxmox.answers import Json
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.cluster import HA, OPTIONS, RESOURCES, high_availability
+from blackstart.drivers.proxmox.pvesh import prefetch
 from blackstart.errors import Rejected
 from blackstart.model.proxmox_facts import GuestRow, Pool, Votes
 
@@ -165,6 +166,7 @@ class ProxmoxQuestions:
             raise
 
     def _votes(self) -> Votes:
+        prefetch(self._api, DEVICE, VOTES)
         device = answers.quorum_device(self._object(DEVICE))
         nodes = self._list(VOTES)
         return Votes(nodes=answers.votes(nodes), device=device, links=answers.links(nodes))

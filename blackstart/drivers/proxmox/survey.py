@@ -17,7 +17,7 @@ from blackstart.drivers.proxmox.access import ACL, granting, hidden, lacking, ob
 from blackstart.drivers.proxmox.answers import Json, backup_job, guest_rows
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.guests import GuestReader
-from blackstart.drivers.proxmox.pvesh import workers_for
+from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.facts import GuestFacts, unread
 from blackstart.model.observed import Observed
@@ -50,6 +50,7 @@ def survey(api: Client) -> Survey:
     Raises ``Rejected`` with the necessary grant when the token is refused or lacks a privilege, and
     ``Unreachable`` or ``TimedOut`` without an answer.
     """
+    prefetch(api, "version", STATUS, "nodes", RESOURCES)
     version = str(answers.record(api.get("version"), "version").get("version", "unknown"))
     lacked = lacking(api, version)
     if lacked:

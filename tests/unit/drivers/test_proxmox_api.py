@@ -249,3 +249,10 @@ def test_a_closed_port_is_unreachable(authority: Authority) -> None:
 def test_a_cluster_without_endpoints_is_a_mistake(authority: Authority) -> None:
     with pytest.raises(UsageError, match="api: proxmox"):
         ProxmoxApi({}, token=TOKEN, ca=authority.ca)
+
+
+@pytest.mark.parametrize(("method", "requests"), [("get", 2), ("post", 1)])
+def test_only_a_read_is_repeated_after_a_broken_pipe(node, authority, method, requests):
+    node.answers[f"{method.upper()} {BASE}/version"] = Reply(596, "Broken pipe")
+    assert str(refusal(one(node, authority), method=method)) == "via pve1: 596 Broken pipe"
+    assert len(node.asked) == requests
