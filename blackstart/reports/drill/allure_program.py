@@ -193,8 +193,10 @@ def installed(node: Node, cache: Path) -> Path:
         fresh.mkdir()
         quietly = ["--loglevel=error", "--no-audit", "--no-fund", "--ignore-scripts"]
         try:
-            # A short question first: without a network, an installation tries for minutes.
+            # A short query first: without a network, an installation retries for minutes. It gets
+            # an empty cache, since npm answers from a stale one when the registry is unreachable.
             asked = [*node.npm, "view", WANTED, "version", "--fetch-retries=0"]
+            asked.append(f"--cache={Path(aside) / 'empty'}")
             run([*asked, "--fetch-timeout=5000", *quietly], ASK_TIMEOUT_S, cwd=fresh)
             install = [*node.npm, "install", "--prefix", str(fresh), *quietly, WANTED]
             run(install, INSTALL_TIMEOUT_S, cwd=fresh)

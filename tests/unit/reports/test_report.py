@@ -289,3 +289,15 @@ def test_a_report_without_allure_keeps_the_earlier_page(tmp_path: Path, simulate
     assert (out / "allure.html").read_text() == "earlier"
     assert "page of an earlier report</a>" in (out / "index.html").read_text()
     assert not (out / "drills/gone.html").exists()
+
+
+def test_an_answer_from_npms_own_cache_is_not_taken_for_a_network(tmp_path: Path) -> None:
+    script = f"""case "$*" in
+view*--cache=*) echo npm error code ENETUNREACH >&2; exit 1 ;;
+view*) echo {ALLURE_VERSION} ;;
+*) touch {tmp_path}/retries-for-minutes; exit 1 ;;
+esac"""
+    npm = program(tmp_path / "npm", script)
+    with pytest.raises(NoReport, match="registry does not answer"):
+        installed(Node(npm, (str(npm),)), tmp_path / "cache")
+    assert not (tmp_path / "retries-for-minutes").exists()
