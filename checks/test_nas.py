@@ -45,7 +45,9 @@ def test_storage_answers_its_clients(
                 served.append(host)
                 place, answer = f"{item.target} on {host}", content.get(item.target)
                 mute += [place] * (answer == "no answer")
-                unsure += [place] * (answer is None)
+                # FUSE refuses other users by itself, without asking the server.
+                refused = answer == "no right" and item.fstype.startswith("fuse")
+                unsure += [place] * (answer is None or refused)
     if not served:
         pytest.skip(f"no host that is read has anything mounted from {machine}")
     expect(

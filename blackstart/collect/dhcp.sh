@@ -10,7 +10,7 @@ show() {
     # The configuration of AdGuard Home has keys and passwords in other parts.
     case $1 in *.yaml)
         part=''
-        while IFS= read -r line; do
+        while IFS= read -r line || [ -n "$line" ]; do
             case $line in dhcp:*) part=dhcp ;; [!\ ]*) part='' ;; esac
             if [ "$part" = dhcp ]; then printf '|%s\n' "$line"; else echo '|'; fi
         done <"$1"

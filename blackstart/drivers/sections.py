@@ -41,7 +41,7 @@ closed() {{ [ -e "$1" ] && [ ! -r "$1" ] && printf '{NO_RIGHT}%s\\n' "$1"; }}
 ``closed PATH`` where this user may not read it. Both print a line that makes the section one
 without an answer."""
 _DENIED = re.compile(r"(\S*sh|cat|cut|grep|sed|stat): .*: Permission denied")
-"""A file error of the shell or of a text tool. Scripts go on after one, as if the file were empty."""
+"""An error of the shell or a text tool, after which a script goes on as if the file were empty."""
 _TIMED_OUT = (124, 137)  # timeout(1): ended by TERM, by KILL
 _PART = re.compile(r"^#: (\w+)\n", re.MULTILINE)
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)

@@ -9,8 +9,9 @@ Files of ``Subject.files``, paths of ``where_there_is``, and paths that a script
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
-from blackstart.drivers.sections import Section, needing_access
+from blackstart.drivers.sections import NO_RIGHT, Section, needing_access
 
 _OWN_UNITS = (
     *("/etc/systemd/system/*.service", "/etc/systemd/system/*.service.d/*.conf"),
@@ -46,13 +47,16 @@ READ: Mapping[str, tuple[str, ...]] = {
     "labels": ("/etc/selinux/config",),
     "lvm": ("/etc/lvm/lvm.conf", "/etc/lvm/lvmlocal.conf"),
     "menus": ("/boot/grub/grub.cfg", "/boot/grub2/grub.cfg"),
-    "refused": ("/etc/ssh/sshd_config", "/etc/ssh/sshd_config.d/*.conf"),
+    "mount_options": ("/etc/fstab",),
+    "refused": _OWN_UNITS,
     "starters": _OWN_UNITS,
     "typed_keys": (
         *("/etc/openvpn/*.conf", "/etc/openvpn/client/*.conf", "/etc/openvpn/server/*.conf"),
         *("/etc/nginx/nginx.conf", "/etc/nginx/conf.d/*", "/etc/nginx/sites-enabled/*"),
         "/etc/apache2/*-enabled/*",
     ),
+    "unit_loading": _OWN_UNITS,
+    "unit_needs": _OWN_UNITS,
     "upgrades": (*_APT, _DAEMON_JSON),
 }
 """By section: patterns of files whose content it reads."""
@@ -73,10 +77,19 @@ FIND: Mapping[str, tuple[str, ...]] = {
 }
 """By section: patterns of files of which it needs only the name, size or age."""
 
+# Without the database of udev, lsblk shows UUIDs and labels to root alone.
+_NEEDS_UDEV = f"""\
+[ -O / ] || [ -x /run/udev/data ] || ! grep -qsE '^(PART)?(UUID|LABEL)=' /etc/fstab ||
+    echo '{NO_RIGHT}the disks, and udev does not list them'
+"""
+
 
 def with_access_checks(sections: Iterable[Section]) -> tuple[Section, ...]:
     """Make each section fail where the login lacks access to its files."""
-    return tuple(
-        needing_access(it, read=READ.get(it.name, ()), find=FIND.get(it.name, ()))
-        for it in sections
-    )
+    return tuple(map(_with_access_check, sections))
+
+
+def _with_access_check(section: Section) -> Section:
+    if section.name == "devices":
+        section = replace(section, line=_NEEDS_UDEV + section.line)
+    return needing_access(section, read=READ.get(section.name, ()), find=FIND.get(section.name, ()))

@@ -48,7 +48,7 @@ for file in /etc/pve/lxc/*.conf /var/lib/lxc/*/config; do
     case $file in */config) [ ! -d /etc/pve/lxc ] || continue ;; esac
     [ -f "$file" ] && ! closed "$file" || continue
     row=0
-    while read -r line; do
+    while read -r line || [ -n "$line" ]; do
         row=$((row + 1))
         case $line in
         '['*) break ;;

@@ -40,6 +40,7 @@ def lines(directory: Path, *names: str) -> str:
 
 
 @needs_own_root
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can read /etc/shadow and grub.cfg")
 def test_this_machine_is_read() -> None:
     runner = LocalRunner()
     facts = look_at_boot(runner, "here", timeout_s=90)
