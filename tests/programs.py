@@ -23,6 +23,8 @@ import pytest
 PACKAGES = {
     "bridge": "iproute2",
     "curl": "curl",
+    "dash": "dash",
+    "dbus-daemon": "dbus-daemon",
     "debugfs": "e2fsprogs",
     "ip": "iproute2",
     "ipmi_sim": "openipmi",
@@ -43,6 +45,10 @@ LARGE = {
     "busybox": "busybox-static",
     "chromedriver": "chromium-driver",
     "chromium": "chromium",
+    # docker and podman get no launcher: other tests must not find a client without an engine.
+    "conmon": "podman",
+    "dockerd": "docker.io docker-compose ?exact-name(docker-cli)",
+    "firewalld": "firewalld netbase",
     "incus": "incus-base",
 }
 BOUND_S = 900.0
