@@ -7,13 +7,12 @@ import pytest
 from blackstart.checking import expect, value_of
 from blackstart.errors import Unproven
 from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
 
 pytestmark = pytest.mark.check
 
 
 @pytest.mark.claim(severity="critical", breaks="visibility")
-def test_machine_shows_itself(machine: str, facts: SiteFacts, inventory: Inventory) -> None:
+def test_machine_shows_itself(machine: str, facts: SiteFacts) -> None:
     """A machine's own facts (mounts, units, kernel) were read there, and not on another machine.
 
     Its guests, and the nodes of its cluster, could be listed: undeclared ones are judged, too.
@@ -34,6 +33,6 @@ def test_machine_shows_itself(machine: str, facts: SiteFacts, inventory: Invento
         fix=f"correct the address of nodes.{machine} in the inventory, or of the other",
         touches=same,
     )
-    gaps = facts.census.gaps_of(machine, *inventory.guests_of(machine)) if facts.census else ()
+    gaps = facts.census.gaps_on(machine) if facts.census is not None else ()
     if gaps:
         raise Unproven("; ".join(gap.problem for gap in gaps), because=gaps[0])

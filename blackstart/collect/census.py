@@ -48,9 +48,9 @@ def take_census(wires: Wires, *, containers: bool) -> Census:
             for host, found in hosts.items()
         }
     )
-    return _with_proxmox_guests(
-        replace(wires, inventory=with_hypervisors(inventory, census)), census
-    )
+    wires = replace(wires, inventory=with_hypervisors(inventory, census))
+    nodes_of = {name: guest.node for name, guest in inventory.guests.items() if name in hosts}
+    return _with_proxmox_guests(wires, census).model_copy(update={"nodes_of": nodes_of})
 
 
 def _of_host(wires: Wires, host: str, containers: bool) -> HostCensus:
@@ -132,6 +132,10 @@ def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
         problem = f"the cluster also has {', '.join(cluster.members)}, which the inventory omits"
         fix = "declare every node below `nodes:`, with its `address:` and `api: proxmox`"
         hosts = _with_gap(hosts, members, Cause("other nodes of the cluster", problem, fix))
+    if cluster.hidden:
+        problem = f"the token may not see {', '.join(cluster.hidden)}, so guests may be missing"
+        fix = f"{'; '.join(cluster.hidden.values())}; or remove `proxmox:` to use pvesh over ssh"
+        hosts = _with_gap(hosts, members, Cause("guests hidden from the token", problem, fix))
     meant = [it for it in cluster.guests if _is_meant(it) or str(it.vmid) in cluster.managed]
     guests = {
         node: tuple(_found(it.vmid, it.name, it) for it in meant if it.node == node)

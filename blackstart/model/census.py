@@ -63,9 +63,14 @@ class HostCensus(Record):
 
 
 class Census(Record):
-    """The census of every host."""
+    """The census of every host. ``nodes_of``: the node of each host that is a guest."""
 
     hosts: dict[str, HostCensus] = {}  # noqa: RUF012 - pydantic copies it
+    nodes_of: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
+
+    def gaps_on(self, node: str) -> tuple[Cause, ...]:
+        """Return the gaps of a node and of its guests."""
+        return self.gaps_of(node, *(guest for guest, it in self.nodes_of.items() if it == node))
 
     def gaps_of(self, *hosts: str) -> tuple[Cause, ...]:
         """Return what could not be listed or judged on these hosts, each cause once."""

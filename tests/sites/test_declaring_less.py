@@ -19,6 +19,7 @@ import pytest
 import yaml
 
 from blackstart import wiring
+from blackstart.cli.verify_hosts import read_named
 from blackstart.drill.undeclared import after_the_fault, before_the_fault, with_all_guests
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.proxmox import pvesh
@@ -286,6 +287,28 @@ def test_an_omitted_node_of_the_cluster_allows_nothing(lab_of, pytester):
     verdict, reason = drill(alone, "pve1")
     assert verdict == "refused"
     assert "the cluster also has pve2" in reason
+
+
+def test_a_guest_that_is_hidden_from_the_token_allows_nothing(lab_of, pytester):
+    lab = lab_of("proxmox-9-zfs")
+    entry = {"path": "/vms/105", "type": "token", "ugid": lab.api.who, "roleid": "NoAccess"}
+    lab.changed["access/acl"] = [entry]
+    (unseen,) = verify(pytester, lab.document, "pve1").unseen
+    assert unseen.problem == "the token may not see /vms/105, so guests may be missing"
+    assert drill(lab.document, "pve1")[0] == "refused"
+    del lab.document["proxmox"]
+    assert drill(lab.document, "pve1")[0] == "pass"
+
+
+def test_one_named_node_shows_its_whole_cluster(lab_of, pytester, tmp_path):
+    lab = lab_of("two-nodes")
+    lab.hosts["192.0.2.11"] = lab.hosts["pve1"]
+    lab.changed |= {"version": {"version": "9.1.7"}, "nodes": []}
+    (tmp_path / "known_hosts").touch()
+    named = read_named(["root@192.0.2.11"], None, str(tmp_path / "known_hosts"))
+    assert (named.act, [*named.inventory.guests]) == ("reboot:pve1", ["web", "pihole"])
+    assert named.inventory.ssh_of("pve2") is None
+    assert verify(pytester, yaml.safe_load(named.text), "pve1").word == "go"
 
 
 def test_a_census_that_fails_allows_nothing(lab_of, pytester):

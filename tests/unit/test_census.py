@@ -83,6 +83,19 @@ def test_guests_of_a_second_hypervisor_are_a_gap(monkeypatch, tmp_path):
     assert any("kvm1 also has guests of libvirt" in it and "web" in it for it in problems)
 
 
+def test_the_gap_of_a_guest_with_a_login_counts_for_its_node(monkeypatch):
+    def read(_runner, _inventory, host, **_):
+        mounts = Observed(source="test", error="no answer") if host == "web" else seen(())
+        return HostContents(seen(()), mounts, None)
+
+    web = {"vmid": 100, "kind": "qemu", "node": "kvm1", "address": "192.0.2.31", "mac": MAC}
+    monkeypatch.setattr(collecting, "read_contents", read)
+    wires = Wires(lab(guests={"web": {**web, "ssh": True}}), None, None, None, ExitStack())
+    census = collecting.take_census(wires, containers=False)
+    assert [it.name for it in census.gaps_on("kvm1")] == ["mounts of web"]
+    assert census.gaps_on("nas") == census.gaps_of("kvm1") == ()
+
+
 def test_a_hypervisor_that_does_not_answer_is_a_gap(monkeypatch):
     def run(host, *_, **__):
         raise Unreachable(f"{host}: the connection broke")

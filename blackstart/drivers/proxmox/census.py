@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox import answers
-from blackstart.drivers.proxmox.access import must_see, whole_cluster
+from blackstart.drivers.proxmox.access import hidden, must_see, whole_cluster
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.cluster import HA, RESOURCES, high_availability
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
@@ -25,12 +25,14 @@ LISTS_S = paced(40.0)
 class Omitted:
     """Undeclared guests of declared nodes, and undeclared nodes.
 
-    ``managed``: the vmids that high availability is asked to keep running.
+    ``managed``: the vmids that high availability is asked to keep running. ``hidden``: guests
+    and pools that the token may not see, by path, with the command that shows each.
     """
 
     guests: tuple[GuestSeen, ...]
     managed: frozenset[str]
     members: tuple[str, ...]
+    hidden: Mapping[str, str]
 
 
 def omitted(api: Client, inventory: Inventory) -> Omitted:
@@ -40,12 +42,14 @@ def omitted(api: Client, inventory: Inventory) -> Omitted:
         "allowed": partial(must_see, api, "/vms", "VM.Audit"),
         "resources": partial(api.get, RESOURCES),
         "ha": partial(api.get, HA),
+        "hidden": partial(hidden, api),
     }
     results: dict[str, Any] = gather(calls, workers=len(calls), timeout_s=LISTS_S)
-    for name in ("status", "allowed", "resources"):
+    for name in ("status", "allowed", "resources", "hidden"):
         if isinstance(results[name], DriverError):
             raise results[name]
     declared = {(guest.kind, guest.vmid) for guest in inventory.guests.values()}
+    known = {f"/vms/{vmid}" for _, vmid in declared}
     listed, _ = list_guests(answers.records(results["resources"], RESOURCES))
     wanted = [it for it in listed if it.node in api.nodes and (it.kind, it.vmid) not in declared]
     members = {str(it.get("name")) for it in results["status"] if it.get("type") == "node"}
@@ -53,6 +57,11 @@ def omitted(api: Client, inventory: Inventory) -> Omitted:
         guests=read_guests(api, wanted),
         managed=_managed(results["ha"]) if wanted else frozenset(),
         members=tuple(sorted(members - {*api.nodes})),
+        hidden={
+            path: fix
+            for path, fix in results["hidden"].items()
+            if path.startswith(("/vms/", "/pool/")) and path not in known
+        },
     )
 
 
