@@ -149,6 +149,7 @@ def verify(  # noqa: PLR0913 - an option each
         upgrade.before(read.hosts, read.due)
     elif when == AFTER:
         upgrade.after(read.hosts)
+        asked = upgrade.escalated(asked)
     twins = boot_twins(twin, inventory, act, named.here if named else (), upgrade.command(""))
     every = (*each_once(asked), *upgrade.findings, *twins.findings)
     found = _with_declarations(every, inventory, named, today, whole=not only_own)
