@@ -1,10 +1,11 @@
-"""The page for who writes scenarios, checks and faults: what is made of the code in it."""
+"""Generate the marked sections of ``docs/write.md`` and ``docs/api.md`` from the code."""
 
 from __future__ import annotations
 
 import ast
 import inspect
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from pathlib import Path
@@ -26,6 +27,7 @@ from blackstart.plugin import scenarios, targets
 
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs/write.md"
+API_PAGE = ROOT / "docs/api.md"
 STARTER = ROOT / "blackstart/starter"
 MADE = re.compile(
     r"(?P<begin><!-- made: (?P<name>[a-z ]+) -->)(?P<line>\n?).*?(?P<end><!-- /made -->)", re.DOTALL
@@ -39,8 +41,19 @@ Row = tuple[str, ...]
 
 
 def write_page() -> str:
-    """``docs/write.md`` with everything anew that is made of the code."""
-    parts = {
+    """Return ``docs/write.md`` with its generated sections up to date."""
+    return _regenerated(PAGE)
+
+
+def api_page() -> str:
+    """Return ``docs/api.md`` with its generated sections up to date."""
+    return _regenerated(API_PAGE)
+
+
+@cache
+def sections() -> Mapping[str, str]:
+    """Return the text of every generated section, by the name in its mark."""
+    return {
         "fault": _code(STARTER / "faults/hidden_page.py"),
         "check": _code(STARTER / "checks/test_last_boot.py"),
         "serving": _listed(targets.SERVING),
@@ -58,13 +71,13 @@ def write_page() -> str:
         "facts": "\n\n".join(_facts()),
     }
 
+
+def _regenerated(page: Path) -> str:
     def fill(found: re.Match[str]) -> str:
-        part = parts.pop(found["name"])
+        part = sections()[found["name"]]
         return f"{found['begin']}{found['line']}{part}{found['line']}{found['end']}"
 
-    text = MADE.sub(fill, PAGE.read_text())
-    assert not parts, f"write.md has no place for {sorted(parts)}"
-    return text
+    return MADE.sub(fill, page.read_text())
 
 
 # -- text ---------------------------------------------------------------------------------
@@ -146,7 +159,8 @@ def _fixtures(*, drills: bool) -> str:
     rows[scenarios.FIXTURE] = _said(scenarios.parametrize_turns)
     rows[scenarios.OWN] = _said(scenarios.parametrize_restores)
     ours = {"drill", "boot_prediction", scenarios.FIXTURE, scenarios.OWN, *targets.FIXTURES}
-    wanted = (name for name in rows if (name in ours) is drills or name == "inventory")
+    public = (name for name in rows if not name.startswith("_"))
+    wanted = (name for name in public if (name in ours) is drills or name == "inventory")
     return _table(("fixture", "value"), ((f"`{name}`", rows[name]) for name in wanted))
 
 
@@ -204,7 +218,7 @@ def _others() -> Iterator[Row]:
     """Every public name that is neither an invariant nor a fault."""
     told = {row[0] for group in ("invariants", "faults") for row in _of_face(group)}
     units = [name for name in face.__all__ if isinstance(getattr(face, name), tuple)]
-    yield _listed(units), "The units of a service, as in `restart_service(host, *DOCKER)`."
+    yield _listed(units), "A service's unit names, as in `restart_service(host, *DOCKER)`."
     for name in face.__all__:
         value = getattr(face, name)
         shown = _signed(value, name) if isinstance(value, FunctionType) else f"`{name}`"
@@ -236,18 +250,21 @@ def _helpers(module: ModuleType) -> str:
 def _facts() -> Iterator[str]:
     """A table for each record whose attributes have texts, then the others, a row each."""
     records = _records()
-    names = {kind.__name__ for kind in records}
+    names = Counter(kind.__name__ for kind in records)
     others: list[Row] = []
     for kind in records:
         rows = list(_documented(kind))
+        title = f"`{kind.__name__}`"
+        if names[kind.__name__] > 1:
+            title += f" (in `{kind.__module__}`)"
         if all(text for _, _, text in rows):
-            yield f"### `{kind.__name__}`\n\n{_said(kind)}\n\n{_attributes(kind, 'fact')}"
+            yield f"### {title}\n\n{_said(kind)}\n\n{_attributes(kind, 'fact')}"
         else:
             fields = (
                 f"{name}: {shown}" if {"Observed", *names} & {*re.findall(r"\w+", shown)} else name
                 for name, shown, _ in rows
             )
-            others.append((f"`{kind.__name__}`", _listed(fields)))
+            others.append((title, _listed(fields)))
     yield "### Smaller records\n\n`help(type(value))` explains a record and its fields."
     yield _table(("record", "fields"), sorted(others))
 
