@@ -13,7 +13,7 @@ from blackstart.cli.main import COMMANDS
 from blackstart.model.fault_table import SHIPPED
 from blackstart.safety.guard import GUARDS
 
-from .authoring import write_page
+from .authoring import API_PAGE, MADE, PAGE, api_page, sections, write_page
 from .reference import commands_page, inventory_page, world_table
 
 ROOT = Path(__file__).parents[2]
@@ -34,13 +34,30 @@ def test_every_guard_is_described() -> None:
 
 @pytest.mark.parametrize(
     ("name", "page"),
-    [("inventory.md", inventory_page), ("commands.md", commands_page), ("write.md", write_page)],
+    [
+        ("inventory.md", inventory_page),
+        ("commands.md", commands_page),
+        ("write.md", write_page),
+        ("api.md", api_page),
+    ],
 )
 def test_pages_made_of_the_code_are_of_today(name: str, page: Callable[[], str]) -> None:
     path = ROOT / "docs" / name
     if os.environ.get("BLACKSTART_WRITE_GOLDEN"):
         path.write_text(page())
     assert path.read_text() == page(), f"{name} is out of date; its first line says how to renew it"
+
+
+def test_every_generated_section_is_on_exactly_one_page() -> None:
+    marks = [it["name"] for page in (PAGE, API_PAGE) for it in MADE.finditer(page.read_text())]
+    assert sorted(marks) == sorted(sections())
+
+
+def test_the_api_reference_has_no_private_empty_or_repeated_entries() -> None:
+    page = api_page()
+    assert re.findall(r"(?m)^\| `_.*|^.*\|  \|$", page) == []
+    records = re.findall(r"(?m)^\| (.*?) \|", page.partition("### Smaller records")[2])
+    assert len(records) == len(set(records)) > 1
 
 
 def test_all_that_a_simulated_site_can_do_wrong_is_described() -> None:
