@@ -1,4 +1,4 @@
-"""``blackstart findings``: who mends what until when."""
+"""``blackstart findings``: list findings, and assign owners and due dates."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from blackstart.reading.inventory import load
 from blackstart.reports.findings.book import Book, change, counted, current, file_of
 from blackstart.reports.findings.table import document, show
 
-DRILLS = drills_option("Where drills keep their evidence; the findings are beside it.")
+DRILLS = drills_option("The directory of stored drills; findings are stored beside it.")
 DAY = click.DateTime(["%Y-%m-%d"])
 WIDE = 200
 """Columns of text when the output is a file or a pipe."""
@@ -27,11 +27,11 @@ WIDE = 200
 
 @click.group()
 def findings() -> None:
-    """See what drills and ``verify`` found wrong, and say who mends it until when.
+    """List findings, and assign owners and due dates.
 
-    A finding is closed by a later run of the same scenario, or of ``verify``, that shows it green,
-    and by no command; what a run did not see stays open. A known one that may wait belongs into
-    ``accept:`` of the inventory, with its reason and date.
+    A finding is closed only when a later verify, or a drill of the same scenario, shows that it
+    passes. To tolerate one for a while, add it to "accept:" in the inventory, with a reason and an
+    expiry date.
     """
 
 
@@ -39,11 +39,12 @@ def findings() -> None:
 @INVENTORY
 @DRILLS
 @JSON_AS_WELL
-@click.option("--all", "everything", is_flag=True, help="Show the closed ones as well.")
+@click.option("--all", "everything", is_flag=True, help="Also show closed findings.")
 def list_findings(inventory_file: str, drills: Path, output: Path | None, everything: bool) -> None:
-    """List open findings, the most urgent first. Asks no host.
+    """List open findings, the most urgent first. Reads stored results only.
 
-    Exit code 0: none is overdue; 1: one is; 3: neither a drill nor ``verify`` has run yet.
+    The exit code covers due dates, not severity. 0: no finding is overdue; 1: one is; 3: neither a
+    drill nor verify has run yet.
     """
     inventory = load(Path(inventory_file))
     today = datetime.now(UTC).date()
@@ -59,19 +60,19 @@ def list_findings(inventory_file: str, drills: Path, output: Path | None, everyt
 @findings.command()
 @click.argument("owner")
 @click.argument("ids", nargs=-1, required=True, metavar="ID...")
-@click.option("--due", type=DAY, metavar="DAY", help="To be mended by this day: 2027-01-31.")
+@click.option("--due", type=DAY, metavar="DAY", help="The due date, such as 2027-01-31.")
 @INVENTORY
 @DRILLS
 def assign(
     owner: str, ids: tuple[str, ...], due: datetime | None, inventory_file: str, drills: Path
 ) -> None:
-    """Have OWNER mend these findings. An ID is as ``list`` shows it, or its beginning.
+    """Assign findings to OWNER. The first characters of an ID are enough.
 
     \b
       blackstart findings assign anna 3f2a0c1e 91ad --due 2027-01-31
     """
     if not owner.strip() or not owner.isprintable():
-        raise UsageError("an owner is a name in one line")
+        raise UsageError("OWNER must be a name on one line")
     _update(
         inventory_file, drills, ids, owner=owner.strip(), **({"due": due.date()} if due else {})
     )
@@ -83,7 +84,7 @@ def assign(
 @INVENTORY
 @DRILLS
 def set_due(day: datetime, ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
-    """Have these findings mended by DAY (2027-01-31). Afterwards they are told as overdue."""
+    """Set the due date of findings. After DAY (such as 2027-01-31) they are overdue."""
     _update(inventory_file, drills, ids, due=day.date())
 
 
@@ -106,9 +107,11 @@ def _update(inventory_file: str, drills: Path, ids: Sequence[str], **changes: An
 
 
 def _chosen(book: Book, given: str) -> str:
-    """The one open finding whose id begins so. Raises ``UsageError``."""
+    """Return the id of the only open finding with this prefix. Raises ``UsageError``."""
     found = [item.id for item in book.open if given and item.id.startswith(given)]
     if len(found) != 1:
-        several = f"{len(found)} open findings begin with" if found else "no open finding is"
+        several = (
+            f"{len(found)} open findings begin with" if found else "no open finding has the id"
+        )
         raise UsageError(f"{several} '{given}'; see: {command_line('findings list')}")
     return found[0]

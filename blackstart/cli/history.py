@@ -1,4 +1,4 @@
-"""``blackstart history``: what past drills of a site say together. Read-only."""
+"""``blackstart history``: past drills, the status page and metrics. Read-only."""
 
 from __future__ import annotations
 
@@ -15,37 +15,41 @@ from blackstart.cli.output import console, put
 from blackstart.errors import UsageError
 from blackstart.reading.inventory import load
 from blackstart.reports.history.record import history as read_history
-from blackstart.reports.history.table import document, show
+from blackstart.reports.history.table import document, show, show_status
 from blackstart.shipped import named
 
 WIDE = 200
-"""Columns of text when the output is a file or a pipe: no line is folded there."""
+"""Columns of text when the output is a file or a pipe: wide enough not to wrap."""
 
 
 @click.command()
 @INVENTORY
-@drills_option("Where drills keep their evidence.")
+@drills_option("The directory of stored drills.")
 @JSON_AS_WELL
 @click.option(
-    "--svg", type=click.Path(path_type=Path, dir_okay=False), help="Draw it into this file."
+    "--svg",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Plot the recovery times in this SVG file.",
 )
 @click.option(
     "--metrics",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write metrics for Prometheus into this file (*.prom).",
+    help="Write Prometheus metrics to this file (*.prom).",
 )
 @click.option(
     "--page",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write it as one HTML page, for a phone as well, into this file.",
+    help="Write the status page to this HTML file.",
 )
 @click.option(
     "--also",
     multiple=True,
     metavar="FILE",
-    help="The inventory of another site for the page; can be repeated.",
+    help="Add the site of this inventory to the page; can be repeated.",
 )
-@click.option("--all", "everything", is_flag=True, help="Show all, not the first five of a kind.")
+@click.option(
+    "--all", "everything", is_flag=True, help="Show every problem, not five of each kind."
+)
 def history(  # noqa: PLR0913, PLR0917 - a parameter each
     inventory_file: str,
     drills: Path,
@@ -56,23 +60,29 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
     also: tuple[str, ...],
     everything: bool,
 ) -> None:
-    """Compare past drills: results, recovery times, what was never drilled.
+    """Show past drills and write the status page.
 
-    A recovery is slower when it took over a quarter longer than usual, beyond the spread of the
-    drills before it; five slower ones in a row are the new usual. It is flaky when a drill failed,
-    passed and failed again. Asks no host.
+    Lists each scenario's result and recovery time, and what was never drilled. A NO-GO from verify
+    or an open critical finding is shown first. Reads stored results only.
 
-    Exit code 0: the newest drill of each kind passed, as fast as usual; 1: one failed, is slower or
-    flaky; 2: the inventory has problems; 3: one is unproven, or there is none.
+    A recovery is "slower" if it took over 25% longer than usual and lies outside the earlier
+    spread; five such runs in a row become the new baseline. A scenario is "flaky" if it failed,
+    passed and failed again.
+
+    The exit code covers the drills only. 0: the latest run of each scenario passed at its usual
+    speed; 1: one failed, is slower or is flaky; 2: the inventory has errors; 3: one is unproven, or
+    there are no drills.
     """
     now = datetime.now(UTC)
     if also and page is None:
         raise UsageError("--also is for the page: add --page FILE")
     inventory = load(Path(inventory_file))
-    others = [load(Path(named(name))) for name in also]
+    others = {name: load(Path(named(name))) for name in also}
     found = read_history(inventory, drills, now.date())
     width = None if sys.stdout.isatty() else WIDE
-    show(console(output, width), found, now, everything=everything)
+    terminal = console(output, width)
+    show_status(terminal, monitoring.read_status(inventory, found, drills))
+    show(terminal, found, now, everything=everything)
     if svg is not None:
         from blackstart.reports.history.picture import draw
 
@@ -81,7 +91,8 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
     if metrics is not None:
         monitoring.write(inventory, drills, metrics)
     if page is not None:
-        monitoring.write_page([inventory, *others], drills, page)
+        files = {other.site: name for name, other in others.items()}
+        monitoring.write_page([inventory, *others.values()], drills, page, files)
     if output is not None:
         put(json.dumps(document(found), indent=2) + "\n", output)
     sys.exit(found.verdict.exit_code)

@@ -1,20 +1,29 @@
-"""Tells the monitoring of a site: metrics for Prometheus, a device for Home Assistant."""
+"""Publish a site's results: the status page, Prometheus metrics, a Home Assistant device."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, date, datetime
 from pathlib import Path
+from typing import Any
 
 import click
 
 from blackstart.cli.output import put
-from blackstart.errors import BlackstartError, not_installed
+from blackstart.errors import BlackstartError, UsageError, not_installed
 from blackstart.model.inventory import Inventory
 from blackstart.reports.findings.book import Book, current
 from blackstart.reports.history.record import History, history
+from blackstart.reports.history.status import Status
+from blackstart.reports.history.verifications import (
+    log_file,
+    read_log,
+    read_verifications,
+    with_run,
+)
 from blackstart.reports.home_assistant import messages
 from blackstart.reports.metrics import Decided, last_decision, metrics
+from blackstart.safety.private import private_directory
 from blackstart.secrets import resolve
 
 VERIFIED = Path("reports/verify")
@@ -23,27 +32,70 @@ READABLE = 0o644
 """Another user runs the collector; the metrics name scenarios and targets."""
 
 PRIVATE = 0o600
-"""The page says what is wrong on the site."""
+"""The page and the log of ``verify`` describe the site's weaknesses."""
 
 
 def write(inventory: Inventory, drills: Path, file: Path) -> None:
-    """Write the metrics whole or not at all. Raises ``OSError`` or ``BlackstartError``."""
+    """Write the metrics atomically. Raises ``OSError`` or ``BlackstartError``."""
     put(metrics(*_known(inventory, drills)), file, mode=READABLE)
 
 
-def write_page(inventories: Iterable[Inventory], drills: Path, file: Path) -> None:
-    """Write the page of these sites whole or not at all. Raises as ``write``."""
-    from blackstart.reports.history.page import State, page
+def write_page(
+    inventories: Iterable[Inventory],
+    drills: Path,
+    file: Path,
+    inventory_files: Mapping[str, str] | None = None,
+) -> None:
+    """Write the status page of these sites atomically. Raises as ``write``.
 
-    states = []
-    for inventory in inventories:
-        _, past, book, decided, _ = _known(inventory, drills)
-        states.append(State(inventory, past, book, decided, drills))
-    put(page(states, datetime.now(UTC)), file, mode=PRIVATE)
+    ``inventory_files`` has the inventories of other sites than that of this run, by site.
+    """
+    from blackstart.reports.history.page import page
+
+    now, files = datetime.now(UTC), inventory_files or {}
+    sites = [
+        read_status(it, history(it, drills, now.date()), drills, files.get(it.site))
+        for it in inventories
+    ]
+    put(page(sites, now), file, mode=PRIVATE)
+
+
+def read_status(
+    inventory: Inventory, past: History, drills: Path, inventory_file: str | None = None
+) -> Status:
+    """Combine the past drills with the site's findings and ``verify`` runs.
+
+    A damaged file is reported in the status, not raised.
+    """
+    verified, errors = read_verifications(VERIFIED, inventory)
+    try:
+        book = current(drills, inventory.site)
+    except (UsageError, OSError) as error:
+        book = Book(site=inventory.site)
+        errors.append(str(error))
+    power = ""
+    if inventory.supplies:
+        from blackstart.reports.power.page import file_of, predicted_failure
+
+        power = predicted_failure(file_of(drills, inventory.site))
+    today = datetime.now(UTC).date()
+    return Status(inventory, past, book, verified, errors, drills, today, power, inventory_file)
+
+
+def log_verification(inventory: Inventory, document: Mapping[str, Any]) -> None:
+    """Add a run of ``verify`` to the site's log. Errors are printed, never raised."""
+
+    def append() -> None:
+        file = log_file(VERIFIED, inventory.site)
+        log = with_run(read_log(file), document, inventory)
+        private_directory(file.parent)
+        put(log.model_dump_json(indent=1) + "\n", file, mode=PRIVATE)
+
+    _try("this run is missing from the status page's history", append)
 
 
 def tell_declared(inventory: Inventory, drills: Path) -> None:
-    """Tell the monitoring that the inventory names. What fails is printed, never raised."""
+    """Publish to the destinations in the inventory. Errors are printed, never raised."""
     if inventory.metrics is not None:
         file = Path(inventory.metrics).expanduser()
         _try("metrics are not written", lambda: write(inventory, drills, file))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
+from io import BytesIO
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ INK = "#222222"
 FAINT = "#777777"
 BANDS = ("#FFFFFF", "#ECEFF3")
 PNG_DPI = 130
+SCALING = b'style="max-width: 100%; height: auto" preserveAspectRatio="xMinYMin meet"'
 
 _SETTINGS: Any = {
     "font.family": "DejaVu Sans",
@@ -32,24 +34,31 @@ _SETTINGS: Any = {
 
 
 def look() -> AbstractContextManager[None]:
-    """Everything within the block is drawn and saved in this style."""
+    """Return a context in which figures are drawn and saved in this style."""
     return mpl.rc_context(_SETTINGS)
 
 
 def new_figure(width_in: float, height_in: float) -> Figure:
-    """An empty figure of this size, independent of any display."""
+    """Return an empty figure of this size, independent of any display."""
     figure = Figure(figsize=(width_in, height_in), facecolor="white")
     FigureCanvasAgg(figure)
     return figure
 
 
+def save_svg(figure: Figure, path: Path) -> None:
+    """Write an SVG file atomically. It shrinks to fit a narrow window."""
+    drawn = BytesIO()
+    figure.savefig(drawn, format="svg", dpi=PNG_DPI, metadata={"Date": None})
+    temporary = path.with_name(f".{path.name}.part")
+    temporary.write_bytes(drawn.getvalue().replace(b"<svg ", b"<svg " + SCALING + b" ", 1))
+    temporary.replace(path)
+
+
 def save(figure: Figure, directory: Path, name: str) -> tuple[Path, Path]:
-    """Write NAME.svg and NAME.png, each completely or not at all; returns both."""
-    written: list[Path] = []
-    for suffix, metadata in ((".svg", {"Date": None}), (".png", {"Software": None})):
-        path = directory / f"{name}{suffix}"
-        temporary = directory / f".{name}{suffix}.part"
-        figure.savefig(temporary, format=suffix[1:], dpi=PNG_DPI, metadata=metadata)
-        temporary.replace(path)
-        written.append(path)
-    return written[0], written[1]
+    """Write NAME.svg and NAME.png, each atomically, and return their paths."""
+    svg, png = directory / f"{name}.svg", directory / f"{name}.png"
+    save_svg(figure, svg)
+    temporary = png.with_name(f".{png.name}.part")
+    figure.savefig(temporary, format="png", dpi=PNG_DPI, metadata={"Software": None})
+    temporary.replace(png)
+    return svg, png

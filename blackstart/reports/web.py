@@ -1,10 +1,8 @@
-"""Pages that open from disk: no script, no other server, text of the site stays text.
+"""Building blocks and the shared style of all HTML pages.
 
-The browser enforces it: their policy (CSP) allows only styles and pictures within the page.
-
-They are built as a tree. Every verdict is a word, so none depends on a colour; colours are those of
-Okabe and Ito, darkened or lightened until text in them is easy to read. On a narrow screen each row
-of a wide table is a block of its own.
+Pages open from disk, run no script and request nothing; their content security policy enforces
+that. They are built as element trees, so text from a site is always escaped. Every verdict is also
+a word, so none depends on its colour. On a narrow screen, each row of a wide table becomes a block.
 """
 
 from __future__ import annotations
@@ -13,32 +11,53 @@ from collections.abc import Iterable, Sequence
 from xml.etree.ElementTree import Element, SubElement, tostring
 
 STYLE = """
-:root { color-scheme: light dark; --ink: #222; --faint: #5c5c5c; --line: #d5d5d5; --paper: #fff;
-  --band: #eff1f4; --down: #2f6690; --pass: #00694d; --fail: #a33f00; --unproven: #6b5900 }
-@media (prefers-color-scheme: dark) { :root { --ink: #e8e8e8; --faint: #a8a8a8; --line: #444;
-  --paper: #16181b; --band: #23272d; --down: #8ab6dc; --pass: #5fd3b0; --fail: #ff9d66;
-  --unproven: #e6cf62 } }
+:root { color-scheme: light dark; --ink: #1b2230; --faint: #586174; --line: #dce0e7;
+  --page: #f5f6f8; --paper: #fff; --band: #eef0f4; --down: #2f6690;
+  --pass: #0b7445; --fail: #bf2323; --unproven: #835b00;
+  --pass-solid: #12834f; --fail-solid: #cf2e2e; --unproven-solid: #f3bb3a }
+@media screen and (prefers-color-scheme: dark) { :root { --ink: #e7eaf0; --faint: #9fa8b8;
+  --line: #323946; --page: #0f1217; --paper: #191d25; --band: #252b36; --down: #8ab6dc;
+  --pass: #57d397; --fail: #ff8b85; --unproven: #f0c75e } }
 * { box-sizing: border-box }
-body { font: 16px/1.45 system-ui, sans-serif; color: var(--ink); background: var(--paper);
+body { font: 16px/1.45 system-ui, sans-serif; color: var(--ink); background: var(--page);
   max-width: 60rem; margin: 0 auto; padding: 1rem; overflow-wrap: break-word }
-h1 { font-size: 1.35rem; line-height: 1.25; margin: .25rem 0 .5rem }
-h2 { font-size: 1.1rem; margin: 1.75rem 0 .25rem; break-after: avoid }
+h1 { font-size: 1.35rem; line-height: 1.3; margin: .25rem 0 .5rem }
+h2 { font-size: 1.1rem; margin: 1.75rem 0 .5rem; break-after: avoid }
 h3 { font-size: 1rem; margin: 1.25rem 0 .25rem; break-after: avoid }
 p, ul { margin: .5rem 0 } ul { padding-left: 1.25rem }
+a { color: var(--down) }
+code { font: .8125rem/1.5 ui-monospace, monospace; background: var(--band); padding: .15em .4em;
+  border-radius: .375rem; white-space: pre-wrap }
+summary { cursor: pointer; color: var(--faint); font-size: .875rem; padding: .25rem 0 }
 .faint { color: var(--faint); font-size: .875rem }
 .pass { color: var(--pass) } .unproven { color: var(--unproven); font-weight: bold }
 .fail { color: var(--fail); font-weight: bold }
+:is(h1, h2) > :is(.pass, .fail, .unproven) { font-size: .75em; letter-spacing: .03em;
+  white-space: nowrap; padding: .15em .6em; margin-right: .25em; border-radius: 1em;
+  vertical-align: .1em; color: #fff; background: var(--pass-solid) }
+:is(h1, h2) > span.fail { background: var(--fail-solid) }
+:is(h1, h2) > span.unproven { background: var(--unproven-solid); color: #231a00 }
+body > h1:has(> :is(.pass, .fail, .unproven)) { padding: 1rem 1.25rem; border-radius: .75rem;
+  color: #fff; background: var(--pass-solid) }
+body > h1:has(> span.fail) { background: var(--fail-solid) }
+body > h1:has(> span.unproven) { background: var(--unproven-solid); color: #231a00 }
+body > h1 > span[class] { border: 2px solid } body > h1 > .mark { color: inherit }
+article { background: var(--paper); border: 1px solid var(--line); border-radius: .75rem }
+body article { padding: .75rem 1rem }
 .mark { color: var(--unproven); border: 1px solid; border-radius: .2em; padding: 0 .25em }
 table { border-collapse: collapse; width: 100% }
 th, td { text-align: left; vertical-align: top; padding: .3rem .75rem .3rem 0;
   border-bottom: 1px solid var(--line) }
 th { color: var(--faint); font-size: .875rem; font-weight: normal }
-table.two td:last-child, table.three td:first-child, table.wide td { overflow-wrap: anywhere }
-table td.pass, table td.fail, table td.unproven { overflow-wrap: normal; white-space: nowrap }
+table.two td:last-child, table.three td:first-child, table.wide td { overflow-wrap: anywhere;
+  min-width: 7rem }
+table td.pass, table td.fail, table td.unproven { overflow-wrap: normal; white-space: nowrap;
+  min-width: 0 }
 tr { break-inside: avoid }
 img { max-width: 100%; background: #fff }
 svg.bar { display: block; width: 100%; max-width: 20rem; height: .6rem; margin: .3rem 0;
-  fill: var(--down); border: 1px solid var(--faint) } svg.bar.fail { fill: var(--fail) }
+  fill: var(--down); background: var(--line); border-radius: 1rem }
+svg.bar.fail { fill: var(--fail) }
 @media (max-width: 40rem) {
   table.wide thead { display: none }
   table.wide tr { display: block; padding: .4rem 0; border-bottom: 1px solid var(--line) }
@@ -48,19 +67,18 @@ svg.bar { display: block; width: 100%; max-width: 20rem; height: .6rem; margin: 
     content: attr(data-of) ": "; color: var(--faint) }
 }
 @media print { :root { color-scheme: light; --ink: #000; --faint: #444; --line: #bbb;
-    --paper: #fff; --band: #eee; --down: #2f6690;
-    --pass: #00694d; --fail: #a33f00; --unproven: #6b5900 }
+    --page: #fff; print-color-adjust: exact }
   body { margin: 0; padding: 0; max-width: none; font-size: 10pt } }
 """
 POLICY = "default-src 'none'; style-src 'unsafe-inline'; img-src data:"
 VERDICTS = frozenset({"pass", "fail", "unproven"})
 WIDE = 4
-"""Columns from which on a table does not fit on a phone."""
+"""A table with this many columns does not fit on a phone."""
 Row = Sequence[str]
 
 
 def new_page(title: str, style: str = "") -> tuple[Element, Element]:
-    """An empty page and its body; ``style`` is added to that of all pages."""
+    """Return an empty page and its body; ``style`` is appended to the shared style."""
     root = Element("html", lang="en")
     head = SubElement(root, "head")
     SubElement(head, "meta", charset="utf-8")
@@ -72,7 +90,7 @@ def new_page(title: str, style: str = "") -> tuple[Element, Element]:
 
 
 def headline(body: Element, tag: str, verdict: str, text: str, marks: Iterable[str] = ()) -> None:
-    """A heading that begins with a verdict, and with what must be known to trust it (``marks``)."""
+    """Add a heading that starts with a verdict and its qualifiers (``marks``)."""
     line = SubElement(body, tag)
     for kind, said in ((verdict, verdict), *(("mark", mark) for mark in marks)):
         word = SubElement(line, "span", {"class": kind})
@@ -81,19 +99,19 @@ def headline(body: Element, tag: str, verdict: str, text: str, marks: Iterable[s
 
 
 def paragraph(body: Element, text: str, kind: str = "") -> None:
-    """One paragraph; ``kind`` is a class of the style."""
+    """Add a paragraph; ``kind`` is its CSS class."""
     SubElement(body, "p", {"class": kind} if kind else {}).text = text
 
 
 def points(body: Element, items: Iterable[str]) -> None:
-    """A list."""
+    """Add a bulleted list."""
     held = SubElement(body, "ul")
     for item in items:
         SubElement(held, "li").text = item
 
 
 def bar(body: Element, share: float, about: str) -> None:
-    """How much of a budget was used; a full bar is all of it, or more."""
+    """Add a bar that shows how much of a budget was used; it is full at 100% or more."""
     used = round(100 * min(max(share, 0.0), 1.0), 1)
     given = {
         "class": f"bar{' fail' * (share > 1)}",
@@ -106,11 +124,12 @@ def bar(body: Element, share: float, about: str) -> None:
 
 
 def table(body: Element, title: str, columns: Row, rows: Iterable[Row], tag: str = "h2") -> None:
-    """A heading and its table; neither where there is no row."""
+    """Add a table, below a heading if it has a title. Add nothing if there are no rows."""
     rows = tuple(rows)
     if not rows:
         return
-    SubElement(body, tag).text = title
+    if title:
+        SubElement(body, tag).text = title
     count = max(map(len, rows))
     kind = "wide" if count >= WIDE else {2: "two", 3: "three"}.get(count, "")
     held = SubElement(body, "table", {"class": kind})
@@ -133,14 +152,15 @@ def table(body: Element, title: str, columns: Row, rows: Iterable[Row], tag: str
 
 
 def written(root: Element) -> str:
-    """The page as text."""
+    """Serialise the page."""
     for part in root.iter():
         part.text, part.tail = printable(part.text), printable(part.tail)
+        part.attrib = {name: printable(value) or "" for name, value in part.attrib.items()}
     return "<!doctype html>\n" + tostring(root, encoding="unicode", method="html")
 
 
 def printable(text: str | None) -> str | None:
-    """Without control characters, such as colours of a terminal."""
+    """Replace control characters, such as a terminal's colour codes."""
     kept = (
         sign if sign.isprintable() or sign == "\n" else "\N{REPLACEMENT CHARACTER}"
         for sign in text or ""

@@ -222,9 +222,11 @@ def history_of(made: Path, into: Path, order: str) -> tuple[str, Any]:
 
 def test_history_shows_coverage_and_width_over_time(made: Path, tmp_path: Path) -> None:
     text, plain = history_of(made, tmp_path, "13222222222")
-    assert "forecast: 2026-01-02 to 2026-01-06, 5 drills: 21 of 25 returns within (84%)" in text
-    assert "forecast: 2026-01-07 to 2026-01-11, 5 drills: 25 of 25 returns within (100%)" in text
-    assert "forecast: all 10 drills: 46 of 50 returns within (92%), median width " in text
+    assert "2026-01-02 to 2026-01-06, 5 drills: 21 of 25 recovery times as forecast (84%)" in text
+    assert "2026-01-07 to 2026-01-11, 5 drills: 25 of 25 recovery times as forecast (100%)" in text
+    assert (
+        "forecast: all 10 drills: 46 of 50 recovery times as forecast (92%), median width " in text
+    )
     assert "warning" not in text
     assert (plain["forecasts"]["coverage"], len(plain["forecasts"]["each"])) == (0.92, 10)
 

@@ -183,10 +183,11 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
     assert [item["verdict"] for item in line["attempts"]] == ["pass"] * 8 + ["unproven"]
 
     page = Path("page.html").read_text()
-    assert "FAIL</span> lab: 1 of 1 need a look" in page
-    assert re.search(r"<p>Last drill, .*: UNPROVEN: NOT PUT BACK: reboot on a1</p>", page)
-    assert re.search(r"<li>.*guest/box was back after .*, usually .*</li>", page)
-    assert re.search(r"<li>weekly, \S+: its time passed while this machine was off", page)
+    assert "FAIL</span> A fault has not been reverted: reboot on a1</h1>" in page
+    assert "blackstart recover --inventory lab.yaml</code>" in page
+    assert "<p>NOT PUT BACK: reboot on a1</p>" in page
+    assert re.search(r"<p>guest/box recovered in \S+, usually \S+</p>", page)
+    assert re.search(r"MISSED</span> weekly, \S+: its time passed while this machine was", page)
 
     made = home.run("evidence", home.drills[-1], "-o", "pack.zip")
     assert made.exit_code == 0, made.output

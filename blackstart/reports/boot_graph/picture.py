@@ -106,12 +106,9 @@ _WORDS = {Verdict.PASS: "GO", Verdict.FAIL: "NO-GO", Verdict.UNPROVEN: "UNPROVEN
 
 
 def draw(told: Outlook, path: Path) -> None:
-    """Write it as SVG, completely or not at all."""
+    """Write the boot graph to an SVG file, atomically."""
     with style.look():
-        figure = figure_of(told)
-        part = path.with_name(f".{path.name}.part")
-        figure.savefig(part, format="svg", metadata={"Date": None})
-        part.replace(path)
+        style.save_svg(figure_of(told), path)
 
 
 def figure_of(told: Outlook) -> Figure:

@@ -1,4 +1,4 @@
-"""Deficiencies for the terminal, for messages and as JSON."""
+"""Format findings for the terminal, for notifications and as JSON."""
 
 from __future__ import annotations
 
@@ -21,34 +21,41 @@ from blackstart.reports.findings.deficiency import Deficiency
 MOST = 5
 """Overdue findings that a message names; the rest is counted."""
 
-HEADLINES = {Verdict.FAIL: "OVERDUE", Verdict.PASS: "ON TIME", Verdict.UNPROVEN: "UNPROVEN"}
+
+def critical(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
+    """Return the open critical findings that the inventory does not accept."""
+    return tuple(
+        item
+        for item in book.open
+        if item.severity is Severity.CRITICAL and not item.set_aside(inventory, today)
+    )
 
 
 def overdue(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:
-    """Those that should have been mended by now, the longest overdue first."""
+    """Return the findings that are past their due date, the longest overdue first."""
     late = [item for item in book.findings if item.is_overdue(inventory, today)]
     return tuple(sorted(late, key=lambda item: (item.due or today, item.name)))
 
 
 def in_words(item: Deficiency) -> str:
-    """One overdue finding in one line."""
+    """Describe an overdue finding in one line."""
     return f"{item.name}: {item.owner or 'no owner'}, due {item.due}"
 
 
 def shortened(lines: Sequence[str]) -> tuple[str, ...]:
-    """At most five lines, then how many more there are."""
+    """Return the first five lines, and a count of the rest."""
     return (*lines[:MOST], *[f"{len(lines) - MOST} more"] * (len(lines) > MOST))
 
 
 def verdict(book: Book, inventory: Inventory, today: date) -> Verdict:
-    """Fail with an overdue finding; unproven before the first drill or ``verify``."""
+    """Return fail if a finding is overdue, and unproven before the first drill or ``verify``."""
     if overdue(book, inventory, today):
         return Verdict.FAIL
     return Verdict.PASS if book.verified or book.drills or book.findings else Verdict.UNPROVEN
 
 
 def document(book: Book, inventory: Inventory, today: date) -> Mapping[str, Any]:
-    """All of it as plain data, closed ones included; times are ISO 8601."""
+    """Return the findings as plain data, closed ones included; times are ISO 8601."""
     return {
         "site": book.site,
         "verdict": verdict(book, inventory, today).value,
@@ -67,15 +74,15 @@ def document(book: Book, inventory: Inventory, today: date) -> Mapping[str, Any]
 def urgent_first(
     findings: Iterable[Deficiency], inventory: Inventory, today: date
 ) -> tuple[Deficiency, ...]:
-    """Open ones without a reason to leave them first, by their dates."""
+    """Sort findings by severity and due date; accepted and closed ones come last."""
     return tuple(
         sorted(
             findings,
             key=lambda item: (
                 item.closed is not None,
                 bool(item.set_aside(inventory, today)),
-                item.due or date.max,
                 item.severity is not Severity.CRITICAL,
+                item.due or date.max,
                 item.name,
             ),
         )
@@ -85,9 +92,9 @@ def urgent_first(
 def show(
     console: Console, book: Book, inventory: Inventory, today: date, *, everything: bool
 ) -> None:
-    """Print the open ones, the most urgent first; ``everything``: the closed ones as well."""
-    found = verdict(book, inventory, today)
-    headline = Text(HEADLINES[found], style=COLOURS[found])
+    """Print the open findings, the most urgent first; with ``everything`` also closed ones."""
+    word, colour = _worst_state(book, inventory, today)
+    headline = Text(word, style=COLOURS[colour])
     counted = _counted(book, inventory, today)
     console.print(Text.assemble(headline, f"  findings of {book.site}: {counted}"))
     shown = urgent_first(book.findings if everything else book.open, inventory, today)
@@ -95,18 +102,35 @@ def show(
         console.print(_table(shown, inventory, today))
 
 
+def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Verdict]:
+    """Return the word of the headline, and the verdict whose colour it takes."""
+    if critical(book, inventory, today):
+        return "CRITICAL", Verdict.FAIL
+    found = verdict(book, inventory, today)
+    if found is not Verdict.PASS:
+        return "OVERDUE" if found is Verdict.FAIL else "UNPROVEN", found
+    if any(not item.set_aside(inventory, today) for item in book.open):
+        return "WARNING", Verdict.UNPROVEN
+    return "OK", Verdict.PASS
+
+
 def _counted(book: Book, inventory: Inventory, today: date) -> str:
     if verdict(book, inventory, today) is Verdict.UNPROVEN:
-        return f"nothing was looked at yet; begin with: {command_line('verify')}"
-    late = len(overdue(book, inventory, today))
-    without = sum(not it.owner and not it.set_aside(inventory, today) for it in book.open)
-    said = [f"{len(book.open)} open", f"{late} overdue" * bool(late)]
-    return ", ".join(filter(None, [*said, f"{without} without an owner" * bool(without)]))
+        return f"nothing has been checked yet; start with: {command_line('verify')}"
+    active = [item for item in book.open if not item.set_aside(inventory, today)]
+    counts = {
+        "critical": len(critical(book, inventory, today)),
+        "overdue": len(overdue(book, inventory, today)),
+        "accepted": len(book.open) - len(active),
+        "without an owner": sum(not item.owner for item in active),
+    }
+    parts = (f"{count} {label}" for label, count in counts.items() if count)
+    return ", ".join([f"{len(book.open)} open", *parts])
 
 
 def _table(shown: Iterable[Deficiency], inventory: Inventory, today: date) -> Table:
     table = Table(box=None, pad_edge=False)
-    for name in ("id", "finding", "since", "owner", "due", "what is wrong"):
+    for name in ("id", "finding", "since", "owner", "due", "problem"):
         table.add_column(name, overflow="fold")
     for item in shown:
         late = item.is_overdue(inventory, today)
@@ -117,13 +141,13 @@ def _table(shown: Iterable[Deficiency], inventory: Inventory, today: date) -> Ta
             f"{item.since:%Y-%m-%d}",
             Text(item.owner or "-"),
             Text(due, style=COLOURS[Verdict.FAIL] if late else ""),
-            Text(state(item, inventory, today)),
+            Text(_description(item, inventory, today)),
         )
     return table
 
 
-def state(item: Deficiency, inventory: Inventory, today: date) -> str:
-    """What is wrong, or why that is no matter any more."""
+def _description(item: Deficiency, inventory: Inventory, today: date) -> str:
+    """Return the problem, or else when it was closed or why it is accepted."""
     if item.closed is not None:
         return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}"
     return item.set_aside(inventory, today) or item.problem

@@ -1,1 +1,1 @@
-"""Past drills of a site together: trends, flaky recoveries, and what was never drilled."""
+"""The history and the current status of a site, from its stored drills and ``verify`` runs."""

@@ -1,125 +1,251 @@
-"""The state of sites on one page, for a phone: it opens from disk and needs no script.
-
-Nothing on it changes by itself, so it has dates, and says when its ages were counted.
-"""
+"""The status page: one HTML file without scripts or requests, for one site or several."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
-from datetime import UTC, date, datetime
-from pathlib import Path
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
-from blackstart.model.inventory import Inventory
+from blackstart.invocation import command_line
+from blackstart.model.finding import Severity
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import cause
 from blackstart.reports.drill.summary import summary_of
-from blackstart.reports.findings.book import Book
-from blackstart.reports.findings.deficiency import Deficiency
-from blackstart.reports.findings.table import state, urgent_first
-from blackstart.reports.history.record import Attempt, History, Line
+from blackstart.reports.findings.deficiency import VERIFY, Deficiency
+from blackstart.reports.findings.table import urgent_first
+from blackstart.reports.history import page_style
+from blackstart.reports.history.hosts import WORST_FIRST, Host, Method
+from blackstart.reports.history.record import Attempt, Line
+from blackstart.reports.history.status import Status
 from blackstart.reports.history.table import (
-    ago,
-    counted,
-    flaky_in_words,
-    forecasts_in_words,
+    FLAKY,
+    forecast_accuracy,
+    forecast_warnings,
     result,
-    slower_in_words,
-    too_narrow,
+    slower_recoveries,
+    undrilled_faults,
 )
-from blackstart.reports.metrics import Decided
+from blackstart.reports.history.verifications import Verification
 from blackstart.reports.power import picture
 from blackstart.reports.power.page import add_forecasts, file_of
-from blackstart.reports.web import Row, headline, new_page, paragraph, points, table, written
+from blackstart.reports.titles import drill_title, operation_title
+from blackstart.reports.web import bar, new_page, paragraph, points, table, written
+
+STRIP_LENGTH = 30
+MAX_FINDINGS = 8
+"""Findings that are shown unfolded."""
+MAX_REASON = 200
+"""Characters of a reason that are shown."""
+NONE = "none"
+"""The ``data-verdict`` of something that has no result."""
+STATES: Mapping[tuple[Method | None, Verdict], str] = {
+    (Method.CHECKS, Verdict.PASS): "No known problem",
+    (Method.TWIN, Verdict.PASS): "Its twin booted",
+    (Method.DRILL, Verdict.PASS): "Came back in a drill",
+    (Method.CHECKS, Verdict.FAIL): "Not safe to reboot",
+    (Method.TWIN, Verdict.FAIL): "Its twin failed",
+    (Method.DRILL, Verdict.FAIL): "Failed a drill",
+}
+LIMITS: Mapping[Method | None, str] = {
+    Method.CHECKS: "Checks only: it was not booted.",
+    Method.TWIN: "The hardware was not tested.",
+    None: "There is no evidence yet.",
+}
+LEGEND = (
+    "Checks read a host's configuration. A twin boots a copy of its disks. "
+    "A drill reboots the host itself. Recovery times exclude the time for which a fault was held. "
+    "This page is static: ages count from its last update."
+)
 
 
-@dataclass(frozen=True, slots=True)
-class State:
-    """What is known of one site. ``drills`` is where its drills are."""
-
-    inventory: Inventory
-    history: History
-    book: Book
-    decided: Decided | None
-    drills: Path
-
-
-def page(sites: Sequence[State], now: datetime) -> str:
-    """The page; the site that needs a look first."""
-    names = ", ".join(item.inventory.site for item in sites)
-    root, body = new_page(f"blackstart: {names}", picture.STYLE)
-    order = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
-    for item in sorted(sites, key=lambda it: order.index(it.history.verdict)):
-        _site(body, item, now)
-    said = f"Written {now:%Y-%m-%d %H:%M} UTC; ages count from then."
-    paragraph(body, said, "faint")
+def page(sites: Sequence[Status], now: datetime) -> str:
+    """Render the page, with the site in the worst state first."""
+    ordered = sorted(sites, key=lambda site: WORST_FIRST.index(site.headline.verdict))
+    names = ", ".join(site.inventory.site for site in ordered)
+    title = f"{ordered[0].headline.word}: {names} - blackstart"
+    root, body = new_page(title, picture.STYLE + page_style.STYLE)
+    for site in ordered:
+        section = _add(body, "section", "site")
+        _banner(section, site, now)
+        tiles = _add(section, "div", "tiles")
+        for host in site.hosts:
+            _tile(tiles, host, now)
+        _history(section, site, now)
+        _findings(section, site)
+        _appendix(section, site)
+    paragraph(SubElement(body, "footer"), LEGEND, "faint")
     return written(root)
 
 
-def _site(body: Element, site: State, now: datetime) -> None:
-    history, today = site.history, now.date()
-    headline(body, "h1", history.verdict, f"{history.site}: {counted(history)}")
-    newest = max((it.last for it in history.lines), key=lambda it: it.started, default=None)
-    for line in history.lines:
-        if line.last is newest:
-            said = f"{line.scenario}: {newest.verdict.upper()}: {_cause(site, newest)}"
-            paragraph(body, f"Last drill, {newest.started:%Y-%m-%d %H:%M} UTC: {said}")
-    if site.decided is not None:
-        given = site.decided
-        why = f": {given.cause}" if given.cause else ""
-        said = f"{given.decision.upper()} for {given.act}{why}"
-        paragraph(body, f"Last verify, {given.at.astimezone(UTC):%Y-%m-%d %H:%M} UTC: {said}")
-    wrong = tuple(_wrong(site))
-    if wrong:
-        SubElement(body, "h2").text = "Needs a look"
-        points(body, wrong)
-    table(
-        body,
-        "Recovery against its budget (RTO)",
-        ("drill", "result", "back after"),
-        [(it.scenario, result(it), _back(it.last)) for it in _worst_first(history.lines)],
-    )
-    table(
-        body,
-        "Open findings",
-        ("finding", "what is wrong", "owner", "due"),
-        [
-            (
-                it.name,
-                state(it, site.inventory, today),
-                it.owner or "no owner",
-                _due(it, site, today),
-            )
-            for it in urgent_first(site.book.open, site.inventory, today)
-        ],
-    )
-    table(body, "Forecasts of outages", ("drills", "result"), forecasts_in_words(history))
-    if site.inventory.supplies:
-        add_forecasts(body, [file_of(site.drills, history.site)])
-    table(body, "Last proof of each target", ("target", "proven", "by"), _proofs(site, now))
-    table(body, "Never drilled", ("target", "faults"), _undrilled(history))
+def age(then: datetime, now: datetime) -> str:
+    """Return how long ago something happened, in its largest unit."""
+    seconds = (now - then).total_seconds()
+    if seconds < -60:  # noqa: PLR2004 - a minute
+        return "in the future"
+    days = int(seconds // 86400)
+    if days > 0:
+        return f"{days} day{'s' * (days > 1)} ago"
+    for unit, length in (("h", 3600), ("min", 60)):
+        if seconds >= length:
+            return f"{seconds // length:.0f} {unit} ago"
+    return "just now"
 
 
-def _wrong(site: State) -> Iterator[str]:
-    """Everything that needs a look, with its cause."""
-    for line in _worst_first(site.history.lines):
-        if line.last.verdict is not Verdict.PASS:
-            yield f"{line.scenario}: {_cause(site, line.last)}"
-        yield from slower_in_words(line)
-        if line.flaky:
-            yield flaky_in_words(line)
+def _add(parent: Element, tag: str, kind: str = "", text: str = "", verdict: str = "") -> Element:
+    attributes = {"class": kind, "data-verdict": str(verdict)}
+    element = SubElement(parent, tag, {key: value for key, value in attributes.items() if value})
+    element.text = text
+    return element
+
+
+def _minute(at: datetime) -> str:
+    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+
+
+def _brief(text: str) -> str:
+    return text if len(text) <= MAX_REASON else f"{text[:MAX_REASON].rstrip()}..."
+
+
+def _banner(parent: Element, site: Status, now: datetime) -> None:
+    top = _add(parent, "div", "top")
+    _add(top, "b", text=site.inventory.site)
+    _add(top, "span", "faint", f"Updated {_minute(now)}")
+    headline = site.headline
+    banner = _add(parent, "header", "banner", verdict=headline.verdict)
+    word = _add(SubElement(banner, "h1"), "span", headline.verdict.value, headline.word)
+    word.tail = f" {headline.text}"
+    if headline.detail:
+        paragraph(banner, _brief(headline.detail))
+    if any(it.open_faults and not it.simulated for ln in site.history.lines for it in ln.attempts):
+        _command(banner, "Revert it: ", "recover", site)
+    elif not site.verified.runs and headline.verdict is Verdict.UNPROVEN:
+        _command(banner, "Check the hosts: ", "verify", site)
+
+
+def _command(parent: Element, label: str, words: str, site: Status) -> None:
+    command = command_line(words, inventory=site.inventory_file)
+    _add(_add(parent, "p", text=label), "code", text=command)
+
+
+def _tile(parent: Element, host: Host, now: datetime) -> None:
+    tile = _add(parent, "div", "card tile", verdict=host.verdict)
+    _add(tile, "h2", text=host.name)
+    decisive = host.result
+    state = STATES.get((host.method, host.verdict), "Unproven")
+    if decisive is not None and decisive.power_cut_only:
+        state = "Not safe in a power cut"
+    _add(tile, "p", "state", state)
+    reason = decisive.reason if decisive else ""
+    paragraph(tile, _brief(reason) or LIMITS.get(host.method, ""), "faint")
+    methods = _add(tile, "dl", "methods")
+    for method in Method:
+        found = host.results.get(method)
+        kind = "decides" if method is host.method else ""
+        cell = _add(methods, "div", kind, verdict=found.verdict if found else NONE)
+        _add(cell, "dt", text=method.capitalize())
+        _add(cell, "dd", text=found.verdict.value if found else "not run")
+        if found is not None:
+            _add(cell, "dd", text=age(found.at, now)).set("title", _minute(found.at))
+
+
+def _history(parent: Element, site: Status, now: datetime) -> None:
+    """Add a row for ``verify`` and for each scenario, the worst first."""
+    _add(parent, "h2", text="History")
+    rows = _add(parent, "div", "card rows")
+    if site.verified.runs:
+        _verify_row(rows, site.verified.runs, now)
+    for line in site.history.lines:
+        _drill_row(rows, site, line, now)
+    rows[:] = sorted(rows, key=lambda row: WORST_FIRST.index(Verdict(row.attrib["data-verdict"])))
+    if not site.history.lines:
+        _command(rows, "No drills yet. Plan the first one: ", "drill --plan", site)
     for run in site.history.missed:
-        yield f"{run.schedule}, {run.seen:%Y-%m-%d}: {run.why}"
-    yield from (f"cannot be read: {item}" for item in site.history.unreadable)
-    yield from too_narrow(site.history)
+        row = _add(rows, "p", verdict=Verdict.UNPROVEN)
+        _add(row, "span", "tag", "MISSED").tail = f" {run.schedule}, {run.seen:%Y-%m-%d}: {run.why}"
+    for error in (*site.errors, *site.history.unreadable):
+        row = _add(rows, "p", verdict=Verdict.UNPROVEN)
+        _add(row, "span", "tag", "UNREADABLE").tail = f" {error}"
 
 
-def _cause(site: State, attempt: Attempt) -> str:
-    """What is behind the verdict of a drill; its stored reason where its files are damaged."""
+def _row(parent: Element, verdict: Verdict, word: str, title: str, subtitle: str) -> Element:
+    row = _add(parent, "div", "run", verdict=verdict)
+    label = SubElement(row, "div")
+    _add(SubElement(label, "h3"), "span", "tag", word.upper()).tail = f" {title}"
+    paragraph(label, subtitle, "faint")
+    return row
+
+
+def _strip(parent: Element, results: Sequence[tuple[str, str]]) -> None:
+    """Add a bar for each verdict, with its tooltip; the latest is on the right."""
+    shown = results[-STRIP_LENGTH:]
+    strip = _add(parent, "div", "strip")
+    summary = ", ".join(verdict for verdict, _ in shown)
+    strip.attrib |= {"role": "img", "aria-label": f"Results, oldest first: {summary}"}
+    for _ in range(STRIP_LENGTH - len(shown)):
+        SubElement(strip, "span")
+    for verdict, tooltip in shown:
+        _add(strip, "span", verdict=verdict).set("title", tooltip)
+
+
+def _verify_row(parent: Element, runs: Sequence[Verification], now: datetime) -> None:
+    def scope(run: Verification) -> str:
+        method = "checks and twin" if run.twin else "checks"
+        return f"{method}, for {operation_title(run.act)}" if run.act else method
+
+    last = runs[-1]
+    row = _row(parent, last.verdict, last.decision, "Verify", f"{age(last.at, now)}; {scope(last)}")
+    _strip(row, [(it.verdict, f"{_minute(it.at)}: {it.decision}; {scope(it)}") for it in runs])
+    if last.reason:
+        paragraph(row, _brief(last.reason))
+
+
+def _drill_row(parent: Element, site: Status, line: Line, now: datetime) -> None:
+    last = line.last
+    title = drill_title(line.scenario, line.targets) + " (simulated)" * last.simulated
+    subtitle = age(last.started, now)
+    if last.verdict is not Verdict.PASS:
+        subtitle += f"; last passed {age(line.proven, now)}" if line.proven else "; never passed"
+    row = _row(parent, line.verdict, result(line), title, subtitle)
+    row[0].set("title", line.scenario)
+    _strip(row, [(it.verdict, _tooltip(it)) for it in line.attempts])
+    _recovery(SubElement(row, "div"), last)
+    for note in _notes(site, line):
+        paragraph(row, _brief(note))
+
+
+def _tooltip(attempt: Attempt) -> str:
+    text = f"{_minute(attempt.started)}: {attempt.verdict}{' (simulated)' * attempt.simulated}"
+    if attempt.recovery_s is None:
+        return text
+    return f"{text}, recovered in {format_duration(attempt.recovery_s)}"
+
+
+def _recovery(parent: Element, attempt: Attempt) -> None:
+    """Add the recovery time, and a bar that compares it with its objective (RTO)."""
+    objective, took_s = format_duration(attempt.budget_s), attempt.recovery_s
+    if took_s is None:
+        paragraph(parent, f"No recovery time; objective {objective}", "took")
+        return
+    late = took_s > attempt.budget_s
+    time = _add(_add(parent, "p", "took"), "b", "fail" * late, format_duration(took_s))
+    time.tail = f" {'exceeds the' if late else 'of the'} {objective} objective"
+    share = took_s / attempt.budget_s
+    bar(parent, share, f"Recovery took {share:.0%} of the objective")
+
+
+def _notes(site: Status, line: Line) -> Iterator[str]:
+    if line.last.verdict is not Verdict.PASS:
+        yield _cause(site, line.last)
+    yield from slower_recoveries(line)
+    if line.flaky:
+        yield FLAKY
+
+
+def _cause(site: Status, attempt: Attempt) -> str:
+    """Return the root cause of a verdict, or the stored reason if the drill's files are damaged."""
     try:
         recorded = read_directory(site.drills / attempt.drill)
         return cause(recorded, summary_of(recorded))
@@ -127,43 +253,69 @@ def _cause(site: State, attempt: Attempt) -> str:
         return attempt.reason
 
 
-def _worst_first(lines: Iterable[Line]) -> list[Line]:
-    order = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
-    return sorted(lines, key=lambda line: (order.index(line.verdict), line.scenario))
+def _findings(parent: Element, site: Status) -> None:
+    """Add the open findings; accepted ones and the tail of a long list are folded."""
+    findings = urgent_first(site.book.open, site.inventory, site.today)
+    if not findings:
+        return
+    active = [it for it in findings if not it.set_aside(site.inventory, site.today)]
+    rest, accepted = active[MAX_FINDINGS:], findings[len(active) :]
+    _add(parent, "h2", text=f"Open findings ({len(active)})")
+    for label, group in (
+        ("", active[:MAX_FINDINGS]),
+        (f"{len(rest)} more", rest),
+        (f"{len(accepted)} accepted in the inventory", accepted),
+    ):
+        if group:
+            rows = _add(_folded(parent, label) if label else parent, "div", "card rows")
+            for item in group:
+                _finding(rows, site, item)
 
 
-def _back(attempt: Attempt) -> str:
-    allowed = format_duration(attempt.budget_s)
-    if attempt.recovery_s is None:
-        return f"- of {allowed}"
-    late = attempt.recovery_s > attempt.budget_s
-    return f"{format_duration(attempt.recovery_s)} of {allowed}{', TOO LATE' * late}"
+def _folded(parent: Element, label: str) -> Element:
+    details = SubElement(parent, "details")
+    _add(details, "summary", text=label)
+    return details
 
 
-def _due(item: Deficiency, site: State, today: date) -> str:
-    late = item.is_overdue(site.inventory, today)
-    return f"{item.due}{', OVERDUE' * late}" if item.due else "no date"
+def _finding(parent: Element, site: Status, item: Deficiency) -> None:
+    accepted = item.set_aside(site.inventory, site.today)
+    colour = Verdict.FAIL if item.severity is Severity.CRITICAL else Verdict.UNPROVEN
+    row = _add(parent, "div", "finding", verdict=NONE if accepted else colour)
+    heading = SubElement(row, "h3")
+    _add(heading, "span", "tag", item.severity.upper()).tail = " "
+    if item.is_overdue(site.inventory, site.today):
+        _add(heading, "span", "tag", "OVERDUE", Verdict.FAIL).tail = " "
+    problem = item.problem.removeprefix(f"{item.target} ")
+    _add(heading, "b", text=item.target).tail = f"{':' * (problem == item.problem)} {problem}"
+    if item.source == VERIFY:
+        origin = f"found by verify on {item.since:%Y-%m-%d}"
+        if fix := site.verified.fixes.get(item.claim, {}).get(item.target):
+            _add(row, "code", text=fix)
+    else:
+        origin = f"found on {item.since:%Y-%m-%d}"
+        title, evidence = drill_title(item.source, ()), site.drills / item.found_by
+        paragraph(row, f"Fix the cause and repeat the drill: {title}. Evidence: {evidence}")
+    facts = (
+        accepted,
+        item.claim,
+        origin,
+        item.owner and f"owner {item.owner}",
+        item.due and f"due {item.due}",
+        f"id {item.id}",
+    )
+    paragraph(row, " · ".join(filter(None, facts)), "faint")
 
 
-def _proofs(site: State, now: datetime) -> Iterator[Row]:
-    """Each target that was drilled or may be, the longest without a proof first."""
-    never = {item.target for item in site.history.undrilled}
-    proofs: dict[str, tuple[datetime, str] | None] = dict.fromkeys(sorted(never))
-    for line in site.history.lines:
-        for target in line.targets:
-            known = proofs.setdefault(target, None)
-            if line.proven is not None and (known is None or line.proven > known[0]):
-                proofs[target] = line.proven, line.fault
-    old = datetime.min.replace(tzinfo=UTC)
-    for target, proof in sorted(proofs.items(), key=lambda it: it[1][0] if it[1] else old):
-        if proof is None:
-            yield target, "never", "-"
-        else:
-            yield target, f"{ago(proof[0], now)} ({proof[0]:%Y-%m-%d})", proof[1]
-
-
-def _undrilled(history: History) -> Iterator[Row]:
-    faults: dict[str, list[str]] = {}
-    for item in history.undrilled:
-        faults.setdefault(item.target, []).append(item.fault)
-    yield from ((target, ", ".join(every)) for target, every in faults.items())
+def _appendix(parent: Element, site: Status) -> None:
+    history = site.history
+    if site.inventory.supplies:
+        add_forecasts(parent, [file_of(site.drills, history.site)])
+    if undrilled := undrilled_faults(history):
+        details = _folded(parent, f"Permitted but never drilled ({len(history.undrilled)})")
+        points(details, (f"{target}: {faults}" for target, faults in undrilled.items()))
+    if history.forecasts:
+        details = _folded(parent, "Accuracy of the outage forecasts")
+        table(details, "", ("drills", "result"), forecast_accuracy(history))
+    for warning in forecast_warnings(history):
+        paragraph(parent, warning, "unproven")

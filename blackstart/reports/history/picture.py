@@ -14,6 +14,7 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports import style
 from blackstart.reports.history.record import History, Line
+from blackstart.reports.titles import drill_title
 
 WIDTH_IN, ROW_IN, FRAME_IN = 9.0, 1.15, 1.25
 MARKS = {
@@ -25,17 +26,14 @@ MARKS = {
 
 
 def draw(history: History, file: Path) -> bool:
-    """Draw it into an SVG file; false when no drill has a recovery time."""
+    """Write the chart to an SVG file. Return false if no drill has a recovery time."""
     lines = [
         line for line in history.lines if any(it.recovery_s is not None for it in line.attempts)
     ]
     if not lines:
         return False
     with style.look():
-        figure = _figure(history.site, lines)
-        part = file.with_name(f".{file.name}.part")
-        figure.savefig(part, format="svg", metadata={"Date": None})
-        part.replace(file)
+        style.save_svg(_figure(history.site, lines), file)
     return True
 
 
@@ -81,6 +79,7 @@ def _strip(axes: Axes, line: Line) -> None:
     axes.set_ylim(0, 1.15 * max(took_s for _, took_s, _ in measured) or 1)
     axes.yaxis.set_major_formatter(lambda value, _: format_duration(value) if value else "0")
     axes.locator_params(axis="y", nbins=3)
-    axes.set_title(line.scenario, loc="left", fontsize=9)
+    title = drill_title(line.scenario, line.targets)
+    axes.set_title(title, loc="left", fontsize=9, parse_math=False)
     for side in ("top", "right"):
         axes.spines[side].set_visible(False)

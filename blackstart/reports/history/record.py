@@ -1,4 +1,4 @@
-"""Reads the past drills of a site, and groups them: one line for each scenario and target."""
+"""Read the past drills of a site, grouped by scenario and target."""
 
 from __future__ import annotations
 
@@ -17,19 +17,20 @@ from blackstart.model.fault_table import kind_of
 from blackstart.model.forecast import Calibration, Score
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
+from blackstart.model.subjects import subject
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.earlier import comeback_of, was_real
 from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.safety import journal
 from blackstart.safety.private import private_directory, private_file
 
-# --- Runs of a schedule that never began, of which no drill has a record.
+# --- Scheduled runs that never started, and so left no drill behind.
 #
-# A line of JSON for each, in ``missed`` beside the directory of drills.
+# Each is a line of JSON in ``missed``, beside the directory of drills.
 
 
 class Missed(Record):
-    """One run of a schedule; ``seen`` is when it was noticed."""
+    """A scheduled run that did not start; ``seen`` is when it was noticed."""
 
     schedule: str
     seen: datetime
@@ -37,12 +38,12 @@ class Missed(Record):
 
 
 def file_of(drills: Path, site: str) -> Path:
-    """The file of a site."""
+    """Return the path of a site's missed runs."""
     return drills.absolute().parent / "missed" / f"{site}.jsonl"
 
 
 def note_missed(drills: Path, site: str, run: Missed) -> None:
-    """Add a run. Raises ``OSError``."""
+    """Record a missed run. Raises ``OSError``."""
     file = file_of(drills, site)
     private_directory(file.parent)
     with file.open("a", encoding="utf-8") as held:
@@ -53,7 +54,7 @@ def note_missed(drills: Path, site: str, run: Missed) -> None:
 
 
 def missed_runs(drills: Path, site: str) -> tuple[Missed, ...]:
-    """All of them, the oldest first; a damaged line is left out."""
+    """Return the missed runs, oldest first, skipping damaged lines."""
     found: list[Missed] = []
     try:
         lines = file_of(drills, site).read_text("utf-8", "replace").splitlines()
@@ -72,17 +73,16 @@ def missed_runs(drills: Path, site: str) -> tuple[Missed, ...]:
 # A recovery is slower when it took longer than the median of those before it, by a quarter, by four
 # robust standard deviations (1.4826 times the median absolute deviation) and by 5 s: all three.
 # With three recoveries before it and a spread of 8% that is wrong in fewer than 1 of 100 cases.
-# Slower ones are not among those that the next is compared with, until five in a row were: then
-# that is usual.
+# Slower recoveries are excluded from the baseline, until five in a row become the new baseline.
 
 LEAST, MOST = 3, 20
-"""How many recoveries there must be to compare with, and how many are looked at."""
+"""The minimum and the maximum number of recoveries in the baseline."""
 LASTING = 5
-"""So many slower ones in a row are the new usual."""
+"""This many slower recoveries in a row become the new baseline."""
 SHARE, DEVIATIONS, FLOOR_S = 0.25, 4.0, 5.0
 ROBUST = 1.4826
 RECENT = 10
-"""Drills in which a recovery counts as flaky."""
+"""The number of drills that are examined for flakiness."""
 
 
 class Slower(Record):
@@ -94,18 +94,18 @@ class Slower(Record):
 
 
 def slower(recoveries: Sequence[Mapping[str, float]]) -> tuple[Slower, ...]:
-    """What of the newest recovery took longer than usual, the worst first.
+    """Return the subjects whose latest recovery took longer than usual, the worst first.
 
-    Each has the seconds of every subject that went down; the oldest comes first.
+    ``recoveries`` has the seconds by subject for each drill, oldest first.
     """
     if not recoveries:
         return ()
     *earlier, newest = recoveries
     found: list[Slower] = []
-    for subject, took_s in newest.items():
-        known = _usual([item[subject] for item in earlier if subject in item])
+    for name, took_s in newest.items():
+        known = _usual([item[name] for item in earlier if name in item])
         if len(known) >= LEAST and took_s > _limit(known):
-            found.append(Slower(subject=subject, took_s=took_s, usual_s=round(median(known), 3)))
+            found.append(Slower(subject=name, took_s=took_s, usual_s=round(median(known), 3)))
     return tuple(sorted(found, key=lambda item: item.usual_s - item.took_s))
 
 
@@ -131,7 +131,7 @@ def _limit(known: Sequence[float]) -> float:
 
 
 def is_flaky(verdicts: Sequence[Verdict]) -> bool:
-    """Whether it failed, passed, and failed again within the last 10 drills with a result."""
+    """Return whether the last 10 drills with a result include a fail, a pass and another fail."""
     decided = [item for item in verdicts if item is not Verdict.UNPROVEN][-RECENT:]
     if Verdict.FAIL not in decided:
         return False
@@ -139,18 +139,20 @@ def is_flaky(verdicts: Sequence[Verdict]) -> bool:
     return Verdict.PASS in since and Verdict.FAIL in since[since.index(Verdict.PASS) :]
 
 
-# --- Reads the past drills of a site, and groups them: one line for each scenario and target.
+# --- The history of a site.
 
 MISSED = timedelta(days=90)
-"""How long a run that never began is told."""
+"""How long a missed run is reported."""
 PERIODS, IN_A_PERIOD = 4, 5
 
 
 class Attempt(Record):
-    """One drill. ``back_s``: seconds until each subject that went down was back for good.
+    """One drill. ``back_s`` has the seconds until each affected subject had recovered.
 
-    ``recovery_s`` is that of the last one (RTO); ``None`` when one was not back, or nothing was
-    measured. ``budget_s`` is what it was allowed to take (RTO objective).
+    ``recovery_s`` is the longest of them; ``None`` if one did not recover or nothing was measured.
+    ``budget_s`` is the recovery time objective (RTO). ``hosts`` are the nodes that the fault was
+    injected into, ``went_down`` those of them with a measured outage, and ``open_faults`` the
+    faults that are not proven reverted.
     """
 
     drill: str
@@ -160,6 +162,10 @@ class Attempt(Record):
     recovery_s: float | None
     back_s: dict[str, float]
     budget_s: float
+    hosts: tuple[str, ...] = ()
+    went_down: tuple[str, ...] = ()
+    simulated: bool = False
+    open_faults: tuple[str, ...] = ()
 
 
 class Line(Record):
@@ -194,19 +200,19 @@ class Line(Record):
 
     @property
     def verdict(self) -> Verdict:
-        """That of the newest drill; a slower or flaky recovery fails."""
+        """The verdict of the newest drill; a slower or flaky recovery fails."""
         return Verdict.FAIL if self.slower or self.flaky else self.last.verdict
 
 
 class Undrilled(Record):
-    """A fault to which a target has opted in, and which was never done to it."""
+    """A fault to which a target has opted in, and which was never drilled on it."""
 
     target: str
     fault: str
 
 
 class Forecasted(Record):
-    """A drill with returns that could be compared with their forecast."""
+    """A drill whose recovery times could be compared with their forecast."""
 
     drill: str
     started: datetime
@@ -214,7 +220,7 @@ class Forecasted(Record):
 
 
 class Period(Record):
-    """How the forecasts of consecutive drills did."""
+    """The accuracy of the forecasts over consecutive drills."""
 
     first: datetime
     last: datetime
@@ -222,13 +228,13 @@ class Period(Record):
 
     @classmethod
     def of(cls, drills: Sequence[Forecasted]) -> Period:
-        """Of at least one drill, the oldest first."""
+        """Summarise one or more drills, given oldest first."""
         result = calibration(item.score for item in drills)
         return cls(first=drills[0].started, last=drills[-1].started, result=result)
 
 
 def periods(drills: Sequence[Forecasted]) -> tuple[Period, ...]:
-    """At most four periods of about as many drills, and of five at least."""
+    """Split the drills into at most four similar periods of at least five drills."""
     count = min(PERIODS, len(drills) // IN_A_PERIOD)
     ends = [len(drills) * number // count for number in range(1, count + 1)]
     return tuple(Period.of(drills[start:end]) for start, end in pairwise([0, *ends]))
@@ -249,7 +255,7 @@ class History(Record):
 
     @property
     def verdict(self) -> Verdict:
-        """Fail where the newest drill of any line says so; unproven without any pass."""
+        """The worst verdict of any line; unproven without drills or with an unreadable one."""
         verdicts = {line.verdict for line in self.lines}
         if Verdict.FAIL in verdicts:
             return Verdict.FAIL
@@ -258,7 +264,7 @@ class History(Record):
 
 
 def history(inventory: Inventory, drills: Path, today: date) -> History:
-    """The past drills of a site, and the consents valid today that no drill has used."""
+    """Read the past drills of a site, and find the consents valid today that no drill has used."""
     found: list[Summary] = []
     attempts: dict[str, Attempt] = {}
     unreadable: list[str] = []
@@ -270,7 +276,7 @@ def history(inventory: Inventory, drills: Path, today: date) -> History:
             continue
         if summary.site == inventory.site and not summary.plan_only:
             found.append(summary)
-            attempts[summary.id] = _attempt(summary, directory)
+            attempts[summary.id] = _attempt(summary, directory, inventory)
     found.sort(key=lambda summary: summary.started)
     return History(
         site=inventory.site,
@@ -288,9 +294,11 @@ def history(inventory: Inventory, drills: Path, today: date) -> History:
     )
 
 
-def _attempt(summary: Summary, directory: Path) -> Attempt:
+def _attempt(summary: Summary, directory: Path, inventory: Inventory) -> Attempt:
     comeback = comeback_of(summary, directory)
     back_s = comeback.back_s if comeback is not None else {}
+    hosts = tuple(name for name in inventory.nodes if _was_injected_into(name, summary))
+    down = {it.subject for it in summary.probes if it.outage is not None and it.distrusted is None}
     return Attempt(
         drill=summary.id,
         started=datetime.fromisoformat(summary.started).astimezone(UTC),
@@ -301,7 +309,21 @@ def _attempt(summary: Summary, directory: Path) -> Attempt:
         else max(back_s.values(), default=None),
         back_s=back_s,
         budget_s=summary.budget_s,
+        hosts=hosts,
+        went_down=tuple(name for name in hosts if subject("node", name) in down),
+        simulated=summary.simulated,
+        open_faults=summary.open_faults,
     )
+
+
+def _was_injected_into(node: str, summary: Summary) -> bool:
+    """Return whether a fault hit the node; one added after a site-wide drill was not probed."""
+    if summary.marks.injected_at is None:
+        return False
+    if node in summary.targets:
+        return True
+    probed = {probe.subject for probe in summary.probes}
+    return kind_of(summary.fault).takes_all_down and subject("node", node) in probed
 
 
 def _lines(found: Iterable[Summary], attempts: dict[str, Attempt]) -> Iterator[Line]:
@@ -321,11 +343,11 @@ def _lines(found: Iterable[Summary], attempts: dict[str, Attempt]) -> Iterator[L
 
 
 def _undrilled(inventory: Inventory, found: Iterable[Summary], today: date) -> Iterator[Undrilled]:
-    """A fault that takes all machines down has the site as its target."""
+    """Yield the unused consents. The target of a site-wide fault is the site."""
     real = [summary for summary in found if was_real(summary)]
     done = {(target, summary.fault) for summary in real for target in summary.targets}
     for target in (*inventory.nodes, *inventory.guests):
         for fault, consent in inventory.may_break(target).items():
-            subject = inventory.site if kind_of(fault).takes_all_down else target
-            if consent.until >= today and (subject, fault) not in done:
+            scope = inventory.site if kind_of(fault).takes_all_down else target
+            if consent.until >= today and (scope, fault) not in done:
                 yield Undrilled(target=target, fault=fault)

@@ -1,6 +1,6 @@
-"""Past drills as a table: the decision, a row for each drill, then what needs a look.
+"""The history for the terminal and as JSON: the verdict, a row for each scenario, the problems.
 
-One line for each item, beginning with its own label, for ``grep``; legible without colour.
+Each problem is one labelled line, so the output works with ``grep`` and without colour.
 """
 
 from __future__ import annotations
@@ -18,15 +18,18 @@ from blackstart.model.forecast import COVERAGE, Calibration
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.terminal import COLOURS
+from blackstart.reports.history.hosts import WORST_FIRST
 from blackstart.reports.history.record import RECENT, History, Line, Period, periods
+from blackstart.reports.history.status import Status
 
-COLUMNS = ("drill", "last", "result", "back in", "before", "drills", "last proven")
+COLUMNS = ("drill", "last", "result", "recovery", "earlier", "runs", "last passed")
 MOST = 5
-"""Items of a kind that are shown; the rest is counted."""
+"""Lines that are shown for each label; the rest is counted."""
+FLAKY = f"failed, passed and failed again within {RECENT} drills"
 
 
 def document(history: History) -> Mapping[str, Any]:
-    """All of it as plain data; times are ISO 8601 in UTC, durations seconds."""
+    """Return the history as plain data; times are ISO 8601 in UTC, durations seconds."""
     return {
         "site": history.site,
         "verdict": history.verdict.value,
@@ -63,11 +66,24 @@ def _plain(line: Line) -> Mapping[str, Any]:
     return {**given, "verdict": line.verdict.value, "proven": proven, "attempts": attempts}
 
 
+def show_status(console: Console, status: Status) -> None:
+    """Print the site's worst problem, if the verdict of the drills would understate it."""
+    drills = WORST_FIRST.index(status.history.verdict)
+    for problem in status.problems:
+        failed_elsewhere = problem.verdict is Verdict.FAIL and not problem.of_drills
+        if not failed_elsewhere and WORST_FIRST.index(problem.verdict) >= drills:
+            continue
+        text = ": ".join(filter(None, (status.inventory.site, problem.text, problem.detail)))
+        word = Text(problem.word, style=COLOURS[problem.verdict])
+        console.print(Text.assemble(word, f"  {text}"), soft_wrap=True)
+        return
+
+
 def show(console: Console, history: History, now: datetime, *, everything: bool) -> None:
-    """Print it. ``everything``: not only the first five items of a kind."""
+    """Print the drills. Without ``everything``, each label gets at most five lines."""
     verdict = history.verdict
     headline = Text(verdict.upper(), style=COLOURS[verdict])
-    console.print(Text.assemble(headline, f"  past drills of {history.site}: {counted(history)}"))
+    console.print(Text.assemble(headline, f"  past drills of {history.site}: {_tally(history)}"))
     if history.lines:
         console.print(_table(history, now))
     for label, items in _remarks(history).items():
@@ -77,14 +93,14 @@ def show(console: Console, history: History, now: datetime, *, everything: bool)
         if len(items) > len(shown):
             more = len(items) - len(shown)
             console.print(Text(f"{label}: {more} more; --all shows them"), soft_wrap=True)
-    for when, how in forecasts_in_words(history, each=everything):
+    for when, how in forecast_accuracy(history, each=everything):
         console.print(Text(f"forecast: {when}: {how}"), soft_wrap=True)
-    for warning in too_narrow(history):
+    for warning in forecast_warnings(history):
         console.print(Text(f"warning: {warning}", style=COLOURS[Verdict.UNPROVEN]), soft_wrap=True)
 
 
-def forecasts_in_words(history: History, *, each: bool = False) -> Iterator[tuple[str, str]]:
-    """Coverage and width: of each period or of ``each`` drill, and then of all."""
+def forecast_accuracy(history: History, *, each: bool = False) -> Iterator[tuple[str, str]]:
+    """Yield coverage and width for each period, or for ``each`` drill, and then overall."""
     drills = history.forecasts
     if each:
         yield from ((it.drill, _coverage(Period.of([it]).result)) for it in drills)
@@ -101,25 +117,28 @@ def forecasts_in_words(history: History, *, each: bool = False) -> Iterator[tupl
 
 def _coverage(result: Calibration) -> str:
     width = "" if result.width is None else f", median width {result.width:.0%} of the outage"
-    return f"{result.hits} of {result.counted} returns within ({result.coverage:.0%}){width}"
+    hits = f"{result.hits} of {result.counted} recovery times as forecast"
+    return f"{hits} ({result.coverage:.0%}){width}"
 
 
-def too_narrow(history: History) -> Iterator[str]:
-    """The finding against blackstart itself, if there is one."""
+def forecast_warnings(history: History) -> Iterator[str]:
+    """Yield a warning if the forecast intervals have been too narrow."""
     if history.forecasts and Period.of(history.forecasts).result.too_narrow:
         yield (
-            f"blackstart's forecasts promise to hold in {COVERAGE:.0%} of cases, and have lately "
-            f"missed too often on {history.site} for that to be chance. That is a finding against "
-            "blackstart, not the site: allow more time than they say"
+            f"blackstart's forecasts should hold in {COVERAGE:.0%} of cases, but on {history.site} "
+            "they have recently missed more often than chance explains. This is a finding against "
+            "blackstart, not the site: allow more time than forecast"
         )
 
 
-def counted(history: History) -> str:
-    """How many drills need a look, in words."""
+def _tally(history: History) -> str:
     if not history.lines:
-        return f"there are none yet; begin with: {command_line('drill --plan')}"
+        return f"there are none yet; plan one with: {command_line('drill --plan')}"
     wrong = sum(line.verdict is not Verdict.PASS for line in history.lines)
-    return f"{wrong} of {len(history.lines)} need a look" if wrong else "the newest of each passed"
+    if not wrong:
+        return "the latest run of each scenario passed"
+    total = len(history.lines)
+    return f"{wrong} of {total} scenario{'s' * (total > 1)} need{'s' * (wrong == 1)} attention"
 
 
 def _table(history: History, now: datetime) -> Table:
@@ -135,13 +154,13 @@ def _table(history: History, now: datetime) -> Table:
             _took(line.last.recovery_s),
             _spread(line),
             str(len(line.attempts)),
-            ago(line.proven, now),
+            _days_ago(line.proven, now),
         )
     return table
 
 
 def result(line: Line) -> str:
-    """The result of the newest drill, in one word."""
+    """Return the result of the newest drill, in one word."""
     if line.last.verdict is Verdict.PASS and line.slower:
         return "slower"
     return "flaky" if line.flaky else line.last.verdict.value
@@ -152,51 +171,50 @@ def _took(seconds: float | None) -> str:
 
 
 def _spread(line: Line) -> str:
-    """The shortest and the longest recovery of the drills before the newest."""
+    """Return the range of the recovery times before the newest drill."""
     before = [item.recovery_s for item in line.attempts[:-1] if item.recovery_s is not None]
     if not before:
         return "-"
     return " to ".join(dict.fromkeys(map(format_duration, (min(before), max(before)))))
 
 
-def ago(proven: datetime | None, now: datetime) -> str:
-    """An age in days; ``never`` without a proof."""
+def _days_ago(proven: datetime | None, now: datetime) -> str:
     if proven is None:
         return "never"
     days = (now - proven).days
     if days < 0:
-        return "later than this clock"
+        return "in the future"
     return {0: "today", 1: "yesterday"}.get(days, f"{days} days ago")
 
 
-def slower_in_words(line: Line) -> Iterator[str]:
-    """Each recovery that took longer than usual in the newest drill with a result."""
+def slower_recoveries(line: Line) -> Iterator[str]:
+    """Describe each recovery that took longer than usual in the newest drill with a result."""
     for item in line.slower:
         took, usual = format_duration(item.took_s), format_duration(item.usual_s)
-        yield f"{line.scenario}: {item.subject} was back after {took}, usually {usual}"
+        yield f"{item.subject} recovered in {took}, usually {usual}"
 
 
-def flaky_in_words(line: Line) -> str:
-    """What makes a drill flaky."""
-    return f"{line.scenario}: failed, passed and failed again within {RECENT} drills"
+def undrilled_faults(history: History) -> Mapping[str, str]:
+    """List, by target, the faults that are permitted but were never drilled."""
+    faults: dict[str, list[str]] = {}
+    for item in history.undrilled:
+        faults.setdefault(item.target, []).append(item.fault)
+    return {target: ", ".join(names) for target, names in faults.items()}
 
 
 def _remarks(history: History) -> Mapping[str, list[str]]:
-    """What needs a look, by its label."""
-    undrilled: dict[str, list[str]] = {}
-    for found in history.undrilled:
-        undrilled.setdefault(found.target, []).append(found.fault)
+    """Return the lines below the table, by label."""
     return {
         "failed": list(_ended(history, Verdict.FAIL)),
         "slower": [
-            f"{said} ({line.decided.drill})"
+            f"{line.scenario}: {text} ({line.decided.drill})"
             for line in history.lines
-            for said in slower_in_words(line)
+            for text in slower_recoveries(line)
         ],
-        "flaky": [flaky_in_words(line) for line in history.lines if line.flaky],
+        "flaky": [f"{line.scenario}: {FLAKY}" for line in history.lines if line.flaky],
         "unproven": list(_ended(history, Verdict.UNPROVEN)),
         "missed": [f"{it.schedule}, {it.seen:%Y-%m-%d}: {it.why}" for it in history.missed],
-        "never drilled": [f"{target}: {', '.join(faults)}" for target, faults in undrilled.items()],
+        "never drilled": [f"{name}: {it}" for name, it in undrilled_faults(history).items()],
         "cannot be read": list(history.unreadable),
     }
 

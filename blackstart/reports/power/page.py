@@ -8,6 +8,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.model.observed import Record
+from blackstart.model.verdict import Verdict
 from blackstart.power.forecast import Forecast, cited
 from blackstart.reports import web
 from blackstart.reports.power import text
@@ -23,12 +24,12 @@ class Saved(Record):
 
 
 def file_of(drills: Path, site: str) -> Path:
-    """The file, in ``power`` beside the directory of drills."""
+    """Return the path of a site's forecast, in ``power`` beside the directory of drills."""
     return drills.absolute().parent / "power" / f"{site}.json"
 
 
 def save(drills: Path, site: str, forecast: Forecast | None) -> str:
-    """Keep a site's forecast, or with ``None`` forget the last one. Returns why that failed."""
+    """Store a site's forecast, or delete it for ``None``. Return the error, if any."""
     file = file_of(drills, site)
     try:
         if forecast is not None:
@@ -43,8 +44,17 @@ def save(drills: Path, site: str, forecast: Forecast | None) -> str:
 
 
 def saved_files(drills: Path) -> list[Path]:
-    """The files of all sites."""
+    """Return the forecast files of all sites."""
     return sorted(file_of(drills, "any").parent.glob("*.json"))
+
+
+def predicted_failure(file: Path) -> str:
+    """Return the headline of a saved forecast that fails; nothing for any other."""
+    try:
+        forecast = Saved.model_validate_json(file.read_bytes()).forecast
+    except (OSError, ValueError):
+        return ""
+    return text.headline(forecast)[1] if forecast.verdict is Verdict.FAIL else ""
 
 
 def add_forecasts(body: Element, files: Iterable[Path]) -> None:

@@ -213,7 +213,7 @@ def _text(svg: Element, text: str, x: str, y: int, kind: str = "") -> Element:
 
 
 def svg_file(forecast: Forecast) -> str:
-    """The picture as a file of its own, with the decision above and the sentences below it."""
+    """Return the picture as an SVG file, with the verdict above and the explanation below it."""
     root = Element("svg", {"xmlns": "http://www.w3.org/2000/svg", "class": "power"})
     SubElement(root, "style").text = STYLE
     SubElement(root, "rect", width="100%", height="100%", fill="#fff")
@@ -228,6 +228,7 @@ def svg_file(forecast: Forecast) -> str:
         top = _paragraph(root, sentence, top)
     size = {"width": f"{FILE_WIDTH}", "height": f"{top + FILE_MARGIN}"}
     root.attrib |= {**size, "viewBox": f"0 0 {' '.join(size.values())}"}
+    root.attrib |= {"style": "max-width: 100%; height: auto", "preserveAspectRatio": "xMinYMin"}
     for element in root.iter():
         element.text = printable(element.text)
     return tostring(root, encoding="unicode") + "\n"

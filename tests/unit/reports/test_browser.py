@@ -101,10 +101,14 @@ def test_the_other_pages_open_from_disk(
     assert Path("history.html").exists(), done.output
     made = pack(drill, made_at="2026-01-02T00:00:00+00:00", made_by="ops@home")
     Path("evidence.html").write_bytes(made[PAGE])
-    for name, text in (("history.html", "Last proof of each target"), ("evidence.html", ODD)):
+    for name, text in (("history.html", "Reboot of pve1 failed"), ("evidence.html", ODD)):
         browser.open((tmp_path / name).as_uri())
         browser.shows(text)
         assert browser.asked_elsewhere() == []
+    browser.open((tmp_path / "history.html").as_uri(), PHONE)
+    assert browser.on_first_screen(".banner")
+    assert browser.on_first_screen(".tile")
+    assert browser.driver.execute_script("return document.documentElement.scrollWidth") == PHONE[0]
 
 
 def test_the_boot_graph_opens_from_disk(browser: Browser, tmp_path: Path) -> None:
@@ -113,6 +117,8 @@ def test_the_boot_graph_opens_from_disk(browser: Browser, tmp_path: Path) -> Non
     browser.open((tmp_path / "boot.svg").as_uri())
     script = "return document.querySelector('svg path').getBoundingClientRect().width"
     assert browser.driver.execute_script(script) > 0
+    browser.open((tmp_path / "boot.svg").as_uri(), (600, 800))
+    assert 0 < browser.driver.execute_script(script) <= 600, "it shrinks to fit the window"
     assert browser.asked_elsewhere() == []
 
 

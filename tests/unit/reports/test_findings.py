@@ -181,7 +181,10 @@ def test_what_the_owner_accepts_is_not_overdue(rack: Inventory) -> None:
         console = Console(file=StringIO(), width=200)
         show(console, book, inventory, TODAY, everything=False)
         headlines.append(console.file.getvalue().splitlines()[0])
-    assert [it.endswith("1 open, 1 without an owner") for it in headlines] == [True, False]
+    assert [it.endswith("1 open, 1 critical, 1 without an owner") for it in headlines] == [
+        True,
+        False,
+    ]
     assert not known.model_copy(update={"due": TODAY}).is_overdue(rack, TODAY)
 
 
@@ -202,18 +205,19 @@ def test_the_command_assigns_and_tells_what_is_overdue(
     run: Callable[..., tuple[int, str]],
 ) -> None:
     code, text = run("list")
-    assert (code, "nothing was looked at yet" in text) == (3, True)
+    assert (code, "nothing has been checked yet" in text) == (3, True)
     made = drills(
         Path("reports/drills"), Story(extra=(judged(FAIL), judged(FAIL, name="services")))
     )
     one, other = (item.id for item in current(made, "rack").findings)
     code, text = run("list")
-    assert (code, "ON TIME  findings of rack: 2 open, 2 without an owner" in text) == (0, True)
+    assert code == 0
+    assert text.startswith("CRITICAL  findings of rack: 2 open, 2 critical, 2 without an owner\n")
     code, text = run("assign", "anna", one[:6], "--due", "2026-02-01")
     assert (code, text.endswith("anna, 2026-02-01\n")) == (0, True)
     assert run("due", "2999-01-01", other)[0] == 0
     code, text = run("list", "--json", "out.json")
-    assert (code, "2 open, 1 overdue, 1 without an owner" in text) == (1, True)
+    assert (code, "2 open, 2 critical, 1 overdue, 1 without an owner" in text) == (1, True)
     assert "2026-02-01 OVERDUE" in text
     told = json.loads(Path("out.json").read_text())
     assert [(it["id"], it["owner"], it["overdue"]) for it in told["findings"]] == [
@@ -231,7 +235,7 @@ def test_the_command_assigns_and_tells_what_is_overdue(
 def test_a_wrong_id_or_owner_is_refused(run: Callable[..., tuple[int, str]]) -> None:
     assert run("assign", "anna", "zz") == (
         2,
-        "no open finding is 'zz'; see: blackstart findings list",
+        "no open finding has the id 'zz'; see: blackstart findings list",
     )
     assert run("assign", " ", "zz")[0] == 2
     drills(Path("reports/drills"), Story(extra=(judged(FAIL), judged(FAIL, name="services"))))

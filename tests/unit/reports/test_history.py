@@ -155,7 +155,7 @@ def test_the_command_says_what_needs_a_look(
     )
     done = CliRunner().invoke(blackstart, asked)
     assert done.exit_code == 1, done.output
-    assert done.output.startswith("FAIL  past drills of rack: 1 of 1 need a look\n")
+    assert done.output.startswith("FAIL  past drills of rack: 1 of 1 scenario needs attention\n")
     assert "failed: test_node_reboot[pve1]: guests_boot [pve1]: k3s1 is off" in done.output
     assert "never drilled: pve2: reboot, power-cut" in done.output
     told = json.loads(Path("history.json").read_text())

@@ -1,10 +1,11 @@
-"""The page of a site: what a person on call reads on a phone."""
+"""The status page of a site with stored drills."""
 
 from __future__ import annotations
 
 import re
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from xml.etree.ElementTree import fromstring
 
 import pytest
 from click.testing import CliRunner
@@ -25,12 +26,11 @@ ODD = "<script>alert('x')</script> & \x1b[31m"
 WRONG = Judgement(name="services", target="web", verdict=Verdict.FAIL, reason=ODD)
 
 
-def texts(page: str, title: str) -> list[list[str]]:
-    """The rows of a table."""
-    table = page.partition(f"<h2>{title}</h2>")[2].partition("</table>")[0]
-    rows = re.findall(r"<tr>(.*?)</tr>", table)
-    cells = [re.findall(r"<td[^>]*>(.*?)</td>", row) for row in rows]
-    return [[text.replace("<wbr>", "") for text in row] for row in cells if row]
+def texts(page: str, kind: str) -> list[str]:
+    """Return the text of each element that has this class."""
+    body = re.sub(r"<!doctype.*</head>", "<html>", page, flags=re.DOTALL)
+    found = (it for it in fromstring(body).iter() if kind in it.get("class", "").split())
+    return [" ".join(" ".join(it.itertext()).split()) for it in found]
 
 
 @pytest.fixture(scope="module")
@@ -39,7 +39,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("page")
     drills = folder / "reports/drills"
     now = datetime.now(UTC)
-    begun = (now - timedelta(days=12)).timestamp()
+    begun = (now - timedelta(days=12, hours=6)).timestamp()
     stories = (
         Story(held_s=0.0),
         Story(node="pve2", held_s=0.0, extra=(WRONG,)),
@@ -61,39 +61,39 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
+@pytest.fixture(autouse=True)
+def _in_home(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(home)
+
+
 @pytest.fixture(scope="module")
 def rack() -> Inventory:
     return load(named("inventory/rack.yaml"))
 
 
-def test_it_says_what_needs_a_look_and_who_looks(
-    home: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.chdir(home)
+def test_it_shows_hosts_history_and_findings_worst_first() -> None:
     done = CliRunner().invoke(blackstart, ["history", "--page", "page.html"])
     assert done.exit_code == 1, done.output
     assert re.search(r"^missed: weekly2, \S+: it was off$", done.output, re.MULTILINE)
     assert "weekly200" not in done.output
     page = Path("page.html").read_text()
-    assert "FAIL</span> rack: 2 of 2 need a look</h1>" in page
-    assert re.search(r"<p>Last drill, .*: UNPROVEN: refused, nothing was touched: closed</p>", page)
-    assert re.search(r"<li>weekly2, \S+: it was off</li>", page)
-    assert texts(page, "Recovery against its budget (RTO)") == [
-        ["test_node_reboot[pve2]", "fail", "83s of 8m00s"],
-        ["test_node_reboot[pve1]", "unproven", "- of 8m00s"],
-    ]
-    ((name, _, owner, due),) = texts(page, "Open findings")
-    assert (name, owner, due[10:]) == (
-        "services [web], test_node_reboot[pve2]",
-        "anna",
-        ", OVERDUE",
-    )
-    proofs = {row[0]: row[1] for row in texts(page, "Last proof of each target")}
-    assert proofs["pve1"].startswith("12 days ago (")
-    assert proofs["pve2"] == "never"
-    assert ["pve1", "power-cut"] in [
-        [row[0], row[1].split(",")[0]] for row in texts(page, "Never drilled")
-    ]
+    assert texts(page, "banner")[0].startswith("FAIL Reboot of pve2 failed services [web]: ")
+    failed, passed, unproven = (texts(page, "tile")[at] for at in (0, 2, 1))
+    assert failed.startswith("pve2 Failed a drill Reboot of pve2: ")
+    assert unproven.startswith("nas1 Unproven There is no evidence yet.")
+    assert passed == (
+        "pve1 Came back in a drill Reboot of pve1 Checks not run Twin not run Drill pass 12 days ago"
+    ), "the refused drill touched nothing"
+    first, second = texts(page, "run")
+    assert first.startswith("FAIL Reboot of pve2 12 days ago; never passed 83s of the 8m00s obj")
+    assert second.startswith("UNPROVEN Reboot of pve1 ")
+    assert "last passed 12 days ago No recovery time; objective 8m00s refused" in second
+    assert 'aria-label="Results, oldest first: pass, unproven"' in page
+    assert re.search(r"MISSED</span> weekly2, \S+: it was off", page)
+    (finding,) = texts(page, "finding")
+    assert finding.startswith("CRITICAL OVERDUE web : <script>")
+    assert "owner anna" in finding
+    assert "<li>pve1: power-cut" in page
 
 
 def test_it_is_safe_to_open_anywhere(home: Path, rack: Inventory) -> None:
@@ -107,12 +107,12 @@ def test_it_is_safe_to_open_anywhere(home: Path, rack: Inventory) -> None:
 
 def test_several_sites_on_one_page_the_worst_first(home: Path, rack: Inventory) -> None:
     other = rack.model_copy(update={"site": "home"})
-    monitoring.write_page([other, rack], home / "reports/drills", home / "both.html")
-    heads = re.findall(r"<h1>.*?</h1>", (home / "both.html").read_text())
-    assert [re.sub(r"<.*?>", "", head).partition(":")[0] for head in heads] == [
-        "FAIL rack",
-        "UNPROVEN home",
-    ]
+    files = {"home": "home.yaml"}
+    monitoring.write_page([other, rack], home / "reports/drills", home / "both.html", files)
+    page = (home / "both.html").read_text()
+    assert [text.split()[0] for text in texts(page, "top")] == ["rack", "home"]
+    assert [text.split()[0] for text in texts(page, "banner")] == ["FAIL", "UNPROVEN"]
+    assert "blackstart verify --inventory home.yaml</code>" in page
     done = CliRunner().invoke(blackstart, ["history", "--also", "inventory/rack.yaml"])
     assert isinstance(done.exception, UsageError)
 
@@ -120,4 +120,4 @@ def test_several_sites_on_one_page_the_worst_first(home: Path, rack: Inventory) 
 def test_a_site_writes_its_page_after_each_drill(home: Path, rack: Inventory) -> None:
     declared = rack.model_copy(update={"page": str(home / "own.html")})
     monitoring.tell_declared(declared, home / "reports/drills")
-    assert "need a look" in (home / "own.html").read_text()
+    assert "Reboot of pve2 failed" in (home / "own.html").read_text()

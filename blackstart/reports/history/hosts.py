@@ -1,0 +1,96 @@
+"""Whether each host would come back, and which method showed it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+
+from blackstart.model.fault_table import kind_of
+from blackstart.model.inventory import Inventory
+from blackstart.model.verdict import Verdict
+from blackstart.reports.history.record import History
+from blackstart.reports.history.verifications import HostResult, Verifications
+from blackstart.reports.titles import drill_title
+
+WORST_FIRST = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
+
+
+class Method(StrEnum):
+    """A source of evidence; the weakest comes first."""
+
+    CHECKS = "checks"
+    TWIN = "twin"
+    DRILL = "drill"
+
+
+@dataclass(frozen=True, slots=True)
+class Host:
+    """A host with the latest result of each method that was applied to it."""
+
+    name: str
+    results: Mapping[Method, HostResult]
+
+    @property
+    def method(self) -> Method | None:
+        """The method that decides the host's state; ``None`` without any evidence.
+
+        A failure stands until the same method passes. Otherwise the strongest pass counts, unless
+        the latest attempt by any method was unproven.
+        """
+        results = self.results
+        strongest_first = [it for it in reversed(Method) if it in results]
+        failed, unproven, passed = (
+            [it for it in strongest_first if results[it].verdict is verdict]
+            for verdict in WORST_FIRST
+        )
+        latest = max((result.at for result in results.values()), default=None)
+        recent = [it for it in unproven if results[it].at == latest]
+        return next(iter(failed or recent or passed), None)
+
+    @property
+    def result(self) -> HostResult | None:
+        """The result of the deciding method."""
+        method = self.method
+        return self.results[method] if method else None
+
+    @property
+    def verdict(self) -> Verdict:
+        """The verdict of the deciding method; unproven without one."""
+        result = self.result
+        return result.verdict if result else Verdict.UNPROVEN
+
+
+def hosts_of(inventory: Inventory, history: History, verified: Verifications) -> tuple[Host, ...]:
+    """Return the nodes of the inventory, the worst first."""
+    hosts = []
+    for name in inventory.nodes:
+        drills = sorted(_drill_results(name, history), key=lambda it: it.at, reverse=True)
+        failed = (it for it in drills if it.verdict is Verdict.FAIL)
+        results = {
+            Method.CHECKS: verified.checks.get(name),
+            Method.TWIN: verified.twins.get(name),
+            Method.DRILL: next(failed, drills[0] if drills else None),
+        }
+        hosts.append(Host(name, {method: it for method, it in results.items() if it is not None}))
+    return tuple(sorted(hosts, key=lambda host: WORST_FIRST.index(host.verdict)))
+
+
+def _drill_results(host: str, history: History) -> Iterator[HostResult]:
+    """Yield the result of each scenario that really rebooted the host."""
+    for line in history.lines:
+        if not kind_of(line.fault).reboots:
+            continue
+        real = [it for it in line.attempts if host in it.hosts and not it.simulated]
+        if not real:
+            continue
+        decided = next((it for it in reversed(real) if it.verdict is not Verdict.UNPROVEN), None)
+        attempt = decided if decided and decided.verdict is Verdict.FAIL else real[-1]
+        verdict, reason = attempt.verdict, attempt.reason
+        if verdict is Verdict.PASS and host not in attempt.went_down:
+            continue  # such as a power failure that the UPS bridged
+        if verdict is Verdict.PASS and line.flaky:
+            verdict, reason = Verdict.FAIL, "it passes only some of the time"
+        title = drill_title(line.scenario, line.targets)
+        reason = title if verdict is Verdict.PASS else f"{title}: {reason}"
+        yield HostResult(verdict=verdict, at=attempt.started, reason=reason)

@@ -1,0 +1,171 @@
+"""The status of a site: its drills, ``verify`` runs and findings combined, the worst first."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import date
+from functools import cached_property
+from pathlib import Path
+
+from blackstart.model.inventory import Inventory
+from blackstart.model.verdict import Verdict
+from blackstart.reports.findings.book import Book
+from blackstart.reports.findings.table import critical, overdue
+from blackstart.reports.history.hosts import WORST_FIRST, Host, Method, hosts_of
+from blackstart.reports.history.record import History
+from blackstart.reports.history.verifications import Verifications
+from blackstart.reports.titles import drill_title, operation_title
+
+MAX_NAMES = 3
+FAIL, UNPROVEN, PASS = WORST_FIRST
+
+
+@dataclass(frozen=True, slots=True)
+class Headline:
+    """One statement about a site. ``word`` is its state, such as NO-GO."""
+
+    verdict: Verdict
+    word: str
+    text: str
+    detail: str = ""
+    of_drills: bool = False
+
+
+@dataclass(frozen=True)
+class Status:
+    """Everything that is stored about one site.
+
+    Attributes:
+        errors: Errors in reading the findings and the results of ``verify``.
+        drills: The directory of the drills.
+        power_problem: What the latest power forecast predicts to fail, if anything.
+        inventory_file: The inventory for printed commands, if it is not that of this run.
+    """
+
+    inventory: Inventory
+    history: History
+    book: Book
+    verified: Verifications
+    errors: Sequence[str]
+    drills: Path
+    today: date
+    power_problem: str = ""
+    inventory_file: str | None = None
+
+    @cached_property
+    def hosts(self) -> tuple[Host, ...]:
+        """The site's hosts, the worst first."""
+        return hosts_of(self.inventory, self.history, self.verified)
+
+    @cached_property
+    def problems(self) -> tuple[Headline, ...]:
+        """Everything that has failed or is unproven, the worst first."""
+        found = (
+            *self._open_faults(),
+            *self._failed_verification(),
+            *self._failed_drills(),
+            *self._findings(),
+            *self._failed_power_forecast(),
+            *self._gaps(),
+        )
+        return tuple(sorted(found, key=lambda item: WORST_FIRST.index(item.verdict)))
+
+    @property
+    def headline(self) -> Headline:
+        """The worst problem; without one, what the weakest evidence of any host allows."""
+        if self.problems:
+            return self.problems[0]
+        methods = [host.method for host in self.hosts]
+        subject = self.hosts[0].name if len(methods) == 1 else f"All {len(methods)} hosts"
+        counts = ", ".join(
+            f"{methods.count(it)} by {it}" for it in reversed(Method) if it in methods
+        )
+        word, text, detail = "GO", "No known problem", f"Hosts tested: {counts}"
+        if set(methods) == {Method.DRILL}:
+            word, text, detail = "PASS", f"{subject} came back in a drill", ""
+        elif set(methods) == {Method.CHECKS}:
+            detail = "Checks only: no host was booted."
+        elif Method.CHECKS in methods:
+            detail += " only."
+        else:
+            text = f"{subject} booted{', some' * (Method.DRILL in methods)} as a twin"
+            detail += ". A twin does not test the hardware."
+        if count := sum(not it.set_aside(self.inventory, self.today) for it in self.book.open):
+            detail += " 1 warning is open." if count == 1 else f" {count} warnings are open."
+        return Headline(PASS, word, text, detail.strip())
+
+    def _open_faults(self) -> Iterator[Headline]:
+        for line in self.history.lines:
+            for attempt in line.attempts:
+                if attempt.open_faults and not attempt.simulated:
+                    faults = ", ".join(attempt.open_faults)
+                    text = f"A fault has not been reverted: {faults}"
+                    yield Headline(FAIL, "FAIL", text, f"Left by the drill {attempt.drill}.")
+
+    def _failed_verification(self) -> Iterator[Headline]:
+        failed = [
+            (host.name, result)
+            for host in self.hosts
+            for method, result in host.results.items()
+            if method is not Method.DRILL and result.verdict is FAIL
+        ]
+        if failed:
+            reboot = [(name, result) for name, result in failed if not result.power_cut_only]
+            names = list(dict.fromkeys(name for name, _ in reboot or failed))
+            text = f"{_are(names)} not safe {'to reboot' if reboot else 'in a power cut'}"
+            yield Headline(FAIL, "NO-GO", text, (reboot or failed)[0][1].reason)
+        elif self.verified.runs and (run := self.verified.runs[-1]).verdict is FAIL:
+            what = operation_title(run.act) if run.act else "maintenance"
+            yield Headline(FAIL, "NO-GO", f"The site is not ready for {what}", run.reason)
+
+    def _failed_drills(self) -> Iterator[Headline]:
+        for line in sorted(self.history.lines, key=lambda it: it.last.started, reverse=True):
+            title = drill_title(line.scenario, line.targets)
+            title += " (simulated)" * line.last.simulated
+            if line.decided.verdict is FAIL:
+                yield Headline(FAIL, "FAIL", f"{title} failed", line.decided.reason, of_drills=True)
+            elif line.verdict is FAIL:
+                how = "is flaky" if line.flaky else "recovered more slowly than usual"
+                yield Headline(FAIL, "FAIL", f"{title} {how}", of_drills=True)
+            elif line.verdict is UNPROVEN:
+                text = f"{title} has no result"
+                yield Headline(UNPROVEN, "UNPROVEN", text, line.last.reason, of_drills=True)
+
+    def _findings(self) -> Iterator[Headline]:
+        failing = {line.scenario for line in self.history.lines if line.decided.verdict is FAIL}
+        urgent = critical(self.book, self.inventory, self.today)
+        for word, state, found in (
+            ("CRITICAL", "critical and open", [it for it in urgent if it.source not in failing]),
+            ("OVERDUE", "overdue", overdue(self.book, self.inventory, self.today)),
+        ):
+            if found:
+                count = "1 finding is" if len(found) == 1 else f"{len(found)} findings are"
+                yield Headline(FAIL, word, f"{count} {state}", found[0].problem)
+
+    def _failed_power_forecast(self) -> Iterator[Headline]:
+        if self.power_problem:
+            text = "The site is not ready for a power failure"
+            yield Headline(FAIL, "FAIL", text, self.power_problem)
+
+    def _gaps(self) -> Iterator[Headline]:
+        unproven = [host for host in self.hosts if host.verdict is UNPROVEN]
+        if not any(host.results for host in self.hosts):
+            yield Headline(UNPROVEN, "UNPROVEN", "No host has been verified or rebooted yet")
+        elif unproven:
+            reason = next((it.result.reason for it in unproven if it.result), "")
+            text = f"{_are([it.name for it in unproven])} not known to come back"
+            yield Headline(UNPROVEN, "UNPROVEN", text, reason)
+        elif self.verified.runs and (run := self.verified.runs[-1]).verdict is UNPROVEN:
+            yield Headline(UNPROVEN, "UNPROVEN", "The last verify was incomplete", run.reason)
+        for error in (*self.errors, *self.history.unreadable)[:1]:
+            yield Headline(UNPROVEN, "UNPROVEN", "A stored result cannot be read", error)
+
+
+def _are(names: Sequence[str]) -> str:
+    """Return the hosts as the subject of a sentence, with its verb."""
+    if len(names) == 1:
+        return f"{names[0]} is"
+    if len(names) > MAX_NAMES:
+        return f"{len(names)} hosts are"
+    return f"{', '.join(names[:-1])} and {names[-1]} are"

@@ -1,0 +1,192 @@
+"""The log of a site's ``verify`` runs, with each host's result by checks and by twin.
+
+``verify`` stores only its latest decision, so without this log a plain run would erase the result
+of the twin before it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Literal
+
+from pydantic import AwareDatetime, Field
+
+from blackstart.errors import UsageError
+from blackstart.model.act import COLD_START, REBOOT, Act
+from blackstart.model.finding import FINDINGS, Finding, decide
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Record
+from blackstart.model.verdict import Verdict
+
+FORMAT = 1
+MAX_RUNS = 30
+TWIN_PREFIX, TWIN_BOOTS = "twin_", "twin_boots"
+VERDICTS = {"go": Verdict.PASS, "no-go": Verdict.FAIL, "unproven": Verdict.UNPROVEN}
+
+
+class HostResult(Record):
+    """The result of one method for one host. ``power_cut_only``: a clean reboot is not affected."""
+
+    verdict: Verdict
+    at: AwareDatetime
+    reason: str = ""
+    power_cut_only: bool = False
+
+
+class Verification(Record):
+    """One run of ``verify``. ``reason`` is the first finding against a GO."""
+
+    at: AwareDatetime
+    act: str | None
+    decision: Literal["go", "no-go", "unproven"]
+    reason: str = ""
+    twin: bool = False
+
+    @property
+    def verdict(self) -> Verdict:
+        """The decision as a verdict."""
+        return VERDICTS[self.decision]
+
+
+class Verifications(Record):
+    """The latest runs, oldest first, and the latest result of each method by host.
+
+    ``fixes`` has the suggested fix of each failed check, by check and target.
+    """
+
+    format: int = Field(default=FORMAT, ge=1, le=FORMAT)
+    runs: tuple[Verification, ...] = ()
+    checks: dict[str, HostResult] = {}
+    twins: dict[str, HostResult] = {}
+    fixes: dict[str, dict[str, str]] = {}
+
+
+def log_file(directory: Path, site: str) -> Path:
+    """Return the path of a site's log below the directory of ``verify``'s decisions."""
+    return directory / "history" / f"{site}.json"
+
+
+def read_log(file: Path) -> Verifications:
+    """Read a log; a missing one is empty. Raises ``UsageError`` for an unreadable one."""
+    try:
+        return Verifications.model_validate_json(file.read_bytes())
+    except (FileNotFoundError, NotADirectoryError):
+        return Verifications()
+    except OSError as error:
+        raise UsageError(f"{file}: {error.strerror}") from error
+    except ValueError as error:
+        problem = "damaged, or written by a later version of blackstart"
+        raise UsageError(f"{file}: {problem}; delete it to start a new log") from error
+
+
+def read_verifications(directory: Path, inventory: Inventory) -> tuple[Verifications, list[str]]:
+    """Return the log, including a stored decision that is newer, and any errors in reading them."""
+    log, errors = Verifications(), []
+    try:
+        log = read_log(log_file(directory, inventory.site))
+    except UsageError as error:
+        errors.append(str(error))
+    file = directory / f"{inventory.site}.json"
+    try:
+        document = json.loads(file.read_bytes())
+        if not log.runs or _taken_at(document) > log.runs[-1].at:
+            log = with_run(log, document, inventory)
+    except (FileNotFoundError, NotADirectoryError):
+        pass
+    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+        errors.append(f"{file}: not a readable result of verify; delete it and verify again")
+    return log, errors
+
+
+def with_run(
+    log: Verifications, document: Mapping[str, Any], inventory: Inventory
+) -> Verifications:
+    """Return the log with one more run, given as the JSON document of ``verify``."""
+    at = _taken_at(document)
+    known = Finding.model_fields.keys()
+    plain = [{key: item[key] for key in known & item.keys()} for item in document["findings"]]
+    findings = FINDINGS.validate_json(json.dumps(plain))
+    of_twins = [item for item in findings if _is_of_twin(item)]
+    of_checks = [item for item in findings if not _is_of_twin(item)]
+    booted = [name for name, twin in document.get("twins", {}).items() if twin["boots"]]
+    against = findings[:1] if document["decision"] != "go" else ()
+    run = Verification(
+        at=at,
+        act=document["act"],
+        decision=document["decision"],
+        reason="".join(map(_problem, against)),
+        twin=bool(booted),
+    )
+    twins = {
+        host: _result(host, [it for it in of_twins if it.target == host], inventory, at, TWIN_BOOTS)
+        for host in booted
+    }
+    return Verifications(
+        runs=(*log.runs, run)[-MAX_RUNS:],
+        checks={host: _result(host, of_checks, inventory, at) for host in inventory.nodes},
+        twins=log.twins | twins,
+        fixes=_updated_fixes(log.fixes, findings),
+    )
+
+
+def _taken_at(document: Mapping[str, Any]) -> datetime:
+    return datetime.fromisoformat(document["taken_at"]).astimezone(UTC)
+
+
+def _is_of_twin(finding: Finding) -> bool:
+    return finding.own is None and finding.check.startswith(TWIN_PREFIX)
+
+
+def _problem(finding: Finding) -> str:
+    """Return the finding's root cause, or else its problem with the target named."""
+    if finding.because:
+        return finding.because.problem
+    named = finding.target in finding.problem
+    return finding.problem if named else f"{finding.target}: {finding.problem}"
+
+
+def _result(
+    host: str, findings: Sequence[Finding], inventory: Inventory, at: datetime, required: str = ""
+) -> HostResult:
+    """Decide on a reboot of the host; what would fail in a power cut also fails it.
+
+    A pass needs a passed check of the host itself: the ``required`` one, or else any.
+    """
+    act = Act(kind=REBOOT, node=host)
+    reboot = decide(findings, act, inventory, at.date())
+    if reboot.blockers:
+        return HostResult(verdict=Verdict.FAIL, at=at, reason=_problem(reboot.blockers[0]))
+    scope = act.touches(inventory)
+    relevant = (item for item in findings if item.is_touched_by(scope))
+    if blockers := decide(relevant, Act(kind=COLD_START), inventory, at.date()).blockers:
+        reason = _problem(blockers[0])
+        return HostResult(verdict=Verdict.FAIL, at=at, reason=reason, power_cut_only=True)
+    if reboot.unseen:
+        return HostResult(verdict=Verdict.UNPROVEN, at=at, reason=_problem(reboot.unseen[0]))
+    if not any(check == required or not required for check in _passed(host, findings)):
+        reason = "its twin did not boot" if required else "no check has passed on it"
+        return HostResult(verdict=Verdict.UNPROVEN, at=at, reason=reason)
+    return HostResult(verdict=Verdict.PASS, at=at)
+
+
+def _passed(host: str, findings: Sequence[Finding]) -> Iterator[str]:
+    for item in findings:
+        if item.target == host and item.verdict is Verdict.PASS and item.not_applicable is None:
+            yield item.check
+
+
+def _updated_fixes(
+    before: Mapping[str, Mapping[str, str]], findings: Sequence[Finding]
+) -> dict[str, dict[str, str]]:
+    """Keep each fix until its check passes, as long as the finding stays open."""
+    fixes = {check: dict(targets) for check, targets in before.items()}
+    for item in reversed(findings):  # the most urgent one of a check and target comes first
+        if item.verdict is Verdict.PASS:
+            fixes.get(item.check, {}).pop(item.target, None)
+        elif item.verdict is Verdict.FAIL:
+            fix = item.fix or (item.because.fix if item.because else "")
+            fixes.setdefault(item.check, {})[item.target] = fix
+    return {check: targets for check, targets in fixes.items() if targets}

@@ -1,0 +1,264 @@
+"""The status of a site and of its hosts: the worst state first, each claim with its method."""
+
+import json
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from blackstart.cli import monitoring
+from blackstart.cli.keeping import kept
+from blackstart.cli.main import blackstart
+from blackstart.model.act import parse_act
+from blackstart.model.finding import Breaks, Finding, Severity, decide
+from blackstart.model.verdict import Judgement, Verdict
+from blackstart.reading.inventory import load
+from blackstart.reports import verify
+from blackstart.reports.drill.summary import summarise, write_summary
+from blackstart.reports.findings.deficiency import run_of_verify
+from blackstart.reports.history import verifications
+from blackstart.reports.history.page import age
+from blackstart.reports.power.page import save
+from blackstart.shipped import named
+from blackstart.twin import loss
+from tests.unit import power_sites
+from tests.unit.reports.drill_directory import Story, make
+from tests.unit.reports.test_page import ODD, texts
+
+PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
+RACK = load(named("inventory/rack.yaml"))
+DRILLS = Path("reports/drills")
+NOW = datetime.now(UTC)
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def finding(target, verdict=PASS, check="starts", **more):
+    given = {"severity": Severity.CRITICAL, "problem": "it stays off" * (verdict is not PASS)}
+    return Finding(
+        check=check, target=target, verdict=verdict, breaks=Breaks.BOOT, claim="c", **given | more
+    )
+
+
+def verified(*findings, days_ago=0, before=None, twins=(), hosts=tuple(RACK.nodes), log=True):
+    """Store what a run of ``verify`` stores."""
+    at = NOW - timedelta(days=days_ago)
+    found = [*(finding(host, check="boots") for host in hosts), *findings]
+    decision = decide(found, before and parse_act(before, RACK), RACK, at.date())
+    ordered = verify.in_order(decision, found)
+    document = {
+        **verify.document(decision, ordered, "rack", at.isoformat(timespec="seconds")),
+        "twins": {host: {"boots": ["power cut"]} for host in twins},
+    }
+    monitoring.VERIFIED.mkdir(parents=True, exist_ok=True)
+    (monitoring.VERIFIED / "rack.json").write_text(json.dumps(document))
+    kept(RACK, DRILLS, run_of_verify(found, at))
+    if log:
+        monitoring.log_verification(RACK, document)
+
+
+def drilled(days_ago, number=0, changes=None, **story):
+    began = (NOW - timedelta(days=days_ago, hours=number + 1)).timestamp()
+    directory = make(DRILLS, Story(held_s=0.0, wall_began=began, **story), number)
+    write_summary(directory, summarise(directory).model_copy(update=changes or {}))
+
+
+def history():
+    """Return the command's result, the page's banner, and its tiles by host."""
+    done = CliRunner().invoke(blackstart, ["history", "--page", "page.html"])
+    page = Path("page.html").read_text()
+    return done, texts(page, "banner")[0], dict(it.split(" ", 1) for it in texts(page, "tile"))
+
+
+def test_a_site_without_evidence_is_unproven():
+    done, banner, tiles = history()
+    assert done.exit_code == 3
+    assert banner.startswith("UNPROVEN No host has been verified or rebooted yet")
+    assert {text.split()[0] for text in tiles.values()} == {"Unproven"}
+
+
+@pytest.mark.parametrize("log", [True, False], ids=["logged", "stored-by-an-older-version"])
+def test_a_no_go_comes_first_without_any_drill(log):
+    verified(finding("docker1", FAIL), log=log)
+    done, banner, tiles = history()
+    assert banner == "NO-GO pve1 is not safe to reboot docker1: it stays off"
+    first, second, *_ = done.output.splitlines()
+    assert first == "NO-GO  rack: pve1 is not safe to reboot: docker1: it stays off"
+    assert second.startswith("UNPROVEN  past drills of rack")
+    assert done.exit_code == 3, "the exit code is that of the drills"
+    assert next(iter(tiles)) == "pve1"
+    assert tiles["pve2"].startswith("No known problem Checks only")
+
+
+def test_a_go_for_one_host_does_not_hide_a_blocker_of_another():
+    verified(finding("app1", FAIL), before="reboot:pve1")
+    assert history()[1].startswith("NO-GO pve2 is not safe to reboot")
+
+
+def test_a_blocker_that_belongs_to_no_host_is_a_no_go():
+    verified(finding("vip", FAIL))
+    assert history()[1].startswith("NO-GO The site is not ready")
+
+
+def test_a_blocker_of_a_cold_start_is_named_as_such():
+    verified(finding("pve2", FAIL, harms=("cold-start",)))
+    _, banner, tiles = history()
+    assert banner.startswith("NO-GO pve2 is not safe in a power cut")
+    assert tiles["pve2"].startswith("Not safe in a power cut")
+    assert tiles["pve1"].startswith("No known problem")
+
+
+def test_checks_never_claim_that_a_host_came_back():
+    verified()
+    assert history()[1] == "GO No known problem Checks only: no host was booted."
+    drilled(3)
+    _, banner, tiles = history()
+    assert banner == "GO No known problem Hosts tested: 1 by drill, 2 by checks only."
+    assert tiles["pve1"].startswith("Came back in a drill")
+
+
+def test_a_go_counts_its_open_warnings():
+    verified(finding("app1", FAIL, severity=Severity.WARNING))
+    assert history()[1].endswith("no host was booted. 1 warning is open.")
+
+
+def test_a_failed_power_forecast_outranks_a_go():
+    verified()
+    assert RACK.supplies
+    save(DRILLS, "rack", power_sites.forecast(power_sites.DEAD_WINDOW.setup()))
+    assert history()[1].startswith("FAIL The site is not ready for a power failure")
+
+
+def test_all_hosts_drilled_is_a_pass():
+    for number, node in enumerate(RACK.nodes):
+        drilled(1, number, node=node, downs={f"icmp {node}": (9.0, 40.0)})
+    assert history()[1] == "PASS All 3 hosts came back in a drill"
+
+
+def test_a_host_that_no_check_covered_is_unproven():
+    verified(finding("rack"), hosts=("pve1", "pve2"))
+    assert history()[1].startswith("UNPROVEN nas1 is not known to come back")
+
+
+def test_a_twin_outlives_later_runs_without_one():
+    verified(finding("pve1", check=loss.BOOTS), twins=["pve1"], days_ago=2)
+    verified()
+    tile = history()[2]["pve1"]
+    assert tile.startswith("Its twin booted The hardware was not tested.")
+    assert tile.endswith("Twin pass 2 days ago Drill not run")
+
+
+def test_a_failed_twin_and_its_fix_outlive_a_later_go():
+    failed = finding("pve1", FAIL, loss.BOOTS, fix="update-initramfs -u")
+    verified(failed, twins=["pve1"], days_ago=2)
+    verified()
+    _, banner, tiles = history()
+    assert banner.startswith("NO-GO pve1 ")
+    assert tiles["pve1"].startswith("Its twin failed pve1: it stays off Checks pass")
+    assert "<code>update-initramfs -u</code>" in Path("page.html").read_text()
+    verified(finding("pve1", check=loss.BOOTS), twins=["pve1"], days_ago=-1e-4)
+    assert history()[1].startswith("GO ")
+
+
+def test_a_twin_that_never_started_is_no_evidence():
+    verified(finding("pve1", UNPROVEN, loss.BOOTS))
+    _, banner, tiles = history()
+    assert banner.startswith("UNPROVEN The last verify was incomplete")
+    assert "Twin not run" in tiles["pve1"]
+
+
+def test_the_log_recognises_every_check_of_the_twin():
+    assert verifications.TWIN_BOOTS == loss.BOOTS
+    assert all(name.startswith(verifications.TWIN_PREFIX) for name in loss.CLAIMS)
+
+
+@pytest.mark.parametrize(("verdict", "state"), [(FAIL, "Not safe"), (UNPROVEN, "Unproven")])
+def test_an_old_drill_does_not_outrank_todays_checks(verdict, state):
+    drilled(30)
+    verified(finding("pve1", verdict))
+    done, _, tiles = history()
+    assert tiles["pve1"].startswith(state)
+    assert not done.output.startswith("PASS")
+    assert done.exit_code == 0
+
+
+def test_checks_do_not_clear_a_failed_drill():
+    drilled(30, extra=(Judgement(name="services", target="web", verdict=FAIL, reason="down"),))
+    verified()
+    assert history()[2]["pve1"].startswith("Failed a drill")
+
+
+@pytest.mark.parametrize(
+    "drill",
+    [
+        {"changes": {"simulated": True}},
+        {"changes": {"fault": "cpu-load"}},
+        {"changes": {"fault": "power-history"}, "downs": {"http web": (3.0, 9.0)}},
+        {"refused": ("closed",)},
+    ],
+    ids=["simulated", "no-reboot", "stayed-up", "refused"],
+)
+def test_only_a_real_reboot_counts_as_a_drill_of_the_host(drill):
+    drilled(1, **drill)
+    assert history()[2]["pve1"].endswith("Drill not run")
+
+
+def test_a_cold_start_counts_for_the_hosts_that_went_down():
+    downs = {"icmp pve1": (9.0, 40.0), "icmp pve2": (9.0, 50.0)}
+    drilled(1, changes={"fault": "cold-start", "targets": ("rack",)}, downs=downs)
+    came_back = [host for host, text in history()[2].items() if text.startswith("Came back")]
+    assert came_back == ["pve1", "pve2"]
+
+
+@pytest.mark.parametrize(
+    "file", ["verify/rack.json", "verify/history/rack.json", "findings/rack.json"]
+)
+def test_a_damaged_file_is_reported_and_never_green(file):
+    verified()
+    Path("reports", file).write_text("[1")
+    done, banner, _ = history()
+    assert (done.exit_code, banner.split()[0]) == (3, "UNPROVEN")
+    assert file in banner
+
+
+def test_text_of_a_host_stays_text():
+    verified(finding("pve1", FAIL, problem=ODD, fix=ODD))
+    history()
+    page = Path("page.html").read_text()
+    assert ("<script" in page, "\x1b" in page) == (False, False)
+    assert texts(page, "finding")[0].count("<script>alert('x')</script>") == 2
+
+
+@pytest.mark.parametrize(
+    ("found", "word"),
+    [
+        ([], "OK"),
+        ([finding("pve1", FAIL, severity=Severity.WARNING)], "WARNING"),
+        ([finding("pve1", FAIL, severity=Severity.WARNING), finding("pve2", FAIL)], "CRITICAL"),
+    ],
+)
+def test_findings_list_starts_with_the_worst_state(found, word):
+    verified(*found)
+    done = CliRunner().invoke(blackstart, ["findings", "list"])
+    assert (done.exit_code, done.output.split()[0]) == (0, word)
+
+
+def test_the_log_is_private_and_bounded(monkeypatch):
+    monkeypatch.setattr(verifications, "MAX_RUNS", 2)
+    for days_ago in (2, 1, 0):
+        verified(days_ago=days_ago)
+    file = verifications.log_file(monitoring.VERIFIED, "rack")
+    assert [(NOW - run.at).days for run in verifications.read_log(file).runs] == [1, 0]
+    assert file.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize(
+    ("seconds", "text"),
+    [(5, "just now"), (3599, "59 min ago"), (86400, "1 day ago"), (-900, "in the future")],
+)
+def test_age(seconds, text):
+    assert age(NOW - timedelta(seconds=seconds), NOW) == text
