@@ -83,7 +83,7 @@ def page(sites: Sequence[Status], now: datetime) -> str:
 def age(then: datetime, now: datetime) -> str:
     """Return how long ago something happened, in its largest unit."""
     seconds = (now - then).total_seconds()
-    if seconds < -60:  # noqa: PLR2004 - a minute
+    if seconds < -60:  # a smaller difference is clock skew
         return "in the future"
     days = int(seconds // 86400)
     if days > 0:
@@ -301,7 +301,7 @@ def _finding(parent: Element, site: Status, item: Deficiency) -> None:
         item.claim,
         origin,
         item.owner and f"owner {item.owner}",
-        item.due and f"due {item.due}",
+        f"due {item.due}" if item.due else "",
         f"id {item.id}",
     )
     paragraph(row, " · ".join(filter(None, facts)), "faint")

@@ -59,9 +59,9 @@ class Verifications(Record):
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
     runs: tuple[Verification, ...] = ()
-    checks: dict[str, HostResult] = {}
-    twins: dict[str, HostResult] = {}
-    fixes: dict[str, dict[str, str]] = {}
+    checks: dict[str, HostResult] = Field(default_factory=dict)
+    twins: dict[str, HostResult] = Field(default_factory=dict)
+    fixes: dict[str, dict[str, str]] = Field(default_factory=dict)
 
 
 def log_file(directory: Path, site: str) -> Path:

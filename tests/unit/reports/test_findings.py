@@ -181,9 +181,9 @@ def test_what_the_owner_accepts_is_not_overdue(rack: Inventory) -> None:
         console = Console(file=StringIO(), width=200)
         show(console, book, inventory, TODAY, everything=False)
         headlines.append(console.file.getvalue().splitlines()[0])
-    assert [it.endswith("1 open, 1 critical, 1 without an owner") for it in headlines] == [
-        True,
-        False,
+    assert headlines == [
+        "CRITICAL  findings of rack: 1 open, 1 critical, 1 without an owner",
+        "OK  findings of rack: 1 open, 1 accepted",
     ]
     assert not known.model_copy(update={"due": TODAY}).is_overdue(rack, TODAY)
 

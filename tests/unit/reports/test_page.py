@@ -82,7 +82,8 @@ def test_it_shows_hosts_history_and_findings_worst_first() -> None:
     assert failed.startswith("pve2 Failed a drill Reboot of pve2: ")
     assert unproven.startswith("nas1 Unproven There is no evidence yet.")
     assert passed == (
-        "pve1 Came back in a drill Reboot of pve1 Checks not run Twin not run Drill pass 12 days ago"
+        "pve1 Came back in a drill Reboot of pve1 "
+        "Checks not run Twin not run Drill pass 12 days ago"
     ), "the refused drill touched nothing"
     first, second = texts(page, "run")
     assert first.startswith("FAIL Reboot of pve2 12 days ago; never passed 83s of the 8m00s obj")
