@@ -111,7 +111,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
     monkeypatch.setattr(scheduled, "following", lambda _, since: since)
 
     def started(words: Sequence[str]) -> int:
-        return CliRunner().invoke(blackstart, words[3:]).exit_code
+        return CliRunner().invoke(blackstart, words[words.index("drill") :]).exit_code
 
     run = location.run_to_its_end
 
