@@ -16,7 +16,17 @@ from blackstart.pace import paced
 from blackstart.twin import comparison, overlay, probes, snapshot
 from blackstart.twin.causes import EVIDENCE_LINES, SLOW, Examiner, best_line, clean
 from blackstart.twin.console import LOGIN_PROMPT, Console
-from blackstart.twin.loss import BOOTS, LOGIN, NETWORK, REBOOTS, SERVICES, Lack, Loss
+from blackstart.twin.loss import (
+    BOOTS,
+    CONTAINERS,
+    LOGIN,
+    NETWORK,
+    PORTS,
+    REBOOTS,
+    SERVICES,
+    Lack,
+    Loss,
+)
 from blackstart.twin.machine import Machine
 from blackstart.twin.snapshot import Snapshot
 
@@ -36,6 +46,7 @@ MOST_RESETS = 2
 """fsck and SELinux's relabelling each reboot once."""
 LOOK_INTERVAL_S = 15.0
 CALM_S = 10.0
+STILL_STARTING = Lack("it had not finished starting", transient=True)
 _WAIT_FOR_SYSTEMD = "timeout 15 systemctl is-system-running --wait; systemctl is-system-running"
 _REBOOT = "(sleep 1; systemctl reboot || reboot) >/dev/null 2>&1 </dev/null &"
 _RELEVANT = {
@@ -127,6 +138,7 @@ class Boot:
         self._served = machine.cache.served
         self._refusal: DriverError | None = None
         self._prompts: dict[str, Loss] = {}
+        self._latest: Snapshot | None = None
         self._resets = 0
         self._prompt_since: float | None = None
         self._typed_at = 0.0
@@ -334,20 +346,23 @@ class Boot:
 
     def _look(self) -> list[Loss]:
         expected = self._expected
-        now = snapshot.take(self._runner, expected.name)
+        now = self._latest = snapshot.take(self._runner, expected.name, self._latest)
         losses = comparison.losses(self._machine.plan.host, expected.snapshot, now)
         listening = now.state.ports.value.listeners if now.state.ports.value else {}
         known = {loss.key for loss in losses}
         # A port that does not listen has a loss of its own.
         due = [it for it in expected.probes if it.check == SERVICES or it.port in listening]
         failed = probes.failures(due, self._machine.network, expected.snapshot)
-        return [*losses, *(loss for loss in failed if loss.key not in known)]
+        dead = {loss.unit for loss in losses if loss.final} - {""}
+        return [
+            *losses,
+            *(replace(it, final=it.unit in dead) for it in failed if it.key not in known),
+        ]
 
     def _hold(self) -> list[Loss]:
         """Look at the twin until the same things have worked, and not worked, for the hold time."""
         hold_s = self._expected.hold_s
         deadline = time.monotonic() + hold_s + self._expected.timeout_s / 2
-        losses: list[Loss] = []
         state: object = None
         since = time.monotonic()
         while True:
@@ -356,48 +371,46 @@ class Boot:
                 losses = self._look()
             except DriverError as error:
                 self._refusal, state = error, None
-                self._deadline = min(deadline, began + AT_PROMPT_S)
-                self.wait_for_login()
                 if began > deadline:
                     raise self._unreachable(SLOW) from None
+                self.wait_for_login()
                 continue
+            self._report(f"comparing ({len(losses)} missing)" if losses else "holding")
             if state != (state := {(loss.key, loss.pending) for loss in losses}):
                 since = time.monotonic()
-            open_ = [loss for loss in losses if not loss.final and loss.lack is None]
-            decided = any(loss.final for loss in losses) and not open_
-            wait_s = (
-                min(hold_s, LOOK_INTERVAL_S) if decided and self._has_failure(losses) else hold_s
-            )
-            self._report(f"comparing ({len(losses)} missing)" if losses else "holding")
-            settled = began - since >= wait_s and not any(loss.pending for loss in losses)
-            if settled and (not open_ or self._is_calm()):
-                return self._explain(losses, None)
+                if losses and all(loss.final for loss in losses):
+                    explained = self._explain(losses)
+                    if any(loss.lack is None for loss in explained):
+                        return explained  # holding cannot lead to a pass
+            steady = began - since >= hold_s
+            if steady and not any(loss.pending for loss in losses) and not self._is_busy(losses):
+                return self._explain(losses)
             if began > deadline or began - since > hold_s + IDLE_S:
-                steady = began - since >= hold_s
-                if not steady and not losses:
-                    losses = [
-                        Loss(BOOTS, "hold", f"the twin did not stay complete for {hold_s:.0f} s")
-                    ]
-                return self._explain(losses, None if steady and self._is_calm() else SLOW)
-            left_s = since + wait_s - time.monotonic()
+                if not steady:
+                    text = f"what runs in the twin did not stay the same for {hold_s:.0f} s"
+                    losses.append(Loss(BOOTS, "hold", text, lack=SLOW))
+                return self._explain(losses, slow=not steady or self._is_busy(losses))
+            left_s = since + hold_s - time.monotonic()
             self._pause(min(LOOK_INTERVAL_S, left_s) if left_s > 0 else CALM_S)
 
-    def _has_failure(self, losses: Sequence[Loss]) -> bool:
-        """Report whether a loss is the host's own, so that holding cannot lead to a pass."""
-        return any(loss.lack is None for loss in self._explain(losses, None))
-
-    def _is_calm(self) -> bool:
-        """Report whether the twin is idle: a busy one may still be starting what is missing."""
+    def _is_busy(self, losses: Sequence[Loss]) -> bool:
+        """Report whether the twin may still be starting a server that is missing."""
+        if not any(map(_may_be_late, losses)) or any(loss.looping for loss in losses):
+            return False
         self._pause(CALM_S + 5)
-        return self._console.calm_s >= CALM_S / 2
+        return self._console.calm_s < CALM_S / 2
 
-    def _explain(self, losses: Sequence[Loss], unsettled: Lack | None) -> list[Loss]:
+    def _explain(self, losses: Sequence[Loss], *, slow: bool = False) -> list[Loss]:
         explained = self._examiner.explain(losses, self._runner, self._expected.name)
-        self._machine.has_stopped()
-        starting = Lack("it had not finished starting", transient=True)
-        return [
-            loss
-            if loss.lack or loss.final
-            else replace(loss, lack=starting if loss.pending else unsettled)
-            for loss in explained
-        ]
+        self._machine.has_stopped()  # raises if the disks have failed meanwhile
+        for index, loss in enumerate(explained):
+            if loss.pending and loss.lack is None:
+                explained[index] = replace(loss, lack=STILL_STARTING)
+            elif slow and _may_be_late(loss):
+                explained[index] = replace(loss, lack=SLOW)
+        return explained
+
+
+def _may_be_late(loss: Loss) -> bool:
+    """Report whether it can be missing in a busy twin although systemd has finished the boot."""
+    return loss.check in (PORTS, SERVICES, CONTAINERS) and not loss.final and loss.lack is None

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from blackstart.model.system_state import LOOP, RANDOM_PORTS, Problem, SystemState, compare
 from blackstart.model.system_state import PARTS as PART_NAMES
-from blackstart.model.system_state import RANDOM_PORTS, Problem, SystemState, compare
 from blackstart.twin.host import Host
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS, Lack, Loss
 from blackstart.twin.snapshot import NETWORK_FILE_SYSTEMS, Interface, Snapshot
@@ -83,7 +83,8 @@ def _of_state(before: SystemState, after: SystemState) -> Iterator[Loss]:
     for pending, problems in ((False, changes.lost), (True, changes.pending)):
         for problem in problems:
             if problem.part in _CHECKS and not _is_hardware(problem, after):
-                yield replace(_loss(problem, before, after), pending=pending)
+                loss = Loss(_CHECKS[problem.part], problem.subject, problem.text, pending=pending)
+                yield _refine(loss, problem, before, after)
 
 
 def _is_hardware(problem: Problem, after: SystemState) -> bool:
@@ -93,14 +94,19 @@ def _is_hardware(problem: Problem, after: SystemState) -> bool:
     return problem.part == "modules" and (not problem.subject or problem.subject in available)
 
 
-def _loss(problem: Problem, before: SystemState, after: SystemState) -> Loss:
-    loss = Loss(_CHECKS[problem.part], problem.subject, problem.text)
+def _refine(loss: Loss, problem: Problem, before: SystemState, after: SystemState) -> Loss:
+    """Add the unit behind a loss, and whether waiting can help."""
     units = after.units.value
     if problem.part == "units" and problem.subject and units is not None:
         unit = units.units.get(problem.subject)
         repairs = problem.fix.split()[1:2] in (["enable"], ["unmask"])
-        final = repairs or (unit is not None and unit.active == "failed")
-        return replace(loss, unit=problem.subject, final=final, fix=problem.fix * repairs)
+        failed = unit is not None and unit.active == "failed"
+        looping = unit is not None and unit.restarts >= LOOP and not failed and not loss.pending
+        final, fix = repairs or failed or looping, problem.fix * repairs
+        return replace(loss, unit=problem.subject, final=final, looping=looping, fix=fix)
+    if container := (after.containers.value or {}).get(problem.subject):
+        looping = container.restarts >= LOOP and not loss.pending
+        return replace(loss, final=looping, looping=looping)
     if problem.part == "ports" and before.ports.value is not None:
         owner = before.ports.value.listeners[problem.subject].unit
         if units is not None and units.triggers.get(owner, "").endswith(".timer"):

@@ -22,6 +22,8 @@ _CONTROLLERS = {
 _NIC_MODELS = ("e1000", "e1000e", "vmxnet3")
 _VIRTIO_NIC = "virtio-net-pci,speed=1000,duplex=full"  # a bond needs the speed
 _CHIPSET = {(0, 0), (31, 0), (31, 2), (31, 3)}
+_EMULATED_CPU = "qemu64,-svm,-cx16,+ssse3,+sse4.1,+sse4.2,+popcnt"
+"""An AMD model: on an Intel one Linux isolates page tables, which is very slow to emulate."""
 _SATA_PORTS = 6
 _PATH_NAME = re.compile(r"enp(\d+)s(\d+)(?:f(\d))?")
 _SLOT_NAME = re.compile(r"ens(\d+)")
@@ -56,7 +58,7 @@ def processor(host: Host, emulator: Emulator, cpus: int) -> list[str]:
         return ["-accel", "kvm", "-cpu", "host,-vmx,-svm", "-smp", str(min(host.cpus, cpus))]
     # docs/pitfalls.md has the reasons for one processor and for masking cx16. Enterprise Linux
     # refuses a processor without it.
-    model = "max,-vmx,-svm" if "rhel" in host.distributions else "Nehalem,cx16=off"
+    model = "max,-vmx,-svm" if "rhel" in host.distributions else _EMULATED_CPU
     return ["-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]
 
 

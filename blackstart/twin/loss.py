@@ -48,6 +48,7 @@ class Loss:
         unit: The unit whose journal may show the cause.
         pending: Whether it is still starting.
         final: Whether waiting cannot bring it back.
+        looping: Whether it restarts in a loop, which keeps the twin busy.
         cause: The line of the evidence that best explains it.
         lack: Why it proves nothing about the host.
         power_cut_only: Whether a clean reboot brought it back.
@@ -60,6 +61,7 @@ class Loss:
     fix: str = ""
     pending: bool = False
     final: bool = False
+    looping: bool = False
     cause: str = ""
     evidence: tuple[str, ...] = ()
     lack: Lack | None = None

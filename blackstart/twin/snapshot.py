@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from blackstart.drivers import sections, system_state
@@ -74,11 +74,17 @@ class Snapshot:
     podman: Mapping[str, str] | None = None
 
 
-def take(runner: CommandRunner, host: str) -> Snapshot:
-    """Read a snapshot in one round trip. Raises ``DriverError``."""
-    script = sections.script(SECTIONS, system_state.TOKEN)
-    timeout_s = sections.longest(SECTIONS) + sections.LOGIN_S
-    return parse(runner.run(host, "exec sh -s", stdin=script, timeout_s=timeout_s).stdout)
+def take(runner: CommandRunner, host: str, earlier: Snapshot | None = None) -> Snapshot:
+    """Read a snapshot in one round trip. Raises ``DriverError``.
+
+    The kernel's modules are costly to list, so those of an ``earlier`` snapshot are kept.
+    """
+    modules = earlier.state.modules if earlier and earlier.state.modules.known else None
+    wanted = [section for section in SECTIONS if not (modules and section.name == "modules")]
+    script = sections.script(wanted, system_state.TOKEN)
+    timeout_s = sections.longest(wanted) + sections.LOGIN_S
+    now = parse(runner.run(host, "exec sh -s", stdin=script, timeout_s=timeout_s).stdout)
+    return replace(now, state=now.state.model_copy(update={"modules": modules})) if modules else now
 
 
 def parse(output: str) -> Snapshot:

@@ -153,7 +153,9 @@ class Trial:
 
     def _read_host(self, host: Host) -> Expected:
         inventory, login = self._settings.inventory, host.login
-        before = snapshot.take(self._runner, self.name)
+        before = snapshot.take(
+            self._runner, self.name, self.expected.snapshot if self.boots else None
+        )
         addresses = [str(own.ip) for segment in host.segments for own in segment.addresses]
         same_path = login is not None and login.server in addresses
         ipv4_first = sorted(addresses, key=lambda address: ":" in address)
