@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -47,7 +48,9 @@ MOST_RESETS = 2
 LOOK_INTERVAL_S = 15.0
 CALM_S = 10.0
 STILL_STARTING = Lack("it had not finished starting", transient=True)
-_WAIT_FOR_SYSTEMD = "timeout 15 systemctl is-system-running --wait; systemctl is-system-running"
+_WAIT_FOR_SYSTEMD = (
+    f"timeout 15 systemctl is-system-running --wait; {shlex.join(snapshot.BOOT_ENDED)}"
+)
 _REBOOT = "(sleep 1; systemctl reboot || reboot) >/dev/null 2>&1 </dev/null &"
 _RELEVANT = {
     LOGIN: re.compile(r"ssh|nftables|firewall|ufw|iptables", re.IGNORECASE),
@@ -337,7 +340,7 @@ class Boot:
                 result = self._runner.run(
                     self._expected.name, _WAIT_FOR_SYSTEMD, timeout_s=COMMAND_S
                 )
-                if not {"initializing", "starting"} & {*result.stdout.split()[-1:]}:
+                if {"active", "running", "degraded", "maintenance"} & {*result.stdout.split()}:
                     return
             self._pause(POLL_S)
             calm_since = max(calm_since, time.monotonic() - self._console.calm_s)

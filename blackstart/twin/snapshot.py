@@ -18,11 +18,14 @@ T = TypeVar("T")
 SH = ShellFile(__file__)
 PARTS: tuple[Part, ...] = ("system", "units", "ports", "containers", "modules")
 """The parts of the state that a boot decides. Packages and files are the same on both."""
+BOOT_ENDED = ("systemctl", "is-active", "default.target")
+"""systemd calls itself starting for as long as any job is queued, as in a restart loop."""
 SECTIONS = (
     *(section for section in system_state.SECTIONS if section.name in PARTS),
     program("addresses", 30, "ip", "-j", "-d", "address"),
     program("routes", 30, "ip", "-j", "route"),
     program("routes6", 30, "ip", "-j", "-6", "route"),
+    sections.where_there_is(program("target", 30, *BOOT_ENDED), "/run/systemd/system"),
     program("mounts", 30, "cat", "/proc/1/mountinfo"),
     sections.where_installed(shell("podman", 60, SH("podman")), "podman", ":"),
 )
@@ -100,8 +103,14 @@ def parse(output: str) -> Snapshot:
             return None
 
     routes = part("routes", _routes)
+    state = system_state.read_state(output)
+    if (units := state.units.value) and units.booting and answers["target"].lines == ("active",):
+        ended = state.units.model_copy(
+            update={"value": units.model_copy(update={"state": "running"})}
+        )
+        state = state.model_copy(update={"units": ended})
     return Snapshot(
-        state=system_state.read_state(output),
+        state=state,
         addresses=part("addresses", _addresses),
         routes=None if routes is None else routes | (part("routes6", _routes) or {}),
         mounts=part("mounts", _mounts),
