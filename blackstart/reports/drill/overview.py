@@ -22,6 +22,7 @@ from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill
 from blackstart.reports.power import picture
 from blackstart.reports.power.page import add_forecasts
+from blackstart.reports.titles import drill_title
 from blackstart.reports.web import bar, headline, new_page, paragraph, points, table, written
 
 STYLE = (
@@ -40,8 +41,6 @@ article h2 { margin: 0; font-size: 1.0625rem }
 article header p:last-child:not(:nth-child(2)) { margin-left: auto }
 article p, article ul { margin: .125rem 0 }
 article p.took { margin: 0 } .took b { font-size: 1.5rem; line-height: 1.25 }
-a { color: var(--down) }
-summary { cursor: pointer; color: var(--faint); font-size: .875rem; padding: .25rem 0 }
 @media (max-width: 52rem) { article { display: block }
   article header p:last-child:not(:nth-child(2)) { margin-left: 0 } }
 """
@@ -150,8 +149,9 @@ def _drill(body: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
         paragraph(card, drill.reason)
         return
     summary = details.summary
-    headline(head, "h2", drill.verdict, summary.scenario, details.marks)
-    done = f"{summary.fault} of {', '.join(summary.targets)} on {summary.site}"
+    title = drill_title(summary.scenario, summary.targets)
+    headline(head, "h2", drill.verdict, title, details.marks)
+    done = f"{summary.scenario} on {summary.site}"
     about = f"{done}, {_minute(summary.started)}"
     reason = shorten(drill.reason, LONGEST, placeholder=" ...")
     if drill.verdict is Verdict.PASS:

@@ -53,10 +53,10 @@ def test_what_is_still_broken_comes_first_then_failures(tmp_path: Path) -> None:
     text = shown(tmp_path)
     assert headings(text) == [
         "FAIL 4 drills: 1 failed, 2 unproven, 1 passed; NOT PUT BACK: 1",
-        "UNPROVEN test_node_reboot[pve4]",
-        "FAIL test_node_reboot[pve1]",
-        "UNPROVEN test_node_reboot[pve3]",
-        "PASS test_node_reboot[pve2]",
+        "UNPROVEN Reboot of pve4",
+        "FAIL Reboot of pve1",
+        "UNPROVEN Reboot of pve3",
+        "PASS Reboot of pve2",
         "What was real, and what a stand-in",
     ]
     assert "NOT PUT BACK: reboot on pve4: the journal has no end" in text
@@ -109,7 +109,7 @@ def test_a_test_that_ended_worse_than_its_drill_is_no_pass(tmp_path: Path) -> No
     drill = make(tmp_path / "drills", told.PASSED)
     result(tmp_path, "own", "failed", "AssertionError: the printer is away", drill.name)
     text = shown(tmp_path)
-    assert headings(text)[:2] == ["FAIL 1 drill: 1 failed", "FAIL test_node_reboot[pve1]"]
+    assert headings(text)[:2] == ["FAIL 1 drill: 1 failed", "FAIL Reboot of pve1"]
     assert "its test ended with: the printer is away" in text
 
 
@@ -185,7 +185,7 @@ def test_a_simulated_drill_says_so_beside_its_verdict(
     begin = told._begin
     monkeypatch.setattr(told, "_begin", lambda story: {**begin(story), "simulated": True})
     make(tmp_path / "drills", told.PASSED)
-    assert headings(shown(tmp_path))[1] == "PASS SIMULATED test_node_reboot[pve1]"
+    assert headings(shown(tmp_path))[1] == "PASS SIMULATED Reboot of pve1"
 
 
 def test_each_drill_leads_to_its_own_page_and_to_its_place_in_allures(tmp_path: Path) -> None:
