@@ -206,6 +206,8 @@ def verify(  # noqa: PLR0913 - an option each
     if trouble:
         click.echo(trouble, err=True)
     if named is None:
+        if not only_own:
+            monitoring.log_verification(inventory, document)
         monitoring.tell_declared(inventory, drills)
     sys.exit(decision.verdict.exit_code)
 

@@ -228,6 +228,7 @@ def test_what_is_new_since_last_time(home: Home) -> None:
     news = "new       since last time: guest_starts_with_its_node [box]"
     assert news in home.verify().stdout
     assert "new       nothing since last time" in home.verify().stdout
+    assert (home.path / "reports/verify/history/lab.json").exists()
 
 
 def test_an_accepted_ill_is_shown_with_its_end(home: Home) -> None:
