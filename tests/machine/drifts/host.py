@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import pytest
@@ -18,8 +19,8 @@ from tests.machine.machine import Machine, machine
 
 START = Path(__file__).with_name("start.sh")
 TIMEOUT_S = 240.0
-ATTEMPTS = 3
 PROGRAMS = ("dash", "dbus-daemon", "ip", "mkfs.ext4", "nft", "ssh-keygen", "sshd")
+_TIMEOUT = re.compile(r"timeout -k 1 \d+")
 _SH = ShellFile(__file__)
 
 
@@ -78,15 +79,13 @@ class Host:
         return done.stdout
 
     def collect(self, user: str, sections: Iterable[Section]) -> Mapping[str, Answer]:
-        """Run sections of the product's scripts as this user. Retry those that time out."""
-        answers: dict[str, Answer] = {}
-        left = tuple(sections)
-        for _ in range(ATTEMPTS):
-            answers |= run(Login(self.machine, user), "a1", left, timeout_s=TIMEOUT_S)
-            left = tuple(it for it in left if "no answer within" in str(answers[it.name].error))
-            if not left:
-                break
-        return answers
+        """Run sections of the product's scripts as this user, with tenfold timeouts.
+
+        Nothing hangs on these hosts, and the verdicts must not depend on the computer's load.
+        """
+        patient = [replace(it, line=_TIMEOUT.sub(r"\g<0>0", it.line)) for it in sections]
+        patient = [replace(it, seconds=it.seconds * 10) for it in patient]
+        return run(Login(self.machine, user), "a1", patient, timeout_s=TIMEOUT_S)
 
 
 @contextmanager

@@ -29,7 +29,10 @@ as() {
 # network_mount SOURCE TARGET: an sshfs mount whose server is gone.
 network_mount() {
     mkdir -p "$2"
-    mount -i -t fuse.sshfs -o fd=3,rootmode=40000,user_id=0,group_id=0 "$1" "$2" 3<>/dev/fuse
+    # With the newer system calls, mount(8) loses the subtype.
+    LIBMOUNT_FORCE_MOUNT2=always mount -i -t fuse.sshfs \
+        -o fd=3,rootmode=40000,user_id=0,group_id=0 "$1" "$2" 3<>/dev/fuse
+    grep -q " $2 fuse.sshfs " /proc/self/mounts
 }
 # tunnel NAME ADDRESS
 tunnel() {
