@@ -6,6 +6,7 @@ import os
 import struct
 import tempfile
 import threading
+import time
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Future
@@ -25,6 +26,8 @@ MOST_CHUNKS = LARGEST_READ // CHUNK
 PIPELINE = 16
 """Requests in flight while many chunks are prefetched or compared."""
 REFRESH_PASSES = 3
+FULL_PASSES_S = 15.0
+"""After this long, further passes compare only the chunks that have changed before."""
 _MD_MAGIC = struct.pack("<I", 0xA92B4EFC)
 
 
@@ -129,8 +132,9 @@ class BlockCache:
             future.result()
         changed: list[Key] = []
         volatile: set[Key] = set()
+        deadline = time.monotonic() + FULL_PASSES_S
         for _ in range(REFRESH_PASSES):
-            changed = self.changed()
+            changed = self.changed(volatile if time.monotonic() > deadline and volatile else None)
             if not changed:
                 break
             volatile.update(changed)
@@ -142,7 +146,7 @@ class BlockCache:
                 future.result()
         return len(changed)
 
-    def changed(self) -> list[Key]:
+    def changed(self, among: Iterable[Key] | None = None) -> list[Key]:
         """Return the cached chunks that differ on the host now."""
         changed: list[Key] = []
         waiting: deque[tuple[Run, Future[bytes]]] = deque()
@@ -156,7 +160,7 @@ class BlockCache:
                     changed.append((disk, first + step))
 
         with self._lock:
-            keys = sorted(self._digests)
+            keys = sorted(self._digests if among is None else among)
         for run in _runs(keys, MOST_CHUNKS):
             waiting.append((run, self._reader.digests(*self._range(run))))
             if len(waiting) > 4 * PIPELINE:

@@ -14,6 +14,8 @@ BUSY_SHARE = 0.5
 SCREEN_INTERVAL_S = 4.0
 REMEMBERED_LINES = 400
 PASSPHRASE = re.compile(r"Please unlock disk|[Ee]nter (the )?passphrase|Enter key for")
+_TRACE = re.compile(r"^\[ *[\d.]+\] +(\?? ?\w[\w.]*\+0x|</?(TASK|IRQ)>|Call Trace|R\w\w: |Code: )")
+"""A line of a kernel's call trace."""
 LOGIN_PROMPT = re.compile(r"\blogin:")
 
 
@@ -31,14 +33,14 @@ class DeadEnd:
 
 DEAD_ENDS = (
     DeadEnd(r"Kernel panic|Kernel Offset: ", "the kernel panics"),
-    DeadEnd(r"^grub rescue>", "GRUB stops in its rescue shell"),
+    DeadEnd(r"grub rescue>", "GRUB stops in its rescue shell"),
     DeadEnd(r"^grub>", "GRUB stops at its prompt"),
     DeadEnd(r"Failed to boot both default and fallback", "GRUB cannot load the kernel"),
     DeadEnd(
         r"No bootable (device|option)|^Shell>|UEFI Interactive Shell",
         "the firmware finds nothing to boot",
     ),
-    DeadEnd(r"^\(initramfs\)|^dracut:/#|rdsosreport", "the initrd stops in its shell", True),
+    DeadEnd(r"\(initramfs\)|^dracut:/#|rdsosreport", "the initrd stops in its shell", True),
     DeadEnd(
         r"in (emergency|rescue) mode|root password for (system )?maintenance|root account is locked"
         r"|Press Enter for (system )?maintenance",
@@ -97,7 +99,7 @@ class Console:
             self._on_screen, self._searched = screen.screen_lines(image, search=True), image
         self.screenshot, self._read_at = image, time.monotonic()
         self._on_serial = screen.serial_lines(self._machine.serial_output())
-        lines = [*self._on_serial[-40:], *self._on_screen]
+        lines = [it for it in (*self._on_serial[-80:], *self._on_screen) if not _TRACE.search(it)]
         if lines != self.lines and self._searched is not image:
             self._changed_at = self._read_at
         if self.silent_s < 1:

@@ -73,12 +73,17 @@ def screen_lines(ppm: bytes, *, search: bool = False) -> list[str]:
 
 
 def _lines(bitmap: bytes, columns: int, top: int) -> Iterator[str]:
-    glyphs, size = _glyphs(), columns * CELL_HEIGHT
+    glyphs, size, line = _glyphs(), columns * CELL_HEIGHT, ""
     for start in range(top * columns, len(bitmap) - size + 1, size):
         row = bitmap[start : start + size]
+        text = " "
         if row.count(0) < size:
-            cells = (glyphs.get(zlib.crc32(row[at::columns]), " ") for at in range(columns))
-            yield "".join(cells).rstrip(" _").strip()  # the cursor blinks
+            text = "".join(glyphs.get(zlib.crc32(row[at::columns]), " ") for at in range(columns))
+        line += text
+        if text.endswith(" "):  # a full row continues in the next
+            yield line.rstrip(" _").strip()  # the cursor blinks
+            line = ""
+    yield line
 
 
 def to_png(ppm: bytes) -> bytes:
