@@ -79,20 +79,21 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
     inventory = load(Path(inventory_file))
     others = {name: load(Path(named(name))) for name in also}
     found = read_history(inventory, drills, now.date())
-    width = None if sys.stdout.isatty() else WIDE
-    terminal = console(output, width)
-    show_status(terminal, monitoring.read_status(inventory, found, drills))
-    show(terminal, found, now, everything=everything)
-    if svg is not None:
-        from blackstart.reports.history.picture import draw
+    try:  # the files come first, because the reader of a pipe may leave after the first line
+        if svg is not None:
+            from blackstart.reports.history.picture import draw
 
-        if not draw(found, svg):
-            click.echo("no drill has a recovery time yet, so nothing was drawn", err=True)
-    if metrics is not None:
-        monitoring.write(inventory, drills, metrics)
-    if page is not None:
-        files = {other.site: name for name, other in others.items()}
-        monitoring.write_page([inventory, *others.values()], drills, page, files)
+            if not draw(found, svg):
+                click.echo("no drill has a recovery time yet, so nothing was drawn", err=True)
+        if metrics is not None:
+            monitoring.write(inventory, drills, metrics)
+        if page is not None:
+            files = {other.site: name for name, other in others.items()}
+            monitoring.write_page([inventory, *others.values()], drills, page, files)
+    finally:
+        terminal = console(output, None if sys.stdout.isatty() else WIDE)
+        show_status(terminal, monitoring.read_status(inventory, found, drills))
+        show(terminal, found, now, everything=everything)
     if output is not None:
         put(json.dumps(document(found), indent=2) + "\n", output)
     sys.exit(found.verdict.exit_code)

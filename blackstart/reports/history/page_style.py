@@ -28,7 +28,7 @@ body { max-width: 68rem }
 .methods { display: grid; grid-template-columns: repeat(3, 1fr); gap: .375rem;
   margin: auto 0 0; padding-top: .75rem; font-size: .75rem }
 .methods div { padding: .3rem .45rem; border-radius: .375rem; background: var(--band);
-  border: 1px solid transparent; color: var(--faint) }
+  border: 1px solid transparent; color: var(--faint); min-height: 4.125rem }
 .methods [data-verdict=none] { background: none; border: 1px dashed var(--line) }
 .methods .decides { border-color: var(--state) }
 .methods dt { color: var(--ink); font-weight: 600; font-size: .8125rem }
@@ -48,7 +48,7 @@ body { max-width: 68rem }
 .tag { font-size: .6875rem; font-weight: 700; letter-spacing: .03em; white-space: nowrap;
   color: var(--state); border: 1px solid; border-radius: 1em; padding: .1em .55em;
   margin-right: .25em; vertical-align: .1em }
-.finding h3 { font-weight: 500 }
+.finding p { font-size: .875rem } .finding h3 { font-weight: 500 }
 .finding code { display: block; margin: .375rem 0; padding: .4rem .6rem }
 .finding code::before { content: "Fix: "; font-family: system-ui, sans-serif; font-weight: 600 }
 .site > details { margin-top: .75rem }

@@ -19,7 +19,7 @@ from blackstart.model.act import COLD_START, REBOOT, Act
 from blackstart.model.finding import FINDINGS, Finding, decide
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
-from blackstart.model.verdict import Verdict
+from blackstart.model.verdict import Verdict, worst
 
 FORMAT = 1
 MAX_RUNS = 30
@@ -124,9 +124,16 @@ def with_run(
         host: _result(host, [it for it in of_twins if it.target == host], inventory, at, TWIN_BOOTS)
         for host in booted
     }
+    checks = {host: _result(host, of_checks, inventory, at) for host in inventory.nodes}
+    node = (run.act or "").partition(":")[2]
+    if against and not _is_of_twin(against[0]) and node in checks:
+        # The decision also covers the node's guests that this inventory does not declare.
+        verdict = worst((run.verdict, checks[node].verdict))
+        if verdict is not checks[node].verdict:
+            checks[node] = HostResult(verdict=verdict, at=at, reason=run.reason)
     return Verifications(
         runs=(*log.runs, run)[-MAX_RUNS:],
-        checks={host: _result(host, of_checks, inventory, at) for host in inventory.nodes},
+        checks=checks,
         twins=log.twins | twins,
         fixes=_updated_fixes(log.fixes, findings),
     )

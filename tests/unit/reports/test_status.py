@@ -104,6 +104,13 @@ def test_a_blocker_that_belongs_to_no_host_is_a_no_go():
     assert history()[1].startswith("NO-GO The site is not ready")
 
 
+def test_a_no_go_for_an_undeclared_guest_marks_its_node():
+    verified(finding("docker1", FAIL), before="reboot:pve1", log=False)
+    declared = RACK.model_copy(update={"guests": {}})
+    log, _ = verifications.read_verifications(monitoring.VERIFIED, declared)
+    assert (log.checks["pve1"].verdict, log.checks["pve2"].verdict) == (FAIL, PASS)
+
+
 def test_a_blocker_of_a_cold_start_is_named_as_such():
     verified(finding("pve2", FAIL, harms=("cold-start",)))
     _, banner, tiles = history()
