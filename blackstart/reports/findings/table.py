@@ -110,8 +110,8 @@ def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Ve
     if found is not Verdict.PASS:
         return "OVERDUE" if found is Verdict.FAIL else "UNPROVEN", found
     if any(not item.set_aside(inventory, today) for item in book.open):
-        return "WARNING", Verdict.UNPROVEN
-    return "OK", Verdict.PASS
+        return "ON TIME", Verdict.UNPROVEN  # the same word, but not in green
+    return "ON TIME", Verdict.PASS
 
 
 def _counted(book: Book, inventory: Inventory, today: date) -> str:

@@ -183,7 +183,7 @@ def test_what_the_owner_accepts_is_not_overdue(rack: Inventory) -> None:
         headlines.append(console.file.getvalue().splitlines()[0])
     assert headlines == [
         "CRITICAL  findings of rack: 1 open, 1 critical, 1 without an owner",
-        "OK  findings of rack: 1 open, 1 accepted",
+        "ON TIME  findings of rack: 1 open, 1 accepted",
     ]
     assert not known.model_copy(update={"due": TODAY}).is_overdue(rack, TODAY)
 

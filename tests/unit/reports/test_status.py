@@ -243,8 +243,8 @@ def test_text_of_a_host_stays_text():
 @pytest.mark.parametrize(
     ("found", "word"),
     [
-        ([], "OK"),
-        ([finding("pve1", FAIL, severity=Severity.WARNING)], "WARNING"),
+        ([], "ON TIME"),
+        ([finding("pve1", FAIL, severity=Severity.WARNING)], "ON TIME"),
         ([finding("pve1", FAIL, severity=Severity.WARNING), finding("pve2", FAIL)], "CRITICAL"),
     ],
 )
