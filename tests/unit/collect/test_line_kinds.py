@@ -44,7 +44,7 @@ FROM_PROGRAMS = {
     "drivers/libvirt/domains.py": {"virsh dumpxml": "pool"},
     "drivers/system_state.py": {"dpkg-query": _DPKG_STATES},
     "twin/host.py": {"/etc/resolv.conf": "nameserver", "lsblk": "nvme"},
-    "twin/snapshot.py": {"/proc/self/mounts": "autofs tmpfs"},
+    "twin/snapshot.py": {"/proc/self/mounts": "autofs tmpfs", "systemctl is-active": "active"},
 }
 """Words that a script passes on without naming them: by parser, and by where they come from."""
 PASSED_ON = {"arrays", "docker", "files", "firewalld", "mounted", "own_name"}
