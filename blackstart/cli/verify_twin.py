@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import getpass
+import os
 import re
 import sys
+import termios
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
@@ -243,6 +245,7 @@ class _Progress:
                 errors.append(error)
 
         threads = [threading.Thread(target=run_one, args=(it,), daemon=True) for it in self._trials]
+        modes = termios.tcgetattr(0) if os.isatty(0) else None
         for thread in threads:
             thread.start()
         try:
@@ -253,6 +256,8 @@ class _Progress:
                 alive[0].join(0.5)
         finally:
             self._live.stop()
+            if modes is not None and modes != termios.tcgetattr(0):  # interrupted at a prompt
+                termios.tcsetattr(0, termios.TCSANOW, modes)
         if errors:
             raise errors[0]
 

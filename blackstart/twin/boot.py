@@ -267,7 +267,7 @@ class Boot:
                 BOOTS, dead_end.text, lack if dead_end.finds_no_disk and disks else None
             )
         if self._machine.cache.served - self._served < LOADER_BYTES:
-            if console.silent_s > LOADER_SILENCE_S:
+            if console.silent_s > (LOADER_SILENCE_S if self._machine.plan.emulator.kvm else IDLE_S):
                 raise self._stuck(BOOTS, "the boot loader hangs")
         elif console.shows(LOGIN_PROMPT):
             self._prompt_since = self._prompt_since or now
@@ -275,7 +275,10 @@ class Boot:
                 raise self._unreachable(None)
             if now - self._prompt_since > AT_PROMPT_S:
                 raise self._unreachable(None if console.calm_s > CALM_S else SLOW)
-        if console.idle_s > IDLE_S:
+        # A boot loader that waits for a key keeps the processor busy.
+        if console.idle_s > IDLE_S or (
+            console.silent_s > 2 * IDLE_S and not self._machine.network.frames
+        ):
             raise self._unreachable(None)
         if now > self._deadline:
             raise self._unreachable(SLOW)

@@ -145,7 +145,7 @@ class Examiner:
             text,
             re.M,
         )
-        timed_out = "Result=timeout" in lines or re.search(r"tim(ed )?out", errors, re.IGNORECASE)
+        timed_out = "Result=timeout" in lines or re.search(r"time(d )?out", errors, re.IGNORECASE)
         rules = (
             (remote and re.search(rf"({'|'.join(remote)})(?![\w.-])", text), NO_NAS),
             (_NEEDS_NETWORK.search("\n".join(log)), NO_NETWORK),
