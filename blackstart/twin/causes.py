@@ -125,7 +125,10 @@ class Examiner:
             return Lack("the twin's processor lacks an instruction")
         if re.search(rf"(Timed out waiting|ALERT!).*{_OTHER_DISK_NAME.pattern}", text):
             return Lack("the twin lacks this name of a disk")
-        return None
+        # udev may need longer than systemd waits for a device that the host does have.
+        awaited = re.findall(r"Timed out waiting for device.*?(/dev/\S+?)\.?$", text, re.MULTILINE)
+        existing = awaited and plan.host.block_devices.issuperset(awaited)
+        return SLOW if existing and not plan.emulator.kvm else None
 
     def _lack(self, loss: Loss, lines: Sequence[str], log: Sequence[str]) -> Lack | None:
         if _HARDWARE_HELPERS.fullmatch(loss.unit):

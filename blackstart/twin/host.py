@@ -84,6 +84,7 @@ class Host:
         efi: The boot variables without their attributes; ``None`` for a BIOS host.
         unlocks_itself: Whether a TPM, a token or a script may unlock its disks.
         virtual_machines: How many QEMU guests it runs.
+        block_devices: Every path of a block device, such as those in /dev/disk/by-uuid.
     """
 
     architecture: str
@@ -100,6 +101,7 @@ class Host:
     name_servers: tuple[str, ...] = ()
     unlocks_itself: bool = False
     virtual_machines: int = 0
+    block_devices: frozenset[str] = frozenset()
 
 
 def describe(runner: CommandRunner, name: str) -> Host:
@@ -153,6 +155,7 @@ def _parse(answers: Mapping[str, sections.Answer]) -> Host:
         distributions=tuple(re.findall(r"\w+", " ".join(machine.get("os", [])))),
         name_servers=tuple(dict.fromkeys(machine.get("nameserver", []))),
         unlocks_itself="unlocks" in machine,
+        block_devices=frozenset(machine.get("device", [])),
         virtual_machines=len(machine.get("vm", [])),
     )
 

@@ -14,6 +14,9 @@ for file in /run/systemd/container /run/.containerenv /.dockerenv /dev/.lxc-boot
     [ ! -e $file ] || echo 'container yes'
 done
 cat /run/systemd/resolve/resolv.conf /etc/resolv.conf 2>/dev/null | grep '^nameserver '
+for path in /dev/disk/*/* /dev/mapper/* /dev/md* /dev/[sv]d* /dev/nvme* /dev/*/*; do
+    [ ! -b "$path" ] || printf 'device %s\n' "$path"
+done
 # Ways to unlock a disk that need a TPM, a token or a server.
 if grep -qsE '^[^#].*(tpm2-device|fido2-device|pkcs11-uri|keyscript)' /etc/crypttab ||
     command -v clevis >/dev/null; then

@@ -14,10 +14,15 @@ from pathlib import Path
 from blackstart.twin import screen
 
 VGA_A = bytes.fromhex("000010386cc6c6fec6c6c6c600000000")
+KERNEL = {
+    "f": bytes.fromhex("00001c36323078303030307800000000"),
+    "v": bytes.fromhex("0000000000c6c6c6c6c66c3800000000"),
+}
+"""The glyphs of the kernel's own font that none of the other fonts has."""
 
 
 def vga(path):
-    """The font of the VGA BIOS, which the kernel's framebuffer console has too."""
+    """The font of the VGA BIOS."""
     data = path.read_bytes()
     start = data.index(VGA_A) - 16 * ord("A")
     return {it: data[start + 16 * ord(it) :][:16] for it in screen.CHARACTERS}
@@ -50,6 +55,7 @@ if __name__ == "__main__":
     faces = ("Fixed", "Terminus", "TerminusBold", "VGA")
     fonts = [
         vga(share / "seabios/vgabios-stdvga.bin"),
+        vga(share / "seabios/vgabios-stdvga.bin") | KERNEL,
         *(psf(share / f"consolefonts/Lat15-{face}16.psf.gz") for face in faces),
         *(psf(share / f"consolefonts/Uni2-{face}16.psf.gz") for face in faces),
         pf2(share / "grub/ascii.pf2"),

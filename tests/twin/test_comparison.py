@@ -174,6 +174,18 @@ def test_the_twins_own_lacks_are_told_from_the_hosts_faults(tmp_path, line, opti
     assert reason in loss.lack.reason if reason else loss.lack is None
 
 
+@pytest.mark.parametrize(
+    ("device", "kvm", "lack"),
+    [("vdb1", False, causes.SLOW), ("vdb1", True, None), ("vdc1", False, None)],
+)
+def test_a_timeout_for_a_device_that_the_host_has_may_be_slowness(device, kvm, lack):
+    described = parts.host(block_devices=frozenset({"/dev/vdb1"}))
+    plan = SimpleNamespace(emulator=SimpleNamespace(kvm=kvm), memory_mib=64, host=described)
+    console = f"[ TIME ] Timed out waiting for device dev-{device}.device - /dev/{device}.\n"
+    examiner = causes.Examiner(SimpleNamespace(plan=plan), snapshot())
+    assert examiner.lack_of_machine(console) == lack
+
+
 def test_a_lack_passes_to_the_units_that_require_it(tmp_path):
     journals = {
         "app.service": ["systemd[1]: Dependency failed for app.service - App."],
