@@ -14,6 +14,8 @@ done 2>/dev/null
 
 #: unit
 systemctl show -p Result -p ConditionResult -p Requires -p Requisite -p BindsTo -- @UNIT@
+# What systemd logs before journald runs, such as a bad setting or a cycle, has no unit.
+dmesg | grep -F ' systemd[1]: ' | grep -F -- @UNIT@ | tail -n 5
 journalctl -b -q --no-pager --no-hostname -o short-monotonic -n 60 --unit=@UNIT@
 grep -hs '^Condition' "$(systemctl show --value -p FragmentPath -- @UNIT@)"
 :

@@ -15,6 +15,8 @@ from blackstart.twin import screen
 
 VGA_A = bytes.fromhex("000010386cc6c6fec6c6c6c600000000")
 KERNEL = {
+    "`": bytes.fromhex("0030180c000000000000000000000000"),
+    "~": bytes.fromhex("0076dc00000000000000000000000000"),
     "f": bytes.fromhex("00001c36323078303030307800000000"),
     "v": bytes.fromhex("0000000000c6c6c6c6c66c3800000000"),
 }
