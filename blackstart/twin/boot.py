@@ -267,9 +267,15 @@ class Boot:
                 BOOTS, dead_end.text, lack if dead_end.finds_no_disk and disks else None
             )
         if self._machine.cache.served - self._served < LOADER_BYTES:
-            if console.silent_s > (LOADER_SILENCE_S if self._machine.plan.emulator.kvm else IDLE_S):
+            plan = self._machine.plan
+            # OVMF is silent until it starts a boot entry.
+            started = plan.firmware is None or b"BdsDxe" in self._machine.serial_output()
+            if started and console.silent_s > (LOADER_SILENCE_S if plan.emulator.kvm else IDLE_S):
                 raise self._stuck(BOOTS, "the boot loader hangs")
-        elif console.shows(LOGIN_PROMPT):
+            if now > self._deadline:
+                raise self._stuck(BOOTS, "no kernel was loaded", SLOW)
+            return
+        if console.shows(LOGIN_PROMPT):
             self._prompt_since = self._prompt_since or now
             if console.idle_s > IDLE_AT_PROMPT_S:
                 raise self._unreachable(None)

@@ -20,6 +20,7 @@ TEXT_MODE_WIDTH = 720
 _PPM = re.compile(rb"P6\s(\d+)\s(\d+)\s255\s")
 _BRIGHT = bytes(ord("1") if value > 0x60 else ord("0") for value in range(256))
 _ESCAPES = re.compile(r"\x1b(\[[0-?]*[ -/]*[@-~]|[P\]][^\x07\x1b]*(\x07|\x1b\\)|.)")
+_LINE_BREAKS = re.compile(r"\r|\x1b\[\d+;\d+H")  # firmware moves the cursor instead
 _CONTROLS = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029]")
 
 
@@ -42,7 +43,7 @@ def printable(text: str) -> str:
 
 def serial_lines(output: bytes) -> list[str]:
     """Return the lines of a serial console."""
-    text = printable(output.decode(errors="replace").replace("\r", "\n"))
+    text = printable(_LINE_BREAKS.sub("\n", output.decode(errors="ignore")))
     return [line.strip() for line in text.split("\n") if line.strip()]
 
 

@@ -320,7 +320,7 @@ def confirm(
         failures = {loss.key for loss in losses if loss.lack is None}
         before = {loss.key: loss for loss in earlier if loss.lack is None}
         # In a race, such as for a port, each boot may lose something else.
-        confirmed |= (failures & before.keys()) or (failures if before else set())
+        confirmed |= failures if before.keys() - failures else failures & before.keys()
         vanished |= before
         spoilt = any(loss.lack and loss.lack.transient for loss in losses)
         if failures & confirmed and number > 1:
@@ -328,7 +328,7 @@ def confirm(
         if failures <= confirmed and not (spoilt and number == 1):
             break
         earlier = losses
-    once = Lack("another boot of the twin did not show this")
+    once = Lack("another boot of the twin did not show this", transient=True)
     found = {key: replace(loss, lack=once) for key, loss in vanished.items()}
     for loss in losses:
         found[loss.key] = loss if loss.lack or loss.key in confirmed else replace(loss, lack=once)

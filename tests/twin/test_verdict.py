@@ -20,7 +20,7 @@ from blackstart.twin.resources import Resources
 from blackstart.twin.trial import confirm
 from tests.twin import parts
 
-NGINX, APACHE = (Loss(UNITS, name, f"{name} has failed") for name in ("nginx", "apache"))
+NGINX, APACHE, CRON = (Loss(UNITS, it, f"{it} has failed") for it in ("nginx", "apache", "cron"))
 TIMED_OUT, OFFLINE = replace(NGINX, lack=SLOW), replace(NGINX, lack=NO_NETWORK)
 SITE = {"site": "home", "domain": "lan", "nodes": {"nas": {"address": parts.ADDRESS}}}
 
@@ -33,6 +33,7 @@ SITE = {"site": "home", "domain": "lan", "nodes": {"nas": {"address": parts.ADDR
         ([[NGINX], []], [], ["nginx"]),
         ([[NGINX], [APACHE]], ["apache"], ["nginx"]),
         ([[NGINX], [NGINX, APACHE]], ["nginx"], ["apache"]),
+        ([[NGINX, CRON], [APACHE, CRON]], ["apache", "cron"], ["nginx"]),
         ([[OFFLINE]], [], ["nginx"]),
         ([[TIMED_OUT], []], [], []),
         ([[TIMED_OUT], [TIMED_OUT]], [], ["nginx"]),
@@ -43,7 +44,7 @@ SITE = {"site": "home", "domain": "lan", "nodes": {"nas": {"address": parts.ADDR
 def test_a_failure_needs_two_boots(boots, failures, unproven):
     outcomes = iter(Outcome(tuple(losses)) for losses in boots)
     found = confirm(lambda: next(outcomes))
-    assert [loss.subject for loss in found if loss.lack is None] == failures
+    assert sorted(loss.subject for loss in found if loss.lack is None) == failures
     assert [loss.subject for loss in found if loss.lack] == unproven
     assert next(outcomes, None) is None
 
@@ -90,6 +91,12 @@ def test_accepting_a_lack_hides_no_failure():
     accept = [{"check": COMPLETE, "target": "nas", "reason": "no NAS", "until": "2031-01-01"}]
     assert decision(findings_of(OFFLINE), accept=accept) == "go"
     assert decision(findings_of(OFFLINE, APACHE), accept=accept) == "no-go"
+
+
+def test_accepting_a_lack_hides_no_loss_that_one_boot_showed():
+    accept = [{"check": COMPLETE, "target": "nas", "reason": "no NAS", "until": "2031-01-01"}]
+    outcomes = iter([Outcome((NGINX,)), Outcome()])
+    assert decision(findings_of(*confirm(lambda: next(outcomes))), accept=accept) == "unproven"
 
 
 def test_a_stuck_boot_has_its_console_and_screenshot():
