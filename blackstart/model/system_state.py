@@ -364,7 +364,9 @@ def _compare_packages(found: _Comparison, old: Packages, new: Packages) -> None:
 
 _SESSIONS = re.compile(
     r"(user|user-runtime-dir|autovt|(serial-|container-)?getty|systemd-coredump)@.*"
-    r"|console-getty\.service|run-user-\d+\.mount|.*@\d+-.*\.service|(var-lib-snapd-)?snap-.*\.mount"
+    r"|console-getty\.service|run-user-\d+\.mount|(var-lib-snapd-)?snap-.*\.mount"
+    # A connection's number is followed by an address or a pid, unlike in postgresql@15-main.
+    r"|.*@\d+-(\d|.*:).*\.service"
 )
 """Units of logins, of single connections to a socket, and of revisions of snaps."""
 _ENABLED = ("enabled", "enabled-runtime", "generated")

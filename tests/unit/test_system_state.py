@@ -93,6 +93,10 @@ NEXT_SERIES = "6.12.9-amd64"
 LOSSES = {
     "web.service has failed": (units(WEB), units(FAILED)),
     "new.service has failed": ({}, units(unit("new.service", "failed"))),
+    "postgresql@15-main.service has failed": (
+        units(unit("postgresql@15-main.service")),
+        units(unit("postgresql@15-main.service", "failed")),
+    ),
     "web.service no longer runs": (units(WEB), {}),
     "wg-quick@wg0.service no longer": (units(unit("wg-quick@wg0.service", "active/exited")), {}),
     "it is disabled": (units(unit("web.service", file="disabled")), {}),
