@@ -94,7 +94,7 @@ def ssh_runner(
         runner.close()
 
 
-def tunnels(inventory: Inventory, runner: SshRunner) -> Mapping[str, Tunnel]:
+def tunnels_of(inventory: Inventory, runner: SshRunner) -> Mapping[str, Tunnel]:
     """Return the way to connect to each address that is behind a jump host."""
 
     def connect(host: str, address: str, port: int, timeout_s: float) -> socket.socket:

@@ -14,7 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Literal
 
-from blackstart import access
+from blackstart.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
 from blackstart.collect.census import take_census
 from blackstart.collect.circumstances import HostCircumstances
 from blackstart.collect.host.boot import OF_POWER, HostBoots
@@ -90,14 +90,12 @@ def connect(
     references = _References(rack_secrets)
     clock, reachability = SystemClock(), Reachability()
     with ExitStack() as stack:
-        over_ssh = stack.enter_context(
-            access.ssh_runner(inventory, rack_secrets, here, reachability)
-        )
+        over_ssh = stack.enter_context(ssh_runner(inventory, rack_secrets, here, reachability))
         runner: CommandRunner = over_ssh
         if here:
             login = inventory.ssh_of(next(iter(here))) or SshAccess()
-            runner = LocalRunner(here, over_ssh, access.local_sudo(login))
-        tunnels = access.tunnels(inventory, over_ssh)
+            runner = LocalRunner(here, over_ssh, local_sudo(login))
+        tunnels = tunnels_of(inventory, over_ssh)
         names, certificates = DnsLookup(tunnels=tunnels), TlsLook(tunnels=tunnels)
         wires = Wires(inventory, runner, clock, references, stack, reachability)
         census, silent = _census(wires, purpose) if purpose else (None, {})
@@ -188,14 +186,14 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
     """Drivers of everything declared, each by itself; otherwise as ``connect``."""
     references = _References(rack_secrets)
     with ExitStack() as stack:
-        runner = stack.enter_context(access.ssh_runner(inventory, rack_secrets))
+        runner = stack.enter_context(ssh_runner(inventory, rack_secrets))
         maas = _maas_api(inventory, references, stack)
         wires = Wires(inventory, runner, SystemClock(), references, stack)
         yield Contacts(
             inventory=inventory,
             runner=runner,
             power=_power(inventory, references, _endpoints(inventory, references)),
-            names=DnsLookup(tunnels=access.tunnels(inventory, runner)),
+            names=DnsLookup(tunnels=tunnels_of(inventory, runner)),
             hypervisors={
                 name: question
                 for driver in DRIVERS.values()
@@ -203,7 +201,7 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
             },
             maas=maas,
             k3s=_k3s(inventory, references, stack),
-            privilege=partial(runner.privilege, timeout_s=access.SUDO_S),
+            privilege=partial(runner.privilege, timeout_s=SUDO_S),
         )
 
 

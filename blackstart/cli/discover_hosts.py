@@ -12,7 +12,15 @@ from pathlib import Path
 
 import click
 
-from blackstart import access as logins
+from blackstart.access import (
+    LOCAL,
+    SudoLogin,
+    having,
+    local_sudo,
+    prompt_for_passwords,
+    ssh_target,
+    sudo_login,
+)
 from blackstart.cli.logins import file_reference, key_reference, local_user, login_for
 from blackstart.collect.here import look_here
 from blackstart.collect.host.survey import survey_host
@@ -207,7 +215,7 @@ def _surveyed(
 ) -> tuple[dict[str, HostSurvey | DriverError], Mapping[str, Guests]]:
     """Read hosts and their guests. A host is read again if a sudo password is typed for it."""
     over_ssh = SshRunner(targets)
-    local = logins.local_sudo(items[min(here)].access) if here else None
+    local = local_sudo(items[min(here)].access) if here else None
     runner = LocalRunner(here, over_ssh, local)
 
     def survey(keys: Iterable[str]) -> dict[str, HostSurvey | DriverError]:
@@ -221,11 +229,11 @@ def _surveyed(
             target = targets[key]
             if key in here and local is not None:
                 user, privilege = local_user() or "this user", partial(runner.privilege, key)
-                with_sudo.append(logins.SudoLogin(logins.LOCAL, user, key, local, privilege))
+                with_sudo.append(SudoLogin(LOCAL, user, key, local, privilege))
             elif key not in here and target.sudo is not None:
-                with_sudo.append(logins.sudo_login(over_ssh, key, target))
-        answers |= survey(logins.prompt_for_passwords(with_sudo))
-        for login in logins.having(Privilege.WRONG_PASSWORD, with_sudo):
+                with_sudo.append(sudo_login(over_ssh, key, target))
+        answers |= survey(prompt_for_passwords(with_sudo))
+        for login in having(Privilege.WRONG_PASSWORD, with_sudo):
             click.echo(f"{login.host}: sudo rejected the password of {login.user}", err=True)
         answers = {
             key: _with_libvirt(it) if items[key].libvirt and isinstance(it, HostSurvey) else it
@@ -367,7 +375,7 @@ def _seen_from_outside(address: str) -> str | None:
 
 
 def _target(address: str, item: Asked) -> SshTarget:
-    return logins.ssh_target(item.access, address, (item.host,))
+    return ssh_target(item.access, address, (item.host,))
 
 
 def _with_alias(host: HostFound, target: SshTarget) -> HostFound:

@@ -38,7 +38,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = {
     ),
     "findings": (
         "blackstart.cli.findings",
-        "See what drills and ``verify`` found wrong, and say who mends it until when.",
+        "List findings, and assign owners and due dates.",
     ),
     "graph": (
         "blackstart.cli.graph",
@@ -50,7 +50,7 @@ COMMANDS: Mapping[str, tuple[str, str]] = {
     ),
     "history": (
         "blackstart.cli.history",
-        "Compare past drills: results, recovery times, what was never drilled.",
+        "Show past drills and write the status page.",
     ),
     "incidents": (
         "blackstart.cli.incidents",

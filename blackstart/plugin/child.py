@@ -3,6 +3,8 @@
 It ends the run when the parent is killed, and keeps the user's files from shadowing installed
 modules: pytest puts the directory of each test file and ``conftest.py`` first on ``sys.path``, so
 a ``secrets.py`` there would replace the standard library's.
+
+It has no assertion: PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations

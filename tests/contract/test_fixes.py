@@ -25,6 +25,7 @@ CONFIG = {"qm": "/nodes/{node}/qemu/{vmid}/config", "pct": "/nodes/{node}/lxc/{v
 BEHIND = {
     "qm set": ("PUT", CONFIG["qm"]),
     "pct set": ("PUT", CONFIG["pct"]),
+    "qm start": ("POST", "/nodes/{node}/qemu/{vmid}/status/start"),
     "qm create": ("POST", "/nodes/{node}/qemu"),
     "pvesh create /cluster/backup": ("POST", "/cluster/backup"),
     "qm disk move": ("POST", "/nodes/{node}/qemu/{vmid}/move_disk"),
@@ -53,13 +54,14 @@ SHELL_ALONE = {
     "qm guest exec": {"timeout"},
     "qm rescan": {"dryrun", "vmid"},
     "pct rescan": {"dryrun", "vmid"},
+    "qm status": {"verbose"},
     "qm unlock": set(),
     "pct unlock": set(),
 }
 """Commands without a call of the API, and their options: pvecm(1), pvenode(1), qm(1), pct(1)."""
 SYSTEMCTL = (
     *("add-wants", "cat", "daemon-reload", "disable", "edit", "mask", "restart", "status"),
-    *("unmask", "reload", "--user enable"),
+    *("unmask", "reload", "set-default", "--user enable"),
 )
 OF_HOSTS: dict[str, set[str]] = {
     "btrfs filesystem show": set(),
@@ -87,6 +89,7 @@ OF_HOSTS: dict[str, set[str]] = {
     "proxmox-boot-tool kernel pin": set(),
     "proxmox-boot-tool status": set(),
     **{f"systemctl {name}": set() for name in SYSTEMCTL},
+    "systemctl reboot": {"--force"},
     "systemctl enable": {"--now"},
     "update-initramfs": {"-c", "-k", "-u"},
     "zfs load-key": {"-a"},
@@ -150,7 +153,7 @@ def test_proxmox_takes_each_command_with_its_options() -> None:
                 allowed = methods[BEHIND[name]]["parameters"].get("properties", {})
         numbered = {re.sub(r"\[n\]$", "", key) for key in allowed}
         for option in _OPTION.findall(command):
-            known_here = option in allowed or option.rstrip("0123456789") in numbered
+            known_here = option in allowed or option.rstrip("0123456789N") in numbered
             if not known_here and option != "KEY":
                 wrong.append(f"{command}: no option --{option}")
     assert wrong == []

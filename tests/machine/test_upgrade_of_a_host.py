@@ -109,7 +109,8 @@ def test_verify_fails_for_what_a_bad_upgrade_has_broken(host: Machine) -> None:
     site = host.disk / "var/site"
     (site / "checks/test_own.py").write_text(OWN_CHECK)
     _, said = verify(host, "--before upgrade")
-    assert "verify localhost --after upgrade" in said
+    assert "do not upgrade yet" in said  # a run of only the own checks is never a GO
+    assert "dist-upgrade" not in said
     (file,) = site.glob("reports/verify/before-upgrade/*.json")
     assert (file.stat().st_mode & 0o777, file.parent.stat().st_mode & 0o777) == (0o600, 0o700)
 

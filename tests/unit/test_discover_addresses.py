@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from blackstart.discover.entrance import Entrance, maas_url, proxmox_entrance
-from blackstart.discover.guests import Known, Unknown, address_of, reserved_by_mac
 from blackstart.errors import UsageError
 from blackstart.model.facts import GuestFacts, Observed, unread
+from blackstart.model.guest_address import Known, Unknown, address_of, reserved_by_mac
 from blackstart.model.maas_facts import Reservation, ReservationKind
 from blackstart.model.survey import GuestSeen
 

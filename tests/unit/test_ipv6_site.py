@@ -12,12 +12,12 @@ import pytest
 from blackstart.collect.here import look_here
 from blackstart.collect.host.state import _addresses as host_addresses
 from blackstart.collect.name_round import look_at_names
-from blackstart.discover.guests import Known, address_of
 from blackstart.drivers.proxmox.answers import agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven
 from blackstart.invariants import addresses_stable
 from blackstart.model.address_findings import findings
 from blackstart.model.address_rows import address_book
+from blackstart.model.guest_address import Known, address_of
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.probes.dns import DnsProbe

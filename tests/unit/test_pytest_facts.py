@@ -19,6 +19,8 @@ from tests.simulation.site import site_of
 
 from . import proxmox_site as well
 
+WITHOUT_PROXMOX = {"proxmox": None, "nodes": {}, "guests": {}}
+
 
 def fixture(name: str, *given: Any) -> Any:
     """What a fixture of the plugin gives."""
@@ -28,7 +30,7 @@ def fixture(name: str, *given: Any) -> Any:
 def looked(site: Site) -> Any:
     """The looks at a site, from this machine."""
     asked = SimpleNamespace(
-        config=SimpleNamespace(getoption={"engine": None}.get),
+        config=SimpleNamespace(getoption={"engine": None}.get, stash=pytest.Stash()),
         getfixturevalue={"site": site}.get,
     )
     return fixture("looks", asked, site.inventory)
@@ -77,5 +79,5 @@ def test_a_site_that_nobody_asks_is_unproven_and_one_without_the_api_is_skipped(
     with pytest.raises(Unproven, match="the Proxmox VE API was not asked"):
         fixture("proxmox", nothing, well.inventory())
     with pytest.raises(pytest.skip.Exception, match="declares no Proxmox VE"):
-        fixture("proxmox", nothing, well.inventory(proxmox=None))
+        fixture("proxmox", nothing, well.inventory().model_copy(update=WITHOUT_PROXMOX))
     assert fixture("proxmox", well.readiness(), well.inventory()) == well.cluster()

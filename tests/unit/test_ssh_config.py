@@ -203,7 +203,7 @@ async def answers(inventory):
     with access.ssh_runner(inventory) as runner:
         runner.run("nas", "true", timeout_s=30)
         found = {}
-        for probe in probes_for(inventory, Path, runner, access.tunnels(inventory, runner)):
+        for probe in probes_for(inventory, Path, runner, access.tunnels_of(inventory, runner)):
             try:
                 found[probe.name] = (await probe.ask()).ok
             finally:
@@ -260,6 +260,6 @@ def test_dns_is_queried_over_tcp_through_the_jump_host(servers):
     inventory = behind(*servers)
     with socket.create_server(("127.0.0.1", 0)) as listener, access.ssh_runner(inventory) as runner:
         threading.Thread(target=serve, args=(listener,), daemon=True).start()
-        tunnels = access.tunnels(inventory, runner)
+        tunnels = access.tunnels_of(inventory, runner)
         lookup = DnsLookup(port=listener.getsockname()[1], timeout_s=15, tunnels=tunnels)
         assert lookup.ask("127.0.0.1", "a.test").value == ("192.0.2.9",)

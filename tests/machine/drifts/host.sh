@@ -299,6 +299,7 @@ write /etc/containers/policy.json '{"default": [{"type": "insecureAcceptAnything
 write /etc/containers/storage.conf '[storage]' 'driver = "vfs"' \
     'runroot = "/run/containers/storage"' 'graphroot = "/var/lib/containers/storage"'
 write /etc/containers/containers.conf '[containers]' 'pids_limit = 0' 'netns = "host"' \
+    'cgroups = "disabled"' \
     'default_ulimits = []' 'default_sysctls = []' 'log_driver = "none"' '[engine]' \
     'events_logger = "none"' 'cgroup_manager = "cgroupfs"' 'lock_type = "file"'
 package_unit podman-restart.service Type=oneshot RemainAfterExit=yes \

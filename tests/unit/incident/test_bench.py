@@ -69,7 +69,8 @@ def decision(**changes: Any) -> dict[str, Any]:
 
 
 @pytest.fixture
-def rack(tmp_path: Path) -> RackBench:
+def rack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RackBench:
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))  # children ignore the working directory
     for path, text in (
         ("blackstart/__init__.py", ""),
         ("blackstart/__main__.py", VERIFY),
@@ -150,7 +151,7 @@ def test_a_drill_is_called_with_its_waivers_and_its_own_budgets(
     wanted = DrillOf.model_validate({**drill, "declares": {"guests/k3s1/budget": "90s"}})
     found = rack.drill(wanted, {}, tmp_path / "drills")
     words = rack.checkout.joinpath("drilled").read_text().split("|")
-    assert words[0].endswith("scenarios/test_node_reboot.py::test_node_reboot[pve1]")
+    assert words[1].endswith("scenarios/test_node_reboot.py::test_node_reboot[pve1]")
     assert words[-4:] == [
         *("--waive", "busy=a backup runs"),
         *("--waive", "drift=this drill is to show what the drift does"),

@@ -251,7 +251,7 @@ def test_text_of_a_host_stays_text():
 def test_findings_list_starts_with_the_worst_state(found, word):
     verified(*found)
     done = CliRunner().invoke(blackstart, ["findings", "list"])
-    assert (done.exit_code, done.output.split()[0]) == (0, word)
+    assert (done.exit_code, done.output.split("  ")[0]) == (0, word)
 
 
 def test_the_log_is_private_and_bounded(monkeypatch):
