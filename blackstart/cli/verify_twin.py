@@ -116,7 +116,7 @@ def boot_twins(
     """
     if options is None:
         return Twins()
-    from blackstart import access
+    from blackstart.access import ssh_runner, ssh_targets
     from blackstart.twin import emulator, findings
     from blackstart.twin.trial import Trial
 
@@ -125,7 +125,7 @@ def boot_twins(
         raise UsageError(f"--shell is for one host; add --before reboot:{names[0]}")
     if inventory.rack is not None:
         raise UsageError("--twin: the rack's machines have no boot loader; name a real host")
-    targets = access.ssh_targets(inventory, None, here)
+    targets = ssh_targets(inventory, None, here)
     skipped = {
         name: "it is this computer, and a twin is read over ssh; name it by its address"
         if name in here
@@ -138,7 +138,7 @@ def boot_twins(
     try:
         if len(skipped) < len(names):
             qemu = emulator.find(display.echo)
-            with access.ssh_runner(inventory, None, here) as runner:
+            with ssh_runner(inventory, None, here) as runner:
                 settings = _settings(options, inventory, qemu, display)
                 trials += (
                     Trial(it, targets[it], runner, settings) for it in names if it in targets
