@@ -25,7 +25,7 @@ def test_a_failed_mount_is_reported_or_restarted() -> None:
     assert entry is not None
     waiting = (entry.files(), TOPOLOGIES[entry.topology], entry.slowness, print)
     on("pve1", BREAK)
-    with pytest.raises(MachineError, match=rf"(?s)pve1: {UNIT} failed.*nosuchfs"):
+    with pytest.raises(MachineError, match=rf"(?s)pve1: .*{UNIT} failed.*mount: /mnt/nas/backups"):
         readiness.wait(*waiting)
     assert on("pve1", REMOVE_CAUSE) == "failed"
     readiness.wait(*waiting)

@@ -20,7 +20,7 @@ from tests.rack.typed import VERIFY_S, Decided, as_new, typed
 __all__ = ["as_new"]
 
 NODE = "pve2"
-DISKS, LOST = "/srv/local/images/116", "/srv/local/lost"
+DISKS, LOST = "/srv/local/vz/images/116", "/srv/local/lost"
 ABOUT_GUESTS = (
     *("proxmox", "guests", "mounts", "dns", "dhcp", "maas", "k3s", "compose", "services"),
     *("certificates", "never_down", "virtual_addresses", "restores", "backups"),

@@ -97,7 +97,8 @@ def read_changed(lines: Lines) -> tuple[ChangedService, ...]:
         elif kind == "started":
             started[path.partition("invocation:")[2]] = float(time)
         elif kind == "changed":
-            changed[path] = float(time)
+            if not path.startswith("/run/"):  # a service's own output, which no boot keeps
+                changed[path] = float(time)
         elif match := _REPLACED.fullmatch(line):
             replaced[match[1]].append(match[2])
         else:
