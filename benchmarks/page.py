@@ -216,7 +216,7 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
     rows = result["rows"]
     floor, near, large = rows["floor"], rows["near"], rows["large"]
     yield f"An sshd on loopback serves the demo disk; {result['emulator']}. Time until the"
-    yield f"login works and systemd has started everything; medians of {result['rounds']} rounds."
+    yield f"login works and systemd has started everything; medians (rounds: {result['rounds']})."
     yield "The larger disk has the same file system, followed by empty space.\n"
     yield "| | seconds | relative to the floor | MiB read | blackstart's processor time, s |"
     yield "|---|---|---|---|---|"
@@ -231,7 +231,7 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
         ("time and bytes for a disk ten times as large, relative", growth, 1.1),
         ("peak memory in MiB, without QEMU", result["memory_mib"], 300),
     ):
-        yield goal(f"{what}, at most {most} (it is {figure:.3g})", figure <= most, "see the table")
+        yield goal(f"{what}, at most {most} (it is {figure:.4g})", figure <= most, "see the table")
 
 
 SECTIONS: dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]] = {

@@ -158,7 +158,7 @@ def main() -> None:
                 runs["dd"].append(copy(near, small))
                 print({name: found[-1] for name, found in runs.items()}, flush=True)
     rows = {
-        name: {key: round(median(it[key] for it in found), 1) for key in found[0]}
+        name: {key: round(median(it[key] for it in found), 2) for key in found[0]}
         for name, found in runs.items()
     }
     pairs = zip(runs["near"], runs["floor"], strict=True)
