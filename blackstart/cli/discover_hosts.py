@@ -288,7 +288,7 @@ def _cluster(
 
 
 def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound, ...], list[str]]:
-    """Read hosts that nobody has named. Return those that let us in, and why the others do not.
+    """Read hosts that were not named. Return those that accept the login, and the errors.
 
     A host whose key is not known is not even contacted.
     """

@@ -107,7 +107,7 @@ def completed(inventory: Inventory, census: Census) -> Inventory:
 
 @remembered
 def without_undeclared_guests(inventory: Inventory) -> Inventory:
-    """Return the inventory with only its owner's guests: nobody promised the others an address."""
+    """Return the inventory with only the declared guests; the others have no fixed address."""
     guests = {name: it for name, it in inventory.guests.items() if not is_undeclared(it)}
     return inventory.model_copy(update={"guests": guests})
 

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
+from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError
@@ -230,7 +231,7 @@ class Boot:
                 return True
             self._refusal = LoginRefused(f"no root shell: {result.stderr.strip() or result.stdout}")
         if isinstance(self._refusal, LoginRefused):
-            time.sleep(6)  # sshd penalises an address that fails more often
+            time.sleep(REFUSED_PAUSE_S)  # sshd penalises an address that fails more often
         self._runner.close()
         self._runner = self._new_runner()
         return False
