@@ -5,6 +5,10 @@ By itself, in time, at the same addresses.
 
 from importlib import import_module
 
+from . import _moved
+
+_moved.install()
+
 # Not from typing: ``python -m blackstart`` imports this with the working directory on sys.path.
 TYPE_CHECKING = False
 if TYPE_CHECKING:

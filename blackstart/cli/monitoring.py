@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from blackstart.cli.output import put
+from blackstart.directories import VERIFIED
 from blackstart.errors import BlackstartError, UsageError, not_installed
 from blackstart.model.inventory import Inventory
 from blackstart.reports.findings.book import Book, current
@@ -26,8 +27,6 @@ from blackstart.reports.metrics import Decided, last_decision, metrics
 from blackstart.safety.private import private_directory
 from blackstart.secrets import resolve
 
-VERIFIED = Path("reports/verify")
-"""Where ``verify`` keeps its last decision on each site."""
 READABLE = 0o644
 """Another user runs the collector; the metrics name scenarios and targets."""
 

@@ -27,6 +27,7 @@ from blackstart.cli.progress import last_step, showing_progress
 from blackstart.cli.verify_hosts import RECORDS, Named, read_named
 from blackstart.cli.verify_twin import TWIN_CHECKS, boot_twins, take_twin_options, twin_options
 from blackstart.cli.verify_upgrade import CLAIMS, Upgrading
+from blackstart.directories import VERIFIED
 from blackstart.drivers.terminal.console import Console
 from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import command_line, program, pytest_command
@@ -530,7 +531,7 @@ def own_checks(directory: Path) -> str | None:
 
 def _kept(site: str, *, only_own: bool) -> Path:
     """The last decision. One by the owner's checks alone says nothing to the site's monitoring."""
-    return monitoring.VERIFIED / ("own" if only_own else "") / f"{site}.json"
+    return VERIFIED / ("own" if only_own else "") / f"{site}.json"
 
 
 def _last(file: Path) -> dict[str, Any] | None:

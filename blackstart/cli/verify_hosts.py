@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-from blackstart.cli.monitoring import VERIFIED
+from blackstart.directories import VERIFIED
 from blackstart.discover.hosts import HostFound
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.invocation import program

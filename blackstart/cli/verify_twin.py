@@ -19,7 +19,7 @@ import click
 from rich.live import Live
 from rich.text import Text
 
-from blackstart.cli.monitoring import VERIFIED
+from blackstart.directories import VERIFIED
 from blackstart.drivers.terminal.console import Console
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.act import Act

@@ -9,12 +9,11 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from pydantic import AwareDatetime
 
-from blackstart.cli.monitoring import VERIFIED
-from blackstart.cli.verify_hosts import Named
+from blackstart.directories import VERIFIED
 from blackstart.invocation import command_line, program
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
@@ -50,6 +49,18 @@ CLAIMS: Mapping[str, str] = {
     SURVIVES["files"]: "What the upgrade did to the files in /etc is known.",
 }
 """The checks that only a run before or after an upgrade has."""
+
+
+class NamedHosts(Protocol):
+    """Hosts that the command line names instead of an inventory."""
+
+    @property
+    def typed(self) -> str:
+        """The hosts and ssh options as they were typed."""
+
+    @property
+    def here(self) -> tuple[str, ...]:
+        """The hosts that are this machine."""
 
 
 class KeptState(Record):
@@ -105,7 +116,7 @@ class Upgrading:
     (label and text), and ``document`` for JSON."""
 
     inventory: Inventory
-    named: Named | None
+    named: NamedHosts | None
     now: datetime
     everything: bool = False
     findings: list[Finding] = field(default_factory=list)

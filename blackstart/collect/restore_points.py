@@ -12,7 +12,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import GuestRow, ProxmoxFacts, Volume
 from blackstart.model.rehearsal import ArchivedGuest, Point, Refused
-from blackstart.model.restore_points import restorable
+from blackstart.model.restore_points import ArchivedConfig, restorable
 
 
 def _ask_again() -> str:
@@ -84,15 +84,16 @@ def _point(
     row: GuestRow,
     volume: Volume,
     readers: tuple[str, ...],
-    opened: Mapping[str, Observed[ArchivedGuest]],
+    opened: Mapping[str, Observed[ArchivedConfig]],
 ) -> Point | Refused:
     seen = opened[guest]
     if seen.value is None:
         why = f"{volume.volid} could not be opened: {seen.source}: {seen.error}"
         return Refused(guest=guest, why=why, remedy=_ask_again(), known=False)
+    archived = ArchivedGuest(config=seen.value.config, drives=seen.value.drives)
     # A backup server tells the size of the disks, a file only that of itself.
     size = volume.size if ":backup/vm/" in volume.volid or ":backup/ct/" in volume.volid else None
-    disk = seen.value.disk if seen.value.disk is not None else size
+    disk = archived.disk if archived.disk is not None else size
     if disk is None:
         why = f"{volume.volid} does not say how large the disks of {guest} are"
         remedy = f"{'qm' if row.kind == 'qemu' else 'pct'} rescan --vmid {row.vmid}, and back it up"
@@ -105,9 +106,9 @@ def _point(
         archive=volume.volid,
         made_at=volume.made_at or 0.0,
         readers=readers,
-        memory=seen.value.memory(row.kind),
+        memory=archived.memory(row.kind),
         disk=disk,
-        left_out=seen.value.left_out,
-        cards=seen.value.cards,
-        agent=seen.value.agent,
+        left_out=archived.left_out,
+        cards=archived.cards,
+        agent=archived.agent,
     )

@@ -39,7 +39,7 @@ if TYPE_CHECKING:  # pydantic takes a tenth of a second for these, and reports n
     from blackstart.model.practice_ups import Course, Order
     from blackstart.model.proxmox_facts import Volume
     from blackstart.model.readiness import Readiness
-    from blackstart.model.rehearsal import ArchivedGuest
+    from blackstart.model.restore_points import ArchivedConfig
     from blackstart.model.samples import Series
     from blackstart.model.undo import Undo
 
@@ -51,7 +51,7 @@ class ArchiveLook(Protocol):
 
     def __call__(
         self, wanted: Mapping[str, tuple[str, str]]
-    ) -> Mapping[str, Observed[ArchivedGuest]]:
+    ) -> Mapping[str, Observed[ArchivedConfig]]:
         """By guest, given the host that reads and the archive's id; bounded, never raises."""
 
 

@@ -17,6 +17,7 @@ from pydantic import BeforeValidator, ConfigDict, SerializeAsAny, TypeAdapter
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
+from blackstart.faults.steps import read_undo
 from blackstart.invocation import program
 from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory
@@ -30,13 +31,6 @@ class Reversibility(StrEnum):
     REVERSIBLE = "reversible"
     SELF_HEALING = "self-healing"
     IRREVERSIBLE = "irreversible"
-
-
-def _known_undo(data: object) -> Undo:
-    # Imported late: the list of steps comes from the faults, which import this module.
-    from blackstart.faults.known import read_undo  # noqa: PLC0415
-
-    return read_undo(data)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +60,7 @@ class Plan:
     """The changes to make, and any other data that the fault needs."""
     prior: Mapping[str, Any] = field(default_factory=dict)
     """The state before the fault, used to prove that it took effect."""
-    undo: tuple[Annotated[SerializeAsAny[Undo], BeforeValidator(_known_undo)], ...] = ()
+    undo: tuple[Annotated[SerializeAsAny[Undo], BeforeValidator(read_undo)], ...] = ()
     """The actions that undo it, in this order."""
     undo_host: str | None = None
     """The host on which the undo runs; ``None`` means the target."""

@@ -16,7 +16,8 @@ from blackstart.faults.disk import space
 from blackstart.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, lost
-from blackstart.model.own_restores import OwnRestore, RestoredFiles, RestoreFiles
+from blackstart.model.own_restores import OwnRestore
+from blackstart.model.restore_steps import RestoredFiles, RestoreFiles
 from blackstart.model.steps import Change
 from blackstart.pace import paced
 

@@ -7,8 +7,9 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings
-from blackstart.model.own_restores import FULL, OwnRestore, RestoredFiles
+from blackstart.model.own_restores import OwnRestore
 from blackstart.model.quantities import format_duration
+from blackstart.model.restore_steps import FULL, RestoredFiles
 from blackstart.model.verdict import Judgement
 
 

@@ -5,15 +5,20 @@ A NAS with ``ssh: none`` is one declaration for all that only a login there show
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from dataclasses import replace
 
 from blackstart.model.closed import BY_CLIENTS, closed, is_seen_by_clients, without_login
 from blackstart.model.finding import Breaks, Finding, Severity
-from blackstart.model.host_due import DUE_CHECKS
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 
+DUE_CHECKS = re.compile(
+    r"upgrade_\w+|due_kernel_\w+|due_packages_are_of_one_release|no_package_is_half_installed"
+    r"|every_package_source_has_a_list|release_checker_finds_no_obstacle"
+)
+"""Names of the checks that run only before an upgrade."""
 DECLARED = "inventory: not_applicable"
 """The evidence of a finding that rests only on the owner's declaration."""
 

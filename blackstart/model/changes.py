@@ -9,8 +9,8 @@ from pydantic import Field
 
 from blackstart.model.guest_tools import TOOLS, GuestId, Tool
 from blackstart.model.network_changes import changes_network, is_network_unit
-from blackstart.model.parts import Mac
-from blackstart.model.steps import Change, ShellLine, Undo
+from blackstart.model.parts import Mac, ShellLine
+from blackstart.model.steps import Change, Undo
 from blackstart.model.undo import (
     StartGuest,
     StartUnit,

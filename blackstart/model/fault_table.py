@@ -22,8 +22,8 @@ Need = Literal["out-of-band", "mounts", "shares", "compose", "ssh"]
 class FaultKind:
     """One row of the table.
 
-    ``module`` is its file in ``blackstart.faults``, if it has changes of its own: a journal may
-    contain these and their undo.
+    ``module`` is the full name of its module, if that has ``CHANGES`` of its own: a journal may
+    contain these and their undo. ``steps`` names further classes of changes and undo actions.
 
     ``reboots``: the machines that it takes down boot again. ``takes_all_down``: every machine of
     the site goes down, each with its own consent. ``stays_off``: only the harness is sure to switch
@@ -38,6 +38,7 @@ class FaultKind:
 
     applies_to: tuple[Kind, ...]
     module: str | None = None
+    steps: tuple[str, ...] = ()
     needs: Need | None = None
     reboots: bool = False
     takes_all_down: bool = False
@@ -54,21 +55,20 @@ class FaultKind:
 _NODE: tuple[Kind, ...] = ("nodes",)
 _GUEST: tuple[Kind, ...] = ("guests",)
 _HOST: tuple[Kind, ...] = ("nodes", "guests")
-_FAULTS = "blackstart.faults"
 
 SHIPPED: Mapping[str, FaultKind] = {
     "reboot": FaultKind(
-        _NODE, reboots=True, fencing="orderly", reverted_by=f"{_FAULTS}.reboot:reboot"
+        _NODE, reboots=True, fencing="orderly", reverted_by="blackstart.faults.reboot:reboot"
     ),
     "power-cut": FaultKind(
-        _NODE, needs="out-of-band", reboots=True, reverted_by=f"{_FAULTS}.reboot:power_cut"
+        _NODE, needs="out-of-band", reboots=True, reverted_by="blackstart.faults.reboot:power_cut"
     ),
     "cold-start": FaultKind(
         _NODE,
         needs="out-of-band",
         reboots=True,
         takes_all_down=True,
-        reverted_by=f"{_FAULTS}.cold_start:cold_start",
+        reverted_by="blackstart.faults.cold_start:cold_start",
     ),
     "ups-shutdown": FaultKind(
         _NODE,
@@ -76,19 +76,19 @@ SHIPPED: Mapping[str, FaultKind] = {
         reboots=True,
         stays_off=True,
         fencing="orderly",
-        reverted_by=f"{_FAULTS}.ups_shutdown:ups_shutdown",
+        reverted_by="blackstart.faults.ups_shutdown:ups_shutdown",
     ),
     "power-history": FaultKind(
         _NODE,
         needs="out-of-band",
         reboots=True,
         takes_all_down=True,
-        reverted_by=f"{_FAULTS}.power_history:PowerHistory",
+        reverted_by="blackstart.faults.power_history:PowerHistory",
     ),
-    "nas-stop": FaultKind(_NODE, module="nas", needs="mounts", fencing="never"),
-    "nas-block": FaultKind(_NODE, module="nas", needs="mounts", fencing="never"),
-    "nas-stale": FaultKind(_NODE, module="nas", needs="mounts", fencing="never"),
-    "memory": FaultKind(_HOST, module="memory", kills=True),
+    "nas-stop": FaultKind(_NODE, module="blackstart.faults.nas", needs="mounts", fencing="never"),
+    "nas-block": FaultKind(_NODE, module="blackstart.faults.nas", needs="mounts", fencing="never"),
+    "nas-stale": FaultKind(_NODE, module="blackstart.faults.nas", needs="mounts", fencing="never"),
+    "memory": FaultKind(_HOST, module="blackstart.faults.memory", kills=True),
     "service-restart": FaultKind(_HOST),
     "service-stop": FaultKind(_HOST),
     "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never"),
@@ -97,21 +97,45 @@ SHIPPED: Mapping[str, FaultKind] = {
         _GUEST,
         stops_guest=True,
         fencing="never",
-        reverted_by=f"{_FAULTS}.guest_reboot:reboot_guest",
+        reverted_by="blackstart.faults.guest_reboot:reboot_guest",
     ),
     "lease-renewal": FaultKind(
-        _GUEST, needs="ssh", fencing="never", reverted_by=f"{_FAULTS}.lease_renewal:renew_lease"
+        _GUEST,
+        needs="ssh",
+        fencing="never",
+        reverted_by="blackstart.faults.lease_renewal:renew_lease",
     ),
     # With memory pressure it also fills a node's memory.
-    "image-sync": FaultKind(_HOST, reverted_by=f"{_FAULTS}.image_sync:sync_images"),
-    "disk-fill": FaultKind(_HOST, module="disk"),
-    "clock-step": FaultKind(_NODE, module="clock"),
-    "service-kill": FaultKind(_HOST, module="service_kill"),
-    "cpu-load": FaultKind(_HOST, module="cpu_load"),
-    "packet-loss": FaultKind(_NODE, module="packet_loss", cuts_network=True),
-    "nas-cut-off": FaultKind(_HOST, module="nas_cut_off", needs="shares", fencing="never"),
-    "rehearsal": FaultKind(_NODE, beside=True, fencing="never"),
-    "restore": FaultKind(_HOST, beside=True, fencing="never"),
+    "image-sync": FaultKind(_HOST, reverted_by="blackstart.faults.image_sync:sync_images"),
+    "disk-fill": FaultKind(_HOST, module="blackstart.faults.disk"),
+    "clock-step": FaultKind(_NODE, module="blackstart.faults.clock"),
+    "service-kill": FaultKind(_HOST, module="blackstart.faults.service_kill"),
+    "cpu-load": FaultKind(_HOST, module="blackstart.faults.cpu_load"),
+    "packet-loss": FaultKind(_NODE, module="blackstart.faults.packet_loss", cuts_network=True),
+    "nas-cut-off": FaultKind(
+        _HOST, module="blackstart.faults.nas_cut_off", needs="shares", fencing="never"
+    ),
+    "rehearsal": FaultKind(
+        _NODE,
+        beside=True,
+        fencing="never",
+        steps=(
+            "blackstart.model.copy_changes:IsolateNetwork",
+            "blackstart.model.copy_undo:RemoveNetwork",
+            "blackstart.model.copy_changes:RestoreCopy",
+            "blackstart.model.copy_changes:StartCopy",
+            "blackstart.model.copy_undo:DestroyCopy",
+        ),
+    ),
+    "restore": FaultKind(
+        _HOST,
+        beside=True,
+        fencing="never",
+        steps=(
+            "blackstart.model.restore_steps:RestoreFiles",
+            "blackstart.model.restore_steps:RemoveFiles",
+        ),
+    ),
 }
 UNKNOWN = FaultKind(_HOST)
 """The row of an unknown fault: a journal may name one of another version."""

@@ -8,25 +8,34 @@ imports only the model, and does no I/O) and is registered here; its ``driver.py
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Literal
 
 from blackstart.drivers.incus.model import INCUS
 from blackstart.drivers.libvirt.model import LIBVIRT, LIBVIRT_LXC, LXC
 from blackstart.drivers.proxmox.model import PROXMOX
 from blackstart.model.hypervisor import (
+    Api,
     DomainId,
     GuestId,
     GuestTool,
     Hypervisor,
     Kind,
+    Tool,
     Vmid,
     domain_id,
 )
 
-__all__ = ["DomainId", "GuestId", "GuestTool", "Hypervisor", "Kind", "Vmid", "domain_id"]
+__all__ = [
+    "Api",
+    "DomainId",
+    "GuestId",
+    "GuestTool",
+    "Hypervisor",
+    "Kind",
+    "Tool",
+    "Vmid",
+    "domain_id",
+]
 
-Api = Literal["proxmox", "libvirt", "incus"]
-Tool = Literal["qm", "pct", "virsh", "virsh-lxc", "incus"]
 HYPERVISORS: Mapping[Api, Hypervisor] = {row.api: row for row in (PROXMOX, LIBVIRT, INCUS)}
 ROWS: tuple[Hypervisor, ...] = (*HYPERVISORS.values(), LIBVIRT_LXC)
 WITHOUT_API: Api = "proxmox"

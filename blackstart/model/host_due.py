@@ -9,11 +9,6 @@ from typing import Literal
 from blackstart.model.observed import Observed, Record
 from blackstart.model.system_state import some
 
-DUE_CHECKS = re.compile(
-    r"upgrade_\w+|due_kernel_\w+|due_packages_are_of_one_release|no_package_is_half_installed"
-    r"|every_package_source_has_a_list|release_checker_finds_no_obstacle"
-)
-"""Names of the checks that run only before an upgrade."""
 UNMANAGED = "its packages are managed by neither apt nor dnf"
 DAY_S = 86400
 OLDEST_DAYS = 7

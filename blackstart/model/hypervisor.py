@@ -10,13 +10,12 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, Literal, Protocol
+from typing import Annotated, Literal, Protocol
 
 from pydantic import AfterValidator, Field
 
-if TYPE_CHECKING:
-    from blackstart.model.guest_tools import Api, Tool
-
+Api = Literal["proxmox", "libvirt", "incus"]
+Tool = Literal["qm", "pct", "virsh", "virsh-lxc", "incus"]
 Kind = Literal["qemu", "lxc"]
 Vmid = Annotated[int, Field(ge=100, le=999_999_999)]
 _DOMAIN = re.compile(r"([A-Za-z_]|[0-9]+[A-Za-z._-])[A-Za-z0-9._-]{0,250}")

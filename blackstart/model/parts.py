@@ -241,3 +241,6 @@ def with_colons(fingerprint: str) -> str:
     """A fingerprint as openssl(1) prints it, so that a person can compare the two."""
     digits = fingerprint.replace(":", "").upper()
     return ":".join(digits[at : at + 2] for at in range(0, len(digits), 2))
+
+
+ShellLine = Annotated[str, Field(pattern=r"^[^\x00-\x1f\x7f]{1,2000}$")]

@@ -11,6 +11,7 @@ from blackstart.model.copy_options import CARDS, DISKS, READ_ONLY_MEDIUM, SET_BY
 from blackstart.model.copy_undo import CopyTool
 from blackstart.model.guest_volumes import memory_mib, properties
 from blackstart.model.observed import Record
+from blackstart.model.restore_points import ArchivedConfig
 from blackstart.model.upgrade import Upgrade
 from blackstart.model.verdict import Verdict
 
@@ -24,15 +25,8 @@ _CLOUD_INIT = re.compile(r"[^,]*[:/](vm-[0-9]+-)?cloudinit(\.[a-z0-9]+)?(,.*)?")
 _TRUE = ("1", "on", "yes", "true")
 
 
-class ArchivedGuest(Record):
-    """The configuration that is kept in a backup.
-
-    ``drives``: the disks of a virtual machine that the backup has; a container's configuration says
-    it by itself.
-    """
-
-    config: dict[str, str]
-    drives: tuple[str, ...] = ()
+class ArchivedGuest(ArchivedConfig):
+    """The guest that restoring a backup would create."""
 
     @property
     def _tool(self) -> CopyTool:

@@ -50,3 +50,14 @@ def restorable(volumes: Iterable[Volume]) -> tuple[Volume, ...]:
 def may_be_running(volume: Volume, now: float) -> bool:
     """Whether an unfinished backup may still be written; ``now`` in seconds since the epoch."""
     return now - (volume.made_at or 0.0) < LONGEST_BACKUP_S
+
+
+class ArchivedConfig(Record):
+    """The configuration that is kept in a backup.
+
+    ``drives``: the disks of a virtual machine that the backup has; a container's configuration says
+    it by itself.
+    """
+
+    config: dict[str, str]
+    drives: tuple[str, ...] = ()

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Annotated, ClassVar, Protocol, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Protocol, TypeVar
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict
 
 if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
 
-ShellLine = Annotated[str, Field(pattern=r"^[^\x00-\x1f\x7f]{1,2000}$")]
 PATIENCE_S = 20
 """Seconds for which an undo waits for what it started; the start goes on afterwards."""
 

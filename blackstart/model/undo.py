@@ -12,8 +12,8 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.model.guest_tools import TOOLS, GuestId, GuestTool, Tool
-from blackstart.model.parts import Mac
-from blackstart.model.steps import PATIENCE_S, ShellLine, Undo
+from blackstart.model.parts import Mac, ShellLine
+from blackstart.model.steps import PATIENCE_S, Undo
 
 __all__ = ["PATIENCE_S", "Undo"]
 

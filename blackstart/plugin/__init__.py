@@ -52,6 +52,7 @@ from blackstart.plugin.simulated import DRILLS as SIMULATED_DRILLS
 from blackstart.plugin.simulated import Simulated, add_options, check_options
 from blackstart.plugin.targets import (
     LEFT_OUT,
+    TARGETS,
     guests_checked,
     is_owners,
     node,
@@ -352,7 +353,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         prepare_checks(metafunc, stash[INVENTORY])
     if check and "guest" in metafunc.fixturenames and not is_owners(metafunc, "guest"):
         running = guests_checked(_checked_inventory(metafunc.config), metafunc.fixturenames)
-        guests = parameters(metafunc, "guest", running)
+        guests = parameters(metafunc, "guest", running, TARGETS)
         metafunc.parametrize("guest", guests or [None], indirect=True)
     parametrize_servers(metafunc, lambda: _checked_inventory(metafunc.config))
     assumed = SIMULATED in metafunc.config.stash

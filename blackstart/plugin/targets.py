@@ -304,7 +304,7 @@ def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inven
             # As testinfra has it: an owner's fixtures of a module may ask for it.
             metafunc.parametrize(fixture, hosts or [pytest.param(None, marks=skip)], scope="module")
         else:
-            targets = parameters(metafunc, fixture, servers)
+            targets = parameters(metafunc, fixture, servers, TARGETS)
             metafunc.parametrize(fixture, targets or [pytest.param(None, marks=skip)])
 
 

@@ -49,19 +49,19 @@ class _Targets:
     names: tuple[str, ...]
 
 
-def parameters(metafunc: pytest.Metafunc, fixture: str, names: Sequence[str]) -> Sequence[object]:
+def parameters(
+    metafunc: pytest.Metafunc, fixture: str, names: Sequence[str], target_fixtures: frozenset[str]
+) -> Sequence[object]:
     """The parameters of a check for these targets: one for each, or one for all."""
     if module_of(metafunc.definition.path) is not None:
         metafunc.config.stash.setdefault(EXPECTED_TARGETS, {})[metafunc.definition.name] = names
-    if len(names) < 2 or not _may_join(metafunc, fixture):
+    if len(names) < 2 or not _may_join(metafunc, fixture, target_fixtures):
         return names
     return [pytest.param(_Targets(fixture, tuple(names)), id="all")]
 
 
-def _may_join(metafunc: pytest.Metafunc, fixture: str) -> bool:
+def _may_join(metafunc: pytest.Metafunc, fixture: str, target_fixtures: frozenset[str]) -> bool:
     """Whether it is a shipped check, with fixtures of ours that do not depend on its target."""
-    from blackstart.plugin.targets import TARGETS
-
     config, definition = metafunc.config, metafunc.definition
     if not config.getoption("together") or module_of(definition.path) is None:
         return False
@@ -74,7 +74,7 @@ def _may_join(metafunc: pytest.Metafunc, fixture: str) -> bool:
     # The `host` of testinfra is replaced by the parameter.
     used = [it for it in used if it.argname != fixture or fixture == "guest"]
     return (
-        TARGETS.intersection(metafunc.fixturenames) == {fixture}
+        target_fixtures.intersection(metafunc.fixturenames) == {fixture}
         and definition.get_closest_marker("parametrize") is None
         and all(_is_indifferent(it.func) for it in used)
         and not any(fixture in it.argnames or it.params for it in used)

@@ -19,7 +19,7 @@ from blackstart.model.upgrade import Upgrade
 from blackstart.model.verdict import Verdict
 from blackstart.reports import forecast
 from blackstart.reports.drill.directory import Recorded
-from blackstart.reports.verify import LABEL_WIDTH
+from blackstart.ui.terminal import LABEL_WIDTH
 
 GIB = 1 << 30
 LONGEST_LINE = 400

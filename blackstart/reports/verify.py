@@ -25,6 +25,7 @@ from blackstart.model.finding import Decision, Finding
 from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
 from blackstart.reports import forecast
+from blackstart.ui.terminal import LABEL_WIDTH, Line
 
 # --- Findings with one cause are told as one: a host that is away, a store that is not mounted.
 
@@ -90,11 +91,7 @@ def together(
 
 # --- Go or no-go, for the terminal and as JSON.
 
-MOST = 5
-LABEL_WIDTH = 10
 _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
-Line = tuple[str, str, str]
-"""The label to search for, the text, the style."""
 ChangedServices = Mapping[str, Sequence[Mapping[str, Any]] | None]
 """By host, the ``unit`` and ``files`` of each running service that changed after it started;
 ``None`` where that could not be read."""

@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal, get_args
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, WithJsonSchema
 
 from blackstart.errors import DocumentError
-from blackstart.faults.known import kinds
+from blackstart.faults.steps import kinds
 from blackstart.model.document import Path as Place
 from blackstart.model.document import Problem, did_you_mean
 from blackstart.model.inventory import Inventory

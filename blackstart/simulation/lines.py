@@ -14,9 +14,9 @@ from functools import cache
 
 from pydantic import ValidationError
 
-from blackstart.faults.known import examples, simulated_answers
 from blackstart.faults.own_restore import FileRestore, questions, restore_files
 from blackstart.faults.service import question as units_question
+from blackstart.faults.steps import examples, simulated_answers
 from blackstart.model.changes import RestartUnit, RunOwn, StopGuest, StopUnit
 from blackstart.model.deadman import RUN, DeadMan
 from blackstart.model.fault_table import faults

@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
 from blackstart.faults.clock import KEEPERS
-from blackstart.faults.known import kinds
 from blackstart.faults.lease_renewal import DHCP_CLIENT, FOR_EVER
 from blackstart.faults.lease_renewal import LOOK as LEASE
 from blackstart.faults.memory import GUESTS, KILLERS, KILLS, MEMORY, SSHD
 from blackstart.faults.reboot import BOOTED, LOOK
 from blackstart.faults.service import COROSYNC, DHCP, DNS, DOCKER, LIBVIRT, MAAS
+from blackstart.faults.steps import kinds
 from blackstart.faults.ups_shutdown import COMMAND as UPS_SHUTDOWN
 from blackstart.model.deadman import FIRED
 from blackstart.model.drift_mark import MARK, look_for

@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.base import Site
-from blackstart.drivers.proxmox.backups import archived_guest
 from blackstart.drivers.time import SystemClock
 from blackstart.faults.copy_look import CopiesAsked
 from blackstart.faults.known import changes_of
@@ -30,6 +29,7 @@ from blackstart.safety.deadman import DeadMen
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of
+from tests.unit.archives import archived_guest
 
 from .hypervisor import cut_off, hypervisor, without
 from .machine import Machine

@@ -14,7 +14,8 @@ from blackstart.model.expectation import Expectation
 from blackstart.model.finding import Accepted, Finding, decide
 from blackstart.model.inventory import Acceptance
 from blackstart.model.verdict import Verdict
-from blackstart.reports.verify import LABEL_WIDTH, Report, in_order, show
+from blackstart.reports.verify import Report, in_order, show
+from blackstart.ui.terminal import LABEL_WIDTH
 
 from .forecasts import expectation
 from .test_decision import INVENTORY, TODAY, finding

@@ -18,7 +18,7 @@ from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.observed import Observed, lost, missing_because
 from blackstart.model.proxmox_facts import StoreState, Volume
-from blackstart.model.rehearsal import ArchivedGuest
+from blackstart.model.restore_points import ArchivedConfig
 from blackstart.pace import paced
 
 WORKERS = 8
@@ -90,13 +90,13 @@ class ProxmoxArchives:
 
     def __call__(
         self, wanted: Mapping[str, tuple[str, str]]
-    ) -> Mapping[str, Observed[ArchivedGuest]]:
+    ) -> Mapping[str, Observed[ArchivedConfig]]:
         """By guest, within about a minute for all of them."""
         sources = {
             guest: f"api GET nodes/{node}/vzdump/extractconfig?volume={archive}"
             for guest, (node, archive) in wanted.items()
         }
-        asking: dict[str, Callable[[], ArchivedGuest]] = {
+        asking: dict[str, Callable[[], ArchivedConfig]] = {
             guest: partial(self._read, node, archive) for guest, (node, archive) in wanted.items()
         }
         found = gather(
@@ -109,14 +109,14 @@ class ProxmoxArchives:
             for guest, answer in found.items()
         }
 
-    def _read(self, node: str, archive: str) -> ArchivedGuest:
+    def _read(self, node: str, archive: str) -> ArchivedConfig:
         answer = self._api.get(f"nodes/{node}/vzdump/extractconfig", volume=archive)
         if not isinstance(answer, str):
             raise Rejected(f"{archive}: expected a configuration, got {type(answer).__name__}")
         return archived_guest(answer)
 
 
-def archived_guest(text: str) -> ArchivedGuest:
+def archived_guest(text: str) -> ArchivedConfig:
     """A guest's file as it is in a backup (qm.conf(5), pct.conf(5)), without its snapshots.
 
     Raises ``Rejected`` when there is no entry in it.
@@ -135,4 +135,4 @@ def archived_guest(text: str) -> ArchivedGuest:
         raise Rejected("the configuration in the backup is empty")
     # These may hold secrets. The plan needs their keys alone, to take them out.
     hidden = {key: "(not shown)" for key in config if key == "args" or key.startswith("lxc.")}
-    return ArchivedGuest(config=config_strings(config) | hidden, drives=tuple(sorted(drives)))
+    return ArchivedConfig(config=config_strings(config) | hidden, drives=tuple(sorted(drives)))

@@ -23,7 +23,7 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports import forecast
 from blackstart.reports.boot_graph.words import by_when, kind_of, title
-from blackstart.reports.verify import LABEL_WIDTH, MOST
+from blackstart.ui.terminal import LABEL_WIDTH, MOST
 
 _WORDS = {
     Verdict.PASS: ("GO", "bold green"),

@@ -17,7 +17,7 @@ from blackstart.invocation import command_line
 from blackstart.model.power_history import in_words
 from blackstart.model.verdict import Verdict
 from blackstart.power.forecast import Forecast, Kind, Problem, by_reason, cited
-from blackstart.reports.verify import LABEL_WIDTH, Line
+from blackstart.ui.terminal import LABEL_WIDTH, Line
 
 STOP_TIME = "stop time"
 RED, YELLOW = "bold red", "bold yellow"

@@ -21,10 +21,10 @@ from blackstart.cli import look
 from blackstart.collect.host import due
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Unreachable
-from blackstart.model.applicability import declared
+from blackstart.model.applicability import DUE_CHECKS, declared
 from blackstart.model.finding import FINDINGS
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_due import DUE_CHECKS, Change, HostDue, Plan
+from blackstart.model.host_due import Change, HostDue, Plan
 from blackstart.model.observed import unread
 from tests.looks import due as healthy
 from tests.looks.looking import Look

@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
-from blackstart.drivers.proxmox.backups import ProxmoxArchives, archived_guest
+from blackstart.drivers.proxmox.backups import ProxmoxArchives
 from blackstart.errors import Rejected
+from tests.unit.archives import archived_guest
 
 GIB = 1 << 30
 MACHINE = """\

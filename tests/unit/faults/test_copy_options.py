@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.proxmox.backups import archived_guest
 from blackstart.faults.rehearsal import Rehearsal
 from blackstart.model.copy_changes import StartCopy
 from blackstart.model.copy_undo import CopyTool
 from blackstart.model.rehearsal import Turn
 from tests.simulation.families import copies
+from tests.unit.archives import archived_guest
 
 from .scripted import scripted
 from .test_copies import BRIDGE, MARK, START, Node

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.faults.known import read_undo
 from blackstart.faults.running_guests import running_guests
+from blackstart.faults.steps import read_undo
 from blackstart.model.changes import StopGuest
 from blackstart.model.guest_tools import HYPERVISORS
 from blackstart.model.undo import StartGuest

@@ -11,7 +11,7 @@ from pydantic import ValidationError
 from blackstart.drivers.base import Site
 from blackstart.faults.base import PLAN, Plan
 from blackstart.faults.disk import DiskFill
-from blackstart.faults.known import examples, kinds
+from blackstart.faults.steps import examples, kinds
 from blackstart.model.deadman import DeadMan
 from blackstart.model.steps import Change, Step, Undo
 from blackstart.simulation.lines import step_of

@@ -10,13 +10,13 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected
-from blackstart.faults.known import read_undo
 from blackstart.faults.redeploying import (
     containers_question,
     data_question,
     read_container,
     redeployment,
 )
+from blackstart.faults.steps import read_undo
 from blackstart.model.undo import Redeploy
 from tests.simulation.inventories import small_site
 

@@ -8,7 +8,8 @@ import pytest
 from pydantic import ValidationError
 
 from blackstart.invariants.files_restored import files_restored
-from blackstart.model.own_restores import OwnRestore, RestoredFiles
+from blackstart.model.own_restores import OwnRestore
+from blackstart.model.restore_steps import RestoredFiles
 from blackstart.model.verdict import Judgement
 
 from .site import good, lost, seen

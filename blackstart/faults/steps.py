@@ -1,0 +1,73 @@
+"""The closed list of changes and undo actions that a journal may contain.
+
+The list is closed so that a journal cannot make the harness run anything else. It consists of the
+shared steps below and those that the table of faults names. Only an owner's own faults bring their
+own command lines.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from functools import cache, reduce
+from importlib import import_module
+from operator import or_
+from pkgutil import resolve_name
+from types import ModuleType
+from typing import Annotated, Any
+
+from pydantic import Field, TypeAdapter
+
+from blackstart.model.changes import RestartUnit, RunOwn, StopGuest, StopUnit
+from blackstart.model.fault_table import SHIPPED
+from blackstart.model.steps import Answers, Change, Step, Undo
+from blackstart.model.undo import Redeploy, StartGuest, StartUnit, UndoOwn
+
+SHARED: tuple[type[Step], ...] = (
+    *(StopUnit, RestartUnit, StartUnit),
+    *(StopGuest, StartGuest, Redeploy),
+    *(RunOwn, UndoOwn),
+)
+"""Steps in ``blackstart.model``: several faults, or drivers and invariants, use them."""
+
+
+def _modules() -> Iterable[ModuleType]:
+    return map(import_module, dict.fromkeys(row.module for row in SHIPPED.values() if row.module))
+
+
+def examples() -> tuple[Change | Undo, ...]:
+    """Return one instance of each step that a fault's own module defines, and of its undo."""
+    changes: list[Change] = [change for module in _modules() for change in module.CHANGES]
+    undo = (action for change in changes for action in change.undo())
+    return (*changes, *(action for action in undo if type(action) not in SHARED))
+
+
+def simulated_answers() -> Answers:
+    """Merge the ``ANSWERS`` of all fault modules."""
+    every = (getattr(module, "ANSWERS", {}) for module in _modules())
+    return {line: answer for answers in every for line, answer in answers.items()}
+
+
+@cache
+def kinds(base: type[Step]) -> Mapping[str, type[Step]]:
+    """Return every subclass of ``Change`` or of ``Undo`` by its name in journals."""
+    named = (resolve_name(name) for row in SHIPPED.values() for name in row.steps)
+    classes = (it for it in (*SHARED, *named, *map(type, examples())) if issubclass(it, base))
+    return {str(it.model_fields["kind"].default): it for it in classes}
+
+
+@cache
+def _reader(base: type[Step]) -> TypeAdapter[Any]:
+    union: Any = reduce(or_, kinds(base).values())
+    return TypeAdapter(Annotated[union, Field(discriminator="kind")])
+
+
+def read_undo(data: object) -> Undo:
+    """Parse an undo action from a journal. Raises ``pydantic.ValidationError``."""
+    action: Undo = _reader(Undo).validate_python(data)
+    return action
+
+
+def read_change(data: object) -> Change:
+    """Parse a change from a journal. Raises ``pydantic.ValidationError``."""
+    change: Change = _reader(Change).validate_python(data)
+    return change

@@ -1,0 +1,1 @@
+"""Shared presentation code: terminal output, HTML building blocks and the style of pictures."""

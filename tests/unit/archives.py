@@ -1,0 +1,8 @@
+"""Read a backup's configuration as a rehearsal does."""
+
+from blackstart.drivers.proxmox import backups
+from blackstart.model.rehearsal import ArchivedGuest
+
+
+def archived_guest(text: str) -> ArchivedGuest:
+    return ArchivedGuest(**dict(backups.archived_guest(text)))
