@@ -13,7 +13,6 @@ import click
 
 from blackstart.cli.discover_hosts import as_declared, asked, read_hosts, try_logins
 from blackstart.cli.logins import plain_access
-from blackstart.cli.output import new_file, put, write_new
 from blackstart.discover.compare import Entries, compared, lacks
 from blackstart.discover.document import (
     NO_HOSTS,
@@ -50,6 +49,7 @@ from blackstart.model.saved_text import encoding_of
 from blackstart.model.survey import Survey
 from blackstart.reading.inventory import load, parse
 from blackstart.secrets import resolve
+from blackstart.ui.output import new_file, put, write_new
 
 STDOUT = "-"
 WHOAMI = "users/"

@@ -10,7 +10,6 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
-from blackstart.cli.output import console, put
 from blackstart.collect.forecasting import expect, read_boots
 from blackstart.collect.looking import boot_inputs_of
 from blackstart.graph.build import boot_graph
@@ -22,6 +21,7 @@ from blackstart.reading.inventory import load
 from blackstart.reports.boot_graph.outlook import document, show
 from blackstart.reports.drill.earlier import comebacks_of, past_drills
 from blackstart.shipped import as_typed
+from blackstart.ui.output import console, put
 from blackstart.wiring import connect
 
 

@@ -11,12 +11,12 @@ import click
 
 from blackstart.cli import monitoring
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
-from blackstart.cli.output import console, put
 from blackstart.errors import UsageError
 from blackstart.reading.inventory import load
 from blackstart.reports.history.record import history as read_history
 from blackstart.reports.history.table import document, show, show_status
 from blackstart.shipped import named
+from blackstart.ui.output import console, put
 
 WIDE = 200
 """Columns of text when the output is a file or a pipe: wide enough not to wrap."""

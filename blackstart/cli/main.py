@@ -11,8 +11,8 @@ from typing import Any
 
 import click
 
-from blackstart.drivers.terminal import filter_streams
 from blackstart.errors import BlackstartError, Unproven, UsageError, not_installed
+from blackstart.ui.streams import filter_streams
 
 COMMANDS: Mapping[str, tuple[str, str]] = {
     "addresses": (

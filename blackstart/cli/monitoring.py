@@ -9,7 +9,6 @@ from typing import Any
 
 import click
 
-from blackstart.cli.output import put
 from blackstart.directories import VERIFIED
 from blackstart.errors import BlackstartError, UsageError, not_installed
 from blackstart.model.inventory import Inventory
@@ -26,6 +25,7 @@ from blackstart.reports.home_assistant import messages
 from blackstart.reports.metrics import Decided, last_decision, metrics
 from blackstart.safety.private import private_directory
 from blackstart.secrets import resolve
+from blackstart.ui.output import put
 
 READABLE = 0o644
 """Another user runs the collector; the metrics name scenarios and targets."""

@@ -10,7 +10,6 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
-from blackstart.cli.output import console, put
 from blackstart.collect.looking import HOSTS, READINESS, require_all
 from blackstart.collect.power import reread_timed_out
 from blackstart.invocation import command_line
@@ -23,6 +22,7 @@ from blackstart.reading.inventory import load
 from blackstart.reports.drill.earlier import measured_stops
 from blackstart.reports.power import page, text
 from blackstart.reports.power.picture import svg_file
+from blackstart.ui.output import console, put
 from blackstart.wiring import connect
 
 

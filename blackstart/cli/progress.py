@@ -10,7 +10,7 @@ from threading import Event, Thread
 
 from rich.text import Text
 
-from blackstart.drivers.terminal.console import Console
+from blackstart.ui.console import Console
 
 REDRAW_S = 0.5
 LINE_S = 15.0

@@ -12,7 +12,6 @@ import click
 from click.core import ParameterSource
 
 from blackstart.cli.options import INVENTORY, drills_option
-from blackstart.cli.output import BackgroundPrinter
 from blackstart.drill.rollback import Recovered, Recovering
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.invocation import command_line
@@ -25,6 +24,7 @@ from blackstart.safety.halt import halt as halt_site
 from blackstart.safety.halt import resume as resume_site
 from blackstart.safety.lease import lease_directory
 from blackstart.safety.open_faults import of_other_sites, survey
+from blackstart.ui.output import BackgroundPrinter
 from blackstart.wiring import connect
 
 DRILLS = drills_option(

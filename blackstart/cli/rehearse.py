@@ -18,7 +18,6 @@ from blackstart.checking import known
 from blackstart.checking_guests import votes_without
 from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
-from blackstart.cli.output import console, put
 from blackstart.cli.telling import DRILLS, journals_in
 from blackstart.collect.due_upgrade import upgrade_of
 from blackstart.collect.forecasting import expect
@@ -65,6 +64,7 @@ from blackstart.reports.rehearsal import (
     upgrades_document,
 )
 from blackstart.shipped import shipped_argument
+from blackstart.ui.output import console, put
 from blackstart.wiring import connect
 
 REPORTS = Path("reports")

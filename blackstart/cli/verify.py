@@ -22,13 +22,11 @@ from rich.text import Text
 from blackstart.cli import monitoring
 from blackstart.cli.keeping import kept
 from blackstart.cli.options import INVENTORY, drills_option, json_option, prompt_before_pytest
-from blackstart.cli.output import console, free_name, new_file, put, write_new
 from blackstart.cli.progress import last_step, showing_progress
 from blackstart.cli.verify_hosts import RECORDS, Named, read_named
 from blackstart.cli.verify_twin import TWIN_CHECKS, boot_twins, take_twin_options, twin_options
 from blackstart.cli.verify_upgrade import CLAIMS, Upgrading
 from blackstart.directories import VERIFIED
-from blackstart.drivers.terminal.console import Console
 from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import command_line, program, pytest_command
 from blackstart.model.act import ACTS, UPGRADE, Act, parse_act
@@ -55,6 +53,8 @@ from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.safety.private import private_directory, write_private
 from blackstart.shipped import PACKAGE, as_typed
 from blackstart.signals import child_environment
+from blackstart.ui.console import Console
+from blackstart.ui.output import console, free_name, new_file, put, write_new
 
 CHECKS = (Path("checks"), PACKAGE / "checks")
 """An owner's checks in the current directory, beside which those of this package run."""

@@ -20,13 +20,13 @@ from rich.live import Live
 from rich.text import Text
 
 from blackstart.directories import VERIFIED
-from blackstart.drivers.terminal.console import Console
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.act import Act
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.twin.loss import BOOTS, CLAIMS
+from blackstart.ui.console import Console
 
 if TYPE_CHECKING:
     from blackstart.twin.emulator import Emulator

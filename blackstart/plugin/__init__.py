@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from blackstart.drivers.terminal import filter_streams
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.invocation import command_line, started_with
 from blackstart.model.cause import Cause
@@ -63,6 +62,7 @@ from blackstart.plugin.targets import (
     willing_guest,
 )
 from blackstart.plugin.together import YOUNG, AllTargets, parameters
+from blackstart.ui.streams import filter_streams
 
 if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter
@@ -465,11 +465,11 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
 def _observers(config: pytest.Config, clock: Clock) -> Together:
     """Live terminal output, files, Allure, and the summary, in this order."""
     from blackstart.drill.observers import Progress, Together, Uncaptured
-    from blackstart.drivers.terminal.console import Console
     from blackstart.plugin.unblocked import Unblocked
     from blackstart.reports.drill.allure_live import AllureObserver
     from blackstart.reports.drill.files import EvidenceFiles
     from blackstart.reports.drill.terminal import Headlines, TerminalSummary
+    from blackstart.ui.console import Console
 
     reporter = config.pluginmanager.getplugin("terminalreporter")
     capture = config.pluginmanager.getplugin("capturemanager")

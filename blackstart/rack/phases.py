@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from blackstart.drivers.terminal.console import Console
+from blackstart.ui.console import Console
 
 Say = Callable[[str], None]
 SHOWN_S = 2.0

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.cli.output import STDOUT, console, put
+from blackstart.ui.output import STDOUT, console, put
 
 
 def test_a_file_is_new_and_nothing_is_left_beside_it(tmp_path: Path) -> None:
@@ -59,7 +59,7 @@ def test_standard_output_that_goes_into_a_file_is_continued(tmp_path: Path, name
     history = tmp_path / "history"
     history.write_text("before\n")
     words = "console(to).print('for a person'); put('new', to)"
-    code = f"from blackstart.cli.output import *; to = Path({name!r}); {words}"
+    code = f"from blackstart.ui.output import *; to = Path({name!r}); {words}"
     with history.open("a") as file:
         subprocess.run(
             [sys.executable, "-c", code], stdout=file, stderr=subprocess.DEVNULL, check=True

@@ -189,8 +189,8 @@ def test_output_that_is_lost_is_3_and_the_undo_is_sent(
         said.append(text)
 
     said: list[str] = []
-    monkeypatch.setattr("blackstart.cli.output.click.echo", echo)
-    monkeypatch.setattr("blackstart.cli.output._discard", lambda _: None)
+    monkeypatch.setattr("blackstart.ui.output.click.echo", echo)
+    monkeypatch.setattr("blackstart.ui.output._discard", lambda _: None)
     assert typed("recover")[0] == 3
     assert said == ["blackstart: not all of this could be printed: Broken pipe"]
     assert "fault.closed" in [entry.step for entry in read(path).entries]

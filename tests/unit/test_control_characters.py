@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 from rich.text import Text
 
-from blackstart.drivers.terminal import FilteredStream
-from blackstart.drivers.terminal.console import Console
 from blackstart.model.printable import printable
 from blackstart.plugin import PYTEST_SEQUENCES
+from blackstart.ui.console import Console
+from blackstart.ui.streams import FilteredStream
 from tests.unit.test_cli_verify import Home
 
 from . import inner

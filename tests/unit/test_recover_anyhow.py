@@ -14,9 +14,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from blackstart.cli.output import BackgroundPrinter
 from blackstart.drill.rollback import Recovered
 from blackstart.simulation.world import Lies, World
+from blackstart.ui.output import BackgroundPrinter
 from tests.simulation.drilling import Harness, Watcher
 from tests.simulation.families import shared_site
 
@@ -113,7 +113,7 @@ def test_a_defect_in_one_undo_never_stops_the_next(harness: Harness) -> None:
 
 TALK = """
 import sys, time
-from blackstart.cli.output import BackgroundPrinter
+from blackstart.ui.output import BackgroundPrinter
 with BackgroundPrinter() as aside:
     for number in range(20000):
         aside.say(f"line {number}")
@@ -172,7 +172,7 @@ def test_a_terminal_that_stands_still_keeps_nothing_waiting() -> None:
     """Ctrl-S: the pipe is full and not read until the work is done."""
     script = """
 import os
-from blackstart.cli.output import BackgroundPrinter
+from blackstart.ui.output import BackgroundPrinter
 with BackgroundPrinter() as aside:
     aside.say("x" * 1_000_000)
     os.write(2, b"worked on")

@@ -22,7 +22,6 @@ from blackstart.model.boot_graph import BootGraph, LinkKind, Part, PartKind
 from blackstart.model.boot_schedule import Expected
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
-from blackstart.reports import style
 from blackstart.reports.boot_graph.layout import (
     BOX,
     CYCLE_HEAD,
@@ -41,6 +40,7 @@ from blackstart.reports.boot_graph.layout import (
     lines,
 )
 from blackstart.reports.boot_graph.words import by_when, kind_of, title
+from blackstart.ui import style
 
 # --- The text in the boxes of the boot graph's picture.
 

@@ -23,7 +23,7 @@ from blackstart.reports.drill.contents import Contents, Details, Drill
 from blackstart.reports.power import picture
 from blackstart.reports.power.page import add_forecasts
 from blackstart.reports.titles import drill_title
-from blackstart.reports.web import bar, headline, new_page, paragraph, points, table, written
+from blackstart.ui.web import bar, headline, new_page, paragraph, points, table, written
 
 STYLE = (
     track.STYLE

@@ -11,10 +11,10 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 
 from blackstart.model.quantities import format_duration
-from blackstart.reports import style
 from blackstart.reports.drill.directory import RECOVERY
 from blackstart.reports.drill.recovery_times import Bounds, GuestRecovery
 from blackstart.reports.drill.summary import Summary
+from blackstart.ui import style
 
 WIDTH_IN = 9.0
 ROW_IN = 0.36

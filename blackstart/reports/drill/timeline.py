@@ -16,11 +16,11 @@ from matplotlib.patches import Patch
 
 from blackstart.model.quantities import format_duration
 from blackstart.model.samples import longest_silence_s, surely_down
-from blackstart.reports import style
 from blackstart.reports.drill.directory import TIMELINE, Recorded
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import Summary
 from blackstart.reports.drill.track import Row, in_order
+from blackstart.ui import style
 
 WIDTH_IN = 9.8
 ROW_IN = 0.26

@@ -19,7 +19,8 @@ from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import Summary
 from blackstart.reports.findings.deficiency import Deficiency
 from blackstart.reports.history.record import Missed
-from blackstart.reports.web import (
+from blackstart.safety.afterwards import TOLD
+from blackstart.ui.web import (
     Row,
     bar,
     headline,
@@ -29,7 +30,6 @@ from blackstart.reports.web import (
     table,
     written,
 )
-from blackstart.safety.afterwards import TOLD
 
 
 def page(

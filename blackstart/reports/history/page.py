@@ -32,7 +32,7 @@ from blackstart.reports.history.verifications import Verification
 from blackstart.reports.power import picture
 from blackstart.reports.power.page import add_forecasts, file_of
 from blackstart.reports.titles import drill_title, operation_title
-from blackstart.reports.web import bar, new_page, paragraph, points, table, written
+from blackstart.ui.web import bar, new_page, paragraph, points, table, written
 
 STRIP_LENGTH = 30
 MAX_FINDINGS = 8

@@ -12,9 +12,9 @@ from matplotlib.lines import Line2D
 
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
-from blackstart.reports import style
 from blackstart.reports.history.record import History, Line
 from blackstart.reports.titles import drill_title
+from blackstart.ui import style
 
 WIDTH_IN, ROW_IN, FRAME_IN = 9.0, 1.15, 1.25
 MARKS = {

@@ -10,10 +10,10 @@ from xml.etree.ElementTree import Element, SubElement
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
 from blackstart.power.forecast import Forecast, cited
-from blackstart.reports import web
 from blackstart.reports.power import text
 from blackstart.reports.power.picture import picture
 from blackstart.safety.private import private_directory, write_private
+from blackstart.ui import web
 
 
 class Saved(Record):

@@ -16,7 +16,7 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 from blackstart.model.quantities import whole_duration
 from blackstart.power.forecast import Forecast
 from blackstart.reports.power.text import headline, sentences
-from blackstart.reports.web import printable
+from blackstart.ui.web import printable
 
 STYLE = """
 svg.power { display: block; font: 13px system-ui, sans-serif; fill: var(--ink, #222) }

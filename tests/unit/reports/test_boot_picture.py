@@ -12,9 +12,9 @@ from matplotlib.patches import FancyArrowPatch, FancyBboxPatch
 
 from blackstart.graph.growing import BootInputs
 from blackstart.graph.outlook import Outlook, outlook
-from blackstart.reports import style
 from blackstart.reports.boot_graph.layout import BOX, layout, lines
 from blackstart.reports.boot_graph.picture import draw, figure_of
+from blackstart.ui import style
 from tests.unit.graph import sites
 from tests.unit.graph.sites import by_name, inputs, with_fstab, with_guest
 

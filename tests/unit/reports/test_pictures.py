@@ -10,13 +10,13 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
 from blackstart.errors import JournalError
-from blackstart.reports import style
 from blackstart.reports.drill import recovery_chart as recovery
 from blackstart.reports.drill import timeline
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import EvidenceFiles, write_files
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.track import Row, in_order
+from blackstart.ui import style
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports.drill_directory import Story, make
 

@@ -8,8 +8,8 @@ from typing import IO
 import rich.console
 from rich.segment import Segment
 
-from blackstart.drivers.terminal import unfiltered
 from blackstart.model.printable import printable
+from blackstart.ui.streams import unfiltered
 
 
 class Console(rich.console.Console):

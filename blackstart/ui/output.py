@@ -16,8 +16,8 @@ from typing import Self, TextIO
 
 import click
 
-from blackstart.drivers.terminal.console import Console
 from blackstart.errors import UsageError
+from blackstart.ui.console import Console
 
 STDOUT = Path("-")
 _STDOUTS = frozenset({STDOUT, *map(Path, ("/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"))})
