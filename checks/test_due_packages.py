@@ -20,11 +20,11 @@ from blackstart.checking.docker import LASTING, engine, running, touched
 from blackstart.errors import Unproven
 from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_due import UNMANAGED, Change, HostDue, Plan, UsedModule, listed
 from blackstart.model.inventory import Inventory
 from blackstart.model.next_kernel import next_kernel
 from blackstart.model.releases import skipped_release
 from blackstart.model.versions import series, version_key, without_epoch
+from blackstart.upgrades.pending import UNMANAGED, Change, HostDue, Plan, UsedModule, listed
 
 pytestmark = pytest.mark.check
 

@@ -8,7 +8,6 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY
-from blackstart.collect.host import due
 from blackstart.collect.host.boot import SECTIONS
 from blackstart.collect.host.capture import capture, pseudonyms
 from blackstart.drivers.hypervisors import OVER_SSH, ssh_driver_of
@@ -20,6 +19,7 @@ from blackstart.model.subjects import hosts_asked
 from blackstart.pace import paced
 from blackstart.reading.inventory import load
 from blackstart.shipped import PACKAGE
+from blackstart.upgrades import collect as due
 from blackstart.wiring import connect
 
 TIMEOUT_S = paced(45.0)

@@ -19,7 +19,6 @@ from blackstart.checking_guests import votes_without
 from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.cli.telling import DRILLS, journals_in
-from blackstart.collect.due_upgrade import upgrade_of
 from blackstart.collect.forecasting import expect
 from blackstart.collect.looking import boot_inputs_and_readiness
 from blackstart.collect.restore_points import points_to_restore
@@ -43,11 +42,9 @@ from blackstart.model.document import did_you_mean
 from blackstart.model.expectation import Expectation
 from blackstart.model.facts import SiteFacts
 from blackstart.model.forecast import Occasion
-from blackstart.model.host_due import DAY_S, OLDEST_DAYS
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from blackstart.model.rehearsal import Refused, RehearsalPlan, Turn
-from blackstart.model.upgrade import Upgrade
 from blackstart.model.verdict import Verdict, worst
 from blackstart.reading.inventory import load
 from blackstart.reports.drill.directory import Recorded, read_directory
@@ -65,6 +62,9 @@ from blackstart.reports.rehearsal import (
 )
 from blackstart.shipped import shipped_argument
 from blackstart.ui.output import console, put
+from blackstart.upgrades.collect_guest import upgrade_of
+from blackstart.upgrades.model import Upgrade
+from blackstart.upgrades.pending import DAY_S, OLDEST_DAYS
 from blackstart.wiring import connect
 
 REPORTS = Path("reports")

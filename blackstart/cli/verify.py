@@ -25,7 +25,6 @@ from blackstart.cli.options import INVENTORY, drills_option, json_option, prompt
 from blackstart.cli.progress import last_step, showing_progress
 from blackstart.cli.verify_hosts import RECORDS, Named, read_named
 from blackstart.cli.verify_twin import TWIN_CHECKS, boot_twins, take_twin_options, twin_options
-from blackstart.cli.verify_upgrade import CLAIMS, Upgrading
 from blackstart.directories import VERIFIED
 from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import command_line, program, pytest_command
@@ -45,7 +44,6 @@ from blackstart.model.finding import (
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import hosts_with_login, times_as_long
 from blackstart.model.verdict import Verdict
-from blackstart.model.way_back import READINGS, HostReading
 from blackstart.pace import paced
 from blackstart.reading.inventory import load
 from blackstart.reports import verify as told
@@ -55,6 +53,8 @@ from blackstart.shipped import PACKAGE, as_typed
 from blackstart.signals import child_environment
 from blackstart.ui.console import Console
 from blackstart.ui.output import console, free_name, new_file, put, write_new
+from blackstart.upgrades.report import CLAIMS, Upgrading
+from blackstart.upgrades.rollback import READINGS, HostReading
 
 CHECKS = (Path("checks"), PACKAGE / "checks")
 """An owner's checks in the current directory, beside which those of this package run."""
@@ -429,8 +429,8 @@ def _checked(  # noqa: PLR0913 - a keyword each
         words += ["-p", "blackstart.plugin.census", f"--census-file={listed}"]
         bound_s = BOUND_S
         if when:
-            from blackstart.collect.host.due import LONGEST_S as DUE_S
-            from blackstart.collect.system_states import HOST_S, unread_host
+            from blackstart.upgrades.collect import LONGEST_S as DUE_S
+            from blackstart.upgrades.collect_states import HOST_S, unread_host
         if when and engine is None:
             words += ["-p", "blackstart.plugin.states", f"--states={states}"]
             bound_s += HOST_S

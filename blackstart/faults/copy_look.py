@@ -13,7 +13,6 @@ from typing import Any, TypeVar
 
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.guest_agent import addresses_by_mac
-from blackstart.drivers.system_state import bound_to
 from blackstart.errors import DriverError, Rejected
 from blackstart.faults.rehearsal import Rehearsal
 from blackstart.model.copy_changes import network_of_copies, why_not_there
@@ -36,6 +35,7 @@ from blackstart.model.facts import ABSENT
 from blackstart.model.observed import Observed, lost
 from blackstart.model.rehearsal import Copy
 from blackstart.pace import paced
+from blackstart.upgrades.read_state import bound_to
 
 # --- Asks the serial console of a copy that has no guest agent (qm.conf(5), ``serial0: socket``).
 

@@ -15,10 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import Protocol, Self, TypeVar
 
 from blackstart.drivers.base import CommandResult, CommandRunner, Site
-from blackstart.drivers.downloads import fetch_package
-from blackstart.drivers.registry import fetch_image
 from blackstart.drivers.sections import ShellFile
-from blackstart.drivers.system_state import STATE_S, STATE_SCRIPT, read_state
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven
 from blackstart.faults.base import Plan, Proof
 from blackstart.faults.copy_inside import (
@@ -51,9 +48,12 @@ from blackstart.model.copy_upgrade import (
 from blackstart.model.host_docker import compose_question
 from blackstart.model.quantities import format_duration
 from blackstart.model.rehearsal import MIB, Copy, Turn
-from blackstart.model.system_state import StateChanges, SystemState, compare, some
-from blackstart.model.upgrade import Upgrade
 from blackstart.pace import paced
+from blackstart.upgrades.downloads import fetch_package
+from blackstart.upgrades.model import Upgrade
+from blackstart.upgrades.read_state import STATE_S, STATE_SCRIPT, read_state
+from blackstart.upgrades.registry import fetch_image
+from blackstart.upgrades.system_state import StateChanges, SystemState, compare, some
 
 SHELL = ShellFile(__file__)
 PLACES = {

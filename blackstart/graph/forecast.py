@@ -20,7 +20,7 @@ from blackstart.model.act import COLD_START, REBOOT, UPGRADE
 from blackstart.model.boot_graph import PartKind
 from blackstart.model.forecast import Basis, Forecast, Interval, Occasion, Origin, Return
 from blackstart.model.quantities import format_duration
-from blackstart.model.upgrade_order import upgrade_order
+from blackstart.upgrades.order import upgrade_order
 
 __all__ = ["Calculation", "Sources", "calculations", "forecast"]
 

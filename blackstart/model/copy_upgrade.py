@@ -9,8 +9,8 @@ from dataclasses import dataclass
 
 from blackstart.model.observed import Record
 from blackstart.model.quantities import format_duration
-from blackstart.model.system_state import Problem
-from blackstart.model.upgrade import Upgrade
+from blackstart.upgrades.model import Upgrade
+from blackstart.upgrades.system_state import Problem
 
 JUDGEMENT = "copies-upgraded"
 PARTS = (

@@ -12,8 +12,8 @@ from blackstart.model.copy_undo import CopyTool
 from blackstart.model.guest_volumes import memory_mib, properties
 from blackstart.model.observed import Record
 from blackstart.model.restore_points import ArchivedConfig
-from blackstart.model.upgrade import Upgrade
 from blackstart.model.verdict import Verdict
+from blackstart.upgrades.model import Upgrade
 
 MIB = 1 << 20
 BRIDGE_MTU = 1500

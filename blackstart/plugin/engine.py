@@ -18,17 +18,17 @@ from urllib.parse import urlsplit
 from distributed import CancelledError, Client, Future, KilledWorker, get_worker
 
 from blackstart.collect.host.boot import HostBoots
-from blackstart.collect.host.due import LONGEST_S, look_at_dues
 from blackstart.collect.looking import ALL, FACTS, HOSTS, LOOK_S, READINESS, look_at_all
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable, UsageError
 from blackstart.model.cause import Cause
 from blackstart.model.census import Census
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_due import HostDue
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unread
 from blackstart.model.subjects import hosts_asked, times_as_long
 from blackstart.pace import paced
+from blackstart.upgrades.collect import LONGEST_S, look_at_dues
+from blackstart.upgrades.pending import HostDue
 from blackstart.wiring import connect
 
 PROTOCOLS = {"dask": "tcp", "dask+tls": "tls"}

@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from blackstart.model.boot_schedule import Prediction
     from blackstart.model.facts import SiteFacts
     from blackstart.model.host_boot import HostBootFacts
-    from blackstart.model.host_due import HostDue
     from blackstart.model.inventory import Inventory
     from blackstart.model.proxmox_facts import ProxmoxFacts
     from blackstart.model.readiness import Readiness
     from blackstart.power.forecast import Forecast
+    from blackstart.upgrades.pending import HostDue
 
 
 NO_PROXMOX = "the inventory declares no Proxmox VE"
@@ -62,7 +62,7 @@ def host_dues(
     request: pytest.FixtureRequest, inventory: Inventory, host_boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, HostDue]:
     """What a full upgrade would do to each host. A check with this runs only with ``--due``."""
-    from blackstart.collect.host.due import due_lines, look_at_dues
+    from blackstart.upgrades.collect import due_lines, look_at_dues
 
     engine, file = map(request.config.getoption, ("engine", "due_lines"))
     if engine is None:

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.system_states import read_hosts
-from blackstart.model.way_back import READINGS
 from blackstart.plugin.verify import report_step
 from blackstart.safety.private import write_private
+from blackstart.upgrades.collect_states import read_hosts
+from blackstart.upgrades.rollback import READINGS
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

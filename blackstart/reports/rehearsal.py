@@ -15,11 +15,11 @@ from blackstart.model.expectation import Expectation
 from blackstart.model.inventory import Inventory
 from blackstart.model.quantities import format_duration
 from blackstart.model.rehearsal import MIB, Copy, RehearsalPlan, Turn
-from blackstart.model.upgrade import Upgrade
 from blackstart.model.verdict import Verdict
 from blackstart.reports import forecast
 from blackstart.reports.drill.directory import Recorded
 from blackstart.ui.terminal import LABEL_WIDTH
+from blackstart.upgrades.model import Upgrade
 
 GIB = 1 << 30
 LONGEST_LINE = 400

@@ -21,12 +21,12 @@ import dns.rcode
 from blackstart.drivers.https import for_private_cas
 from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Inventory, Service
-from blackstart.model.system_state import RANDOM_PORTS
 from blackstart.pace import paced
 from blackstart.twin.causes import NO_NETWORK, clean
 from blackstart.twin.loss import PORTS, SERVICES, Loss
 from blackstart.twin.network import Network
 from blackstart.twin.snapshot import Snapshot
+from blackstart.upgrades.system_state import RANDOM_PORTS
 
 HOST_TIMEOUT_S = paced(3.0)
 TWIN_TIMEOUT_S = paced(15.0)

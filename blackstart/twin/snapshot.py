@@ -8,11 +8,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from blackstart.drivers import sections, system_state
+from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellFile, program, shell
-from blackstart.model.system_state import Part, SystemState
 from blackstart.twin.segments import is_comparable
+from blackstart.upgrades import read_state as system_state
+from blackstart.upgrades.system_state import Part, SystemState
 
 T = TypeVar("T")
 SH = ShellFile(__file__)

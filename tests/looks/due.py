@@ -16,10 +16,10 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.collect.host.capture import WHOLE
-from blackstart.collect.host.due import SECTIONS, understand
 from blackstart.drivers.sections import Answer, run
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_docker import DockerFacts, EngineContainer
+from blackstart.upgrades.collect import SECTIONS, understand
 from tests.unit.collect.local import LocalRunner, tool
 from tests.unit.invariants.site import seen, site
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.system_state import run_state_script
-from blackstart.model.system_state import StateChanges, SystemState, compare
+from blackstart.upgrades.read_state import run_state_script
+from blackstart.upgrades.system_state import StateChanges, SystemState, compare
 
 from .machine import Machine, machine
 

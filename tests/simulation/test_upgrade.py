@@ -28,13 +28,13 @@ from blackstart.invariants.copies_well import copies_upgraded
 from blackstart.model.copy_changes import NOT_STARTED
 from blackstart.model.deadman import DeadMan
 from blackstart.model.rehearsal import Turn
-from blackstart.model.system_state import SystemState
-from blackstart.model.upgrade import Image, Package, Upgrade
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page
 from blackstart.reports.rehearsal import Outcome, outcomes
 from blackstart.simulation.world import World
+from blackstart.upgrades.model import Image, Package, Upgrade
+from blackstart.upgrades.system_state import SystemState
 
 from .copying import LiesOfCopies
 from .drilling import Harness

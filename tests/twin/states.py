@@ -1,7 +1,8 @@
 """Snapshots of a small server, and of twins that differ from it."""
 
 from blackstart.model.observed import Observed, lost
-from blackstart.model.system_state import (
+from blackstart.twin.snapshot import Interface, Mount, Snapshot
+from blackstart.upgrades.system_state import (
     Listener,
     Modules,
     Ports,
@@ -10,7 +11,6 @@ from blackstart.model.system_state import (
     Unit,
     Units,
 )
-from blackstart.twin.snapshot import Interface, Mount, Snapshot
 
 RUNNING = Unit(active="active", sub="running", file="enabled", age_s=500)
 FAILED = Unit(active="failed", sub="failed", file="enabled")

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.model.system_state import Container, Listener, Module, Modules
 from blackstart.twin import causes, comparison
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS
 from blackstart.twin.snapshot import Interface, Mount
+from blackstart.upgrades.system_state import Container, Listener, Module, Modules
 from tests.twin import parts
 from tests.twin import states as host
 from tests.twin.states import DEAD, FAILED, RUNNING, snapshot

@@ -18,9 +18,9 @@ from blackstart.model.forecast import Measured, Occasion, PastDrill, Seen
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import ProxmoxFacts, Votes
 from blackstart.model.rehearsal import ArchivedGuest, RehearsalPlan
-from blackstart.model.upgrade import Package, Upgrade
 from blackstart.reading.inventory import load
 from blackstart.shipped import argument
+from blackstart.upgrades.model import Package, Upgrade
 
 from . import inner
 from .invariants.site import lost, seen

@@ -13,10 +13,11 @@ from itertools import groupby
 
 import pytest
 
-from blackstart.collect.host import boot, due
+from blackstart.collect.host import boot
 from blackstart.drivers.sections import Answer
 from blackstart.errors import Found, Unproven
 from blackstart.model.inventory import Inventory
+from blackstart.upgrades import collect as due
 from tests.unit.calling import call
 from tests.unit.host_boots import Said
 

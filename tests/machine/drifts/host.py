@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host import boot, due
+from blackstart.collect.host import boot
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Answer, Section, ShellFile, run
+from blackstart.upgrades import collect as due
 from tests import programs
 from tests.machine.machine import Machine, machine
 

@@ -13,9 +13,10 @@ from pathlib import Path
 import pytest
 
 import blackstart
-from blackstart.collect.host import boot, due
+from blackstart.collect.host import boot
 from blackstart.collect.host.subject import Subject
 from blackstart.drivers.sections import Section
+from blackstart.upgrades import collect as due
 
 from .line_kinds import accepted_kinds, printed_words
 

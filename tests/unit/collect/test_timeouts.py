@@ -7,13 +7,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.collect.host import boot, due
+from blackstart.collect.host import boot
 from blackstart.collect.power import NEEDED, reread_timed_out
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import NOT_REACHED, Answer
 from blackstart.errors import TimedOut, Unreachable
 from blackstart.power.setup import setup_of
 from blackstart.power.unknowns import Possible
+from blackstart.upgrades import collect as due
 from tests.looks import due as healthy
 from tests.unit.host_boots import answers, well
 from tests.unit.invariants.site import site

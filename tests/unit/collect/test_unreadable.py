@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host import access, boot, due
+from blackstart.collect.host import access, boot
 from blackstart.collect.host.files import files_section
 from blackstart.collect.host.subject import Reader, Subject, split_unreadable
 from blackstart.drivers.sections import (
@@ -26,6 +26,7 @@ from blackstart.drivers.sections import (
     where_there_is,
 )
 from blackstart.model.cause import only_root
+from blackstart.upgrades import collect as due
 
 from .test_read_only import objections
 

@@ -23,7 +23,9 @@ from urllib.parse import urlencode, urlsplit
 import requests
 from pydantic import BaseModel, Field, ValidationError
 
-from blackstart.drivers.downloads import (
+from blackstart.errors import DriverError, NotOffered, Rejected, Unproven
+from blackstart.redaction import remember
+from blackstart.upgrades.downloads import (
     LOGIN_WANTED,
     NOT_FOUND,
     Corrupt,
@@ -37,9 +39,7 @@ from blackstart.drivers.downloads import (
     server_of,
     with_retries,
 )
-from blackstart.errors import DriverError, NotOffered, Rejected, Unproven
-from blackstart.model.upgrade import Digest, Image, Size
-from blackstart.redaction import remember
+from blackstart.upgrades.model import Digest, Image, Size
 
 MANIFESTS = (
     "application/vnd.oci.image.manifest.v1+json",

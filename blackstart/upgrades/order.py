@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from blackstart.model.guest_ids import cluster_members
 from blackstart.model.inventory import DhcpServer, Inventory, NameServer
-from blackstart.model.system_state import some
+from blackstart.upgrades.system_state import some
 
 QUORUM_OF_TWO = 2
 

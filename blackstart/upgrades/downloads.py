@@ -28,9 +28,9 @@ from tenacity import Retrying, retry_if_exception, stop_after_attempt, wait_expo
 from blackstart.drivers.bounded import call_with_timeout
 from blackstart.drivers.https import CHUNK, for_private_cas, root_cause, trust_store, unanswered
 from blackstart.errors import DriverError, Rejected, TimedOut, Unproven, Unreachable, Untrusted
-from blackstart.model.upgrade import Package
 from blackstart.pace import paced
 from blackstart.redaction import remember
+from blackstart.upgrades.model import Package
 
 CONNECT_S = paced(10.0)
 READ_S = paced(30.0)

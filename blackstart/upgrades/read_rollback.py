@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.sections import HIDDEN, Answer, ShellFile, shell
 from blackstart.model.observed import Observed
-from blackstart.model.way_back import BootMenu, Root
+from blackstart.upgrades.rollback import BootMenu, Root
 
 _SH = ShellFile(__file__)
 SECTIONS = (

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from functools import partial
 
-from blackstart.drivers import sections, way_back
+from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.drivers.bounded import gather
-from blackstart.drivers.system_state import STATE_S, run_state_script
 from blackstart.errors import DriverError
 from blackstart.model.observed import lost, unread
 from blackstart.model.subjects import AT_ONCE, hosts_with_login, times_as_long
-from blackstart.model.system_state import SystemState
-from blackstart.model.way_back import HostReading
+from blackstart.upgrades import read_rollback as way_back
+from blackstart.upgrades.read_state import STATE_S, run_state_script
+from blackstart.upgrades.rollback import HostReading
+from blackstart.upgrades.system_state import SystemState
 
 WAY_BACK_S = sections.longest(way_back.SECTIONS) + sections.LOGIN_S
 HOST_S = STATE_S + sections.LOGIN_S + WAY_BACK_S

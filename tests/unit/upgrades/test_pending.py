@@ -18,23 +18,22 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import look
-from blackstart.collect.host import due
 from blackstart.drivers.sections import Answer, run
 from blackstart.errors import Unreachable
 from blackstart.model.applicability import DUE_CHECKS, declared
 from blackstart.model.finding import FINDINGS
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_due import Change, HostDue, Plan
 from blackstart.model.observed import unread
+from blackstart.upgrades import collect as due
+from blackstart.upgrades.pending import Change, HostDue, Plan
 from tests.looks import due as healthy
 from tests.looks.looking import Look
 from tests.unit import inner
 from tests.unit.calling import CHECKS, checks_in
 from tests.unit.check_cases import EVERY, verdict
+from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
 from tests.unit.host_boots import answers, saying, well
 from tests.unit.invariants.site import site
-
-from .local import LocalRunner, ScriptedRunner, tool
 
 NOW, NEXT = os.uname().release, "99.1.0-2-amd64"
 LAB = {"site": "lab", "domain": "lab.test", "nodes": {"a1": {"address": "192.0.2.11"}}}

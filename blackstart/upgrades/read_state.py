@@ -19,7 +19,8 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import Answer, NotUnderstood, ShellFile, builtin, shell
 from blackstart.errors import TimedOut
 from blackstart.model.observed import Observed, lost
-from blackstart.model.system_state import (
+from blackstart.model.versions import version_key
+from blackstart.upgrades.system_state import (
     Container,
     Listener,
     Module,
@@ -32,7 +33,6 @@ from blackstart.model.system_state import (
     Units,
     module_name,
 )
-from blackstart.model.versions import version_key
 
 MAX_BYTES = 4 << 20
 """Of the output: a quarter of what qemu-guest-agent passes on. A server prints about 300 KiB."""

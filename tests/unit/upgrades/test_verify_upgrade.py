@@ -11,18 +11,18 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.cli.verify_upgrade import GUEST_RUNS, STATES, Upgrading
-from blackstart.collect.system_states import unread_host
-from blackstart.drivers import sections, way_back
+from blackstart.drivers import sections
 from blackstart.model.finding import Finding, decide
 from blackstart.model.inventory import Inventory
-from blackstart.model.upgrade_order import upgrade_order
 from blackstart.model.verdict import Verdict
-from blackstart.model.way_back import HostReading, kernel_way, snapshot_way
-
-from .calling import checks_in
-from .first_contact import typed
-from .test_system_state import FAILED, WEB, state, system, units
+from blackstart.upgrades import read_rollback as way_back
+from blackstart.upgrades.collect_states import unread_host
+from blackstart.upgrades.order import upgrade_order
+from blackstart.upgrades.report import GUEST_RUNS, STATES, Upgrading
+from blackstart.upgrades.rollback import HostReading, kernel_way, snapshot_way
+from tests.unit.calling import checks_in
+from tests.unit.first_contact import typed
+from tests.unit.upgrades.test_system_state import FAILED, WEB, state, system, units
 
 RUNNING, NEW = "6.1.0-27-amd64", "6.1.0-28-amd64"
 EVENING = datetime(2027, 1, 15, 20, tzinfo=UTC)

@@ -17,13 +17,13 @@ from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from blackstart.drivers.base import CommandRunner, Site
-from blackstart.drivers.downloads import LOGIN_WANTED, NOT_FOUND, HttpError, mirrors_at
-from blackstart.drivers.inside import Inside
-from blackstart.drivers.registry import Engine, Manifest, Reference, Repository, remedy_for
 from blackstart.drivers.sections import LOGIN_S, ShellFile, longest, run, shell
 from blackstart.errors import DriverError, Unproven, Untrusted
-from blackstart.model.host_due import DAY_S
-from blackstart.model.upgrade import Image, Package, Upgrade
+from blackstart.upgrades.downloads import LOGIN_WANTED, NOT_FOUND, HttpError, mirrors_at
+from blackstart.upgrades.guest_shell import Inside
+from blackstart.upgrades.model import Image, Package, Upgrade
+from blackstart.upgrades.pending import DAY_S
+from blackstart.upgrades.registry import Engine, Manifest, Reference, Repository, remedy_for
 
 _SHELL = ShellFile(__file__)
 APT = (

@@ -18,9 +18,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers import downloads
-
-from .tls_server import Asked, Authority, Reply, Server
+from blackstart.upgrades import downloads
+from tests.unit.drivers.tls_server import Asked, Authority, Reply, Server
 
 OCI = {
     "index": "application/vnd.oci.image.index.v1+json",

@@ -16,18 +16,17 @@ from urllib.parse import unquote
 
 import pytest
 
-from blackstart.collect import due_upgrade
-from blackstart.collect.due_upgrade import upgrade_of
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.downloads import fetch_package
-from blackstart.drivers.inside import Inside
 from blackstart.errors import Rejected, TimedOut, Unproven
 from blackstart.model.inventory import ComposeProject, Guest, Inventory, Node
-from blackstart.model.upgrade import Upgrade
-from tests.unit.drivers.repositories import Registry, Web, isolate, web
+from blackstart.upgrades import collect_guest as due_upgrade
+from blackstart.upgrades.collect_guest import upgrade_of
+from blackstart.upgrades.downloads import fetch_package
+from blackstart.upgrades.guest_shell import Inside
+from blackstart.upgrades.model import Upgrade
+from tests.unit.collect.local import LocalRunner, ScriptedRunner, tool
 from tests.unit.drivers.tls_server import Reply
-
-from .local import LocalRunner, ScriptedRunner, tool
+from tests.unit.upgrades.repositories import Registry, Web, isolate, web
 
 needs_apt = pytest.mark.skipif(shutil.which("apt-get") is None, reason="it needs apt-get")
 QM = """\

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from blackstart.collect.host import due
-from blackstart.collect.host.due_plan import read_plan
 from blackstart.drivers.sections import output_of, shell
-
-from .local import LocalRunner, tool
+from blackstart.upgrades import collect as due
+from blackstart.upgrades.package_plan import read_plan
+from tests.unit.collect.local import LocalRunner, tool
 
 RPM = r"""
 case "$*" in

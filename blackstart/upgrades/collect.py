@@ -12,7 +12,6 @@ from dataclasses import replace
 from functools import partial
 
 from blackstart.collect.host.access import with_access_checks
-from blackstart.collect.host.due_plan import StaleLists, read_plan, tagged
 from blackstart.collect.host.modules import IN_USE
 from blackstart.collect.host.subject import Lines, Reader, part
 from blackstart.collect.host.timeouts import explain_timeout, run_with_retry
@@ -22,11 +21,12 @@ from blackstart.drivers.sections import HIDDEN, Answer, NotUnderstood, ShellFile
 from blackstart.errors import DriverError
 from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
-from blackstart.model.host_due import ForeignRules, Ground, HostDue, Plan, Space
 from blackstart.model.observed import Observed, missing_because, unread
 from blackstart.model.subjects import AT_ONCE
 from blackstart.pace import paced
 from blackstart.redaction import mask
+from blackstart.upgrades.package_plan import StaleLists, read_plan, tagged
+from blackstart.upgrades.pending import ForeignRules, Ground, HostDue, Plan, Space
 
 _SH = ShellFile(__file__)
 _UNWRITTEN = (

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pydantic import TypeAdapter
 
 from blackstart.model.observed import Observed, Record
-from blackstart.model.system_state import SystemState
+from blackstart.upgrades.system_state import SystemState
 
 SNAPSHOT_MIB = range(1024, 8192 + 1)
 """For a thick LVM snapshot: the least that holds an upgrade, and the most that is asked for."""

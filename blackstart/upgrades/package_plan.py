@@ -12,7 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from blackstart.drivers.sections import NotUnderstood
-from blackstart.model.host_due import (
+from blackstart.model.versions import version_key, without_epoch
+from blackstart.redaction import mask
+from blackstart.upgrades.pending import (
     DAY_S,
     DEB_KERNEL,
     IN_PLACE_KERNEL,
@@ -25,9 +27,7 @@ from blackstart.model.host_due import (
     UsedModule,
     listed,
 )
-from blackstart.model.system_state import module_name
-from blackstart.model.versions import version_key, without_epoch
-from blackstart.redaction import mask
+from blackstart.upgrades.system_state import module_name
 
 KIB = 1024
 Rows = Mapping[str, list[str]]

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Literal
 
 from blackstart.model.observed import Observed, Record
-from blackstart.model.system_state import some
+from blackstart.upgrades.system_state import some
 
 UNMANAGED = "its packages are managed by neither apt nor dnf"
 DAY_S = 86400

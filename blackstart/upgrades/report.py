@@ -19,11 +19,11 @@ from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
-from blackstart.model.system_state import PARTS, Part, StateChanges, SystemState, compare
-from blackstart.model.upgrade_order import upgrade_order
 from blackstart.model.verdict import Verdict
-from blackstart.model.way_back import HostReading, Way, kernel_way, snapshot_way
 from blackstart.safety.private import private_directory, write_private
+from blackstart.upgrades.order import upgrade_order
+from blackstart.upgrades.rollback import HostReading, Way, kernel_way, snapshot_way
+from blackstart.upgrades.system_state import PARTS, Part, StateChanges, SystemState, compare
 
 STATES = VERIFIED / "before-upgrade"
 FORMAT = 1

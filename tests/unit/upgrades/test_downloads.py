@@ -12,14 +12,22 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers import downloads
-from blackstart.drivers.downloads import fetch_package
-from blackstart.drivers.registry import Engine, Reference, Repository, fetch_image
 from blackstart.errors import DriverError, Unproven
-from blackstart.model.upgrade import Image, Package
-
-from .repositories import DOCKER, OCI, Registry, Web, digest, isolate, trusted_certificate, web
-from .tls_server import Asked, Authority, Reply
+from blackstart.upgrades import downloads
+from blackstart.upgrades.downloads import fetch_package
+from blackstart.upgrades.model import Image, Package
+from blackstart.upgrades.registry import Engine, Reference, Repository, fetch_image
+from tests.unit.drivers.tls_server import Asked, Authority, Reply
+from tests.unit.upgrades.repositories import (
+    DOCKER,
+    OCI,
+    Registry,
+    Web,
+    digest,
+    isolate,
+    trusted_certificate,
+    web,
+)
 
 BODY = b"a package " * 10_000
 LOGIN = "Basic " + b64encode(b"me:hunter22").decode()
