@@ -36,9 +36,10 @@ import page
 import results
 from one_host import one_host
 
-from blackstart.collect.forecasting import expect
-from blackstart.graph.scoring import calibration, score
-from blackstart.model.forecast import Basis, Forecast, Interval, PastDrill, Return, Score
+from blackstart.forecast.collect import expect
+from blackstart.forecast.model import Basis, Forecast, Interval, PastDrill, Return, Score
+from blackstart.forecast.report import result
+from blackstart.forecast.scoring import calibration, score
 from blackstart.model.pacing import at_pace
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, inputs_of_a_drill
@@ -47,7 +48,6 @@ from blackstart.reading.inventory import load
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.earlier import past_drill, past_drills
 from blackstart.reports.drill.summary import stored_summary
-from blackstart.reports.forecast import result
 from blackstart.safety import journal
 from blackstart.safety.open_faults import open_faults
 from tests.machine.machine import controllers, set_quota

@@ -10,13 +10,13 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, drills_option, json_option
-from blackstart.collect.forecasting import expect, read_boots
 from blackstart.collect.looking import boot_inputs_of
+from blackstart.forecast.collect import expect, read_boots
+from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
 from blackstart.graph.outlook import outlook
 from blackstart.locate import entered
 from blackstart.model.act import COLD_START
-from blackstart.model.forecast import Occasion
 from blackstart.reading.inventory import load
 from blackstart.reports.boot_graph.outlook import document, show
 from blackstart.reports.drill.earlier import comebacks_of, past_drills

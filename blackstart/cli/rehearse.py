@@ -19,11 +19,13 @@ from blackstart.checking_guests import votes_without
 from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.cli.telling import DRILLS, journals_in
-from blackstart.collect.forecasting import expect
 from blackstart.collect.looking import boot_inputs_and_readiness
 from blackstart.collect.restore_points import points_to_restore
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
+from blackstart.forecast.collect import expect
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
 from blackstart.graph.growing import BootInputs
 from blackstart.graph.rehearsing import (
@@ -39,9 +41,7 @@ from blackstart.invocation import command_line
 from blackstart.locate import entered
 from blackstart.model.boot_graph import BootGraph
 from blackstart.model.document import did_you_mean
-from blackstart.model.expectation import Expectation
 from blackstart.model.facts import SiteFacts
-from blackstart.model.forecast import Occasion
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from blackstart.model.rehearsal import Refused, RehearsalPlan, Turn

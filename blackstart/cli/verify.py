@@ -27,11 +27,11 @@ from blackstart.cli.verify_hosts import RECORDS, Named, read_named
 from blackstart.cli.verify_twin import TWIN_CHECKS, boot_twins, take_twin_options, twin_options
 from blackstart.directories import VERIFIED
 from blackstart.errors import Unproven, UsageError
+from blackstart.forecast.expectation import Expectation
 from blackstart.invocation import command_line, program, pytest_command
 from blackstart.model.act import ACTS, UPGRADE, Act, parse_act
 from blackstart.model.applicability import declared
 from blackstart.model.census import Census, completed
-from blackstart.model.expectation import Expectation
 from blackstart.model.finding import (
     FINDINGS,
     Decision,

@@ -12,15 +12,15 @@ from typing import Any
 import pytest
 from pydantic import TypeAdapter
 
-from blackstart.collect.forecasting import Boots, expect, read_boots
 from blackstart.collect.looking import HOSTS, READINESS, require_all
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
+from blackstart.forecast.collect import Boots, expect, read_boots
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import Occasion, PastDrill
 from blackstart.graph.growing import BootInputs, boot_inputs
-from blackstart.model.expectation import Expectation
 from blackstart.model.facts import SiteFacts
-from blackstart.model.forecast import Occasion, PastDrill
 from blackstart.model.inventory import Inventory
 from blackstart.pace import paced
 from blackstart.reports.drill.earlier import past_drills

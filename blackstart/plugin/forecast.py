@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.forecasting import expect, read_boots
 from blackstart.errors import described
+from blackstart.forecast.collect import expect, read_boots
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import Occasion
 from blackstart.graph.growing import boot_inputs
 from blackstart.model.act import parse_act
-from blackstart.model.expectation import Expectation
-from blackstart.model.forecast import Occasion
 from blackstart.plugin.verify import report_step
 from blackstart.redaction import mask
 from blackstart.reports.drill.earlier import past_drills

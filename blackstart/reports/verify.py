@@ -17,14 +17,14 @@ from rich.cells import cell_len
 from rich.console import Console
 from rich.text import Text
 
+from blackstart.forecast import report as forecast
+from blackstart.forecast.expectation import Expectation
 from blackstart.invocation import command_line, program
 from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
-from blackstart.model.expectation import Expectation
 from blackstart.model.finding import Decision, Finding
 from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
-from blackstart.reports import forecast
 from blackstart.ui.terminal import LABEL_WIDTH, Line
 
 # --- Findings with one cause are told as one: a host that is away, a store that is not mounted.

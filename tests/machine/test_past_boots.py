@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from blackstart.collect.past_boots import FINISHED_IN_CONTAINER
 from blackstart.drivers.base import CommandResult
-from blackstart.model.past_boots import PastBoots
+from blackstart.forecast.past_boots import PastBoots
+from blackstart.forecast.read_boots import FINISHED_IN_CONTAINER
 from blackstart.pace import paced
-from tests.unit.collect.test_past_boots import observed
+from tests.unit.forecast.test_read_boots import observed
 
 from .machine import Machine, machine
 

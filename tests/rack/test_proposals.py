@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.forecast import Proposal
+from blackstart.forecast.model import Proposal
 from blackstart.reading.inventory import load
 from blackstart.reports.drill.summary import Summary
 from tests.rack.command import eventually, on, rack, slowness

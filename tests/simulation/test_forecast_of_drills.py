@@ -14,14 +14,14 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from blackstart.collect.forecasting import expect, read_boots
 from blackstart.drivers.time import SystemClock
 from blackstart.faults.reboot import reboot
+from blackstart.forecast.collect import expect, read_boots
+from blackstart.forecast.expectation import NOT_MADE, SCORED, Expectation
+from blackstart.forecast.model import STEP, Occasion
+from blackstart.forecast.past_boots import PastBoots
 from blackstart.invariants import everything_well
-from blackstart.model.expectation import NOT_MADE, SCORED, Expectation
-from blackstart.model.forecast import STEP, Occasion
 from blackstart.model.observed import Observed
-from blackstart.model.past_boots import PastBoots
 from blackstart.model.verdict import Verdict
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, DrillForecaster, inputs_of_a_drill
 from blackstart.reports.drill.directory import read_directory
@@ -179,7 +179,7 @@ def test_journals_are_kept_if_they_come_in_time_and_are_not_waited_for(
             over.wait(600)
         return dict.fromkeys(hosts, Observed(source="ssh", value=PastBoots()))
 
-    monkeypatch.setattr("blackstart.collect.forecasting.past_boots", past_boots)
+    monkeypatch.setattr("blackstart.forecast.collect.past_boots", past_boots)
     monkeypatch.setattr("blackstart.plugin.drill_forecast.JOURNALS_S", 0 if hangs else 600)
     monkeypatch.setattr("blackstart.plugin.drill_forecast.CALCULATION_S", 600)
     harness = harness_at(tmp_path)
@@ -195,7 +195,7 @@ def test_journals_are_kept_if_they_come_in_time_and_are_not_waited_for(
 
 
 def test_a_host_that_is_away_is_not_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("blackstart.collect.forecasting.past_boots", defect)
+    monkeypatch.setattr("blackstart.forecast.collect.past_boots", defect)
     site = site_of(World(SITE))
     facts = site.facts()
     silent = facts.hosts["a1"].model_copy(update={"boot_id": Observed(source="ssh", error="away")})

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from blackstart.model.expectation import Expectation
-from blackstart.model.forecast import (
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import (
     Basis,
     Chain,
     Forecast,

@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.forecast import Measured, Occasion, PastDrill, Seen
+from blackstart.forecast.model import Measured, Occasion, PastDrill, Seen
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import ProxmoxFacts, Votes
 from blackstart.model.rehearsal import ArchivedGuest, RehearsalPlan

@@ -180,7 +180,7 @@ def test_an_act_is_forecast_from_its_drills(home: Home) -> None:
 def test_a_forecast_that_breaks_changes_no_decision(home: Home) -> None:
     home.site()
     with home.path.joinpath("conftest.py").open("a") as conftest:
-        conftest.write("import blackstart.collect.forecasting as f\nf.forecast = lambda *_: 1/0\n")
+        conftest.write("import blackstart.forecast.collect as f\nf.forecast = lambda *_: 1/0\n")
     done = home.verify("--before", "reboot:a1")
     assert (done.returncode, done.stdout[:2]) == (0, "GO")
     assert "no forecast could be made (ZeroDivisionError" in done.stdout

@@ -9,8 +9,8 @@ from datetime import date
 import pytest
 from rich.console import Console
 
+from blackstart.forecast.expectation import Expectation
 from blackstart.model.cause import Cause
-from blackstart.model.expectation import Expectation
 from blackstart.model.finding import Accepted, Finding, decide
 from blackstart.model.inventory import Acceptance
 from blackstart.model.verdict import Verdict

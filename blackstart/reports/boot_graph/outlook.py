@@ -13,15 +13,15 @@ from typing import Any
 from rich.console import Console
 from rich.text import Text
 
+from blackstart.forecast import report as forecast
+from blackstart.forecast.expectation import Expectation
 from blackstart.graph.cycles import Cycle
 from blackstart.graph.failures import Shared
 from blackstart.graph.outlook import Outlook
 from blackstart.invocation import program
 from blackstart.model.boot_graph import LinkKind, PartKind
-from blackstart.model.expectation import Expectation
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
-from blackstart.reports import forecast
 from blackstart.reports.boot_graph.words import by_when, kind_of, title
 from blackstart.ui.terminal import LABEL_WIDTH, MOST
 

@@ -12,8 +12,8 @@ from typing import Any
 from pydantic import ValidationError
 
 from blackstart.errors import JournalError
+from blackstart.forecast.model import SETTINGS, STEP, Forecast, Measured, Occasion, PastDrill, Seen
 from blackstart.model.act import COLD_START
-from blackstart.model.forecast import SETTINGS, STEP, Forecast, Measured, Occasion, PastDrill, Seen
 from blackstart.model.observed import Observed, Record
 from blackstart.model.reasons import Reason
 from blackstart.reports.drill.directory import FACTS_BEFORE

@@ -13,12 +13,12 @@ from dataclasses import dataclass, field
 from html import escape
 from pathlib import Path
 
+from blackstart.forecast.report import result
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import RECOVERY, TIMELINE, Recorded, read_directory
 from blackstart.reports.drill.gist import gist_of
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import Summary
-from blackstart.reports.forecast import result
 from blackstart.safety.journal import FILE_NAME as JOURNAL
 from blackstart.safety.journal import Entry
 

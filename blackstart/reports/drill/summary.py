@@ -19,8 +19,8 @@ from pydantic import (
     model_serializer,
 )
 
-from blackstart.model.expectation import SCORED
-from blackstart.model.forecast import STEP, Forecast, Score
+from blackstart.forecast.expectation import SCORED
+from blackstart.forecast.model import STEP, Forecast, Score
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.recovery_times import (

@@ -17,12 +17,12 @@ from rich.console import Console
 from rich.text import Text
 
 from blackstart.errors import BlackstartError
+from blackstart.forecast import report as forecast
+from blackstart.forecast.expectation import Expectation
 from blackstart.invocation import command_line
-from blackstart.model.expectation import Expectation
 from blackstart.model.fault_table import SHIPPED, kind_of
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
-from blackstart.reports import forecast
 from blackstart.reports.drill.directory import NO_PICTURES
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import Summary, stored_summary

@@ -12,9 +12,9 @@ from statistics import median
 from pydantic import ValidationError
 
 from blackstart.errors import JournalError
-from blackstart.graph.scoring import calibration
+from blackstart.forecast.model import Calibration, Score
+from blackstart.forecast.scoring import calibration
 from blackstart.model.fault_table import kind_of
-from blackstart.model.forecast import Calibration, Score
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.subjects import subject

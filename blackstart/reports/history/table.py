@@ -13,8 +13,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from blackstart.forecast.model import COVERAGE, Calibration
 from blackstart.invocation import command_line
-from blackstart.model.forecast import COVERAGE, Calibration
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.terminal import COLOURS

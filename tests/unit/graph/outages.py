@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from blackstart.graph.forecast import Sources
+from blackstart.forecast.model import Measured, Occasion, PastDrill, Seen
+from blackstart.forecast.past_boots import Boot, PastBoots, Shutdown, Span
+from blackstart.forecast.predict import Sources
 from blackstart.graph.growing import BootInputs
-from blackstart.model.forecast import Measured, Occasion, PastDrill, Seen
-from blackstart.model.past_boots import Boot, PastBoots, Shutdown, Span
 from tests.unit.graph import sites
 
 SITE = sites.inputs(10, 2)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.graph.forecast import forecast
+from blackstart.forecast.model import PastDrill
+from blackstart.forecast.predict import forecast
+from blackstart.forecast.scoring import calibration, score
 from blackstart.graph.growing import BootInputs, HostNames
 from blackstart.graph.outlook import Outlook, outlook
-from blackstart.graph.scoring import calibration, score
 from blackstart.model.boot_graph import LinkKind
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import ClusterFacts, SiteFacts
-from blackstart.model.forecast import PastDrill
 from blackstart.model.host_boot import FstabLine
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.model.verdict import Verdict

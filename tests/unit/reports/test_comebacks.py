@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from blackstart.model.forecast import STEP, Forecast, Occasion
+from blackstart.forecast.model import STEP, Forecast, Occasion
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill.earlier import comebacks_of, past_drills
 from blackstart.reports.drill.summary import write_summary

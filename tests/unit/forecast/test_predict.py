@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from blackstart.graph.forecast import forecast
-from blackstart.graph.scoring import calibration, score
+from blackstart.forecast.model import Basis, Forecast, Interval, Measured, Occasion, Outcome, Seen
+from blackstart.forecast.predict import forecast
+from blackstart.forecast.scoring import calibration, score
 from blackstart.model.act import Act
-from blackstart.model.forecast import Basis, Forecast, Interval, Measured, Occasion, Outcome, Seen
 from tests.unit.graph import sites
 from tests.unit.graph.outages import (
     COLD_START,

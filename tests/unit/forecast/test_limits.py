@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.graph.forecast import forecast
-from blackstart.graph.scoring import score
-from blackstart.graph.shortening import longest_chain
-from blackstart.model.expectation import Expectation
-from blackstart.model.forecast import Basis, Forecast, Interval, Return
-from blackstart.model.past_boots import Shutdown
-from blackstart.reports import forecast as report
+from blackstart.forecast import report
+from blackstart.forecast.critical_path import longest_chain
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import Basis, Forecast, Interval, Return
+from blackstart.forecast.past_boots import Shutdown
+from blackstart.forecast.predict import forecast
+from blackstart.forecast.scoring import score
 from tests.unit.graph.outages import (
     COLD_START,
     GUEST_STOP,

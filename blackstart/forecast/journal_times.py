@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from functools import cache
 from statistics import median
 
-from blackstart.graph.intervals import Sample
-from blackstart.graph.timing import STOP, Layout
+from blackstart.forecast.intervals import Sample
+from blackstart.forecast.past_boots import Boot, PastBoots, boots_with_host
+from blackstart.forecast.timing import STOP, Layout
 from blackstart.model.boot_graph import Part, PartKind
-from blackstart.model.past_boots import Boot, PastBoots, boots_with_host
 
 GAP = "gap/"
 """Before the id of a node: from the end of its shutdown until its kernel starts."""

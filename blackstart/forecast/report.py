@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from blackstart.model.expectation import Expectation
-from blackstart.model.forecast import (
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import (
     Basis,
     Forecast,
     Outcome,

@@ -8,9 +8,9 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.graph.forecast import forecast
-from blackstart.graph.shortening import longest_chain, proposals
-from blackstart.model.forecast import Occasion
+from blackstart.forecast.critical_path import longest_chain, proposals
+from blackstart.forecast.model import Occasion
+from blackstart.forecast.predict import forecast
 from blackstart.model.inventory import Inventory
 from tests.unit.graph import sites
 from tests.unit.graph.outages import (

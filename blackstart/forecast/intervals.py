@@ -14,7 +14,7 @@ from math import exp, log, sqrt
 from statistics import NormalDist, fmean
 from typing import NamedTuple
 
-from blackstart.model.forecast import Interval
+from blackstart.forecast.model import Interval
 
 BELOW, ABOVE = NormalDist().inv_cdf(0.955), NormalDist().inv_cdf(0.97)
 """A little more than nine in ten, and more above: delays have a long tail even in logarithms."""

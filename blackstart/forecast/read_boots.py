@@ -29,10 +29,7 @@ from blackstart.drivers.sections import (
     where_there_is,
 )
 from blackstart.errors import DriverError
-from blackstart.model.guest_ids import identity
-from blackstart.model.inventory import Inventory
-from blackstart.model.observed import Observed, lost
-from blackstart.model.past_boots import (
+from blackstart.forecast.past_boots import (
     LATE_S,
     LOADER_S,
     Boot,
@@ -43,6 +40,9 @@ from blackstart.model.past_boots import (
     Span,
     Unusual,
 )
+from blackstart.model.guest_ids import identity
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed, lost
 from blackstart.model.subjects import AT_ONCE, hosts_with_login
 from blackstart.pace import paced_seconds
 

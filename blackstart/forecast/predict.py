@@ -11,14 +11,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Literal
 
-from blackstart.graph.drill_times import Replay
-from blackstart.graph.intervals import between, interval, level_of
-from blackstart.graph.journal_times import GONE, answers_s
-from blackstart.graph.sources import NOTHING, Estimate, Sources, counted, returns_of, worst
-from blackstart.graph.timing import Own, Scene, Settings, Walk
+from blackstart.forecast.drill_times import Replay
+from blackstart.forecast.estimates import NOTHING, Estimate, Sources, counted, returns_of, worst
+from blackstart.forecast.intervals import between, interval, level_of
+from blackstart.forecast.journal_times import GONE, answers_s
+from blackstart.forecast.model import Basis, Forecast, Interval, Occasion, Origin, Return
+from blackstart.forecast.timing import Own, Scene, Settings, Walk
 from blackstart.model.act import COLD_START, REBOOT, UPGRADE
 from blackstart.model.boot_graph import PartKind
-from blackstart.model.forecast import Basis, Forecast, Interval, Occasion, Origin, Return
 from blackstart.model.quantities import format_duration
 from blackstart.upgrades.order import upgrade_order
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.model.forecast import Chain, Forecast, Proposal
+from blackstart.forecast.model import Chain, Forecast, Proposal
 from blackstart.model.observed import Record
 
 SCORED, NOT_MADE = "forecast.scored", "forecast.not-made"

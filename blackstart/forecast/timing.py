@@ -9,10 +9,10 @@ from functools import cached_property
 from itertools import pairwise
 from typing import NamedTuple
 
+from blackstart.forecast.model import SETTINGS, Occasion
 from blackstart.model.act import COLD_START, REBOOT
 from blackstart.model.boot_graph import BootGraph, LinkKind, Part, PartKind, Support
 from blackstart.model.facts import SiteFacts
-from blackstart.model.forecast import SETTINGS, Occasion
 from blackstart.model.guest_ids import hypervisor_of, identity
 from blackstart.model.guest_volumes import properties
 from blackstart.model.hypervisor import StartTurn

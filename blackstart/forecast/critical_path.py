@@ -15,15 +15,15 @@ from statistics import median
 from typing import cast
 
 from blackstart.drivers.incus.model import DELAY, PRIORITY, as_arguments
-from blackstart.graph.drill_times import ran_out
-from blackstart.graph.forecast import Calculation, Sources, calculations
-from blackstart.graph.journal_times import guests_from_s
-from blackstart.graph.timing import STOP, Settings, name_of, startup_of, stop_timeout_s
+from blackstart.forecast.drill_times import ran_out
+from blackstart.forecast.journal_times import guests_from_s
+from blackstart.forecast.model import Basis, Chain, Occasion, Proposal, ProposalKind, Return, Step
+from blackstart.forecast.past_boots import Boot
+from blackstart.forecast.predict import Calculation, Sources, calculations
+from blackstart.forecast.timing import STOP, Settings, name_of, startup_of, stop_timeout_s
 from blackstart.model.boot_graph import Part, PartKind
-from blackstart.model.forecast import Basis, Chain, Occasion, Proposal, ProposalKind, Return, Step
 from blackstart.model.guest_ids import hypervisor_of, identity
 from blackstart.model.inventory import Guest, Node
-from blackstart.model.past_boots import Boot
 from blackstart.model.quantities import whole_duration
 
 LEAST_GAIN_S, LEAST_SHARE = 10.0, 0.05

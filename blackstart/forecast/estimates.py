@@ -9,9 +9,9 @@ from math import exp, log
 from statistics import median
 from typing import NamedTuple
 
-from blackstart.graph.drill_times import Replay
-from blackstart.graph.intervals import Sample, Spread, between, interval, level_of, pooled
-from blackstart.graph.journal_times import (
+from blackstart.forecast.drill_times import Replay
+from blackstart.forecast.intervals import Sample, Spread, between, interval, level_of, pooled
+from blackstart.forecast.journal_times import (
     GAP,
     Logged,
     answers_s,
@@ -19,15 +19,15 @@ from blackstart.graph.journal_times import (
     journal_times,
     start_times,
 )
-from blackstart.graph.scoring import score
-from blackstart.graph.timing import BOOTS_A_GUEST, BOOTS_NODES, Layout, Scene
+from blackstart.forecast.model import COVERAGE, Basis, Interval, Occasion, Outcome, PastDrill
+from blackstart.forecast.past_boots import PastBoots
+from blackstart.forecast.scoring import score
+from blackstart.forecast.timing import BOOTS_A_GUEST, BOOTS_NODES, Layout, Scene
 from blackstart.model.boot_graph import BootGraph, Part, PartKind
 from blackstart.model.facts import SiteFacts
 from blackstart.model.fault_table import kind_of
-from blackstart.model.forecast import COVERAGE, Basis, Interval, Occasion, Outcome, PastDrill
 from blackstart.model.guest_ids import identity
 from blackstart.model.inventory import Inventory
-from blackstart.model.past_boots import PastBoots
 from blackstart.model.subjects import subjects_of
 
 RETURNS = Spread(variance=0.1**2, uncertainty=1.4, offset_s=5.0)

@@ -6,11 +6,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from statistics import median
 
-from blackstart.graph.intervals import Sample
-from blackstart.graph.journal_times import Logged
-from blackstart.graph.timing import STOP, Layout, Own, Scene, Settings, name_of, stop_timeout_s
+from blackstart.forecast.intervals import Sample
+from blackstart.forecast.journal_times import Logged
+from blackstart.forecast.model import PastDrill
+from blackstart.forecast.timing import STOP, Layout, Own, Scene, Settings, name_of, stop_timeout_s
 from blackstart.model.boot_graph import PartKind
-from blackstart.model.forecast import PastDrill
 from blackstart.model.guest_ids import hypervisor_of
 
 LAG_S = 1.0

@@ -9,21 +9,21 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from blackstart.collect.past_boots import past_boots
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import call_with_timeout, gather
 from blackstart.errors import DriverError, described
+from blackstart.forecast.critical_path import longest_chain, proposals
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import Occasion, PastDrill
+from blackstart.forecast.past_boots import PastBoots
+from blackstart.forecast.predict import Sources, forecast
+from blackstart.forecast.read_boots import past_boots
 from blackstart.graph.build import boot_graph
-from blackstart.graph.forecast import Sources, forecast
 from blackstart.graph.growing import BootInputs
-from blackstart.graph.shortening import longest_chain, proposals
 from blackstart.model.act import COLD_START, REBOOT, UPGRADE
-from blackstart.model.expectation import Expectation
 from blackstart.model.facts import SiteFacts
-from blackstart.model.forecast import Occasion, PastDrill
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, lost
-from blackstart.model.past_boots import PastBoots
 from blackstart.model.subjects import AT_ONCE, hosts_with_login
 from blackstart.pace import paced
 from blackstart.redaction import mask

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from math import comb
 from statistics import median
 
-from blackstart.model.forecast import (
+from blackstart.forecast.model import (
     COVERAGE,
     Calibration,
     Forecast,

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.expectation import Expectation
+from blackstart.forecast import report as forecast
+from blackstart.forecast.expectation import Expectation
+from blackstart.forecast.model import Basis, Forecast, Occasion, Return
 from blackstart.model.finding import Finding, decide
-from blackstart.model.forecast import Basis, Forecast, Occasion, Return
-from blackstart.reports import forecast, verify
+from blackstart.reports import verify
 from tests.unit.forecasts import between, expectation
 from tests.unit.test_decision import INVENTORY, TODAY
 from tests.unit.test_first_screen import SITES

@@ -1,5 +1,5 @@
 """A forecast of an outage as data: when each subject is away, how it turned out, and what would
-shorten it. ``blackstart.graph.forecast`` calculates it.
+shorten it. ``blackstart.forecast.predict`` calculates it.
 """
 
 from __future__ import annotations

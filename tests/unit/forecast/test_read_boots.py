@@ -11,7 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.past_boots import (
+from blackstart.drivers.base import CommandResult, CommandRunner
+from blackstart.errors import Unreachable
+from blackstart.forecast.past_boots import Boot, PastBoots, Restart, Span, boots_with_host
+from blackstart.forecast.read_boots import (
     EXITED,
     FINISHED,
     JOURNAL_STARTED,
@@ -24,16 +27,12 @@ from blackstart.collect.past_boots import (
     STOPPING,
     past_boots,
 )
-from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.errors import Unreachable
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
-from blackstart.model.past_boots import Boot, PastBoots, Restart, Span, boots_with_host
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of
-
-from .local import ScriptedRunner
+from tests.unit.collect.local import ScriptedRunner
 
 DAY = 1_790_000_000.0
 HOUR = 3600.0
