@@ -25,8 +25,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from blackstart.model.power_history import PowerStep
-from blackstart.model.power_setup import PowerSetup
 from blackstart.pace import paced
+from blackstart.power.topology import PowerSetup
 from tests import programs
 from tests.unit.power.twelve import RECORDED, SLACK_S, differences, histories
 

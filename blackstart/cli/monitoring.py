@@ -74,7 +74,7 @@ def read_status(
         errors.append(str(error))
     power = ""
     if inventory.supplies:
-        from blackstart.reports.power.page import file_of, predicted_failure
+        from blackstart.power.page import file_of, predicted_failure
 
         power = predicted_failure(file_of(drills, inventory.site))
     today = datetime.now(UTC).date()

@@ -17,11 +17,12 @@ from blackstart.locate import entered
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
+from blackstart.power import page
+from blackstart.power import report as text
 from blackstart.power.forecast import NO_UPS, Forecast, site_forecast
+from blackstart.power.picture import svg_file
 from blackstart.reading.inventory import load
 from blackstart.reports.drill.earlier import measured_stops
-from blackstart.reports.power import page, text
-from blackstart.reports.power.picture import svg_file
 from blackstart.ui.output import console, put
 from blackstart.wiring import connect
 

@@ -140,8 +140,8 @@ def boot_prediction(site: Site, pytestconfig: pytest.Config) -> Prediction:
 def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Forecast:
     """What a power failure would do; skips the check where the inventory declares no UPS."""
     from blackstart.power.forecast import NO_UPS, site_forecast
+    from blackstart.power.page import save
     from blackstart.reports.drill.earlier import measured_stops
-    from blackstart.reports.power.page import save
 
     config = request.config
     drills = config.invocation_params.dir / str(config.getoption("drills"))
@@ -157,7 +157,7 @@ def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Fore
     if with_allure:
         import allure
 
-        from blackstart.reports.power.picture import svg_file
+        from blackstart.power.picture import svg_file
 
         allure.attach(svg_file(forecast), "Power failure", allure.attachment_type.SVG)
     return forecast

@@ -14,13 +14,13 @@ from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, Record
 from blackstart.model.power_history import Loss, in_words
-from blackstart.model.power_outlook import Number, PowerOutlook, Race
-from blackstart.model.power_setup import PowerSetup
 from blackstart.model.quantities import whole_duration
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
+from blackstart.power.model import Number, PowerOutlook, Race
 from blackstart.power.outlook import outlook
 from blackstart.power.setup import setup_of
+from blackstart.power.topology import PowerSetup
 
 NO_UPS = "the inventory declares no UPS (`ups:`)"
 Kind = Literal["window", "battery", "cut", "nas", "history"]

@@ -16,12 +16,12 @@ from blackstart.model.power_history import (
     mains_fail,
     mains_return,
 )
-from blackstart.model.power_outlook import Edge, Losing, Need, Number, PowerOutlook, Race, Window
-from blackstart.model.power_setup import PowerSetup
 from blackstart.model.quantities import whole_duration
+from blackstart.power.model import Edge, Losing, Need, Number, PowerOutlook, Race, Window
 from blackstart.power.play import USUAL_PHASE, course, outcome
 from blackstart.power.remedies import CAUSES, Remedies
 from blackstart.power.rules import Plan, Run, run
+from blackstart.power.topology import PowerSetup
 from blackstart.power.unknowns import Doubts, Fact, Possible, differing, doubts_of
 
 History = tuple[PowerStep, ...]

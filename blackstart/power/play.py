@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from itertools import zip_longest
 
 from blackstart.model.power_history import Change, Outcome, PowerStep, check_history
-from blackstart.model.power_setup import PowerSetup
 from blackstart.power.remedies import Remedies
 from blackstart.power.rules import DECIDED, Run, run
+from blackstart.power.topology import PowerSetup
 from blackstart.power.unknowns import Possible, Variant, doubts_of
 
 USUAL_PHASE = 0.5

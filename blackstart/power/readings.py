@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from blackstart.model.observed import Observed
-from blackstart.model.power_setup import Seconds
+from blackstart.power.topology import Seconds
 
 NO_VALUE = 65535
 """All bits of a register set: this and above is no measurement."""

@@ -9,9 +9,9 @@ from typing import Any, Literal, NamedTuple
 from blackstart.model.host_power import HOOK_TIMEOUT_S
 from blackstart.model.observed import Observed
 from blackstart.model.power_history import Edit, Loss, PowerStep, mains_fail
-from blackstart.model.power_outlook import and_list
-from blackstart.model.power_setup import Monitor, PowerSetup
+from blackstart.power.model import and_list
 from blackstart.power.rules import Harm, MonitorPlan, Plan, Run, run
+from blackstart.power.topology import Monitor, PowerSetup
 from blackstart.power.unknowns import Possible
 
 CAUSES: Mapping[str, str] = {

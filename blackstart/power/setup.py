@@ -19,9 +19,9 @@ from blackstart.model.host_power import (
 )
 from blackstart.model.inventory import Inventory, PowerSupply
 from blackstart.model.observed import Observed
-from blackstart.model.power_setup import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
 from blackstart.model.versions import at_least
 from blackstart.power.readings import Readings, number
+from blackstart.power.topology import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
 
 Hosts = Mapping[str, HostBootFacts]
 NUT_DEFAULTS_S = {

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from blackstart.model.observed import Observed, lost
-from blackstart.model.power_setup import Machine, Monitor, PowerSetup
 from blackstart.model.versions import at_least
 from blackstart.power.rules import (
     APCUPSD_FAST_POLL_S,
@@ -24,6 +23,7 @@ from blackstart.power.rules import (
     TimerPlan,
     UpsPlan,
 )
+from blackstart.power.topology import Machine, Monitor, PowerSetup
 
 FOREVER_S = 1e7
 """The upper extreme of a time that is not known."""

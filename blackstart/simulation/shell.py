@@ -21,13 +21,13 @@ from blackstart.faults.memory import GUESTS, KILLERS, KILLS, MEMORY, SSHD
 from blackstart.faults.reboot import BOOTED, LOOK
 from blackstart.faults.service import COROSYNC, DHCP, DNS, DOCKER, LIBVIRT, MAAS
 from blackstart.faults.steps import kinds
-from blackstart.faults.ups_shutdown import COMMAND as UPS_SHUTDOWN
 from blackstart.model.deadman import FIRED
 from blackstart.model.drift_mark import MARK, look_for
 from blackstart.model.guest_ids import cluster_members, declared_guest, identity
 from blackstart.model.guest_tools import ROWS
 from blackstart.model.mount_answer import KILLED, MountState
 from blackstart.model.steps import Change, Undo
+from blackstart.power.ups_shutdown import COMMAND as UPS_SHUTDOWN
 from blackstart.safety.guards.votes import VOTES
 from blackstart.simulation import compose
 from blackstart.simulation.host import SimulatedHost

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 from blackstart.errors import Rejected
 from blackstart.model.power_history import Change
-from blackstart.model.power_setup import Machine, PowerSetup
 from blackstart.model.practice_ups import Course, Order
 from blackstart.power.play import play
 from blackstart.power.setup import setup_of
+from blackstart.power.topology import Machine, PowerSetup
 from blackstart.simulation.snapshot import boots, seen
 from blackstart.simulation.world import TICK_S, World
 

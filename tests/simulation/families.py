@@ -23,14 +23,12 @@ from blackstart.faults.nas_cut_off import nas_cut_off
 from blackstart.faults.own import own_fault
 from blackstart.faults.own_restore import restore_files
 from blackstart.faults.packet_loss import lose_packets
-from blackstart.faults.power_history import power_history
 from blackstart.faults.pressed_sync import sync_images_pressed
 from blackstart.faults.reboot import power_cut, reboot
 from blackstart.faults.rehearsal import Rehearsal
 from blackstart.faults.service import restart_service
 from blackstart.faults.service_kill import kill_service
 from blackstart.faults.service_stop import stop_service
-from blackstart.faults.ups_shutdown import ups_shutdown
 from blackstart.invariants import (
     addresses_stable,
     containers_run,
@@ -46,6 +44,8 @@ from blackstart.invariants.base import Invariant
 from blackstart.model.inventory import Inventory
 from blackstart.model.power_history import battery_low, mains_fail, mains_return
 from blackstart.model.rehearsal import Copy, Point, Turn
+from blackstart.power.faults import power_history
+from blackstart.power.ups_shutdown import ups_shutdown
 from blackstart.reading.inventory import load
 
 CASES = Path(__file__).parents[1] / "cases"

@@ -10,9 +10,9 @@ from blackstart.collect.host.ups import read_power
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
-from blackstart.model.power_setup import PowerSetup
 from blackstart.power.forecast import Forecast, forecast_of
 from blackstart.power.setup import setup_of
+from blackstart.power.topology import PowerSetup
 
 from .host_boots import but
 

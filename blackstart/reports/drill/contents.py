@@ -15,12 +15,12 @@ from typing import Any
 
 from blackstart.errors import JournalError
 from blackstart.model.verdict import Verdict, worst
+from blackstart.power.page import saved_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import Gist, gist_of, recovery_s
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.drill.track import Timeline, timeline_of
-from blackstart.reports.power.page import saved_files
 from blackstart.safety import journal
 
 MOST_DRILLS = 30

@@ -17,11 +17,11 @@ from xml.etree.ElementTree import Element, SubElement
 from blackstart.invocation import command_line
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict, worst
+from blackstart.power import picture
+from blackstart.power.page import add_forecasts
 from blackstart.reports.drill import track
 from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill
-from blackstart.reports.power import picture
-from blackstart.reports.power.page import add_forecasts
 from blackstart.reports.titles import drill_title
 from blackstart.ui.web import bar, headline, new_page, paragraph, points, table, written
 

@@ -11,6 +11,8 @@ from blackstart.invocation import command_line
 from blackstart.model.finding import Severity
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
+from blackstart.power import picture
+from blackstart.power.page import add_forecasts, file_of
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.gist import cause
 from blackstart.reports.drill.summary import summary_of
@@ -29,8 +31,6 @@ from blackstart.reports.history.table import (
     undrilled_faults,
 )
 from blackstart.reports.history.verifications import Verification
-from blackstart.reports.power import picture
-from blackstart.reports.power.page import add_forecasts, file_of
 from blackstart.reports.titles import drill_title, operation_title
 from blackstart.ui.web import bar, new_page, paragraph, points, table, written
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from blackstart.model.observed import lost
 from blackstart.model.power_history import PowerStep, battery_low, mains_fail, mains_return
-from blackstart.model.power_setup import Machine, Monitor, PowerSetup, Supply, Timer
+from blackstart.power.topology import Machine, Monitor, PowerSetup, Supply, Timer
 
 UNSEEN = lost("test", "not read")
 PLAIN = {"host", "name", "forced", "waits_for_charge", "supply", "monitor", "unread", "mounts_from"}

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from blackstart.model.power_history import in_words, mains_fail, mains_return
-from blackstart.model.power_outlook import Edge, PowerOutlook
-from blackstart.model.power_setup import PowerSetup
+from blackstart.power.model import Edge, PowerOutlook
 from blackstart.power.outlook import outlook
 from blackstart.power.play import play
 from blackstart.power.remedies import apply
+from blackstart.power.topology import PowerSetup
 from tests.unit.power.sites import UNSEEN, random_history, random_site, site, timer
 
 DEAF = {"cycles_on_mains": False}

@@ -16,9 +16,9 @@ from blackstart.model.power_history import (
     mains_fail,
     mains_return,
 )
-from blackstart.model.power_setup import PowerSetup
 from blackstart.power.play import play
 from blackstart.power.remedies import CAUSES, apply
+from blackstart.power.topology import PowerSetup
 from tests.unit.power.sites import UNSEEN, machine, site, timer, ups
 from tests.unit.power.twelve import RECORDED, SLACK_S, differences, histories
 

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.model.power_history import PowerStep, battery_low, mains_fail, mains_return
-from blackstart.model.power_setup import PowerSetup
 from blackstart.power.play import play
+from blackstart.power.topology import PowerSetup
 from tests.unit.power.sites import site, timer
 
 RECORDED = Path(__file__).parent / "recorded"

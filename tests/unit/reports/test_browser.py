@@ -12,12 +12,12 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.graph.outlook import outlook
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.power.page import save
 from blackstart.reports.boot_graph.picture import draw
 from blackstart.reports.drill import allure_program
 from blackstart.reports.drill.allure import render, render_at_once
 from blackstart.reports.drill.allure_program import NoReport
 from blackstart.reports.evidence.pack import PAGE, pack
-from blackstart.reports.power.page import save
 from tests.unit import power_sites
 from tests.unit.graph import sites
 from tests.unit.reports import drill_directory as told

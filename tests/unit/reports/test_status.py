@@ -13,13 +13,13 @@ from blackstart.cli.main import blackstart
 from blackstart.model.act import parse_act
 from blackstart.model.finding import Breaks, Finding, Severity, decide
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.power.page import save
 from blackstart.reading.inventory import load
 from blackstart.reports import verify
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.history import verifications
 from blackstart.reports.history.page import age
-from blackstart.reports.power.page import save
 from blackstart.shipped import named
 from blackstart.twin import loss
 from tests.unit import power_sites

@@ -18,12 +18,12 @@ from blackstart.faults.base import Final, Plan, Proof, Reversibility, until
 from blackstart.faults.cold_start import in_order, on_by_hand
 from blackstart.faults.reboot import look_at
 from blackstart.model.power_history import Outcome, PowerStep, check_history, in_words
-from blackstart.model.power_setup import PowerSetup
 from blackstart.model.practice_ups import Course, Order, Traits
 from blackstart.model.subjects import subject
 from blackstart.pace import paced
 from blackstart.power.play import play
 from blackstart.power.setup import setup_of
+from blackstart.power.topology import PowerSetup
 
 NOT_THE_RACK = (
     "power-history needs the rack's UPS: no order ever goes to yours. `power` foretells the "

@@ -11,16 +11,15 @@ from blackstart.collect.host.ups import read_shutdowns
 from blackstart.model.cause import only_root
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.observed import Observed, unread
-from blackstart.model.power_setup import PowerSetup
 from blackstart.power.outlook import outlook
 from blackstart.power.setup import setup_of
+from blackstart.power.topology import PowerSetup
 from tests.looks.looking import powered
 from tests.looks.power import HOOK, PASSWORD
-
-from .calling import checks_in
-from .check_cases import EVERY, verdict
-from .host_boots import ask, but, well
-from .invariants.site import document, seen, site
+from tests.unit.calling import checks_in
+from tests.unit.check_cases import EVERY, verdict
+from tests.unit.host_boots import ask, but, well
+from tests.unit.invariants.site import document, seen, site
 
 UPSMON, NUT_CONF = "file /etc/nut/upsmon.conf +", "file /etc/nut/nut.conf +"
 PIPES = "PIPEFN /run/nut/upssched.pipe\nLOCKFN /run/nut/upssched.lock\n"

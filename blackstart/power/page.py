@@ -9,9 +9,9 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
+from blackstart.power import report as text
 from blackstart.power.forecast import Forecast, cited
-from blackstart.reports.power import text
-from blackstart.reports.power.picture import picture
+from blackstart.power.picture import picture
 from blackstart.safety.private import private_directory, write_private
 from blackstart.ui import web
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.faults.ups_shutdown import COMMAND, script
+from blackstart.power.ups_shutdown import COMMAND, script
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs a Linux node's programs")
 

@@ -9,9 +9,9 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.errors import Rejected, ScenarioError
-from blackstart.faults.power_history import power_history
 from blackstart.model.power_history import Change, PowerStep, battery_low, mains_fail, mains_return
 from blackstart.model.practice_ups import Course
+from blackstart.power.faults import power_history
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.world import Lies, World
 from tests.simulation.drilling import Harness

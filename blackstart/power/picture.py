@@ -15,7 +15,7 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 
 from blackstart.model.quantities import whole_duration
 from blackstart.power.forecast import Forecast
-from blackstart.reports.power.text import headline, sentences
+from blackstart.power.report import headline, sentences
 from blackstart.ui.web import printable
 
 STYLE = """

@@ -10,9 +10,9 @@ import pytest
 from blackstart.drivers.base import PowerState
 from blackstart.errors import Refusal, Rejected, ScenarioError, Unreachable
 from blackstart.faults.base import Stop
-from blackstart.faults.ups_shutdown import ups_shutdown
 from blackstart.invariants import guests_boot
 from blackstart.model.facts import SiteFacts
+from blackstart.power.ups_shutdown import ups_shutdown
 from blackstart.reports.drill.earlier import measured_stops
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.drill.terminal import ending

@@ -27,18 +27,17 @@ from blackstart.model.finding import FINDINGS, Finding, decide
 from blackstart.model.observed import Observed
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
+from blackstart.power.picture import Axis, svg_file
 from blackstart.reading.inventory import load
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import contents
-from blackstart.reports.power.picture import Axis, svg_file
-
-from . import inner
-from . import power_sites as sites
-from .calling import CHECKS, checks_in
-from .host_boots import well
-from .power_sites import DEAD_WINDOW, HEALTHY, RED, SHORT_BATTERY, Home
-from .test_cli_verify import FEW
-from .test_cli_verify import Home as Checkout
+from tests.unit import inner
+from tests.unit import power_sites as sites
+from tests.unit.calling import CHECKS, checks_in
+from tests.unit.host_boots import well
+from tests.unit.power_sites import DEAD_WINDOW, HEALTHY, RED, SHORT_BATTERY, Home
+from tests.unit.test_cli_verify import FEW
+from tests.unit.test_cli_verify import Home as Checkout
 
 OURS = checks_in("test_power_histories")
 ODD = "<script>alert('x')</script> $x$ & \x1b[31m"
