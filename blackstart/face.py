@@ -5,8 +5,6 @@ from blackstart.errors import Unproven
 from blackstart.faults.base import Plan
 from blackstart.faults.clock import step_clock
 from blackstart.faults.cold_start import cold_start
-from blackstart.faults.copy_look import CopiesAsked
-from blackstart.faults.copy_upgrade import CopiesUpgraded
 from blackstart.faults.cpu_load import load_cpu
 from blackstart.faults.disk import fill_disk
 from blackstart.faults.guest_reboot import reboot_guest
@@ -17,11 +15,9 @@ from blackstart.faults.memory import memory_share, memory_until_oom
 from blackstart.faults.nas import nas_block, nas_stale, nas_stop
 from blackstart.faults.nas_cut_off import nas_cut_off
 from blackstart.faults.own import own_fault
-from blackstart.faults.own_restore import FilesAsked, restore_files
 from blackstart.faults.packet_loss import lose_packets
 from blackstart.faults.pressed_sync import sync_images_pressed
 from blackstart.faults.reboot import has_booted, power_cut, reboot
-from blackstart.faults.rehearsal import rehearse
 from blackstart.faults.service import COROSYNC, DHCP, DNS, DOCKER, LIBVIRT, MAAS, restart_service
 from blackstart.faults.service_kill import kill_service
 from blackstart.faults.service_stop import stop_service
@@ -42,13 +38,17 @@ from blackstart.invariants import (
     services_answer,
     virtual_addresses_held,
 )
-from blackstart.invariants.copies_well import copies_cut_off, copies_upgraded, copies_well
-from blackstart.invariants.files_restored import files_restored
 from blackstart.model.inventory import Inventory
 from blackstart.model.power_history import battery_low, mains_fail, mains_return
-from blackstart.model.rehearsal import Turn
 from blackstart.power.faults import power_history
 from blackstart.power.ups_shutdown import ups_shutdown
+from blackstart.rehearsal.copy_inspection import CopiesAsked
+from blackstart.rehearsal.faults import rehearse
+from blackstart.rehearsal.file_invariants import files_restored
+from blackstart.rehearsal.file_restore import FilesAsked, restore_files
+from blackstart.rehearsal.invariants import copies_cut_off, copies_upgraded, copies_well
+from blackstart.rehearsal.model import Turn
+from blackstart.rehearsal.upgrade import CopiesUpgraded
 
 __all__ = [
     "COROSYNC",

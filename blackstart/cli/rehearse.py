@@ -20,7 +20,6 @@ from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.cli.telling import DRILLS, journals_in
 from blackstart.collect.looking import boot_inputs_and_readiness
-from blackstart.collect.restore_points import points_to_restore
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
 from blackstart.forecast.collect import expect
@@ -28,7 +27,18 @@ from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
 from blackstart.graph.growing import BootInputs
-from blackstart.graph.rehearsing import (
+from blackstart.invocation import command_line
+from blackstart.locate import entered
+from blackstart.model.boot_graph import BootGraph
+from blackstart.model.document import did_you_mean
+from blackstart.model.facts import SiteFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.proxmox_facts import ProxmoxFacts
+from blackstart.model.verdict import Verdict, worst
+from blackstart.reading.inventory import load
+from blackstart.rehearsal.collect import points_to_restore
+from blackstart.rehearsal.model import Refused, RehearsalPlan, Turn
+from blackstart.rehearsal.planner import (
     boot_order,
     free_ids,
     may_need,
@@ -37,19 +47,7 @@ from blackstart.graph.rehearsing import (
     unseen,
     without_host,
 )
-from blackstart.invocation import command_line
-from blackstart.locate import entered
-from blackstart.model.boot_graph import BootGraph
-from blackstart.model.document import did_you_mean
-from blackstart.model.facts import SiteFacts
-from blackstart.model.inventory import Inventory
-from blackstart.model.proxmox_facts import ProxmoxFacts
-from blackstart.model.rehearsal import Refused, RehearsalPlan, Turn
-from blackstart.model.verdict import Verdict, worst
-from blackstart.reading.inventory import load
-from blackstart.reports.drill.directory import Recorded, read_directory
-from blackstart.reports.drill.earlier import past_drills
-from blackstart.reports.rehearsal import (
+from blackstart.rehearsal.report import (
     document,
     outcomes,
     restores_document,
@@ -60,6 +58,8 @@ from blackstart.reports.rehearsal import (
     show_unchanged,
     upgrades_document,
 )
+from blackstart.reports.drill.directory import Recorded, read_directory
+from blackstart.reports.drill.earlier import past_drills
 from blackstart.shipped import shipped_argument
 from blackstart.ui.output import console, put
 from blackstart.upgrades.collect_guest import upgrade_of

@@ -12,11 +12,11 @@ from typing import Protocol
 from blackstart.drill.log import DrillLog
 from blackstart.errors import described
 from blackstart.faults.base import Fault, Plan, Reversibility
-from blackstart.faults.rehearsal import Rehearsal
 from blackstart.forecast.expectation import NOT_MADE, SCORED, Expectation
 from blackstart.forecast.model import STEP, Occasion
 from blackstart.forecast.report import notes
 from blackstart.model.facts import SiteFacts
+from blackstart.rehearsal.faults import Rehearsal
 from blackstart.reports.drill.scoring import score_so_far
 from blackstart.safety.terms import Terms
 

@@ -120,11 +120,11 @@ SHIPPED: Mapping[str, FaultKind] = {
         beside=True,
         fencing="never",
         steps=(
-            "blackstart.model.copy_changes:IsolateNetwork",
-            "blackstart.model.copy_undo:RemoveNetwork",
-            "blackstart.model.copy_changes:RestoreCopy",
-            "blackstart.model.copy_changes:StartCopy",
-            "blackstart.model.copy_undo:DestroyCopy",
+            "blackstart.rehearsal.steps:IsolateNetwork",
+            "blackstart.rehearsal.undo:RemoveNetwork",
+            "blackstart.rehearsal.steps:RestoreCopy",
+            "blackstart.rehearsal.steps:StartCopy",
+            "blackstart.rehearsal.undo:DestroyCopy",
         ),
     ),
     "restore": FaultKind(
@@ -132,8 +132,8 @@ SHIPPED: Mapping[str, FaultKind] = {
         beside=True,
         fencing="never",
         steps=(
-            "blackstart.model.restore_steps:RestoreFiles",
-            "blackstart.model.restore_steps:RemoveFiles",
+            "blackstart.rehearsal.file_steps:RestoreFiles",
+            "blackstart.rehearsal.file_steps:RemoveFiles",
         ),
     ),
 }

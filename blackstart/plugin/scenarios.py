@@ -150,7 +150,7 @@ def parametrize_turns(metafunc: pytest.Metafunc) -> None:
         skip = pytest.mark.skip(reason=NOT_PLANNED)
         metafunc.parametrize(FIXTURE, [pytest.param(None, marks=skip)])
         return
-    from blackstart.model.rehearsal import RehearsalPlan
+    from blackstart.rehearsal.model import RehearsalPlan
 
     planned = RehearsalPlan.model_validate_json(Path(file).read_text("utf-8"))
     if re.fullmatch(r"rehearsal-\d+\.json", Path(file).name):

@@ -14,7 +14,6 @@ from functools import cache
 
 from pydantic import ValidationError
 
-from blackstart.faults.own_restore import FileRestore, questions, restore_files
 from blackstart.faults.service import question as units_question
 from blackstart.faults.steps import examples, simulated_answers
 from blackstart.model.changes import RestartUnit, RunOwn, StopGuest, StopUnit
@@ -26,6 +25,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.mount_answer import question
 from blackstart.model.steps import ANY, Change, Simulated, Step, Undo
 from blackstart.model.undo import StartGuest, StartUnit
+from blackstart.rehearsal.file_restore import FileRestore, questions, restore_files
 
 UNIT, PATH, VMID = "unit-5137.service", "/sample/7351", 735173517
 Samples = Mapping[str, tuple[str, str]]

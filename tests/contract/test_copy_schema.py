@@ -8,10 +8,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from blackstart.model.copy_changes import NOT_RESTORED
-from blackstart.model.copy_facts import SAYS_NOTHING, why_broken
-from blackstart.model.copy_options import allowed_lines, taken_out
-from blackstart.model.copy_undo import CopyTool
+from blackstart.rehearsal.copy_facts import SAYS_NOTHING, why_broken
+from blackstart.rehearsal.copy_options import allowed_lines, taken_out
+from blackstart.rehearsal.steps import NOT_RESTORED
+from blackstart.rehearsal.undo import CopyTool
 
 from .pve_schema import ABSENT, CONTRACTS, SCHEMA_FILE, load_schema
 

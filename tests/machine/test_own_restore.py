@@ -12,10 +12,10 @@ import pytest
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected
-from blackstart.faults.own_restore import FileRestore, FilesAsked
-from blackstart.invariants.files_restored import files_restored
 from blackstart.model.own_restores import OwnRestore
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.rehearsal.file_invariants import files_restored
+from blackstart.rehearsal.file_restore import FileRestore, FilesAsked
 from blackstart.simulation.world import World
 from blackstart.wiring import SystemClock
 from tests.simulation.inventories import small_site

@@ -14,22 +14,22 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
-from blackstart.faults.copy_look import CopiesAsked
 from blackstart.faults.known import changes_of
-from blackstart.faults.rehearsal import Rehearsal, rehearse
-from blackstart.invariants.copies_well import copies_cut_off, copies_well
-from blackstart.model.copy_changes import RestoreCopy
 from blackstart.model.deadman import DeadMan
 from blackstart.model.facts import ComposeFacts
 from blackstart.model.inventory import Inventory
-from blackstart.model.rehearsal import Copy, Point, Turn
 from blackstart.pace import paced
 from blackstart.reading.inventory import load
+from blackstart.rehearsal.copy_inspection import CopiesAsked
+from blackstart.rehearsal.faults import Rehearsal, rehearse
+from blackstart.rehearsal.invariants import copies_cut_off, copies_well
+from blackstart.rehearsal.model import Copy, Point, Turn
+from blackstart.rehearsal.steps import RestoreCopy
 from blackstart.safety.deadman import DeadMen
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of
-from tests.unit.archives import archived_guest
+from tests.unit.rehearsal.archives import archived_guest
 
 from .hypervisor import cut_off, hypervisor, without
 from .machine import Machine

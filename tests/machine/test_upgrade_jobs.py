@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.time import SystemClock, wait_for
-from blackstart.faults.copy_upgrade import SHELL
-from blackstart.model.copy_upgrade import Installed, Log
+from blackstart.rehearsal.upgrade import SHELL
+from blackstart.rehearsal.upgrade_model import Installed, Log
 
 from .machine import Machine, machine
 

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
-from blackstart.faults.rehearsal import rehearse
 from blackstart.model.facts import ComposeFacts
 from blackstart.model.inventory import ComposeProject, Inventory
 from blackstart.model.observed import Observed
 from blackstart.pace import paced
 from blackstart.reading.inventory import load
+from blackstart.rehearsal.faults import rehearse
 from tests.machine.hypervisor import change, hypervisor, spoil
 from tests.machine.machine import Machine
 from tests.machine.test_rehearsal import GUESTS, LEFT, RACK, judged, said, site_on, turn

@@ -12,8 +12,9 @@ from functools import cache
 from typing import Any
 
 from blackstart.drivers.base import CommandResult
-from blackstart.faults.copy_look import digest, interfaces, sockets
-from blackstart.model.copy_changes import (
+from blackstart.rehearsal.copy_facts import promised_ports
+from blackstart.rehearsal.copy_inspection import digest, interfaces, sockets
+from blackstart.rehearsal.steps import (
     NOT_RESTORED,
     IsolateNetwork,
     RestoreCopy,
@@ -21,8 +22,7 @@ from blackstart.model.copy_changes import (
     network_of_copies,
     why_not_there,
 )
-from blackstart.model.copy_facts import promised_ports
-from blackstart.model.copy_undo import DestroyCopy, RemoveNetwork
+from blackstart.rehearsal.undo import DestroyCopy, RemoveNetwork
 from blackstart.simulation.lies import Lies
 from blackstart.simulation.lines import (
     PATH,

@@ -21,11 +21,9 @@ from blackstart.faults.memory import memory_share, memory_until_oom
 from blackstart.faults.nas import nas_block, nas_stale, nas_stop
 from blackstart.faults.nas_cut_off import nas_cut_off
 from blackstart.faults.own import own_fault
-from blackstart.faults.own_restore import restore_files
 from blackstart.faults.packet_loss import lose_packets
 from blackstart.faults.pressed_sync import sync_images_pressed
 from blackstart.faults.reboot import power_cut, reboot
-from blackstart.faults.rehearsal import Rehearsal
 from blackstart.faults.service import restart_service
 from blackstart.faults.service_kill import kill_service
 from blackstart.faults.service_stop import stop_service
@@ -43,10 +41,12 @@ from blackstart.invariants import (
 from blackstart.invariants.base import Invariant
 from blackstart.model.inventory import Inventory
 from blackstart.model.power_history import battery_low, mains_fail, mains_return
-from blackstart.model.rehearsal import Copy, Point, Turn
 from blackstart.power.faults import power_history
 from blackstart.power.ups_shutdown import ups_shutdown
 from blackstart.reading.inventory import load
+from blackstart.rehearsal.faults import Rehearsal
+from blackstart.rehearsal.file_restore import restore_files
+from blackstart.rehearsal.model import Copy, Point, Turn
 
 CASES = Path(__file__).parents[1] / "cases"
 UNITS = {

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from blackstart.drill import DrillFailed, DrillUnproven
-from blackstart.faults import copy_look
-from blackstart.model.rehearsal import Turn
+from blackstart.rehearsal import copy_inspection as copy_look
+from blackstart.rehearsal.model import Turn
 from blackstart.simulation.world import World
 
 from .copying import CUT_OFF, LiesOfCopies

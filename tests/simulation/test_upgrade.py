@@ -21,17 +21,17 @@ from blackstart.drill import DrillFailed, DrillUnproven
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected, Unproven
-from blackstart.faults import copy_upgrade
-from blackstart.faults.copy_inside import NOT_SHUT_DOWN, NotOurs
-from blackstart.faults.copy_look import CopiesAsked
-from blackstart.invariants.copies_well import copies_upgraded
-from blackstart.model.copy_changes import NOT_STARTED
 from blackstart.model.deadman import DeadMan
-from blackstart.model.rehearsal import Turn
+from blackstart.rehearsal import upgrade as copy_upgrade
+from blackstart.rehearsal.copy_inspection import CopiesAsked
+from blackstart.rehearsal.copy_shell import NOT_SHUT_DOWN, NotOurs
+from blackstart.rehearsal.invariants import copies_upgraded
+from blackstart.rehearsal.model import Turn
+from blackstart.rehearsal.report import Outcome, outcomes
+from blackstart.rehearsal.steps import NOT_STARTED
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.evidence.page import page
-from blackstart.reports.rehearsal import Outcome, outcomes
 from blackstart.simulation.world import World
 from blackstart.upgrades.model import Image, Package, Upgrade
 from blackstart.upgrades.system_state import SystemState

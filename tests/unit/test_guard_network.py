@@ -11,11 +11,11 @@ import pytest
 
 from blackstart.faults.base import Fault
 from blackstart.faults.own import own_fault
-from blackstart.faults.rehearsal import rehearse
 from blackstart.faults.service import restart_service
 from blackstart.model import fault_table
 from blackstart.model.network_changes import changes_network
-from blackstart.model.rehearsal import Turn
+from blackstart.rehearsal.faults import rehearse
+from blackstart.rehearsal.model import Turn
 from blackstart.safety.guard import Request
 from tests.simulation.families import copies
 from tests.simulation.inventories import small_site

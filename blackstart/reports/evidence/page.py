@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.forecast import report as forecast
-from blackstart.model.copy_upgrade import JUDGEMENT
 from blackstart.model.quantities import format_duration
 from blackstart.model.restore_points import KNOWN, KnownBackup
+from blackstart.rehearsal.upgrade_model import JUDGEMENT
 from blackstart.reports.drill import track
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.gist import gist_of

@@ -28,14 +28,14 @@ from blackstart.invariants import (
     virtual_addresses_held,
 )
 from blackstart.invariants.base import Evidence, Invariant
-from blackstart.invariants.copies_well import CopiesCameBack, CopiesCutOff, CopiesWell
-from blackstart.invariants.files_restored import FilesRestored
 from blackstart.invariants.findings import ForEachDeclared
 from blackstart.invariants.never_down import never_all_down
 from blackstart.model import differences
 from blackstart.model.differences import Reading
 from blackstart.model.facts import SiteFacts
 from blackstart.model.verdict import Verdict
+from blackstart.rehearsal.file_invariants import FilesRestored
+from blackstart.rehearsal.invariants import CopiesCameBack, CopiesCutOff, CopiesWell
 from tests.unit.losing import blinded, lessened
 
 from . import test_addresses_stable as addresses

@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from blackstart.model.copy_undo import CopyTool
+from blackstart.rehearsal.undo import CopyTool
 
 
 def _one_of(names: str) -> str:

@@ -12,8 +12,10 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.copy_options import DISKS, READ_ONLY_MEDIUM, allowed_lines
-from blackstart.model.copy_undo import (
+from blackstart.model.guest_tools import Vmid
+from blackstart.model.steps import Change
+from blackstart.rehearsal.copy_options import DISKS, READ_ONLY_MEDIUM, allowed_lines
+from blackstart.rehearsal.undo import (
     CLAIMS,
     DIRECTORIES,
     CopyTool,
@@ -25,8 +27,6 @@ from blackstart.model.copy_undo import (
     has_mark,
     is_ours,
 )
-from blackstart.model.guest_tools import Vmid
-from blackstart.model.steps import Change
 
 RESTORE_BOUND_S = 12 * 3600
 NOT_RESTORED, NOT_STARTED = "blackstart: not restored", "blackstart: not started"

@@ -18,15 +18,15 @@ from blackstart.errors import TimedOut
 from blackstart.faults.base import Plan, Proof
 from blackstart.faults.known import changes_of
 from blackstart.faults.on_host import CHANGE_TIMEOUT_S, LOOK_TIMEOUT_S, HostFault
-from blackstart.model.copy_changes import (
+from blackstart.model.steps import Change
+from blackstart.rehearsal.model import Copy, Turn
+from blackstart.rehearsal.steps import (
     RESTORE_BOUND_S,
     IsolateNetwork,
     RestoreCopy,
     StartCopy,
     why_not_there,
 )
-from blackstart.model.rehearsal import Copy, Turn
-from blackstart.model.steps import Change
 
 RESTORE_POLL_S = 2.0
 START_S = round(CHANGE_TIMEOUT_S) - 10

@@ -15,10 +15,10 @@ from typing import IO
 
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.errors import Rejected
-from blackstart.model.copy_changes import NOT_STARTED
-from blackstart.model.copy_undo import DestroyCopy, claim, has_mark
-from blackstart.model.rehearsal import MIB, Copy
 from blackstart.pace import paced_seconds
+from blackstart.rehearsal.model import MIB, Copy
+from blackstart.rehearsal.steps import NOT_STARTED
+from blackstart.rehearsal.undo import DestroyCopy, claim, has_mark
 from blackstart.upgrades.guest_shell import Inside
 
 ANSWER_S = paced_seconds(100)

@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
 
-from blackstart.model.copy_changes import NOT_STARTED
 from blackstart.model.families import canonical, endpoint_parts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, Record
-from blackstart.model.rehearsal import Copy, Turn
 from blackstart.model.stopped_boot import stopped_at, waits_for_login
+from blackstart.rehearsal.model import Copy, Turn
+from blackstart.rehearsal.steps import NOT_STARTED
 
 DNS_PORT, DHCP_PORT = 53, 67
 NO_AGENT = "No QEMU guest agent configured"

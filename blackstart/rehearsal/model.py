@@ -7,12 +7,18 @@ from collections.abc import Mapping
 
 from pydantic import Field
 
-from blackstart.model.copy_options import CARDS, DISKS, READ_ONLY_MEDIUM, SET_BY_RESTORE, taken_out
-from blackstart.model.copy_undo import CopyTool
 from blackstart.model.guest_volumes import memory_mib, properties
 from blackstart.model.observed import Record
 from blackstart.model.restore_points import ArchivedConfig
 from blackstart.model.verdict import Verdict
+from blackstart.rehearsal.copy_options import (
+    CARDS,
+    DISKS,
+    READ_ONLY_MEDIUM,
+    SET_BY_RESTORE,
+    taken_out,
+)
+from blackstart.rehearsal.undo import CopyTool
 from blackstart.upgrades.model import Upgrade
 
 MIB = 1 << 20

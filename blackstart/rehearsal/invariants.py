@@ -8,7 +8,12 @@ from dataclasses import dataclass
 
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings, nothing_to_judge
-from blackstart.model.copy_facts import (
+from blackstart.model.facts import ABSENT
+from blackstart.model.observed import Observed
+from blackstart.model.quantities import format_duration
+from blackstart.model.stopped_boot import stopped_at, waits_for_login
+from blackstart.model.verdict import Judgement
+from blackstart.rehearsal.copy_facts import (
     BROKEN,
     NEVER_RAN,
     SAYS_NOTHING,
@@ -19,14 +24,9 @@ from blackstart.model.copy_facts import (
     out_of_reach,
     promised_ports,
 )
-from blackstart.model.copy_options import MAY_BE_NEEDED
-from blackstart.model.copy_upgrade import JUDGEMENT, Trial, counted
-from blackstart.model.facts import ABSENT
-from blackstart.model.observed import Observed
-from blackstart.model.quantities import format_duration
-from blackstart.model.rehearsal import Copy, Turn
-from blackstart.model.stopped_boot import stopped_at, waits_for_login
-from blackstart.model.verdict import Judgement
+from blackstart.rehearsal.copy_options import MAY_BE_NEEDED
+from blackstart.rehearsal.model import Copy, Turn
+from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, counted
 
 SILENT = "not running"
 """Of a guest that has ended, and of an agent in its configuration that does not answer

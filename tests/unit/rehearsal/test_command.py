@@ -17,15 +17,23 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.forecast.model import Measured, Occasion, PastDrill, Seen
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import ProxmoxFacts, Votes
-from blackstart.model.rehearsal import ArchivedGuest, RehearsalPlan
 from blackstart.reading.inventory import load
+from blackstart.rehearsal.model import ArchivedGuest, RehearsalPlan
 from blackstart.shipped import argument
 from blackstart.upgrades.model import Package, Upgrade
-
-from . import inner
-from .invariants.site import lost, seen
-from .proxmox_cases import saved
-from .proxmox_site import BACKUPS, DAY_S, NOW, cluster, document, facts, hypervisor, readiness
+from tests.unit import inner
+from tests.unit.invariants.site import lost, seen
+from tests.unit.proxmox_cases import saved
+from tests.unit.proxmox_site import (
+    BACKUPS,
+    DAY_S,
+    NOW,
+    cluster,
+    document,
+    facts,
+    hypervisor,
+    readiness,
+)
 
 CONFIG = {"memory": "2048", "scsi0": "local:1/x.raw,size=8G", "hostpci0": "mapping=gpu"}
 HELD = ArchivedGuest(config=CONFIG, drives=("scsi0",))

@@ -17,7 +17,7 @@ from blackstart.invocation import command_line
 from blackstart.model.boot_graph import BootGraph, PartKind
 from blackstart.model.inventory import Inventory, Rehearse
 from blackstart.model.proxmox_facts import ProxmoxFacts
-from blackstart.model.rehearsal import Copy, Point, Refused, RehearsalPlan, Room, Turn
+from blackstart.rehearsal.model import Copy, Point, Refused, RehearsalPlan, Room, Turn
 
 CONTENT = {"qemu": "images", "lxc": "rootdir"}
 GIB = 1 << 30

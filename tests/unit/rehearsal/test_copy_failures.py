@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.model.copy_changes import NOT_RESTORED, NOT_STARTED
-from blackstart.model.copy_facts import BROKEN, NEVER_RAN, SAYS_NOTHING, why_broken
+from blackstart.rehearsal.copy_facts import BROKEN, NEVER_RAN, SAYS_NOTHING, why_broken
+from blackstart.rehearsal.steps import NOT_RESTORED, NOT_STARTED
 
 THIN = "  WARNING: You have not turned on protection against thin pools running out of space."
 COMMAND = f"unable to restore CT 9000 - command 'tar {'--option ' * 40}' failed: exit code 2"

@@ -17,9 +17,9 @@ from blackstart.faults.on_host import LOOK_TIMEOUT_S, HostFault
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, lost
 from blackstart.model.own_restores import OwnRestore
-from blackstart.model.restore_steps import RestoredFiles, RestoreFiles
 from blackstart.model.steps import Change
 from blackstart.pace import paced
+from blackstart.rehearsal.file_steps import RestoredFiles, RestoreFiles
 
 PROOF_S = paced(300.0)
 """For an owner's proof, which may read all that was restored."""

@@ -9,8 +9,8 @@ from blackstart.invariants.base import Evidence
 from blackstart.invariants.findings import Findings
 from blackstart.model.own_restores import OwnRestore
 from blackstart.model.quantities import format_duration
-from blackstart.model.restore_steps import FULL, RestoredFiles
 from blackstart.model.verdict import Judgement
+from blackstart.rehearsal.file_steps import FULL, RestoredFiles
 
 
 @dataclass(frozen=True, slots=True)

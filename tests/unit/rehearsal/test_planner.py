@@ -8,14 +8,13 @@ from typing import Any
 
 import pytest
 
-from blackstart.graph.rehearsing import boot_order, free_ids, plan, rooms, unseen, without_host
 from blackstart.model.inventory import Rehearse
-from blackstart.model.rehearsal import Point, RehearsalPlan, Room
 from blackstart.model.verdict import Verdict
-
-from ..proxmox_site import GIB, cluster, state
-from . import sites
-from .sites import lost, seen
+from blackstart.rehearsal.model import Point, RehearsalPlan, Room
+from blackstart.rehearsal.planner import boot_order, free_ids, plan, rooms, unseen, without_host
+from tests.unit.graph import sites
+from tests.unit.graph.sites import lost, seen
+from tests.unit.proxmox_site import GIB, cluster, state
 
 GUESTS = ("maas", "dns2", "docker1", "k3s1")
 

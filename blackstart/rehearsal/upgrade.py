@@ -18,18 +18,22 @@ from blackstart.drivers.base import CommandResult, CommandRunner, Site
 from blackstart.drivers.sections import ShellFile
 from blackstart.errors import BlackstartError, DriverError, Rejected, Unproven
 from blackstart.faults.base import Plan, Proof
-from blackstart.faults.copy_inside import (
+from blackstart.model.host_docker import compose_question
+from blackstart.model.quantities import format_duration
+from blackstart.pace import paced
+from blackstart.rehearsal.copy_facts import AGENT_SILENT, SAYS_NOTHING, lacking, why_broken
+from blackstart.rehearsal.copy_inspection import CopiesAsked
+from blackstart.rehearsal.copy_shell import (
     NOT_SHUT_DOWN,
     PIECE_BYTES,
     InsideCopy,
     NotOurs,
     Parcel,
 )
-from blackstart.faults.copy_look import CopiesAsked
-from blackstart.faults.rehearsal import Rehearsal
-from blackstart.model.copy_changes import NOT_STARTED
-from blackstart.model.copy_facts import AGENT_SILENT, SAYS_NOTHING, lacking, why_broken
-from blackstart.model.copy_upgrade import (
+from blackstart.rehearsal.faults import Rehearsal
+from blackstart.rehearsal.model import MIB, Copy, Turn
+from blackstart.rehearsal.steps import NOT_STARTED
+from blackstart.rehearsal.upgrade_model import (
     CONTAINER_FIELDS,
     NO_NETWORK,
     NO_ROOM,
@@ -45,10 +49,6 @@ from blackstart.model.copy_upgrade import (
     read_containers,
     touched,
 )
-from blackstart.model.host_docker import compose_question
-from blackstart.model.quantities import format_duration
-from blackstart.model.rehearsal import MIB, Copy, Turn
-from blackstart.pace import paced
 from blackstart.upgrades.downloads import fetch_package
 from blackstart.upgrades.model import Upgrade
 from blackstart.upgrades.read_state import STATE_S, STATE_SCRIPT, read_state

@@ -11,8 +11,8 @@ from blackstart.invocation import command_line
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import GuestRow, ProxmoxFacts, Volume
-from blackstart.model.rehearsal import ArchivedGuest, Point, Refused
 from blackstart.model.restore_points import ArchivedConfig, restorable
+from blackstart.rehearsal.model import ArchivedGuest, Point, Refused
 
 
 def _ask_again() -> str:

@@ -7,12 +7,11 @@ from dataclasses import replace
 import pytest
 from pydantic import ValidationError
 
-from blackstart.invariants.files_restored import files_restored
 from blackstart.model.own_restores import OwnRestore
-from blackstart.model.restore_steps import RestoredFiles
 from blackstart.model.verdict import Judgement
-
-from .site import good, lost, seen
+from blackstart.rehearsal.file_invariants import files_restored
+from blackstart.rehearsal.file_steps import RestoredFiles
+from tests.unit.invariants.site import good, lost, seen
 
 DECLARED = OwnRestore(
     host="box",

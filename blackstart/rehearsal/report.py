@@ -12,11 +12,11 @@ from rich.text import Text
 
 from blackstart.forecast import report as forecast
 from blackstart.forecast.expectation import Expectation
-from blackstart.model.copy_upgrade import JUDGEMENT, Trial, counted
 from blackstart.model.inventory import Inventory
 from blackstart.model.quantities import format_duration
-from blackstart.model.rehearsal import MIB, Copy, RehearsalPlan, Turn
 from blackstart.model.verdict import Verdict
+from blackstart.rehearsal.model import MIB, Copy, RehearsalPlan, Turn
+from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, counted
 from blackstart.reports.drill.directory import Recorded
 from blackstart.ui.terminal import LABEL_WIDTH
 from blackstart.upgrades.model import Upgrade

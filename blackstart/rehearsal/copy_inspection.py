@@ -14,9 +14,10 @@ from typing import Any, TypeVar
 from blackstart.drivers.base import CommandResult, Site
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.errors import DriverError, Rejected
-from blackstart.faults.rehearsal import Rehearsal
-from blackstart.model.copy_changes import network_of_copies, why_not_there
-from blackstart.model.copy_facts import (
+from blackstart.model.facts import ABSENT
+from blackstart.model.observed import Observed, lost
+from blackstart.pace import paced
+from blackstart.rehearsal.copy_facts import (
     AGENT_SILENT,
     BROKEN,
     NEVER_RAN,
@@ -30,11 +31,10 @@ from blackstart.model.copy_facts import (
     out_of_reach,
     why_broken,
 )
-from blackstart.model.copy_undo import has_mark
-from blackstart.model.facts import ABSENT
-from blackstart.model.observed import Observed, lost
-from blackstart.model.rehearsal import Copy
-from blackstart.pace import paced
+from blackstart.rehearsal.faults import Rehearsal
+from blackstart.rehearsal.model import Copy
+from blackstart.rehearsal.steps import network_of_copies, why_not_there
+from blackstart.rehearsal.undo import has_mark
 from blackstart.upgrades.read_state import bound_to
 
 # --- Asks the serial console of a copy that has no guest agent (qm.conf(5), ``serial0: socket``).

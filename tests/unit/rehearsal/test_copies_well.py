@@ -7,9 +7,10 @@ from dataclasses import replace
 import pytest
 
 from blackstart.errors import Rejected
-from blackstart.faults.copy_look import digested, isolation, running
-from blackstart.invariants.copies_well import copies_cut_off, copies_well
-from blackstart.model.copy_facts import (
+from blackstart.model.facts import ABSENT
+from blackstart.model.inventory import DhcpServer, Dns, Service
+from blackstart.model.observed import Observed
+from blackstart.rehearsal.copy_facts import (
     BROKEN,
     NEVER_RAN,
     NO_AGENT,
@@ -19,13 +20,11 @@ from blackstart.model.copy_facts import (
     lacking,
     promised_ports,
 )
-from blackstart.model.facts import ABSENT
-from blackstart.model.inventory import DhcpServer, Dns, Service
-from blackstart.model.observed import Observed
-from blackstart.model.rehearsal import Turn
+from blackstart.rehearsal.copy_inspection import digested, isolation, running
+from blackstart.rehearsal.invariants import copies_cut_off, copies_well
+from blackstart.rehearsal.model import Turn
 from tests.simulation.families import copies
-
-from .site import good, put, seen
+from tests.unit.invariants.site import good, put, seen
 
 TURN = Turn(host="a1", copies=copies("box"))
 

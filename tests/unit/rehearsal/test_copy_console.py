@@ -10,15 +10,14 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.faults import copy_look
-from blackstart.faults.copy_look import CopiesAsked, console
-from blackstart.faults.rehearsal import Rehearsal
-from blackstart.model.copy_facts import NO_AGENT
-from blackstart.model.rehearsal import ArchivedGuest, Turn
 from blackstart.model.stopped_boot import waits_for_login
+from blackstart.rehearsal import copy_inspection as copy_look
+from blackstart.rehearsal.copy_facts import NO_AGENT
+from blackstart.rehearsal.copy_inspection import CopiesAsked, console
+from blackstart.rehearsal.faults import Rehearsal
+from blackstart.rehearsal.model import ArchivedGuest, Turn
 from tests.simulation.families import copies
-
-from .scripted import scripted
+from tests.unit.faults.scripted import scripted
 
 
 def shown(place: Path, monkeypatch: pytest.MonkeyPatch) -> subprocess.CompletedProcess[str]:

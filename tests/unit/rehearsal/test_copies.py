@@ -8,17 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.copy_changes import (
+from blackstart.model.steps import PATIENCE_S
+from blackstart.rehearsal.copy_facts import BROKEN, NEVER_RAN, why_broken
+from blackstart.rehearsal.model import ArchivedGuest
+from blackstart.rehearsal.steps import (
     NOT_RESTORED,
     NOT_STARTED,
     RestoreCopy,
     StartCopy,
     why_not_there,
 )
-from blackstart.model.copy_facts import BROKEN, NEVER_RAN, why_broken
-from blackstart.model.copy_undo import CLAIMS, DestroyCopy, claim
-from blackstart.model.rehearsal import ArchivedGuest
-from blackstart.model.steps import PATIENCE_S
+from blackstart.rehearsal.undo import CLAIMS, DestroyCopy, claim
 
 MARK, BRIDGE = "blackstart-copy-x1-9000", "bsrx1"
 QM = """\

@@ -12,15 +12,15 @@ import pytest
 from rich.console import Console
 
 from blackstart.drivers.local import LocalRunner
-from blackstart.faults.copy_inside import InsideCopy, NotOurs, Parcel
-from blackstart.faults.copy_look import CopiesAsked
-from blackstart.faults.copy_upgrade import SHELL
-from blackstart.faults.rehearsal import rehearse
-from blackstart.model import copy_undo
-from blackstart.model.copy_upgrade import Installed, Log, Trial, last_words, missed
-from blackstart.model.rehearsal import Turn
 from blackstart.model.verdict import Verdict
-from blackstart.reports.rehearsal import Outcome, show_outcomes
+from blackstart.rehearsal import undo as copy_undo
+from blackstart.rehearsal.copy_inspection import CopiesAsked
+from blackstart.rehearsal.copy_shell import InsideCopy, NotOurs, Parcel
+from blackstart.rehearsal.faults import rehearse
+from blackstart.rehearsal.model import Turn
+from blackstart.rehearsal.report import Outcome, show_outcomes
+from blackstart.rehearsal.upgrade import SHELL
+from blackstart.rehearsal.upgrade_model import Installed, Log, Trial, last_words, missed
 from blackstart.simulation.world import World
 from tests.simulation.families import copies, shared_site
 from tests.simulation.site import site_of

@@ -7,15 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.faults.rehearsal import Rehearsal
-from blackstart.model.copy_changes import StartCopy
-from blackstart.model.copy_undo import CopyTool
-from blackstart.model.rehearsal import Turn
+from blackstart.rehearsal.faults import Rehearsal
+from blackstart.rehearsal.model import Turn
+from blackstart.rehearsal.steps import StartCopy
+from blackstart.rehearsal.undo import CopyTool
 from tests.simulation.families import copies
-from tests.unit.archives import archived_guest
-
-from .scripted import scripted
-from .test_copies import BRIDGE, MARK, START, Node
+from tests.unit.faults.scripted import scripted
+from tests.unit.rehearsal.archives import archived_guest
+from tests.unit.rehearsal.test_copies import BRIDGE, MARK, START, Node
 
 DISK = {
     "qm": "#qmdump#map:scsi0:x:\n#qmdump#map:scsi1:x:\nscsi0: tank:vm-9000-disk-0,size=8G\n",
