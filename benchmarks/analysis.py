@@ -18,7 +18,7 @@ import results
 
 from blackstart.cli.main import YOUNG
 from blackstart.graph.build import boot_graph
-from blackstart.graph.growing import BootInputs, HostNames
+from blackstart.graph.builder import BootInputs, HostNames
 from blackstart.graph.outlook import outlook
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import ClusterFacts, GuestFacts, SiteFacts

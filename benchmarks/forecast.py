@@ -40,11 +40,11 @@ from blackstart.forecast.collect import expect
 from blackstart.forecast.model import Basis, Forecast, Interval, PastDrill, Return, Score
 from blackstart.forecast.report import result
 from blackstart.forecast.scoring import calibration, score
+from blackstart.loader.inventory import load
 from blackstart.model.pacing import at_pace
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.drill_forecast import BOOTS, PAST_BOOTS, inputs_of_a_drill
 from blackstart.rack import record
-from blackstart.reading.inventory import load
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.earlier import past_drill, past_drills
 from blackstart.reports.drill.summary import stored_summary

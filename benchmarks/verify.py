@@ -26,9 +26,9 @@ import results
 from loopback_hosts import listening
 from verification import floor, used
 
+from blackstart.loader.inventory import load
 from blackstart.pace import VARIABLE
 from blackstart.rack import record
-from blackstart.reading.inventory import load
 
 ROUNDS = 3
 SIZES = {30: ROUNDS, 300: 1}

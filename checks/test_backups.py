@@ -11,7 +11,7 @@ import re
 import pytest
 
 from blackstart.checking import expect, value_of
-from blackstart.checking_guests import (
+from blackstart.checking.guests import (
     backups_of,
     config_of,
     grant_for,

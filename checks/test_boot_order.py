@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import expect
-from blackstart.checking_graph import all_seen
+from blackstart.checking.graph import all_seen
 from blackstart.graph.cycles import Cycle, cycles
 from blackstart.model.boot_graph import BootGraph, PartKind
 from blackstart.model.cause import Cause

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 import pytest
 
 from blackstart.checking import HostBoots, expect, value_of
-from blackstart.checking_guests import (
+from blackstart.checking.guests import (
     QUIET_DEVICE,
     config_of,
     known_stores,

@@ -11,7 +11,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import expect, guest_facts, value_of
-from blackstart.checking_guests import (
+from blackstart.checking.guests import (
     config_of,
     managed,
     node_facts,

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
-from blackstart.checking_guests import config_of, row_of, where_configured
+from blackstart.checking.guests import config_of, row_of, where_configured
 from blackstart.errors import Unproven
 from blackstart.model.guest_network import bridged
 from blackstart.model.inventory import Inventory

@@ -18,8 +18,7 @@ from posixpath import normpath
 import pytest
 
 from blackstart.checking import HostBoots, boot_facts, expect, value_of
-from blackstart.checking.volatile import ROOTS, is_made
-from blackstart.checking_guests import (
+from blackstart.checking.guests import (
     config_of,
     gone,
     node_facts,
@@ -30,6 +29,7 @@ from blackstart.checking_guests import (
     store_trouble,
     where_configured,
 )
+from blackstart.checking.volatile import ROOTS, is_made
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.guest_stores import remedy

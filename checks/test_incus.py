@@ -14,7 +14,10 @@ from typing import NamedTuple
 import pytest
 
 from blackstart.checking import expect, value_of
-from blackstart.drivers.incus.model import (
+from blackstart.errors import Unproven
+from blackstart.model.guest_ids import declared_guest, identity
+from blackstart.model.host_units import TRUENAS
+from blackstart.model.incus_guests import (
     AUTOSTART,
     DAEMON,
     DEFAULT_PROJECT,
@@ -23,9 +26,6 @@ from blackstart.drivers.incus.model import (
     IncusFacts,
     Instance,
 )
-from blackstart.errors import Unproven
-from blackstart.model.guest_ids import declared_guest, identity
-from blackstart.model.host_units import TRUENAS
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import Readiness
 

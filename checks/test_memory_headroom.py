@@ -9,7 +9,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import expect, value_of
-from blackstart.checking_guests import config_of, managed, node_facts, shown
+from blackstart.checking.guests import config_of, managed, node_facts, shown
 from blackstart.errors import Unproven
 from blackstart.model.guest_volumes import memory_mib
 from blackstart.model.inventory import Inventory

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import expect, value_of
-from blackstart.checking_graph import all_seen
+from blackstart.checking.graph import all_seen
 from blackstart.errors import Unproven
 from blackstart.graph.failures import shared
 from blackstart.model.boot_graph import BootGraph

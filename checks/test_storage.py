@@ -15,7 +15,7 @@ from shlex import quote
 import pytest
 
 from blackstart.checking import HostBoots, expect, resolves_meanwhile, value_of
-from blackstart.checking_guests import (
+from blackstart.checking.guests import (
     known_active,
     known_stores,
     node_facts,

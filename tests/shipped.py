@@ -4,6 +4,6 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 
 RACK = load(Path(__file__).parents[1] / "inventory" / "rack.yaml")

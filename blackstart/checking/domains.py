@@ -10,7 +10,6 @@ from pathlib import PurePosixPath
 
 from blackstart.checking import known
 from blackstart.checking.addresses import configured, is_up_first, made_by
-from blackstart.drivers.libvirt.model import Connection
 from blackstart.errors import Unproven
 from blackstart.model import mounting
 from blackstart.model.domain_needs import Need
@@ -18,6 +17,7 @@ from blackstart.model.host_acts import at_boot, named
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_storage import Mounted
 from blackstart.model.host_units import OWNERS, TRUENAS, before
+from blackstart.model.libvirt_guests import Connection
 from blackstart.model.readiness import DomainFacts
 
 HOOKS = "/etc/libvirt/hooks/"

@@ -9,10 +9,10 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL
+from blackstart.loader.inventory import load
 from blackstart.locate import entered
 from blackstart.model.address_findings import findings
 from blackstart.model.address_rows import address_book
-from blackstart.reading.inventory import load
 from blackstart.reports.addresses import WIDE, document, show
 from blackstart.ui.output import console, put
 from blackstart.wiring import connect

@@ -48,6 +48,8 @@ from blackstart.errors import (
     Unreachable,
     UsageError,
 )
+from blackstart.loader.ansible import MOST_HOSTS, read_ansible
+from blackstart.loader.inventory import parse
 from blackstart.model.families import family
 from blackstart.model.host_survey import Domains, HostSurvey
 from blackstart.model.inventory import Inventory, SshAccess
@@ -55,8 +57,6 @@ from blackstart.model.observed import Observed, lost
 from blackstart.model.ssh_access import ssh_command
 from blackstart.model.survey import Survey
 from blackstart.pace import paced
-from blackstart.reading.ansible import MOST_HOSTS, read_ansible
-from blackstart.reading.inventory import parse
 
 WORKERS = 64
 HOST_S = paced(40.0)

@@ -10,11 +10,11 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL
+from blackstart.doctor.report import document, show
 from blackstart.doctor.rounds import examine
+from blackstart.loader.inventory import load
 from blackstart.locate import entered
 from blackstart.model.reach import verdict_of
-from blackstart.reading.inventory import load
-from blackstart.reports.doctor import document, show
 from blackstart.shipped import as_typed
 from blackstart.ui.output import console, put
 from blackstart.wiring import contact

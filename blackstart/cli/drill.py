@@ -12,19 +12,20 @@ from typing import Literal
 
 import click
 
-from blackstart.cli import monitoring, telling
-from blackstart.cli.keeping import kept
 from blackstart.cli.options import INVENTORY, prompt_before_pytest
-from blackstart.cli.telling import DRILLS as REAL_DRILLS
-from blackstart.cli.telling import drills_in
 from blackstart.errors import BlackstartError, Refusal, UsageError
 from blackstart.invocation import module_command, program, pytest_command
+from blackstart.loader.inventory import load
 from blackstart.locate import MAIN_RACK, location_of
 from blackstart.location import HERE, Location, give_to_caller
 from blackstart.model.inventory import Inventory
+from blackstart.monitoring import notify as telling
+from blackstart.monitoring import publish as monitoring
+from blackstart.monitoring.notify import DRILLS as REAL_DRILLS
+from blackstart.monitoring.notify import drills_in
 from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN
-from blackstart.reading.inventory import load
 from blackstart.reports.findings.table import shortened
+from blackstart.reports.findings.update import kept
 from blackstart.safety.private import for_owner_only
 from blackstart.shipped import PACKAGE, argument, as_typed, module_of
 

@@ -14,7 +14,7 @@ import click
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
 from blackstart.invocation import command_line
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 from blackstart.reports.findings.book import Book, change, counted, current, file_of
 from blackstart.reports.findings.table import document, show
 from blackstart.ui.output import console, put

@@ -15,9 +15,9 @@ from blackstart.forecast.collect import expect, read_boots
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
 from blackstart.graph.outlook import outlook
+from blackstart.loader.inventory import load
 from blackstart.locate import entered
 from blackstart.model.act import COLD_START
-from blackstart.reading.inventory import load
 from blackstart.reports.boot_graph.outlook import document, show
 from blackstart.reports.drill.earlier import comebacks_of, past_drills
 from blackstart.shipped import as_typed

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import click
 
-from blackstart.cli import monitoring
 from blackstart.cli.options import INVENTORY, JSON_AS_WELL, drills_option
 from blackstart.errors import UsageError
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
+from blackstart.monitoring import publish as monitoring
 from blackstart.reports.history.record import history as read_history
 from blackstart.reports.history.table import document, show, show_status
 from blackstart.shipped import named

@@ -17,18 +17,18 @@ from rich.console import Console
 from blackstart.cli.options import JSON_PRINTED, inventory_option
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven, UsageError
-from blackstart.incident.bench import RackBench
-from blackstart.incident.judging import Outcome, outcome
-from blackstart.incident.known import Known
-from blackstart.incident.loading import Case, cases, chosen, load_all
-from blackstart.incident.records import Records, digest
-from blackstart.incident.replay import Replay
-from blackstart.incident.scoring import Score, score
 from blackstart.invocation import command_line
+from blackstart.loader.inventory import load
 from blackstart.locate import MAIN_RACK, location_of
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import load
-from blackstart.reports import incidents as told
+from blackstart.replay import report as told
+from blackstart.replay.bench import RackBench
+from blackstart.replay.judging import Outcome, outcome
+from blackstart.replay.known import Known
+from blackstart.replay.loading import Case, cases, chosen, load_all
+from blackstart.replay.records import Records, digest
+from blackstart.replay.run import Replay
+from blackstart.replay.scoring import Score, score
 from blackstart.reports.addresses import WIDE
 from blackstart.safety.lease import hold, lease_directory
 from blackstart.shipped import PACKAGE, named

@@ -12,7 +12,7 @@ import click
 from blackstart.errors import UsageError
 from blackstart.installation import portable_requirement
 from blackstart.invocation import command_line, program
-from blackstart.reading.schema import json_schema
+from blackstart.loader.schema import json_schema
 from blackstart.shipped import PACKAGE, named
 
 STARTER = PACKAGE / "starter"

@@ -11,9 +11,9 @@ import click
 
 from blackstart.cli.options import JSON_PRINTED
 from blackstart.errors import InventoryError
+from blackstart.loader.inventory import load
+from blackstart.loader.schema import json_schema
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import load
-from blackstart.reading.schema import json_schema
 
 Counts = dict[str, int]
 

@@ -13,11 +13,11 @@ from blackstart.collect.host.capture import capture, pseudonyms
 from blackstart.drivers.hypervisors import OVER_SSH, ssh_driver_of
 from blackstart.drivers.sections import run
 from blackstart.errors import UsageError
+from blackstart.loader.inventory import load
 from blackstart.locate import entered
 from blackstart.model.document import did_you_mean
 from blackstart.model.subjects import hosts_asked
 from blackstart.pace import paced
-from blackstart.reading.inventory import load
 from blackstart.shipped import PACKAGE
 from blackstart.upgrades import collect as due
 from blackstart.wiring import connect

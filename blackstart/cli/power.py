@@ -13,6 +13,7 @@ from blackstart.cli.options import INVENTORY, drills_option, json_option
 from blackstart.collect.looking import HOSTS, READINESS, require_all
 from blackstart.collect.power import reread_timed_out
 from blackstart.invocation import command_line
+from blackstart.loader.inventory import load
 from blackstart.locate import entered
 from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import Readiness
@@ -21,7 +22,6 @@ from blackstart.power import page
 from blackstart.power import report as text
 from blackstart.power.forecast import NO_UPS, Forecast, site_forecast
 from blackstart.power.picture import svg_file
-from blackstart.reading.inventory import load
 from blackstart.reports.drill.earlier import measured_stops
 from blackstart.ui.output import console, put
 from blackstart.wiring import connect

@@ -15,10 +15,10 @@ from blackstart.cli.options import INVENTORY, drills_option
 from blackstart.drill.rollback import Recovered, Recovering
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.invocation import command_line
+from blackstart.loader.inventory import load
 from blackstart.locate import entered, location_of
 from blackstart.location import Location
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import load
 from blackstart.reports.drill.summary import write_summary
 from blackstart.safety.halt import halt as halt_site
 from blackstart.safety.halt import resume as resume_site

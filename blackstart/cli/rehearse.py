@@ -15,10 +15,9 @@ from typing import Any
 import click
 
 from blackstart.checking import known
-from blackstart.checking_guests import votes_without
+from blackstart.checking.guests import votes_without
 from blackstart.cli.drill import drill
 from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
-from blackstart.cli.telling import DRILLS, journals_in
 from blackstart.collect.looking import boot_inputs_and_readiness
 from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, JournalError, Unproven, UsageError
@@ -26,8 +25,9 @@ from blackstart.forecast.collect import expect
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion
 from blackstart.graph.build import boot_graph
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from blackstart.invocation import command_line
+from blackstart.loader.inventory import load
 from blackstart.locate import entered
 from blackstart.model.boot_graph import BootGraph
 from blackstart.model.document import did_you_mean
@@ -35,7 +35,7 @@ from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.proxmox_facts import ProxmoxFacts
 from blackstart.model.verdict import Verdict, worst
-from blackstart.reading.inventory import load
+from blackstart.monitoring.notify import DRILLS, journals_in
 from blackstart.rehearsal.collect import points_to_restore
 from blackstart.rehearsal.model import Refused, RehearsalPlan, Turn
 from blackstart.rehearsal.planner import (

@@ -13,9 +13,13 @@ from typing import Any
 import click
 from pydantic import ValidationError
 
-from blackstart.cli import scheduled
 from blackstart.cli.options import INVENTORY
-from blackstart.cli.scheduled import (
+from blackstart.errors import Unproven, UsageError
+from blackstart.invocation import command_line
+from blackstart.loader.inventory import load
+from blackstart.model.quantities import parse_duration
+from blackstart.monitoring import schedule as scheduled
+from blackstart.monitoring.schedule import (
     LATE_S,
     PREFIX,
     Pause,
@@ -24,10 +28,6 @@ from blackstart.cli.scheduled import (
     read,
     shell_references,
 )
-from blackstart.errors import Unproven, UsageError
-from blackstart.invocation import command_line
-from blackstart.model.quantities import parse_duration
-from blackstart.reading.inventory import load
 from blackstart.signals import run_to_its_end
 
 MISSED = "its time passed while this machine was off; no drill was made"
@@ -202,9 +202,9 @@ def remove(name: str) -> None:
 @click.option("--timed", is_flag=True, help="As its timer does: not on days left out, nor late.")
 def run(name: str, timed: bool) -> None:
     """Run a schedule's drill now, with you watching. Exit code: that of the drill."""
-    from blackstart.cli import telling
     from blackstart.model.verdict import Verdict
-    from blackstart.reports.message import compose
+    from blackstart.monitoring import notify as telling
+    from blackstart.monitoring.message import compose
 
     held = read(scheduled.files(name)[0])
     now = datetime.now(UTC)
@@ -235,7 +235,7 @@ def run(name: str, timed: bool) -> None:
 
 def _note_missed(held: Schedule, name: str, seen: datetime, why: str) -> None:
     """Keep it beside the drills; what cannot be kept is printed, and people are told anyway."""
-    from blackstart.cli.telling import drills_in
+    from blackstart.monitoring.notify import drills_in
     from blackstart.reports.history.record import Missed, note_missed
 
     missed = Missed(schedule=name, seen=seen, why=why)

@@ -19,8 +19,6 @@ import click
 from click.core import ParameterSource
 from rich.text import Text
 
-from blackstart.cli import monitoring
-from blackstart.cli.keeping import kept
 from blackstart.cli.options import INVENTORY, drills_option, json_option, prompt_before_pytest
 from blackstart.cli.progress import last_step, showing_progress
 from blackstart.cli.verify_hosts import RECORDS, Named, read_named
@@ -29,6 +27,7 @@ from blackstart.directories import VERIFIED
 from blackstart.errors import Unproven, UsageError
 from blackstart.forecast.expectation import Expectation
 from blackstart.invocation import command_line, program, pytest_command
+from blackstart.loader.inventory import load
 from blackstart.model.act import ACTS, UPGRADE, Act, parse_act
 from blackstart.model.applicability import declared
 from blackstart.model.census import Census, completed
@@ -44,10 +43,11 @@ from blackstart.model.finding import (
 from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import hosts_with_login, times_as_long
 from blackstart.model.verdict import Verdict
+from blackstart.monitoring import publish as monitoring
 from blackstart.pace import paced
-from blackstart.reading.inventory import load
 from blackstart.reports import verify as told
 from blackstart.reports.findings.deficiency import run_of_verify
+from blackstart.reports.findings.update import kept
 from blackstart.safety.private import private_directory, write_private
 from blackstart.shipped import PACKAGE, as_typed
 from blackstart.signals import child_environment

@@ -11,7 +11,6 @@ from blackstart.collect.host.census import HostContents, read_contents
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisor import Wires
 from blackstart.drivers.hypervisors import OVER_SSH
-from blackstart.drivers.libvirt.model import CONNECTIONS
 from blackstart.drivers.proxmox.census import omitted
 from blackstart.drivers.proxmox.driver import client_of
 from blackstart.errors import DriverError
@@ -24,6 +23,7 @@ from blackstart.model.guest_network import cards
 from blackstart.model.guest_tools import Hypervisor, hypervisor
 from blackstart.model.host_survey import Domains
 from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import CONNECTIONS
 from blackstart.model.observed import Observed, lost
 from blackstart.model.subjects import AT_ONCE, hosts_with_login, times_as_long
 from blackstart.pace import paced

@@ -17,7 +17,7 @@ from typing import Any
 from blackstart.drivers.base import Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
-from blackstart.graph.growing import BootInputs, boot_inputs
+from blackstart.graph.builder import BootInputs, boot_inputs
 from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
 from blackstart.model.readiness import Readiness

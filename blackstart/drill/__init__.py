@@ -23,7 +23,11 @@ from blackstart.drill.ending import (
     raise_unless_passed,
 )
 from blackstart.drill.forecasting import Forecaster
-from blackstart.drill.foresight import (
+from blackstart.drill.log import DrillLog
+from blackstart.drill.preflight import Admission
+from blackstart.drill.progress import marked
+from blackstart.drill.run import Run
+from blackstart.drill.scenario_lint import (
     LATE,
     NESTED,
     Foresight,
@@ -33,10 +37,6 @@ from blackstart.drill.foresight import (
     wrong_faults,
     wrong_invariants,
 )
-from blackstart.drill.log import DrillLog
-from blackstart.drill.preflight import Admission
-from blackstart.drill.progress import marked
-from blackstart.drill.run import Run
 from blackstart.drill.source import Place
 from blackstart.drivers.base import CommandRunner, Site
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error

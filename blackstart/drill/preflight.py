@@ -34,7 +34,7 @@ from blackstart.pace import paced
 from blackstart.safety.chain import following
 from blackstart.safety.etc_pve import save_copies
 from blackstart.safety.guard import Request, answers
-from blackstart.safety.guards.leave import NothingOpen, still_open
+from blackstart.safety.guards.consent import NothingOpen, still_open
 from blackstart.safety.halt import halted
 from blackstart.safety.journal import SIMULATED
 from blackstart.safety.open_drills import register

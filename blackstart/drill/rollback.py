@@ -21,7 +21,7 @@ from blackstart.drivers.base import Clock, Site
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, JournalError, Unreachable, described
 from blackstart.faults.base import Plan, Proof, Reverter
-from blackstart.faults.known import reverter_of
+from blackstart.faults.registry import reverter_of
 from blackstart.invocation import command_line
 from blackstart.pace import paced
 from blackstart.safety.journal import Entry, Journal

@@ -22,12 +22,12 @@ from blackstart.drill.clock import (
 )
 from blackstart.drill.consoles import Consoles
 from blackstart.drill.forecasting import score_forecast
-from blackstart.drill.foresight import answer
 from blackstart.drill.judging import Judging
 from blackstart.drill.log import DrillLog
 from blackstart.drill.preflight import Admitted, stop_conditions, with_leases
 from blackstart.drill.reminder import Reminder, describe
 from blackstart.drill.rollback import Rollback
+from blackstart.drill.scenario_lint import answer
 from blackstart.drill.steady_state import RecoveryWait, lost_guests
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for

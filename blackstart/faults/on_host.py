@@ -12,8 +12,8 @@ from typing import Any
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.base import Plan, Proof, Reversibility, by_hand
-from blackstart.faults.known import changes_of
 from blackstart.faults.planned_undo import PlannedUndo
+from blackstart.faults.registry import changes_of
 from blackstart.model.changes import undo_of
 from blackstart.model.deadman import FIRED
 from blackstart.model.steps import Change

@@ -18,8 +18,8 @@ from pydantic import Field
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, scenario_error
 from blackstart.faults.base import Plan, Proof, until
-from blackstart.faults.known import changes_of
 from blackstart.faults.on_host import HostFault
+from blackstart.faults.registry import changes_of
 from blackstart.model.steps import ANY, Answers, Change, Simulated, Undo
 from blackstart.model.undo import DropTable, OwnTable
 from blackstart.pace import paced

@@ -19,7 +19,7 @@ from blackstart.forecast.past_boots import PastBoots
 from blackstart.forecast.predict import Sources, forecast
 from blackstart.forecast.read_boots import past_boots
 from blackstart.graph.build import boot_graph
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from blackstart.model.act import COLD_START, REBOOT, UPGRADE
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory

@@ -14,7 +14,6 @@ from math import ceil
 from statistics import median
 from typing import cast
 
-from blackstart.drivers.incus.model import DELAY, PRIORITY, as_arguments
 from blackstart.forecast.drill_times import ran_out
 from blackstart.forecast.journal_times import guests_from_s
 from blackstart.forecast.model import Basis, Chain, Occasion, Proposal, ProposalKind, Return, Step
@@ -23,6 +22,7 @@ from blackstart.forecast.predict import Calculation, Sources, calculations
 from blackstart.forecast.timing import STOP, Settings, name_of, startup_of, stop_timeout_s
 from blackstart.model.boot_graph import Part, PartKind
 from blackstart.model.guest_ids import hypervisor_of, identity
+from blackstart.model.incus_guests import DELAY, PRIORITY, as_arguments
 from blackstart.model.inventory import Guest, Node
 from blackstart.model.quantities import whole_duration
 

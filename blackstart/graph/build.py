@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from blackstart.graph.growing import BootInputs, Growing, part_id
+from blackstart.graph.builder import BootInputs, Growing, part_id
 from blackstart.graph.guests import add_guests, dhcp_servers
 from blackstart.graph.hosts import add_hosts, behind
 from blackstart.model.boot_graph import BootGraph, Part, PartKind

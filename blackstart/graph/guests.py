@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from itertools import pairwise
 
-from blackstart.graph.growing import NOT_READ, Growing, part_id
+from blackstart.graph.builder import NOT_READ, Growing, part_id
 from blackstart.graph.hosts import mount_on, need_server
 from blackstart.model.boot_graph import Link, LinkKind, Part, PartKind
 from blackstart.model.circumstances import Managed

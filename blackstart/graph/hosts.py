@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from blackstart.graph.growing import NOT_READ, Growing, part_id
+from blackstart.graph.builder import NOT_READ, Growing, part_id
 from blackstart.graph.spec import is_mounted_at_boot, lies_on, written
 from blackstart.model import mounting
 from blackstart.model.boot_graph import Link, LinkKind, Part, PartKind

@@ -13,13 +13,13 @@ from ipaddress import ip_address
 from itertools import chain, count
 from typing import Any
 
-from blackstart.drivers.libvirt.model import LibvirtUri
 from blackstart.model.cause import Cause
 from blackstart.model.closed import names_of
 from blackstart.model.families import canonical
 from blackstart.model.guest_ids import hypervisor_of, identity
 from blackstart.model.guest_tools import Api, Kind
 from blackstart.model.inventory import Guest, Inventory, NfsMount, Node, ProxmoxAccess
+from blackstart.model.libvirt_guests import LibvirtUri
 from blackstart.model.observed import Record, remembered
 
 NO_ADDRESS = ip_address(0)

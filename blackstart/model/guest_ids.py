@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from blackstart.drivers.libvirt.model import CONNECTIONS, QEMU, Connection
 from blackstart.model.guest_tools import Api, GuestId, GuestTool, Hypervisor, hypervisor
 from blackstart.model.inventory import Guest, Inventory
+from blackstart.model.libvirt_guests import CONNECTIONS, QEMU, Connection
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,9 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.drivers.incus.model import INCUS
-from blackstart.drivers.libvirt.model import LIBVIRT, LIBVIRT_LXC, LXC
-from blackstart.drivers.proxmox.model import PROXMOX
 from blackstart.model.hypervisor import (
     Api,
     DomainId,
@@ -23,6 +20,9 @@ from blackstart.model.hypervisor import (
     Vmid,
     domain_id,
 )
+from blackstart.model.incus_guests import INCUS
+from blackstart.model.libvirt_guests import LIBVIRT, LIBVIRT_LXC, LXC
+from blackstart.model.proxmox_guests import PROXMOX
 
 __all__ = [
     "Api",

@@ -13,10 +13,10 @@ from zoneinfo import ZoneInfo
 
 from pydantic import AfterValidator, Discriminator, Field, Tag, model_validator
 
-from blackstart.drivers.incus.model import InstanceId
-from blackstart.drivers.libvirt.model import LibvirtUri
 from blackstart.model.fault_table import FaultName
 from blackstart.model.guest_tools import Api, DomainId, Kind, Vmid
+from blackstart.model.incus_guests import InstanceId
+from blackstart.model.libvirt_guests import LibvirtUri
 from blackstart.model.out_of_band import Ipmi, Redfish
 from blackstart.model.own_restores import OwnRestore
 from blackstart.model.parts import (

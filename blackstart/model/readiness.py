@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal
 
-from blackstart.drivers.incus.model import IncusFacts
 from blackstart.model.domain_needs import Need
+from blackstart.model.incus_guests import IncusFacts
 from blackstart.model.observed import Observed, Record
 from blackstart.model.proxmox_facts import ProxmoxFacts
 

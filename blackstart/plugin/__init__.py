@@ -213,10 +213,10 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
         if given.inventory is not None:
             # At module level pytest would take it for a hook.
             from blackstart.invocation import pytest_command
+            from blackstart.loader.inventory import load
             from blackstart.locate import location_of
             from blackstart.location import HERE
             from blackstart.model.pacing import at_pace
-            from blackstart.reading.inventory import load
             from blackstart.safety.private import for_owner_only
             from blackstart.shipped import named
 

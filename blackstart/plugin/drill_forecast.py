@@ -19,7 +19,7 @@ from blackstart.errors import Unproven
 from blackstart.forecast.collect import Boots, expect, read_boots
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion, PastDrill
-from blackstart.graph.growing import BootInputs, boot_inputs
+from blackstart.graph.builder import BootInputs, boot_inputs
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.pace import paced

@@ -16,7 +16,7 @@ from blackstart.errors import described
 from blackstart.forecast.collect import expect, read_boots
 from blackstart.forecast.expectation import Expectation
 from blackstart.forecast.model import Occasion
-from blackstart.graph.growing import boot_inputs
+from blackstart.graph.builder import boot_inputs
 from blackstart.model.act import parse_act
 from blackstart.plugin.verify import report_step
 from blackstart.redaction import mask

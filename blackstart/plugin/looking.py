@@ -117,7 +117,7 @@ def boot_graph(
 ) -> BootGraph:
     """What waits for what after a cold start."""
     from blackstart.graph.build import boot_graph as built
-    from blackstart.graph.growing import boot_inputs
+    from blackstart.graph.builder import boot_inputs
 
     return built(boot_inputs(inventory, facts, host_boots, readiness.proxmox))
 

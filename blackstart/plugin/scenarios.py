@@ -65,7 +65,7 @@ class Scenarios:
 
     def _foresee(self, item: pytest.Item, inventory: Inventory) -> None:
         from blackstart.drill import Drill
-        from blackstart.drill.foresight import foreseen
+        from blackstart.drill.scenario_lint import foreseen
         from blackstart.plugin.targets import FIXTURES
 
         function = getattr(item, "function", None)

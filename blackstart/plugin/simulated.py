@@ -73,7 +73,7 @@ class Simulated:
                 raise UsageError(f"--simulated and --{name} exclude each other: {why}")
         from blackstart.shipped import named
         from blackstart.simulation.drivers import simulated_site
-        from blackstart.simulation.lies import read_lies
+        from blackstart.simulation.failure_modes import read_lies
         from blackstart.simulation.world import World
 
         lies = read_lies(named(given.world), inventory) if given.world else None

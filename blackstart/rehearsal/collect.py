@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from blackstart.checking_guests import backups_of, row_of
+from blackstart.checking.guests import backups_of, row_of
 from blackstart.drivers.base import ArchiveLook
 from blackstart.errors import Unproven
 from blackstart.invocation import command_line

@@ -16,8 +16,8 @@ from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.errors import TimedOut
 from blackstart.faults.base import Plan, Proof
-from blackstart.faults.known import changes_of
 from blackstart.faults.on_host import CHANGE_TIMEOUT_S, LOOK_TIMEOUT_S, HostFault
+from blackstart.faults.registry import changes_of
 from blackstart.model.steps import Change
 from blackstart.rehearsal.model import Copy, Turn
 from blackstart.rehearsal.steps import (

@@ -19,9 +19,9 @@ from blackstart.safety.guards.condition import (
     NoDrift,
     NoLeftovers,
 )
+from blackstart.safety.guards.consent import Armed, Consented, NotHalted, NothingOpen, WithinWindow
 from blackstart.safety.guards.etc_pve import EtcPveBackedUp
 from blackstart.safety.guards.identity import GuestsAreMeant
-from blackstart.safety.guards.leave import Armed, Consented, NotHalted, NothingOpen, WithinWindow
 from blackstart.safety.guards.path import OutOfBandProven, OwnPathSurvives
 from blackstart.safety.guards.practised import Practised
 from blackstart.safety.guards.undeclared import WithUndeclaredGuests

@@ -21,10 +21,10 @@ from blackstart.model.mount_answer import PORTS, MountState
 from blackstart.model.subjects import guest_behind
 from blackstart.model.undo import Undo
 from blackstart.safety.deadman import TICK_S as LOOKS_EVERY_S
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.host import SimulatedHost, Unit
 from blackstart.simulation.imports import Import
 from blackstart.simulation.leases import Leases
-from blackstart.simulation.lies import Lies
 
 if TYPE_CHECKING:
     from blackstart.simulation.ups import Outage

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 from tests.contract.first_contact import (
     ROOT,
     Asked,

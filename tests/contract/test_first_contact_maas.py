@@ -11,7 +11,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 from tests.contract.maas_recorded import (
     BASE,
     CONSUMER,

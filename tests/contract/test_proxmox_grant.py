@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.checking_guests import grant_for
+from blackstart.checking.guests import grant_for
 from blackstart.drivers.proxmox.access import Rights
 from blackstart.drivers.proxmox.backups import ProxmoxArchives
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster

@@ -26,10 +26,10 @@ from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.drivers.proxmox.pvesh import Pvesh
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected, TimedOut, Unreachable
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Guest, Inventory, SshAccess
 from blackstart.rack.standins.pve import pvesh as standin
 from blackstart.rack.standins.pve.shipping import programs
-from blackstart.reading.inventory import load
 from tests.contract.first_contact import blackstart, full_token
 from tests.contract.played import LOCAL, guest, host, shown_node
 from tests.contract.pve_client import client as https

@@ -29,7 +29,7 @@ import yaml
 
 from blackstart.errors import Found, Rejected, Unproven
 from blackstart.graph.build import boot_graph
-from blackstart.graph.growing import boot_inputs
+from blackstart.graph.builder import boot_inputs
 from blackstart.model.guest_volumes import opened
 from tests.sites import loading
 from tests.unit.calling import CHECKS, call, checks_in

@@ -12,11 +12,11 @@ from typing import Any
 
 from blackstart.collect.host.capture import WHOLE
 from blackstart.drivers.libvirt.domains import understand_domains
-from blackstart.drivers.libvirt.model import LXC, QEMU
 from blackstart.drivers.sections import Answer
 from blackstart.model.facts import SiteFacts
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import LXC, QEMU
 from blackstart.model.readiness import Readiness
 from tests.unit.drivers.test_libvirt import INFO, UUID
 from tests.unit.proxmox_cases import mount, mounted

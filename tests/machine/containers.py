@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.libvirt.model import LXC
+from blackstart.model.libvirt_guests import LXC
 
 from .libvirt_scene import IMAGES, card, uuid
 from .libvirtd import require_libvirt, start

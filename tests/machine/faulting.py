@@ -14,7 +14,7 @@ from unittest.mock import patch
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
 from blackstart.faults.base import PLAN, Fault, Plan, Proof, until
-from blackstart.faults.known import reverter_of
+from blackstart.faults.registry import reverter_of
 from blackstart.model.deadman import DeadMan
 from blackstart.safety import deadman
 from blackstart.simulation.world import World

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drivers.incus.model import INCUS_CLI
+from blackstart.model.incus_guests import INCUS_CLI
 from tests import programs
 
 from .machine import START, Machine, require

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.libvirt.model import QEMU
+from blackstart.model.libvirt_guests import QEMU
 
 from .machine import Machine, machine
 

@@ -12,12 +12,12 @@ from blackstart.collect.rescue import by_hand
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests
-from blackstart.drivers.incus.model import NOT_RUNNING
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Found, Rejected
 from blackstart.faults.guest_stop import stop_guest
 from blackstart.faults.running_guests import running_guests
 from blackstart.model.deadman import DeadMan
+from blackstart.model.incus_guests import NOT_RUNNING
 from blackstart.model.readiness import Readiness
 from blackstart.model.undo import StartGuest
 from blackstart.safety import deadman as safety

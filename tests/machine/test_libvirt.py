@@ -13,11 +13,11 @@ from blackstart.drivers.libvirt.domains import TIMEOUT_S as DOMAINS_S
 from blackstart.drivers.libvirt.domains import list_domains, look_at_domains, survey_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
 from blackstart.drivers.libvirt.hooks import must_survive_a_restart
-from blackstart.drivers.libvirt.model import QEMU
 from blackstart.errors import DriverError, Rejected
 from blackstart.faults.guest_stop import stop_guest
 from blackstart.faults.running_guests import running_guests
 from blackstart.model.changes import StopGuest
+from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.readiness import Disk
 from blackstart.model.undo import StartGuest
 from tests.unit.drivers.test_libvirt_hooks import CASES

@@ -10,13 +10,13 @@ import pytest
 
 from blackstart.drivers.libvirt.domains import list_domains, look_at_domains
 from blackstart.drivers.libvirt.guests import LibvirtGuests
-from blackstart.drivers.libvirt.model import LXC
 from blackstart.errors import Rejected
 from blackstart.faults.guest_stop import stop_guest
 from blackstart.faults.running_guests import running_guests
 from blackstart.model.changes import StopGuest
 from blackstart.model.facts import GuestFacts
 from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import LXC
 from blackstart.model.undo import StartGuest
 
 from .containers import ask, container_host, prepare, set_scene

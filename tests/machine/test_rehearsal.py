@@ -14,12 +14,12 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import SystemClock
-from blackstart.faults.known import changes_of
+from blackstart.faults.registry import changes_of
+from blackstart.loader.inventory import load
 from blackstart.model.deadman import DeadMan
 from blackstart.model.facts import ComposeFacts
 from blackstart.model.inventory import Inventory
 from blackstart.pace import paced
-from blackstart.reading.inventory import load
 from blackstart.rehearsal.copy_inspection import CopiesAsked
 from blackstart.rehearsal.faults import Rehearsal, rehearse
 from blackstart.rehearsal.invariants import copies_cut_off, copies_well

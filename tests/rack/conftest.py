@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import Site
+from blackstart.loader.inventory import load
 from blackstart.rack import enter
-from blackstart.reading.inventory import load
 from blackstart.wiring import connect
 from tests.rack.command import COLD_S, rack, status
 from tests.rack.drills import INVENTORY

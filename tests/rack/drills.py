@@ -15,8 +15,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.incident.bench import declaring
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
+from blackstart.replay.bench import declaring
 from tests.rack.command import slowness
 
 ROOT = Path(__file__).parents[2]

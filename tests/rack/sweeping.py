@@ -17,12 +17,12 @@ from typing import Any
 
 from blackstart.faults.base import PLAN, Plan, Reversibility
 from blackstart.faults.reboot import LOOK
-from blackstart.incident.records import digest
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.undo import Redeploy, StartGuest, StartUnit
 from blackstart.rack import record
-from blackstart.reading.inventory import load
 from blackstart.rehearsal.undo import DestroyCopy
+from blackstart.replay.records import digest
 from blackstart.safety.journal import journals, read
 from blackstart.safety.open_faults import PLANNED
 from tests.rack import kill_at

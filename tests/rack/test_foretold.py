@@ -19,9 +19,9 @@ from typing import Any
 
 import pytest
 
-from blackstart.incident.bench import declaring
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import load
+from blackstart.replay.bench import declaring
 from tests.rack.command import on, rack, slowness
 from tests.rack.drills import INVENTORY, DrillRoom, Told
 from tests.rack.inside import rack_network

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from blackstart.incident.known import Known
-from blackstart.incident.loading import load as load_incident
-from blackstart.incident.model import Drift, Step
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
+from blackstart.replay.known import Known
+from blackstart.replay.loading import load as load_incident
+from blackstart.replay.model import Drift, Step
 from tests.rack.command import on
 from tests.rack.drills import INVENTORY, ROOT
 from tests.rack.typed import Typed, as_new, typed

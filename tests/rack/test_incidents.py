@@ -14,12 +14,12 @@ import pytest
 from rich.console import Console
 
 from blackstart.cli.incidents import Replays
-from blackstart.incident.bench import DRILL_S, VERIFY_S
-from blackstart.incident.loading import Case
-from blackstart.incident.replay import Replay
 from blackstart.model.verdict import Verdict
+from blackstart.replay.bench import DRILL_S, VERIFY_S
+from blackstart.replay.loading import Case
+from blackstart.replay.report import show
+from blackstart.replay.run import Replay
 from blackstart.reports.addresses import WIDE
-from blackstart.reports.incidents import show
 from tests.rack.drills import INVENTORY, ROOT
 
 CASE_S = DRILL_S + 2 * VERIFY_S + 1800.0

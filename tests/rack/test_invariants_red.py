@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 import requests
 
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.rack import enter
 from blackstart.rack.topology import PVE, Guest
-from blackstart.reading.inventory import load
 from blackstart.safety.open_faults import open_faults
 from tests.rack.command import on, rack
 from tests.rack.drills import BOUND_S, INVENTORY, DrillRoom, Named, Told

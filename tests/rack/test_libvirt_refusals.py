@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from blackstart.drivers.libvirt.model import LXC
+from blackstart.model.libvirt_guests import LXC
 from tests.rack.command import COLD_S, on, rack, slowness, status
 from tests.rack.drills import ROOT, DrillRoom
 from tests.rack.typed import RESET_S, VERIFY_S, Decided, typed

@@ -10,11 +10,11 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
+from blackstart.loader.inventory import load
 from blackstart.model.facts import ComposeFacts
 from blackstart.model.inventory import ComposeProject, Inventory
 from blackstart.model.observed import Observed
 from blackstart.pace import paced
-from blackstart.reading.inventory import load
 from blackstart.rehearsal.faults import rehearse
 from tests.machine.hypervisor import change, hypervisor, spoil
 from tests.machine.machine import Machine

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 from tests.rack.command import on, rack
 from tests.rack.drills import BOUND_S, INVENTORY, DrillRoom
 

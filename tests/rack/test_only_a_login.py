@@ -11,8 +11,8 @@ from datetime import date
 import pytest
 from ruamel.yaml import YAML
 
+from blackstart.loader.inventory import load
 from blackstart.rack.topology import PVE
-from blackstart.reading.inventory import load
 from tests.rack.command import eventually, on, rack, slowness
 from tests.rack.drills import INVENTORY, DrillRoom
 from tests.rack.typed import VERIFY_S, Decided, as_new, typed

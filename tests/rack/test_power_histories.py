@@ -13,13 +13,13 @@ import pytest
 import requests
 
 from blackstart import battery_low, mains_fail, mains_return, power_history
-from blackstart.incident.bench import READY, declaring
+from blackstart.loader.inventory import load
 from blackstart.model.observed import Observed
 from blackstart.power.outlook import outlook
 from blackstart.power.setup import setup_of
 from blackstart.rack import client
 from blackstart.rack.topology import PVE
-from blackstart.reading.inventory import load
+from blackstart.replay.bench import READY, declaring
 from blackstart.safety.open_faults import open_faults
 from blackstart.wiring import connect
 from tests.rack.command import eventually, on, rack, slowness

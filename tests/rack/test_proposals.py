@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.forecast.model import Proposal
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 from blackstart.reports.drill.summary import Summary
 from tests.rack.command import eventually, on, rack, slowness
 from tests.rack.drills import BOUND_S, INVENTORY, DrillRoom

@@ -19,9 +19,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeVar
 
-from blackstart.incident.bench import declaring
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import load
+from blackstart.replay.bench import declaring
 from tests.rack import kill_at
 from tests.rack.command import slowness
 from tests.rack.drills import COLOURING, ROOT

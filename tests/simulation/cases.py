@@ -31,7 +31,7 @@ from unittest.mock import patch
 from ruamel.yaml import YAML
 
 from blackstart.errors import Refusal
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 from blackstart.safety.halt import halt, resume
 from blackstart.safety.journal import Entry, Journal
 from blackstart.simulation.world import Lies, World

@@ -23,7 +23,7 @@ from blackstart.rehearsal.steps import (
     why_not_there,
 )
 from blackstart.rehearsal.undo import DestroyCopy, RemoveNetwork
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.lines import (
     PATH,
     SAMPLES,

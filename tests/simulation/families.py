@@ -39,11 +39,11 @@ from blackstart.invariants import (
     services_answer,
 )
 from blackstart.invariants.base import Invariant
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.power_history import battery_low, mains_fail, mains_return
 from blackstart.power.faults import power_history
 from blackstart.power.ups_shutdown import ups_shutdown
-from blackstart.reading.inventory import load
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.rehearsal.file_restore import restore_files
 from blackstart.rehearsal.model import Copy, Point, Turn

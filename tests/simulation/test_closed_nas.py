@@ -11,8 +11,8 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.errors import BlackstartError, Refusal
+from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import parse
 from blackstart.simulation.snapshot import SimulatedCircumstances, unseen
 from blackstart.simulation.world import World
 

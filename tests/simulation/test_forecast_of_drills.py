@@ -33,7 +33,7 @@ from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
 from blackstart.reports.history.table import document, show
 from blackstart.simulation.drivers import simulated_site
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import EPOCH, World
 
 from .drilling import Harness

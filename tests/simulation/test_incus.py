@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import Refusal
+from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import parse
 from blackstart.simulation.world import Lies, World
 
 from .drilling import Harness

@@ -11,9 +11,9 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Refusal
+from blackstart.loader.inventory import parse
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import parse
 from blackstart.simulation.drivers import SimulatedProbes
 from blackstart.simulation.snapshot import snapshot
 from blackstart.simulation.world import Lies, World

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import DriverError
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 
 from .cases import tell

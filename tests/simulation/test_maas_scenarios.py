@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from blackstart.drill import Drill, DrillFailed, DrillUnproven
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.plugin.targets import SERVING
-from blackstart.reading.inventory import load
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 
 from .drilling import Harness

@@ -10,13 +10,13 @@ import pytest
 
 from blackstart.errors import Unproven, UsageError
 from blackstart.faults.reboot import reboot
+from blackstart.monitoring.message import message
 from blackstart.reports.drill.allure_results import environment, write_result
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.evidence import pack as packing
 from blackstart.reports.evidence.pack import check, pack
-from blackstart.reports.message import message
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.world import World
 

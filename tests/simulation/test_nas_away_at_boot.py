@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drill import DrillFailed
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 from blackstart.simulation.world import World
 
 from .drilling import Harness

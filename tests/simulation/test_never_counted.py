@@ -9,20 +9,20 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.cli.telling import journals_in
 from blackstart.faults.reboot import reboot
 from blackstart.faults.service_stop import stop_service
+from blackstart.monitoring.notify import journals_in
 from blackstart.reports.drill.contents import contents
 from blackstart.reports.drill.earlier import comebacks_of, past_drills
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.findings.deficiency import runs_of_drills
 from blackstart.reports.history.record import history
 from blackstart.safety.chain import following
-from blackstart.safety.guards.leave import clock_is_behind
+from blackstart.safety.guards.consent import clock_is_behind
 from blackstart.safety.guards.practised import attended_passes
 from blackstart.safety.open_faults import open_faults
 from blackstart.simulation.drivers import simulated_site
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import EPOCH, World
 
 from .drilling import Harness

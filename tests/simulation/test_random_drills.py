@@ -16,7 +16,7 @@ from blackstart.drill import Drill
 from blackstart.errors import BlackstartError
 from blackstart.safety.halt import halt, resume
 from blackstart.safety.journal import Entry, Journal
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 
 from .drilling import Harness

@@ -20,10 +20,10 @@ from click.testing import CliRunner, Result
 
 from blackstart import location
 from blackstart.cli import schedule as cli_schedule
-from blackstart.cli import scheduled
 from blackstart.cli.main import blackstart
-from blackstart.cli.scheduled import Schedule, service
 from blackstart.errors import BlackstartError
+from blackstart.monitoring import schedule as scheduled
+from blackstart.monitoring.schedule import Schedule, service
 from blackstart.reports.evidence.pack import PAGE, check, unzip
 from tests import preloaded
 from tests.receiver import Receiver

@@ -39,10 +39,10 @@ from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import Answer
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.mounting import DISK, is_network
 from blackstart.model.observed import Observed
-from blackstart.reading.inventory import load
 from tests.looks.looking import shown, tell
 from tests.looks.tables import TABLES
 

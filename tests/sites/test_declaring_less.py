@@ -24,17 +24,17 @@ from blackstart.drill.undeclared import after_the_fault, before_the_fault, with_
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.proxmox import pvesh
 from blackstart.drivers.proxmox.api import ProxmoxApi
-from blackstart.drivers.proxmox.model import PROXMOX
 from blackstart.drivers.sections import Answer
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Plan, Reversibility
 from blackstart.invariants.base import Evidence
 from blackstart.invariants.nothing_else_changed import nothing_else_changed
+from blackstart.loader.inventory import parse
 from blackstart.model.act import parse_act
 from blackstart.model.census import Census, completed
 from blackstart.model.finding import FINDINGS, decide
-from blackstart.reading.inventory import parse
+from blackstart.model.proxmox_guests import PROXMOX
 from blackstart.safety.guard import GUARDS, Request, answers
 from tests.unit import inner
 from tests.unit.calling import CHECKS

@@ -9,9 +9,9 @@ import pytest
 import yaml
 
 from blackstart import wiring
+from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.finding import decide
-from blackstart.reading.inventory import load
 
 from . import loading
 from .test_sites import checked

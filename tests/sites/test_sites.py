@@ -12,10 +12,10 @@ import pytest
 
 from blackstart import wiring
 from blackstart.drivers.sections import Answer
+from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.applicability import declared
 from blackstart.model.finding import FINDINGS, Finding, decide
-from blackstart.reading.inventory import load
 from tests.unit import inner
 from tests.unit.calling import CHECKS
 

@@ -14,7 +14,9 @@ from typing import get_args
 
 from pydantic import BaseModel
 
-from blackstart import checking, checking_graph, checking_guests, face
+from blackstart import checking, face
+from blackstart.checking import graph as checking_graph
+from blackstart.checking import guests as checking_guests
 from blackstart.drill import Drill
 from blackstart.faults.base import Plan
 from blackstart.invariants.base import Evidence

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from blackstart.model.dhcp_facts import AddressRange
 from blackstart.model.facts import SiteFacts
 from blackstart.model.host_boot import HostBootFacts

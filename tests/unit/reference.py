@@ -8,9 +8,9 @@ from typing import Any
 import click
 
 from blackstart.cli.main import blackstart
+from blackstart.loader.schema import json_schema
 from blackstart.model.quantities import PATTERN
-from blackstart.reading.schema import json_schema
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 
 HEAD = """\
 <!-- Generated: BLACKSTART_WRITE_GOLDEN=1 pytest tests/unit/test_docs.py -->

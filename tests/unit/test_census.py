@@ -17,6 +17,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.hypervisor import Wires
 from blackstart.drivers.sections import Answer
 from blackstart.errors import InventoryError, Unreachable
+from blackstart.loader.inventory import parse
 from blackstart.model.census import (
     NO_ADDRESS,
     Census,
@@ -28,7 +29,6 @@ from blackstart.model.census import (
 from blackstart.model.differences import compare
 from blackstart.model.facts import GuestFacts, Observed, SiteFacts
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import parse
 from blackstart.simulation.world import World
 from tests.looks.looking import shown
 from tests.machine import incus_answers, libvirt_answers

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.graph.build import boot_graph
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from blackstart.model.proxmox_facts import StoreDefinition
 
 from . import inner

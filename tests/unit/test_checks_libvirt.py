@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.libvirt.domains import ENDS, logs_of, look_at_domains, read_ends
-from blackstart.drivers.libvirt.model import QEMU
 from blackstart.drivers.sections import run
 from blackstart.errors import Unproven
 from blackstart.model.domain_needs import Need
@@ -17,6 +16,7 @@ from blackstart.model.facts import Mount
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_network import Bridging, Card
 from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.observed import Observed, unread
 from blackstart.model.readiness import (
     Disk,

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from blackstart.graph.outlook import outlook
 from blackstart.model.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.model.proxmox_facts import StoreDefinition

@@ -13,8 +13,8 @@ from blackstart.discover.entrance import Entrance
 from blackstart.discover.members import Access
 from blackstart.drivers.proxmox import api as proxmox_api
 from blackstart.drivers.proxmox.survey import survey
+from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import parse
 from tests.unit.drivers.captures import data, needs_captures, replay
 from tests.unit.drivers.sshd import free_port
 from tests.unit.drivers.tls_server import Authority, Reply, Server, fingerprint, serving

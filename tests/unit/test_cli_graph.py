@@ -15,7 +15,7 @@ from blackstart.cli.main import blackstart
 from blackstart.collect.looking import boot_inputs_of
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import Unproven, Unreachable
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from blackstart.model.host_boot import HostBootFacts, HostsLine
 from blackstart.model.observed import Observed, unread
 from blackstart.model.proxmox_facts import nothing_of

@@ -11,10 +11,10 @@ from click.testing import CliRunner, Result
 from blackstart.cli.incidents import Replays
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError, Refusal, UsageError
-from blackstart.incident.records import done_by
 from blackstart.model.verdict import Verdict
 from blackstart.rack import host, record
 from blackstart.rack.record import Record
+from blackstart.replay.records import done_by
 
 from .incident import drifts
 from .test_plugin import ROOT, inventory_text

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from blackstart.errors import InventoryError
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 from tests.unit.test_plugin import inventory_text
 
 

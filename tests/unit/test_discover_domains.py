@@ -15,11 +15,11 @@ from blackstart.discover.domains import _free
 from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.libvirt.domains import list_domains, survey_domains
 from blackstart.drivers.sections import Answer
+from blackstart.loader.inventory import parse
 from blackstart.model.host_survey import Domains, DomainSeen
 from blackstart.model.inventory import SshAccess
 from blackstart.model.maas_facts import Interface, Link, MaasNode
 from blackstart.model.observed import Observed
-from blackstart.reading.inventory import parse
 
 from .drivers.test_libvirt import ANSWERS, MAC, NO_AGENT, UUID, Host
 from .test_discover_hosts import plain

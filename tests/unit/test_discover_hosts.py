@@ -24,11 +24,11 @@ from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.names import DnsLookup
 from blackstart.drivers.sections import Answer
 from blackstart.errors import UsageError
+from blackstart.loader.inventory import parse
 from blackstart.model.host_survey import Listener
 from blackstart.model.inventory import Inventory, SshAccess
 from blackstart.model.maas_facts import Interface, Link, MaasNode
 from blackstart.model.observed import Observed
-from blackstart.reading.inventory import parse
 from tests.contract.played import PLAYER
 
 from .drivers import sshd

@@ -10,8 +10,8 @@ from blackstart.discover.document import hosts_text
 from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.discover.merge import merged
 from blackstart.drivers.sections import Answer
+from blackstart.loader.inventory import parse
 from blackstart.model.inventory import Inventory, SshAccess
-from blackstart.reading.inventory import parse
 from tests.looks import power
 
 from .test_discover_hosts import plain

@@ -11,9 +11,9 @@ import pytest
 
 from blackstart.doctor import rounds
 from blackstart.drivers.libvirt import domains
-from blackstart.drivers.libvirt.model import QEMU
 from blackstart.drivers.sections import shell
 from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.model.libvirt_guests import QEMU
 from blackstart.model.reach import Reach, State
 from tests.unit.collect.local import LocalRunner, tool
 from tests.unit.drivers import sshd as server

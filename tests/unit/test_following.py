@@ -14,8 +14,8 @@ from blackstart.faults.nas import nas_block
 from blackstart.faults.reboot import reboot
 from blackstart.faults.service import restart_service
 from blackstart.faults.service_stop import stop_service
-from blackstart.reading.inventory import load
-from blackstart.simulation.lies import Lies
+from blackstart.loader.inventory import load
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 from tests.simulation.drilling import Harness
 from tests.simulation.families import CASES, fault_of, shared_site

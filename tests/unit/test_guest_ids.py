@@ -7,6 +7,7 @@ import re
 import pytest
 
 from blackstart.errors import InventoryError
+from blackstart.loader.inventory import parse
 from blackstart.model.guest_ids import (
     cluster_members,
     declared_guest,
@@ -17,7 +18,6 @@ from blackstart.model.guest_ids import (
 from blackstart.model.guest_tools import GuestId
 from blackstart.model.oom import killed_guest
 from blackstart.plugin.targets import guests_checked
-from blackstart.reading.inventory import parse
 
 BOTH = """\
 site: lab

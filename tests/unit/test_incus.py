@@ -16,18 +16,18 @@ from blackstart.discover.hosts import Hosts
 from blackstart.doctor import rounds
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.incus.guests import IncusGuests, survey
-from blackstart.drivers.incus.model import CLUSTERED
 from blackstart.drivers.sections import Answer
 from blackstart.errors import InventoryError, Rejected
 from blackstart.faults.running_guests import running_guests
 from blackstart.graph.build import boot_graph
-from blackstart.graph.growing import boot_inputs
+from blackstart.graph.builder import boot_inputs
+from blackstart.loader.inventory import parse
 from blackstart.model.boot_graph import BootGraph, LinkKind
 from blackstart.model.facts import GuestFacts, SiteFacts
 from blackstart.model.guest_ids import identity
+from blackstart.model.incus_guests import CLUSTERED
 from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State
-from blackstart.reading.inventory import parse
 from tests.looks.looking import Look
 from tests.machine.incus_answers import NODE, SECRET, declared, mac, recorded, site
 

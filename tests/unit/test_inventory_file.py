@@ -14,10 +14,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from blackstart.errors import InventoryError
+from blackstart.loader.file import MAX_BYTES
+from blackstart.loader.inventory import load, parse
 from blackstart.model import fault_table
 from blackstart.model.inventory import Inventory
-from blackstart.reading.file import MAX_BYTES
-from blackstart.reading.inventory import load, parse
 from tests.unit.any_text import CHARACTERS
 
 HERE = Path(__file__).parent / "inventories"

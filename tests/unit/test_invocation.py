@@ -14,7 +14,7 @@ import pytest
 from blackstart.cli.main import COMMANDS, blackstart
 from blackstart.faults.base import by_hand
 from blackstart.invocation import TAKEN_BY, command_line, inventory_file, program, started_with
-from blackstart.reading.inventory import parse
+from blackstart.loader.inventory import parse
 from blackstart.shipped import PACKAGE
 from tests.simulation.running import run
 

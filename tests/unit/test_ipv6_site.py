@@ -15,6 +15,7 @@ from blackstart.collect.name_round import look_at_names
 from blackstart.drivers.proxmox.answers import agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven
 from blackstart.invariants import addresses_stable
+from blackstart.loader.inventory import parse
 from blackstart.model.address_findings import findings
 from blackstart.model.address_rows import address_book
 from blackstart.model.guest_address import Known, address_of
@@ -24,7 +25,6 @@ from blackstart.probes.dns import DnsProbe
 from blackstart.probes.icmp import EchoSocket, IcmpProbe
 from blackstart.probes.plan import probes_for
 from blackstart.probes.tcp import TcpProbe
-from blackstart.reading.inventory import parse
 from tests.unit.collect.local import ScriptedRunner
 from tests.unit.collect.test_name_round import Clock, Server
 from tests.unit.probes.servers import DnsServer

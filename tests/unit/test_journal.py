@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from blackstart.errors import JournalError
 from blackstart.safety.journal import FILE_NAME, Journal, read
 from blackstart.safety.private import write_private
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import SimulatedClock
 
 

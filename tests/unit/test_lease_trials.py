@@ -11,11 +11,11 @@ import pytest
 from blackstart.drill import DrillUnproven
 from blackstart.errors import Refusal
 from blackstart.faults.service import restart_service
+from blackstart.loader.inventory import load
 from blackstart.model.dhcp_facts import LeaseTrial
 from blackstart.model.facts import SiteFacts
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed
-from blackstart.reading.inventory import load
 from blackstart.safety.halt import halt
 from blackstart.simulation.world import Lies, World
 from tests.simulation.drilling import Harness

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.cli import telling
 from blackstart.drivers import notify
+from blackstart.loader.inventory import load
 from blackstart.model.facts import Observed, SiteFacts
-from blackstart.reading.inventory import load
+from blackstart.monitoring import notify as telling
 from blackstart.simulation import drivers
 from blackstart.simulation.world import World
 

@@ -11,16 +11,16 @@ from typing import Any
 
 import pytest
 
-from blackstart.cli import telling
 from blackstart.cli.drill import say_overdue
 from blackstart.drivers import notify
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Notify
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.reading.inventory import load
+from blackstart.monitoring import notify as telling
+from blackstart.monitoring.message import Message, compose, message
 from blackstart.redaction import remember
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.findings.book import Book, change, counted, file_of
-from blackstart.reports.message import Message, compose, message
 from blackstart.safety.afterwards import TOLD
 from blackstart.shipped import named
 from tests.receiver import Receiver

@@ -11,7 +11,7 @@ from blackstart.errors import JournalError
 from blackstart.model.deadman import DeadMan
 from blackstart.safety.journal import Journal
 from blackstart.safety.open_faults import CLOSED, PLANNED, open_faults
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import SimulatedClock
 
 NAMED = {"fault": "reboot", "target": "a1"}

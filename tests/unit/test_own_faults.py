@@ -11,9 +11,9 @@ import pytest
 
 from blackstart.errors import InventoryError
 from blackstart.faults.own import own_fault
+from blackstart.loader.inventory import load
 from blackstart.model import fault_table
 from blackstart.model.fault_table import faults, kind_of
-from blackstart.reading.inventory import load
 
 from .faults.scripted import scripted
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from blackstart import pace
+from blackstart.loader.inventory import load
 from blackstart.model.pacing import at_pace
-from blackstart.reading.inventory import load
 
 RACK = Path(__file__).parents[2] / "inventory/rack.yaml"
 # Modules whose bounds a drill on the rack meets, and one bound of each.

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drill import Drill
-from blackstart.drill.foresight import foreseen
+from blackstart.drill.scenario_lint import foreseen
 from blackstart.model.inventory import Inventory
 from blackstart.rack import enter
 from tests.simulation.inventories import small_site

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import DocumentError
-from blackstart.reading.ansible import AnsibleHost, read_ansible
+from blackstart.loader.ansible import AnsibleHost, read_ansible
 
 INI = """\
 # the whole site

@@ -9,12 +9,12 @@ import pytest
 from blackstart.cli.discover import _merge
 from blackstart.drivers.ssh import known_hosts
 from blackstart.errors import DocumentError, InventoryError, UsageError
-from blackstart.incident.bench import declaring
-from blackstart.reading.ansible import read_ansible
-from blackstart.reading.document import read_yaml
-from blackstart.reading.inventory import load, parse
+from blackstart.loader.ansible import read_ansible
+from blackstart.loader.document import read_yaml
+from blackstart.loader.inventory import load, parse
+from blackstart.replay.bench import declaring
 from blackstart.secrets import resolve
-from blackstart.simulation.lies import read_lies
+from blackstart.simulation.failure_modes import read_lies
 
 SITE = """\
 site: lab

@@ -11,10 +11,18 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import schedule as cli_schedule
-from blackstart.cli import scheduled
 from blackstart.cli.main import blackstart
-from blackstart.cli.scheduled import Pause, Schedule, cron_line, next_after, read, service, timer
 from blackstart.errors import UsageError
+from blackstart.monitoring import schedule as scheduled
+from blackstart.monitoring.schedule import (
+    Pause,
+    Schedule,
+    cron_line,
+    next_after,
+    read,
+    service,
+    timer,
+)
 from blackstart.reports.history.record import missed_runs
 
 ODD = "my $HOME 100% \"site\" 'x' \\ é"

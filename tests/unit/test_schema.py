@@ -12,7 +12,7 @@ from jsonschema import Draft202012Validator
 from ruamel.yaml import YAML
 
 from blackstart.cli.inventory import inventory
-from blackstart.reading.inventory import load
+from blackstart.loader.inventory import load
 
 ROOT = Path(__file__).parents[2]
 SHIPPED = sorted([*ROOT.glob("inventory/*.yaml"), *ROOT.glob("tests/unit/inventories/*.yaml")])

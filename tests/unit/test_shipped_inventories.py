@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from blackstart.loader.inventory import load, parse
 from blackstart.rack.network import BRIDGE
 from blackstart.rack.seed import hypervisor
 from blackstart.rack.topology import PVE
-from blackstart.reading.inventory import load, parse
 from tests.shipped import RACK
 
 ROOT = Path(__file__).parents[2]

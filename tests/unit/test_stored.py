@@ -11,8 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.loader.inventory import load
 from blackstart.model.finding import FINDINGS
-from blackstart.reading.inventory import load
 from blackstart.reports.drill.contents import contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files

@@ -13,8 +13,8 @@ from blackstart.drivers.maas.driver import Maas
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
 from blackstart.errors import Rejected, Unreachable, UsageError
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import load
 from blackstart.wiring import connect
 
 from .drivers.sshd import free_port

@@ -9,7 +9,11 @@ from blackstart.drivers.base import CommandRunner, GuestControl
 from blackstart.drivers.hypervisor import SshHypervisor
 from blackstart.drivers.incus import guests
 from blackstart.drivers.incus import host as incus_host
-from blackstart.drivers.incus.model import (
+from blackstart.drivers.sections import Answer, run
+from blackstart.errors import DriverError, Rejected, TimedOut
+from blackstart.model.guest_ids import identity
+from blackstart.model.host_survey import Domains
+from blackstart.model.incus_guests import (
     CLUSTERED,
     DAEMON,
     NO_ACCESS,
@@ -19,10 +23,6 @@ from blackstart.drivers.incus.model import (
     ManagedNetwork,
     StoragePool,
 )
-from blackstart.drivers.sections import Answer, run
-from blackstart.errors import DriverError, Rejected, TimedOut
-from blackstart.model.guest_ids import identity
-from blackstart.model.host_survey import Domains
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import unread
 

@@ -21,7 +21,13 @@ from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.incus.host import SURPRISES, not_understood, status_of
-from blackstart.drivers.incus.model import (
+from blackstart.drivers.sections import Answer, ShellFile, run, shell
+from blackstart.errors import DriverError, Rejected
+from blackstart.model.circumstances import Vitals
+from blackstart.model.facts import GuestFacts
+from blackstart.model.guest_ids import guests_under, identity
+from blackstart.model.host_survey import Domains, DomainSeen
+from blackstart.model.incus_guests import (
     DELAY,
     INCUS_CLI,
     MAY_ASK,
@@ -32,12 +38,6 @@ from blackstart.drivers.incus.model import (
     is_instance_id,
     split_id,
 )
-from blackstart.drivers.sections import Answer, ShellFile, run, shell
-from blackstart.errors import DriverError, Rejected
-from blackstart.model.circumstances import Vitals
-from blackstart.model.facts import GuestFacts
-from blackstart.model.guest_ids import guests_under, identity
-from blackstart.model.host_survey import Domains, DomainSeen
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, lost, missing_because, unread
 from blackstart.model.undo import START_BOUND_S

@@ -13,7 +13,10 @@ from datetime import datetime
 from typing import Any, TypeVar
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.incus.model import (
+from blackstart.drivers.sections import HIDDEN, Answer, Section, ShellFile, program, run, shell
+from blackstart.errors import DriverError
+from blackstart.model.host_units import TRUENAS
+from blackstart.model.incus_guests import (
     AUTOSTART,
     CLUSTERED,
     DAEMON,
@@ -29,9 +32,6 @@ from blackstart.drivers.incus.model import (
     ManagedNetwork,
     StoragePool,
 )
-from blackstart.drivers.sections import HIDDEN, Answer, Section, ShellFile, program, run, shell
-from blackstart.errors import DriverError
-from blackstart.model.host_units import TRUENAS
 from blackstart.model.observed import Observed, Record
 from blackstart.model.versions import at_least
 from blackstart.pace import paced

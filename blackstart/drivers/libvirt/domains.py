@@ -12,7 +12,6 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.libvirt.guests import addresses_outside, read_domain
 from blackstart.drivers.libvirt.hooks import asked_hooks, hooks, hooks_of
-from blackstart.drivers.libvirt.model import CONNECTIONS, LXC, QEMU, TREES, Connection
 from blackstart.drivers.libvirt.needs import (
     Named,
     Seen,
@@ -28,6 +27,7 @@ from blackstart.model.domain_needs import Need
 from blackstart.model.facts import GuestFacts
 from blackstart.model.guest_tools import domain_id
 from blackstart.model.host_survey import Domains, DomainSeen
+from blackstart.model.libvirt_guests import CONNECTIONS, LXC, QEMU, TREES, Connection
 from blackstart.model.observed import Observed, lost, missing_because, unread
 from blackstart.model.readiness import (
     Disk,

@@ -25,7 +25,6 @@ from itertools import count
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_agent import addresses_by_mac
-from blackstart.drivers.libvirt.model import LXC, QEMU, TREES, Connection
 from blackstart.drivers.sections import Answer, Section, run, shell
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.circumstances import Vitals
@@ -34,6 +33,7 @@ from blackstart.model.families import canonical
 from blackstart.model.guest_ids import connection_of, guests_under, identity
 from blackstart.model.guest_tools import GuestId
 from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import LXC, QEMU, TREES, Connection
 from blackstart.model.observed import missing_because
 from blackstart.model.undo import START_BOUND_S
 from blackstart.pace import paced

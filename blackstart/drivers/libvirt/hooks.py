@@ -10,9 +10,9 @@ from __future__ import annotations
 from functools import cache
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.libvirt.model import QEMU, Connection
 from blackstart.drivers.sections import Answer, Section, run, shell
 from blackstart.errors import Rejected
+from blackstart.model.libvirt_guests import QEMU, Connection
 from blackstart.model.observed import Observed
 from blackstart.model.readiness import Hook
 from blackstart.pace import paced

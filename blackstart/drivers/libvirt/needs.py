@@ -16,9 +16,9 @@ from pathlib import PurePosixPath
 from posixpath import dirname
 from xml.etree.ElementTree import Element, ParseError, SubElement, fromstring, indent, tostring
 
-from blackstart.drivers.libvirt.model import Connection
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, Section, ShellFile, shell
 from blackstart.model.domain_needs import Kind, Need
+from blackstart.model.libvirt_guests import Connection
 from blackstart.model.mounting import is_address
 
 # --- What definitions of libvirt name outside themselves: formatdomain, formatnetwork.

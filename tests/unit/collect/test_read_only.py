@@ -25,10 +25,10 @@ from blackstart.collect.host.subject import Subject
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.libvirt import domains, needs
-from blackstart.drivers.libvirt.model import LXC, Connection
 from blackstart.drivers.libvirt.needs import Named
 from blackstart.drivers.sections import Section, ShellFile, script
 from blackstart.errors import Rejected
+from blackstart.model.libvirt_guests import LXC, Connection
 
 from .shell_text import Command, commands
 

@@ -9,9 +9,9 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.libvirt.hooks import asked_hooks, hooks, hooks_of, must_survive_a_restart
-from blackstart.drivers.libvirt.model import QEMU
 from blackstart.drivers.sections import run
 from blackstart.errors import Rejected
+from blackstart.model.libvirt_guests import QEMU
 
 from ..collect.local import LocalRunner
 

@@ -13,12 +13,12 @@ from uuid import uuid4
 
 import pytest
 
-from blackstart.cli import monitoring
 from blackstart.drivers import mqtt
 from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError, Rejected, Unreachable
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
-from blackstart.reading.inventory import load
+from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
 from blackstart.shipped import named
 from tests.unit.reports.drill_directory import Story, make

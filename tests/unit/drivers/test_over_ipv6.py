@@ -17,8 +17,8 @@ from blackstart.drivers.maas.api import Key, MaasApi
 from blackstart.drivers.proxmox.api import ProxmoxApi
 from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.drivers.tls import TlsLook
+from blackstart.loader.inventory import parse
 from blackstart.probes.http import HttpProbe, trust
-from blackstart.reading.inventory import parse
 
 from . import k3s_answers as k3s
 from .captures import data

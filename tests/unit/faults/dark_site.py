@@ -22,7 +22,7 @@ from blackstart.safety.journal import read
 from blackstart.safety.open_faults import open_faults
 from blackstart.safety.terms import Terms
 from blackstart.simulation.drivers import SimulatedPower
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site
 from tests.simulation.site import site_of

@@ -11,13 +11,13 @@ from blackstart.drill import DrillFailed, DrillUnproven
 from blackstart.drivers.base import PowerState
 from blackstart.faults.base import PLAN, Plan
 from blackstart.faults.cold_start import ColdStart, cold_start, in_order
-from blackstart.faults.known import reverter_of
+from blackstart.faults.registry import reverter_of
 from blackstart.model.inventory import Inventory, NeverDown, NfsMount
 from blackstart.model.mount_answer import MountState
 from blackstart.model.out_of_band import Ipmi
 from blackstart.safety.halt import halt
 from blackstart.simulation.drivers import SimulatedGuests, SimulatedPower
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.world import World
 from tests.unit.faults.dark_site import CUT, LIT, MACHINES, STORE, Bench, whole
 

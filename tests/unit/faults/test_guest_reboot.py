@@ -11,7 +11,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.faults.base import Plan, Reversibility
 from blackstart.faults.guest_reboot import reboot_guest
-from blackstart.faults.known import reverter_of
+from blackstart.faults.registry import reverter_of
 from blackstart.model.circumstances import Vitals
 from blackstart.model.facts import GuestFacts, Observed
 from blackstart.simulation.world import World

@@ -10,7 +10,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
 from blackstart.faults.base import Plan
 from blackstart.faults.guest_stop import GuestStop, stop_guest, wiping
-from blackstart.faults.known import reverter_of
+from blackstart.faults.registry import reverter_of
 from blackstart.model.deadman import FIRED, DeadMan
 from blackstart.model.undo import ENGINE_RUNS, Redeploy, StartGuest
 

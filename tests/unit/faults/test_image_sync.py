@@ -11,7 +11,7 @@ from blackstart.drivers.base import Site
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.faults.base import PLAN, Plan, Reversibility
 from blackstart.faults.image_sync import MIB, QUIET_S, ImportEnd, sync_images
-from blackstart.faults.known import reverter_of
+from blackstart.faults.registry import reverter_of
 from blackstart.model.circumstances import Vitals
 from blackstart.model.deadman import DeadMan
 from blackstart.model.inventory import Inventory

@@ -14,7 +14,6 @@ import pytest
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected, Unreachable
 from blackstart.faults.base import Plan
-from blackstart.faults.known import reverter_of
 from blackstart.faults.lease_renewal import (
     FOR_EVER,
     LOOK,
@@ -24,6 +23,7 @@ from blackstart.faults.lease_renewal import (
     look_at_lease,
     renew_lease,
 )
+from blackstart.faults.registry import reverter_of
 from blackstart.model.facts import GuestFacts, Observed
 from blackstart.simulation.world import World
 from tests.simulation.inventories import small_site

@@ -11,10 +11,10 @@ import pytest
 
 from blackstart.drivers.base import Site
 from blackstart.errors import Rejected
-from blackstart.faults.known import changes_of
 from blackstart.faults.nas import nas_block
 from blackstart.faults.nas_cut_off import nas_cut_off
-from blackstart.reading.inventory import parse
+from blackstart.faults.registry import changes_of
+from blackstart.loader.inventory import parse
 from blackstart.simulation.world import Lies, World
 from tests.simulation.drilling import Harness
 from tests.simulation.families import CASES, shared_site

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Rejected, ScenarioError
-from blackstart.faults.known import changes_of
 from blackstart.faults.packet_loss import lose_packets
+from blackstart.faults.registry import changes_of
 from tests.simulation.inventories import small_site
 
 from .scripted import scripted

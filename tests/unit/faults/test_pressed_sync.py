@@ -8,9 +8,9 @@ import pytest
 
 from blackstart.errors import Rejected
 from blackstart.faults.base import Plan
-from blackstart.faults.known import reverter_of
 from blackstart.faults.memory import Unmount
 from blackstart.faults.pressed_sync import sync_images_pressed
+from blackstart.faults.registry import reverter_of
 from blackstart.model.deadman import DeadMan
 from blackstart.model.undo import EndOwnUnit, StartGuest
 

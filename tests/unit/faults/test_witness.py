@@ -14,7 +14,7 @@ from blackstart.safety.guards.base import Pass, Request
 from blackstart.safety.guards.witness import Witnessed
 from blackstart.safety.journal import read
 from blackstart.simulation.drivers import SimulatedPower
-from blackstart.simulation.lies import Lies
+from blackstart.simulation.failure_modes import Lies
 from tests.unit.faults.dark_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from blackstart.forecast.model import Measured, Occasion, PastDrill, Seen
 from blackstart.forecast.past_boots import Boot, PastBoots, Shutdown, Span
 from blackstart.forecast.predict import Sources
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from tests.unit.graph import sites
 
 SITE = sites.inputs(10, 2)

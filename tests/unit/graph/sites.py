@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from blackstart.graph.build import boot_graph
-from blackstart.graph.growing import BootInputs, HostNames
+from blackstart.graph.builder import BootInputs, HostNames
 from blackstart.model.boot_graph import BootGraph
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import ClusterFacts, GuestFacts, Observed, SiteFacts, unread

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.graph.growing import HostNames, boot_inputs
+from blackstart.graph.builder import HostNames, boot_inputs
 from blackstart.model.boot_graph import BootGraph, Link, LinkKind
 from blackstart.model.host_boot import HostBootFacts, HostsLine
 from blackstart.model.inventory import Inventory

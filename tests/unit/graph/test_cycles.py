@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
+from blackstart.graph.builder import BootInputs
 from blackstart.graph.cycles import Cycle, cycles, stuck
-from blackstart.graph.growing import BootInputs
 from blackstart.graph.outlook import outlook
 from blackstart.model.circumstances import HighAvailability, Managed
 from blackstart.model.proxmox_facts import StoreDefinition

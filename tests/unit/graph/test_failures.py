@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from blackstart.graph.builder import BootInputs
 from blackstart.graph.failures import Failure, Shared, failures, shared
-from blackstart.graph.growing import BootInputs
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.model.redundancy import groups
 

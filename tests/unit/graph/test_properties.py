@@ -8,8 +8,8 @@ from graphlib import TopologicalSorter
 from hypothesis import given
 from hypothesis import strategies as st
 
+from blackstart.graph.builder import BootInputs
 from blackstart.graph.cycles import cycles, stuck
-from blackstart.graph.growing import BootInputs
 from blackstart.graph.outlook import predict
 from blackstart.model.boot_graph import LinkKind
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from blackstart.forecast.model import PastDrill
 from blackstart.forecast.predict import forecast
 from blackstart.forecast.scoring import calibration, score
-from blackstart.graph.growing import BootInputs, HostNames
+from blackstart.graph.builder import BootInputs, HostNames
 from blackstart.graph.outlook import Outlook, outlook
 from blackstart.model.boot_graph import LinkKind
 from blackstart.model.circumstances import HighAvailability

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from blackstart.graph.outlook import critical_path, predict
 from blackstart.model.boot_graph import BootGraph, Link, LinkKind, Part, PartKind
 from blackstart.model.boot_schedule import Expected, Prediction

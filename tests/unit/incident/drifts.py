@@ -5,12 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from blackstart.incident.known import Known
-from blackstart.incident.loading import Case
-from blackstart.incident.model import Drift
-from blackstart.incident.records import Drilled, Replayed, Verified
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.replay.known import Known
+from blackstart.replay.loading import Case
+from blackstart.replay.model import Drift
+from blackstart.replay.records import Drilled, Replayed, Verified
 from tests.shipped import RACK
 
 ROOT = Path(__file__).parents[3]

@@ -17,8 +17,7 @@ from typing import Any
 from blackstart.collect.host.boot import understand
 from blackstart.drivers.sections import Answer
 from blackstart.graph.build import boot_graph
-from blackstart.graph.growing import boot_inputs
-from blackstart.incident.model import Step
+from blackstart.graph.builder import boot_inputs
 from blackstart.model.circumstances import HighAvailability
 from blackstart.model.facts import ClusterFacts, HostFacts, Mount, SiteFacts, unread
 from blackstart.model.host_boot import HostBootFacts
@@ -35,6 +34,7 @@ from blackstart.model.proxmox_facts import (
 from blackstart.rack.seed import base, datacenter, hypervisor, volumes
 from blackstart.rack.standins.pve.sections import read_sections
 from blackstart.rack.topology import PVE, Machine
+from blackstart.replay.model import Step
 from tests.unit import host_boots, proxmox_site
 from tests.unit.graph import sites
 from tests.unit.proxmox_site import seen

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Unproven
-from blackstart.incident import bench
-from blackstart.incident.bench import RackBench, drilled, verified
-from blackstart.incident.model import DrillOf, Step
 from blackstart.model.verdict import Verdict
+from blackstart.replay import bench
+from blackstart.replay.bench import RackBench, drilled, verified
+from blackstart.replay.model import DrillOf, Step
 
 from .drifts import BOOTS, EFI, RACK, ROOT, document, finding
 

@@ -20,9 +20,9 @@ import pytest
 
 from blackstart.cli import incidents as cli_incidents
 from blackstart.errors import Refusal, Unproven
-from blackstart.incident import bench
-from blackstart.incident.bench import RackBench
 from blackstart.rack import host, record
+from blackstart.replay import bench
+from blackstart.replay.bench import RackBench
 
 from .drifts import ROOT
 
@@ -65,7 +65,7 @@ REPLAY = """
 import os, pathlib, sys
 from blackstart.cli import main as cli
 from blackstart.cli import incidents as cli_incidents
-from blackstart.incident.bench import RackBench
+from blackstart.replay.bench import RackBench
 from blackstart.rack import record
 record.read = lambda: None  # whatever runs on this computer
 cli_incidents.RackBench = lambda file, inventory, checkout, log: RackBench(

@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Found, Unproven
-from blackstart.incident.bench import declaring
-from blackstart.incident.loading import Case
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.redundancy import groups
-from blackstart.reading.inventory import load
+from blackstart.replay.bench import declaring
+from blackstart.replay.loading import Case
 from tests.unit.calling import call, checks_in
 
 from .drifts import RACK, ROOT

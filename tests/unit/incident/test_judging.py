@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from blackstart.incident.judging import Outcome, outcome
 from blackstart.model.finding import Severity
 from blackstart.model.verdict import Verdict
+from blackstart.replay.judging import Outcome, outcome
 
 from . import drifts
 from .drifts import EFI, FELL, HARMLESS, ONBOOT, RACK, WELL, drilled, finding, record, verified

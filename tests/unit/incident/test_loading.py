@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from blackstart.errors import IncidentError, UsageError
-from blackstart.incident.bench import declaring
-from blackstart.incident.loading import Case, cases, chosen, load, load_all
+from blackstart.loader.inventory import load as load_inventory
 from blackstart.model.act import parse_act
-from blackstart.reading.inventory import load as load_inventory
+from blackstart.replay.bench import declaring
+from blackstart.replay.loading import Case, cases, chosen, load, load_all
 from tests.shipped import RACK
 from tests.unit.calling import CHECKS, checks_in
 

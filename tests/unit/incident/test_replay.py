@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from blackstart.errors import Refusal, Unproven, UsageError
-from blackstart.incident.model import Changes, DrillOf, Step
-from blackstart.incident.records import Drilled, Records, Verified, digest
-from blackstart.incident.replay import Replay
 from blackstart.model.finding import Severity
 from blackstart.model.verdict import Verdict
+from blackstart.replay.model import Changes, DrillOf, Step
+from blackstart.replay.records import Drilled, Records, Verified, digest
+from blackstart.replay.run import Replay
 
 from . import drifts
 from .drifts import EFI, FELL, HARMLESS, ONBOOT, finding, verified

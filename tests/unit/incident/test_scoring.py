@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from blackstart.incident.judging import carriers, foresight, outcome
-from blackstart.incident.scoring import Rate, Score, score
 from blackstart.model.finding import Severity
 from blackstart.model.verdict import Verdict
+from blackstart.replay.judging import carriers, foresight, outcome
+from blackstart.replay.scoring import Rate, Score, score
 
 from . import drifts
 from .drifts import EFI, FELL, ONBOOT, RACK, WELL, drilled, finding, record, verified

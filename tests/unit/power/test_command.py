@@ -17,18 +17,18 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart import wiring
-from blackstart.cli import monitoring
 from blackstart.cli.main import blackstart
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.sections import NOT_REACHED, Answer
 from blackstart.errors import Found, Unproven, Unreachable
+from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.finding import FINDINGS, Finding, decide
 from blackstart.model.observed import Observed
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
+from blackstart.monitoring import publish as monitoring
 from blackstart.power.picture import Axis, svg_file
-from blackstart.reading.inventory import load
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import contents
 from tests.unit import inner

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.loader.inventory import load
 from blackstart.rack import pki, seed
 from blackstart.rack.seed import base
 from blackstart.rack.seed import dns as zones
 from blackstart.rack.topology import LIBVIRT, Guest
-from blackstart.reading.inventory import load
 from tests import programs
 from tests.rights import need_namespaces
 

@@ -15,9 +15,9 @@ from blackstart.cli.main import blackstart
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import Unproven, UsageError
 from blackstart.forecast.model import Measured, Occasion, PastDrill, Seen
+from blackstart.loader.inventory import load
 from blackstart.model.observed import Observed
 from blackstart.model.proxmox_facts import ProxmoxFacts, Votes
-from blackstart.reading.inventory import load
 from blackstart.rehearsal.model import ArchivedGuest, RehearsalPlan
 from blackstart.shipped import argument
 from blackstart.upgrades.model import Package, Upgrade

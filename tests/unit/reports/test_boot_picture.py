@@ -10,7 +10,7 @@ from matplotlib.colors import to_hex
 from matplotlib.figure import Figure
 from matplotlib.patches import FancyArrowPatch, FancyBboxPatch
 
-from blackstart.graph.growing import BootInputs
+from blackstart.graph.builder import BootInputs
 from blackstart.graph.outlook import Outlook, outlook
 from blackstart.reports.boot_graph.layout import BOX, layout, lines
 from blackstart.reports.boot_graph.picture import draw, figure_of

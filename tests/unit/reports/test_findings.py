@@ -15,10 +15,10 @@ from rich.console import Console
 
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError, UsageError
+from blackstart.loader.inventory import load
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Acceptance, Inventory
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.reading.inventory import load
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, change, counted, current, file_of, read
 from blackstart.reports.findings.deficiency import Deficiency, Run, after, run_of_verify

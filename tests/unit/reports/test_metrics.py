@@ -13,15 +13,15 @@ import pytest
 from click.testing import CliRunner
 from ruamel.yaml import YAML
 
-from blackstart.cli import monitoring
 from blackstart.cli.main import blackstart
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.reading.inventory import load
+from blackstart.monitoring import publish as monitoring
+from blackstart.monitoring.metrics import Gauge, last_decision, metrics
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, current
 from blackstart.reports.history.record import history
-from blackstart.reports.metrics import Gauge, last_decision, metrics
 from blackstart.shipped import named
 from tests.unit.reports.drill_directory import WALL, Story, make
 

@@ -10,12 +10,12 @@ from xml.etree.ElementTree import fromstring
 import pytest
 from click.testing import CliRunner
 
-from blackstart.cli import monitoring
 from blackstart.cli.main import blackstart
 from blackstart.errors import UsageError
+from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
-from blackstart.reading.inventory import load
+from blackstart.monitoring import publish as monitoring
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, change, counted, file_of
 from blackstart.reports.history.record import Missed, note_missed

@@ -7,17 +7,17 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from blackstart.cli import monitoring
-from blackstart.cli.keeping import kept
 from blackstart.cli.main import blackstart
+from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
 from blackstart.model.finding import Breaks, Finding, Severity, decide
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.monitoring import publish as monitoring
 from blackstart.power.page import save
-from blackstart.reading.inventory import load
 from blackstart.reports import verify
 from blackstart.reports.drill.summary import summarise, write_summary
 from blackstart.reports.findings.deficiency import run_of_verify
+from blackstart.reports.findings.update import kept
 from blackstart.reports.history import verifications
 from blackstart.reports.history.page import age
 from blackstart.shipped import named

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.safety.guards.leave import TOLERATED_S, clock_is_behind
+from blackstart.safety.guards.consent import TOLERATED_S, clock_is_behind
 from blackstart.safety.journal import FILE_NAME, Journal
 from tests.unit.guarding import refusals, request_for
 

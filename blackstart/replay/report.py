@@ -12,11 +12,11 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from blackstart.incident.judging import Foresight, Outcome
-from blackstart.incident.loading import Case
-from blackstart.incident.scoring import Score
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
+from blackstart.replay.judging import Foresight, Outcome
+from blackstart.replay.loading import Case
+from blackstart.replay.scoring import Score
 
 _STYLES = {Verdict.PASS: "green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 _WORDS = {Verdict.PASS: "as expected", Verdict.FAIL: "OTHERWISE", Verdict.UNPROVEN: "UNPROVEN"}

@@ -21,14 +21,14 @@ from typing import IO, Any
 from ruamel.yaml import YAML
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.incident.model import Changes, DrillOf, Step
-from blackstart.incident.records import Drilled, Verified
 from blackstart.invocation import module_command, pytest_command
 from blackstart.model.drift_mark import MARK, look_for
 from blackstart.model.finding import Finding
 from blackstart.model.inventory import Inventory
 from blackstart.model.saved_text import decode
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.replay.model import Changes, DrillOf, Step
+from blackstart.replay.records import Drilled, Verified
 from blackstart.shipped import shipped_argument
 from blackstart.signals import child_environment, undisturbed
 

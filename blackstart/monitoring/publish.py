@@ -12,6 +12,8 @@ import click
 from blackstart.directories import VERIFIED
 from blackstart.errors import BlackstartError, UsageError, not_installed
 from blackstart.model.inventory import Inventory
+from blackstart.monitoring.home_assistant import messages
+from blackstart.monitoring.metrics import Decided, last_decision, metrics
 from blackstart.reports.findings.book import Book, current
 from blackstart.reports.history.record import History, history
 from blackstart.reports.history.status import Status
@@ -21,8 +23,6 @@ from blackstart.reports.history.verifications import (
     read_verifications,
     with_run,
 )
-from blackstart.reports.home_assistant import messages
-from blackstart.reports.metrics import Decided, last_decision, metrics
 from blackstart.safety.private import private_directory
 from blackstart.secrets import resolve
 from blackstart.ui.output import put

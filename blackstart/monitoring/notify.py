@@ -11,16 +11,16 @@ from pathlib import Path
 
 import click
 
-from blackstart.cli.keeping import kept
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, not_installed
 from blackstart.model.inventory import Inventory
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
+from blackstart.monitoring.message import Message, compose, message
 from blackstart.reports.drill.directory import Recorded, read_directory
 from blackstart.reports.findings.table import shortened
+from blackstart.reports.findings.update import kept
 from blackstart.reports.history.record import history
-from blackstart.reports.message import Message, compose, message
 from blackstart.safety.afterwards import TOLD, add
 from blackstart.safety.journal import journals
 from blackstart.safety.place import machine_directory

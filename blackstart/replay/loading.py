@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from blackstart.errors import IncidentError, UsageError
-from blackstart.incident.known import Known
-from blackstart.incident.model import Drift, Incident
-from blackstart.incident.rules import problems
+from blackstart.loader.document import NotReadable, read_yaml
+from blackstart.loader.file import at_line, text_of, told, understood
 from blackstart.model.document import did_you_mean
-from blackstart.reading.document import NotReadable, read_yaml
-from blackstart.reading.file import at_line, text_of, told, understood
+from blackstart.replay.known import Known
+from blackstart.replay.model import Drift, Incident
+from blackstart.replay.rules import problems
 
 FILE = "incident.yaml"
 FORMAT = "docs/incidents.md says what stands in it"

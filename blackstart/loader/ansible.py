@@ -15,10 +15,10 @@ from pathlib import Path
 from string import ascii_letters
 
 from blackstart.errors import DocumentError
+from blackstart.loader.document import NotReadable, YamlDocument, read_yaml
+from blackstart.loader.file import text_of, told
 from blackstart.model.families import family
 from blackstart.model.saved_text import fences, strays
-from blackstart.reading.document import NotReadable, YamlDocument, read_yaml
-from blackstart.reading.file import text_of, told
 
 MOST_HOSTS = 256
 MOST_GROUPS = 1000

@@ -11,11 +11,11 @@ from typing import TypeVar
 from pydantic import ValidationError
 
 from blackstart.errors import UsageError
-from blackstart.incident.loading import Case
-from blackstart.incident.model import Key
 from blackstart.model.finding import Finding
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Judgement, Verdict
+from blackstart.replay.loading import Case
+from blackstart.replay.model import Key
 
 R = TypeVar("R", bound=Record)
 

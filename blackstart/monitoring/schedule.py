@@ -376,7 +376,7 @@ def forget(schedule: Schedule) -> None:
 
 
 def _file(schedule: Schedule) -> Path:
-    from blackstart.cli.telling import drills_in
+    from blackstart.monitoring.notify import drills_in
 
     reports = Path(schedule.directory, drills_in(schedule.words)).parent
     return reports / "schedules" / f"{schedule.name}.json"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from blackstart.incident.judging import Outcome
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict, worst
+from blackstart.replay.judging import Outcome
 
 
 class Rate(Record):

@@ -12,6 +12,8 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 
 from blackstart.errors import DocumentError
 from blackstart.faults.steps import kinds
+from blackstart.loader.document import NotReadable, read_yaml
+from blackstart.loader.file import at_line, text_of, told, understood
 from blackstart.model.document import Path as Place
 from blackstart.model.document import Problem, did_you_mean
 from blackstart.model.inventory import Inventory
@@ -19,8 +21,6 @@ from blackstart.model.parts import NoAddress
 from blackstart.model.quantities import parse_duration
 from blackstart.model.steps import Change, Undo
 from blackstart.model.subjects import subjects_of
-from blackstart.reading.document import NotReadable, read_yaml
-from blackstart.reading.file import at_line, text_of, told, understood
 
 
 def _seconds(given: object) -> object:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from blackstart.incident.known import CLUSTER
-from blackstart.incident.loading import Case
-from blackstart.incident.model import Claim, Drift, Key
-from blackstart.incident.records import Drilled, Replayed, Verified
 from blackstart.model.act import parse_act
 from blackstart.model.finding import Severity
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.verdict import Verdict
+from blackstart.replay.known import CLUSTER
+from blackstart.replay.loading import Case
+from blackstart.replay.model import Claim, Drift, Key
+from blackstart.replay.records import Drilled, Replayed, Verified
 
 # --- Compares the prediction of ``verify`` with the result of the drill.
 #

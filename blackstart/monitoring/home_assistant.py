@@ -8,10 +8,10 @@ from typing import Any
 
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
+from blackstart.monitoring.metrics import DECISIONS, Decided
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.table import overdue
 from blackstart.reports.history.record import History
-from blackstart.reports.metrics import DECISIONS, Decided
 
 DISCOVERY = "homeassistant"
 """The prefix under which Home Assistant looks for devices, unless it is configured otherwise."""

@@ -11,10 +11,10 @@ from typing import Annotated, Any, TypeGuard, Union, get_args, get_origin
 from pydantic import BaseModel
 from pydantic_core import ErrorDetails
 
+from blackstart.loader.document import shown
 from blackstart.model.document import Path, did_you_mean
 from blackstart.model.inventory import Inventory
 from blackstart.model.parts import NoAddress
-from blackstart.reading.document import shown
 
 
 def wording(detail: ErrorDetails, path: Path, root: type[BaseModel] = Inventory) -> str:

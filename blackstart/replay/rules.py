@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from blackstart.incident.known import Known
-from blackstart.incident.model import Claim, Drift, Incident, Promise
 from blackstart.model.document import Path, Problem, did_you_mean
+from blackstart.replay.known import Known
+from blackstart.replay.model import Claim, Drift, Incident, Promise
 
 
 def problems(incident: Incident, known: Known) -> Iterator[Problem]:

@@ -10,10 +10,10 @@ from typing import TypeVar
 
 from pydantic import BaseModel, ValidationError
 
+from blackstart.loader.document import LineProblem, NotReadable, YamlDocument
+from blackstart.loader.messages import wording
 from blackstart.model.document import Problem
 from blackstart.model.saved_text import decode, encoding_of
-from blackstart.reading.document import LineProblem, NotReadable, YamlDocument
-from blackstart.reading.wording import wording
 
 MAX_BYTES = 1 << 18
 """More than anyone writes by hand; stops a device or a log that was given by mistake."""

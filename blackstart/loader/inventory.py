@@ -10,12 +10,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from blackstart.errors import InventoryError
+from blackstart.loader.custom_faults import accept_unknown, import_own
+from blackstart.loader.document import NotReadable, read_yaml
+from blackstart.loader.file import at_line, text_of, told, understood
 from blackstart.model import consents, contradictions, references, tolerances
 from blackstart.model.document import Problem
 from blackstart.model.inventory import Inventory
-from blackstart.reading.document import NotReadable, read_yaml
-from blackstart.reading.file import at_line, text_of, told, understood
-from blackstart.reading.own_faults import accept_unknown, import_own
 from blackstart.shipped import example
 
 
