@@ -44,7 +44,7 @@ from tests import reach
 ROOT = Path(__file__).parents[1]
 PARTS = (
     *("plugin", "cli", "drill", "reports", "simulation", "checks", "scenarios"),
-    *("collect", "drivers", "probes"),
+    *("collect", "drivers", "probes", "upgrades", "forecast", "power", "rehearsal", "monitoring"),
 )
 PRODUCT = (
     *("blackstart.face", "blackstart.wiring", "blackstart.rack.location", "blackstart.rack.status"),

@@ -20,7 +20,13 @@ from blackstart.errors import shown_line
 from blackstart.faults.base import Plan
 from blackstart.model.inventory import Inventory
 
-MAKERS = ("blackstart.invariants.", "blackstart.faults.")
+MAKERS = (
+    *("blackstart.invariants.", "blackstart.faults."),
+    *("blackstart.power.faults", "blackstart.power.ups_shutdown"),
+    *("blackstart.rehearsal.faults", "blackstart.rehearsal.file_restore"),
+    *("blackstart.rehearsal.invariants", "blackstart.rehearsal.file_invariants"),
+    *("blackstart.rehearsal.copy_inspection", "blackstart.rehearsal.upgrade"),
+)
 """Modules whose functions only make an invariant or a fault, unless they take a site."""
 PLAIN = (str, int, float, bytes, type(None), Plan, Inventory)
 FIXED = (*PLAIN, FunctionType, BuiltinFunctionType, ModuleType, type)

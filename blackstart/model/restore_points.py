@@ -11,6 +11,8 @@ LONGEST_BACKUP_S = 12 * 3600.0
 """An unfinished backup that began later than this may still be running."""
 KNOWN = "backups.known"
 """The step of a drill's journal that has the ``KnownBackup`` of each guest."""
+UPGRADE_JUDGEMENT = "copies-upgraded"
+"""The invariant in a drill's journal whose evidence describes a rehearsed upgrade."""
 _NOTHING = 1
 """Bytes: what Proxmox VE lists for a snapshot whose server knows no size (PVE::Storage::PBSPlugin),
 as it has no manifest: it was never finished."""

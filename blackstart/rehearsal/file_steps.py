@@ -1,7 +1,7 @@
 """The steps that restore files with an owner's own command, and remove them again.
 
-The command runs as a transient unit (systemd.exec(5)) for which the host is read-only except for the
-directory that it restores into, so that it cannot overwrite files that are in use.
+The command runs as a transient unit (systemd.exec(5)) for which the host is read-only except for
+the directory that it restores into, so that it cannot overwrite files that are in use.
 """
 
 # Annotations are not postponed: pydantic would compile each of them again on import.

@@ -9,10 +9,11 @@ from dataclasses import dataclass
 
 from blackstart.model.observed import Record
 from blackstart.model.quantities import format_duration
+from blackstart.model.restore_points import UPGRADE_JUDGEMENT
 from blackstart.upgrades.model import Upgrade
 from blackstart.upgrades.system_state import Problem
 
-JUDGEMENT = "copies-upgraded"
+JUDGEMENT = UPGRADE_JUDGEMENT
 PARTS = (
     *("fetch", "restore", "boot", "hand in packages", "install packages", "hand in images"),
     *("install images", "start containers", "reboot", "come back"),

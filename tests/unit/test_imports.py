@@ -1,4 +1,4 @@
-"""Imports run one way: model <- drivers <- faults, invariants, safety <- drill <- the rest."""
+"""Imports run one way: from each package only to those before it in ``ORDER``."""
 
 from __future__ import annotations
 
@@ -14,59 +14,24 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2] / "blackstart"
 
-# What each part may import of ours, besides itself. Parts are folders or single modules.
-MAY_IMPORT: dict[str, set[str]] = {
-    "redaction": set(),
-    "errors": {"installation", "redaction", "model"},
-    "installation": set(),
-    "invocation": {"shipped"},
-    "pace": set(),
-    "shipped": set(),
-    "signals": set(),
-    "model": set(),
-    "secrets": {"errors", "model", "redaction"},
-    "reading": {"errors", "model", "shipped"},
-    "drivers": {"errors", "model", "redaction"},
-    "collect": {"errors", "model", "drivers", "graph", "redaction", "checking_guests"},
-    "probes": {"errors", "model", "drivers"},
-    "faults": {"errors", "model", "drivers", "power"},
-    "invariants": {"errors", "model"},
-    "graph": {"model", "invocation"},
-    "power": {"model", "invocation"},
-    "checking": {"errors", "model", "power"},
-    "checking_graph": {"errors", "model"},
-    "checking_guests": {"errors", "model", "checking"},
-    "safety": {"errors", "model", "drivers", "faults", "redaction"},
-    "incident": {"errors", "model", "reading", "invariants", "safety", "shipped", "signals"},
-    "reports": {"errors", "installation", "model", "safety", "graph", "incident", "power"},
-    "drill": {
-        *{"errors", "redaction", "model", "drivers", "faults", "invariants", "safety", "reports"},
-    },
-    "discover": {"errors", "model", "shipped"},
-    "twin": {"errors", "model", "drivers", "redaction", "safety"},
-    "doctor": {"errors", "model", "drivers", "collect"},
-    "access": {"errors", "model", "secrets", "drivers", "redaction"},
-    "wiring": {
-        "access",
-        *{"errors", "model", "secrets", "drivers", "collect", "probes", "safety", "doctor"},
-    },
-    "simulation": {"errors", "model", "reading", "drivers", "faults", "safety", "power"},
-    "location": {"signals"},
-    "rack": {"twin", "errors", "model", "location", "signals", "drivers"},
-    "locate": {"invocation", "model", "location", "rack"},
-}
-for allowed in MAY_IMPORT.values():
-    if "errors" in allowed:  # what can fail has a bound that follows the computer, and a remedy
-        allowed |= {"pace", "invocation"}
+ORDER = """
+    _moved directories installation pace redaction shipped signals invocation location
+    model errors secrets loader ui drivers probes graph collect faults invariants safety
+    upgrades forecast power checking reports rehearsal replay drill twin discover doctor
+    monitoring access wiring simulation rack locate
+""".split()  # noqa: SIM905
+"""Each package or module may import only those before it."""
+PURE = {"model", "graph", "invariants", "checking"}
+"""These do no I/O, so they import no driver."""
+ONLY_BY = {"rack": {"locate"}, "simulation": set(), "twin": {"rack"}}
+"""Packages that only these may import, besides the entry points."""
 ABOVE_ALL = {"face", "plugin", "cli", "__init__", "__main__"}
 """These import any part but the rack, which is an application of the product."""
-NAMES_THE_RACK = {"cli/main.py", "incident/bench.py"}
+NAMES_THE_RACK = {"cli/main.py", "replay/bench.py"}
 """By a text: the command ``rack``, and processes of their own for replays on the rack."""
 
 
 def part_of(module: str) -> str:
-    if re.fullmatch(r"blackstart\.drivers\.\w+\.model", module):
-        return "model"  # what the model knows of a hypervisor is in that hypervisor's folder
     return module.split(".")[1] if module.count(".") else "__init__"
 
 
@@ -108,12 +73,17 @@ FILES = sorted(
 )
 
 
+def allowed(part: str) -> set[str]:
+    earlier = {it for it in ORDER[: ORDER.index(part)] if part in ONLY_BY.get(it, {part})}
+    return {part, *earlier} - ({"drivers"} if part in PURE else set())
+
+
 def mistakes(path: Path) -> Iterator[str]:
     part = part_of(".".join(path.relative_to(ROOT.parent).with_suffix("").parts))
     if part in ABOVE_ALL:
         wrong = imports(path) & {"rack"}
-    elif part in MAY_IMPORT:
-        wrong = imports(path) - MAY_IMPORT[part] - {part}
+    elif part in ORDER:
+        wrong = imports(path) - allowed(part)
     else:
         yield f"{part} has no place in the order yet; give it one here"
         return
@@ -127,17 +97,10 @@ def test_a_part_imports_only_what_is_below_it() -> None:
     assert not found, "\n".join(found)
 
 
-def test_the_model_of_a_hypervisor_loads_no_driver() -> None:
-    """Python runs the ``__init__.py`` of every package above it."""
-    models = list(ROOT.glob("drivers/*/model.py"))
-    assert models
-    for package in {ROOT / "drivers", *(path.parent for path in models)}:
-        assert imports(package / "__init__.py") == set()
-
-
 def test_an_import_the_wrong_way_would_be_seen() -> None:
     assert "rack" in imports(ROOT / "locate.py")
-    assert [part for part, allowed in MAY_IMPORT.items() if "rack" in allowed] == ["locate"]
+    assert [part for part in ORDER if "rack" in allowed(part)] == ["rack", "locate"]
+    assert "drivers" not in allowed("checking")
 
 
 def test_an_import_is_seen_in_any_block(tmp_path: Path) -> None:

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from importlib import import_module
 from pathlib import Path
+from types import FunctionType
 
 import pytest
+
+from blackstart import face
+from blackstart._moved import moved_modules
+from blackstart.drill.source import MAKERS
 
 LINES = Path(__file__).with_name("public_paths.txt").read_text().splitlines()
 PUBLIC = {
@@ -18,3 +23,24 @@ PUBLIC = {
 def test_a_public_module_has_its_released_names(path: str) -> None:
     module = import_module(path)
     assert [name for name in PUBLIC[path] if not hasattr(module, name)] == []
+
+
+@pytest.mark.parametrize(("old", "new"), [pair for pair in moved_modules().items() if pair[1]])
+def test_an_old_path_yields_the_moved_module(old: str, new: str) -> None:
+    assert import_module(old) is import_module(new)
+    assert import_module(new).__spec__.name == new
+
+
+def test_an_unknown_path_is_still_an_import_error() -> None:
+    with pytest.raises(ModuleNotFoundError):
+        import_module("blackstart.reading.nothing")
+
+
+def test_the_scenario_lint_knows_every_public_factory() -> None:
+    """A fault or invariant outside ``MAKERS`` would silently lose its checks."""
+    public = (getattr(face, name) for name in face.__all__)
+    functions = [
+        it for it in public if isinstance(it, FunctionType) and ".model." not in it.__module__
+    ]
+    assert len(functions) > 30
+    assert [it for it in functions if not it.__module__.startswith(MAKERS)] == []

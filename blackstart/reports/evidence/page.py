@@ -10,8 +10,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.forecast import report as forecast
 from blackstart.model.quantities import format_duration
-from blackstart.model.restore_points import KNOWN, KnownBackup
-from blackstart.rehearsal.upgrade_model import JUDGEMENT
+from blackstart.model.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
 from blackstart.reports.drill import track
 from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.gist import gist_of
@@ -73,7 +72,7 @@ def page(
         [(item.verdict.value, item.name, item.target, item.reason) for item in summary.invariants],
     )
     for item in summary.invariants:
-        if item.name == JUDGEMENT:
+        if item.name == UPGRADE_JUDGEMENT:
             table(body, f"The upgrade of {item.target}", (), [(it,) for it in item.evidence])
     table(
         body,
