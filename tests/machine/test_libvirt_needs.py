@@ -13,7 +13,7 @@ from blackstart.errors import Found
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.readiness import DomainFacts, Readiness
 from tests.unit.calling import call, checks_in
-from tests.unit.test_checks_libvirt import inventory
+from tests.unit.checks.test_libvirt import inventory
 
 from .libvirt_scene import ask, card, disk, domain, uuid
 from .libvirtd import EMULATOR, libvirt_host, start, virsh

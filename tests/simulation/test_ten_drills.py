@@ -27,7 +27,7 @@ from blackstart.monitoring.schedule import Schedule, service
 from blackstart.reports.evidence.pack import PAGE, check, unzip
 from tests import preloaded
 from tests.receiver import Receiver
-from tests.unit.test_plugin import ROOT, inventory_text
+from tests.unit.plugin.test_plugin import ROOT, inventory_text
 
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
 CONFTEST = f"""

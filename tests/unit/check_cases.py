@@ -25,18 +25,18 @@ from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.plugin import looking as pytest_facts
 from tests.looks import power
 from tests.looks.looking import Look, _host
+from tests.unit.checks import test_backups as backups
+from tests.unit.checks import test_cluster as clusters
+from tests.unit.checks import test_guest_network as networks
+from tests.unit.checks import test_guests as guests
+from tests.unit.checks import test_host as hosts
+from tests.unit.checks import test_k3s as k3s
+from tests.unit.checks import test_libvirt as libvirt
+from tests.unit.checks import test_maas as maas
+from tests.unit.checks import test_names as names
 
 from . import guest_addresses as addresses
 from . import power_sites
-from . import test_checks_backups as backups
-from . import test_checks_cluster as clusters
-from . import test_checks_guest_network as networks
-from . import test_checks_guests as guests
-from . import test_checks_host as hosts
-from . import test_checks_k3s as k3s
-from . import test_checks_libvirt as libvirt
-from . import test_checks_maas as maas
-from . import test_checks_names as names
 from .calling import CHECKS, asked_by, call, checks_in
 from .graph import sites
 from .host_boots import SUBJECTS, rewritten

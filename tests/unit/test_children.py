@@ -13,8 +13,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.invocation import module_command, pytest_command
-
-from .test_plugin import CONFTEST, ROOT, inventory_text
+from tests.unit.plugin.test_plugin import CONFTEST, ROOT, inventory_text
 
 SCENARIO = """
 import os, time

@@ -14,10 +14,10 @@ from blackstart.model.facts import Observed, SiteFacts
 from blackstart.monitoring import notify as telling
 from blackstart.simulation import drivers
 from blackstart.simulation.world import World
+from tests.unit.cli.test_verify import FEW, Home
+from tests.unit.plugin.test_plugin import CONFTEST, ROOT, SCENARIO, inventory_text
 
 from . import inner
-from .test_cli_verify import FEW, Home
-from .test_plugin import CONFTEST, ROOT, SCENARIO, inventory_text
 
 MARK = "canary"
 # Apprise loads all of its services, and one imports a module that Python is about to drop.

@@ -14,8 +14,7 @@ from zipfile import ZipFile
 import pytest
 
 from tests import wheel
-
-from .test_plugin import ROOT, inventory_text
+from tests.unit.plugin.test_plugin import ROOT, inventory_text
 
 SIMULATED = f"""
 import sys

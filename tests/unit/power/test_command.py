@@ -34,10 +34,10 @@ from blackstart.reports.drill.contents import contents
 from tests.unit import inner
 from tests.unit import power_sites as sites
 from tests.unit.calling import CHECKS, checks_in
+from tests.unit.cli.test_verify import FEW
+from tests.unit.cli.test_verify import Home as Checkout
 from tests.unit.host_boots import well
 from tests.unit.power_sites import DEAD_WINDOW, HEALTHY, RED, SHORT_BATTERY, Home
-from tests.unit.test_cli_verify import FEW
-from tests.unit.test_cli_verify import Home as Checkout
 
 OURS = checks_in("test_power_histories")
 ODD = "<script>alert('x')</script> $x$ & \x1b[31m"

@@ -1,0 +1,30 @@
+"""The inventory refuses Compose names that a drill could not use."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from blackstart.errors import InventoryError
+from blackstart.loader.inventory import load
+from tests.unit.plugin.test_plugin import inventory_text
+
+
+def load_with(tmp_path, **changes):
+    document = json.loads(inventory_text())
+    document["guests"]["box"]["ssh"] = True
+    project = {"guest": "box", "directory": "/opt/a", "services": ["web"], "sentinel": "/opt/a/x"}
+    document["compose"] = {"a": project | changes}
+    (tmp_path / "lab.yaml").write_text(json.dumps(document))
+    return load(tmp_path / "lab.yaml")
+
+
+@pytest.mark.parametrize("name", ["my app", "web,db", "--all", ""])
+def test_an_invalid_service_name_is_refused(tmp_path, name):
+    with pytest.raises(InventoryError, match=f"{name!r} is not the name of a Compose service"):
+        load_with(tmp_path, services=["web", name])
+
+
+def test_every_name_that_compose_allows_is_accepted(tmp_path):
+    assert load_with(tmp_path, services=["_db.2"]).compose["a"].services == ("_db.2",)

@@ -1,0 +1,52 @@
+"""Fixes for containers, modules and masks fit the state in which they are printed."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from blackstart.errors import Found
+from blackstart.model.host_boot import HostBootFacts
+from tests.unit.calling import call
+from tests.unit.host_boots import answers, ask, checks, saying
+from tests.unit.invariants.site import site
+
+
+def fix(check: str, facts: HostBootFacts) -> str:
+    with pytest.raises(Found) as caught:
+        call(checks()[check], {"host": "a1", "host_boots": {"a1": facts}, "inventory": site()})
+    return caught.value.fix
+
+
+@pytest.mark.parametrize(
+    ("compose", "removed", "command"),
+    [
+        ("2.29.1", False, "docker compose up -d"),
+        ("1.29.2", False, "docker-compose up -d"),
+        ("", False, "docker update --restart=unless-stopped app"),
+        ("", True, "in place of --rm"),
+    ],
+)
+def test_a_restart_policy(compose: str, command: str, *, removed: bool) -> None:
+    record = ["/app", "running", "no", compose and "app", *[None] * 14, compose, removed]
+    facts = saying("docker", "active", "", json.dumps(record))
+    assert fix("containers_start_with_the_engine", facts).endswith(command)
+
+
+@pytest.mark.parametrize(
+    ("file", "words"),
+    [("updates/dkms/zfs", "dkms autoinstall"), ("extra/nvidia/nvidia", "the package with nvidia")],
+)
+def test_a_missing_module(file: str, words: str) -> None:
+    facts = saying("built_modules", f"/lib/modules/6.1/modules.dep:{file}.ko")
+    assert words in fix("next_kernel_has_the_modules_in_use", facts)
+
+
+@pytest.mark.parametrize(
+    ("links", "right"), [((), "pass"), (("file /etc/libvirt/qemu/autostart/a.xml",), "fail")]
+)
+def test_libvirt_may_be_masked_where_it_has_no_guests(links: tuple[str, ...], right: str) -> None:
+    masked = saying("unit_files", *answers()["unit_files"].lines, "libvirtd.service masked")
+    facts = saying("files", *links).model_copy(update={"unit_files": masked.unit_files})
+    assert ask("no_needed_unit_is_masked", facts, host="nas").verdict == right

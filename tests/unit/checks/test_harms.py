@@ -1,0 +1,225 @@
+"""A finding forbids only an act that it harms: which one that is, and what else is told of it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from blackstart.errors import Found, Unproven
+from blackstart.model.act import parse_act
+from blackstart.model.dhcp_facts import AddressRange
+from blackstart.model.finding import Finding, decide
+from blackstart.model.proxmox_facts import ProxmoxFacts, StoreDefinition
+from blackstart.plugin import _nothing_runs
+from blackstart.plugin.checks import finding_of
+from tests.unit import guest_addresses as addresses
+from tests.unit.calling import call, checks_in
+from tests.unit.check_cases import EVERY, before_its_store, by_name, region, served, waiting
+from tests.unit.checks.test_cluster import device_at
+from tests.unit.checks.test_maas import DNS
+from tests.unit.cli.test_decision import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
+from tests.unit.graph import sites
+from tests.unit.guest_addresses import BOX_AT
+from tests.unit.host_boots import fstab, well
+from tests.unit.invariants.site import document, seen, site
+from tests.unit.proxmox_cases import Given, config, ha, managing, stores
+from tests.unit.proxmox_cases import site as cluster_site
+from tests.unit.proxmox_site import STORES, cluster
+
+COLD = ("cold-start",)
+KINDS = {"cold-start", "reboot", "upgrade"}
+
+
+def harmed(check: str, given: Given) -> tuple[str, ...] | None:
+    """The acts that a finding names; ``None`` leaves them to its claim."""
+    with pytest.raises(Found) as caught:
+        call(EVERY[check], given)
+    return caught.value.harms
+
+
+class TestTheDecision:
+    """A power cut's problem is a warning before a planned reboot."""
+
+    @pytest.mark.parametrize(
+        ("harms", "act", "word"),
+        [
+            ((), f"reboot:{NODE}", "no-go"),
+            (COLD, f"reboot:{NODE}", "go"),
+            (COLD, "upgrade", "go"),
+            (COLD, "cold-start", "no-go"),
+            (("cold-start", "upgrade"), "upgrade", "no-go"),
+            (("reboot",), f"reboot:{NODE}", "no-go"),
+            ((f"reboot:{NODE}",), f"reboot:{NODE}", "no-go"),
+            ((f"reboot:{NODE}",), "upgrade", "no-go"),
+            ((f"reboot:{OTHER}",), f"reboot:{NODE}", "go"),
+        ],
+    )
+    def test_blocks_only_what_it_harms(self, harms: Any, act: str, word: str) -> None:
+        found = [finding(GUEST, "fail", harms=harms), finding(NODE)]
+        decision = decide(found, parse_act(act, INVENTORY), INVENTORY, TODAY)
+        assert decision.word == word
+        assert len(decision.warnings) == (word == "go")
+
+    def test_any_act_is_all_of_them(self) -> None:
+        found = [finding(GUEST, "fail", harms=COLD), finding(NODE)]
+        assert decide(found, None, INVENTORY, TODAY).word == "no-go"
+
+    def test_what_was_not_seen_counts_the_same(self) -> None:
+        found = [finding(GUEST, "unproven", harms=COLD), finding(NODE)]
+        reboot = decide(found, parse_act(f"reboot:{NODE}", INVENTORY), INVENTORY, TODAY)
+        assert (reboot.word, len(reboot.elsewhere)) == ("go", 1)
+        assert (
+            decide(found, parse_act("cold-start", INVENTORY), INVENTORY, TODAY).word == "unproven"
+        )
+
+
+def test_every_claim_names_acts_that_there_are() -> None:
+    for name, check in EVERY.items():
+        marks = [mark for mark in check.pytestmark if mark.name == "claim"]  # type: ignore[attr-defined]
+        assert {*marks[0].kwargs.get("harms", ())} <= KINDS, name
+
+
+@pytest.mark.parametrize(("own", "told"), [(None, COLD), (("reboot",), ("reboot",))])
+def test_what_a_finding_says_itself_outranks_its_claim(own: Any, told: Any) -> None:
+    marker = SimpleNamespace(kwargs={"harms": COLD})
+    item: Any = SimpleNamespace(
+        name="test_x",
+        nodeid="checks/test_own.py::test_x",
+        path=Path("checks/test_own.py"),
+        get_closest_marker=lambda name: marker if name == "claim" else None,
+    )
+    error = Found("x", evidence=(), fix="y", harms=own)
+    made: Finding = finding_of(item, error, "home")
+    assert made.harms == told
+
+
+BY_NAME = "nas.example.net:/media /mnt/media nfs nofail,_netdev 0 0"
+REQUIRED = "{}:/media /mnt/media nfs defaults 0 0"
+
+
+def on_host(line: str, **changes: Any) -> Given:
+    facts = fstab(line).model_copy(update=changes)
+    return {"host": "a1", "host_boots": {"a1": facts}, "inventory": site()}
+
+
+@pytest.mark.parametrize(
+    ("check", "given", "acts"),
+    [
+        # A resolver outside answers while the host alone reboots.
+        ("network_mount_names_its_server_by_address", lambda: on_host(BY_NAME), COLD),
+        (
+            "network_mount_names_its_server_by_address",
+            lambda: on_host(BY_NAME, resolvers=seen(("192.0.2.61",))),
+            None,
+        ),
+        # So does the server, unless it is the host's own guest.
+        ("network_mount_is_not_required", lambda: on_host(REQUIRED.format("192.0.2.20")), COLD),
+        ("network_mount_is_not_required", lambda: on_host(REQUIRED.format("192.0.2.61")), None),
+        # A store from a guest is away while that guest's node reboots.
+        (
+            "no_store_comes_from_a_guest",
+            lambda: cluster_site(stores(nas={"servers": ("192.0.2.61",)}), hypervisor="a2"),
+            (*COLD, "reboot:a1"),
+        ),
+        # Nodes without quorum reset themselves only where high availability manages guests.
+        (
+            "quorum_device_is_no_guest",
+            lambda: cluster_site(device_at("192.0.2.61")),
+            (*COLD, "reboot:a1"),
+        ),
+        (
+            "quorum_device_is_no_guest",
+            lambda: cluster_site(
+                device_at("192.0.2.61").model_copy(
+                    update={"high_availability": ha(managed=()).high_availability}
+                )
+            ),
+            COLD,
+        ),
+        # An address is given to another client while its owner is off.
+        (
+            "no_declared_address_is_in_a_dynamic_range",
+            lambda: served(ranges=seen((AddressRange(first=BOX_AT, last=BOX_AT),))),
+            (*COLD, "reboot:a1"),
+        ),
+        ("boot_does_not_wait_for_itself", lambda: waiting(by_name(), machine="pve1"), None),
+        (
+            "guest_start_does_not_wait_for_itself",
+            lambda: waiting(before_its_store(), guest="docker1"),
+            None,
+        ),
+    ],
+)
+def test_acts_that_depend_on_the_site(
+    check: str, given: Callable[[], Given], acts: tuple[str, ...] | None
+) -> None:
+    made = given()
+    if "inputs" in made:
+        made["boot_graph"] = sites.graph(made["inputs"])
+        hosts = {f"reboot:{made.get('machine', 'pve1')}"}
+        assert {*(harmed(check, made) or ())} == {*COLD, *hosts}
+    else:
+        assert harmed(check, made) == acts
+
+
+def test_maas_is_harmed_by_what_restarts_it() -> None:
+    rack = addresses.maas().racks.value
+    assert rack is None or rack
+    given = region(racks=seen((SimpleNamespace(hostname="m", system_id="r", services=DNS),)))
+    assert harmed("maas_services_run", given) == (*COLD, "reboot:a2")
+
+
+class TestUsualSites:
+    """What a usual site has, and no check may take for a fault."""
+
+    def test_a_docker_host_is_no_node_of_proxmox(self) -> None:
+        nodes = {**document()["nodes"], "a1": {"address": "192.0.2.11"}}
+        facts = well().model_copy(update={"unit_files": seen({"ssh.service": "enabled"})})
+        given = {"machine": "a1", "host_boots": {"a1": facts}, "inventory": site(nodes=nodes)}
+        with pytest.raises(pytest.skip.Exception, match="no node of Proxmox VE"):
+            call(EVERY["own_name_is_an_address_of_its_own"], given)
+
+    def test_the_clusters_own_ceph_needs_no_nas(self) -> None:
+        check = EVERY["critical_guest_is_not_on_the_network"]
+        for servers, ends in (((), None), (("192.0.2.40",), Found)):
+            ceph = StoreDefinition(name="ceph", kind="rbd", shared=True, servers=servers)
+            facts = config(scsi0="ceph:vm-101-disk-0", efidisk0=None, tpmstate0=None, ide3=None)
+            facts = facts.model_copy(update={"stores": seen((*STORES, ceph))})
+            given = cluster_site(facts)
+            if ends is None:
+                call(check, given)
+            else:
+                with pytest.raises(ends, match="ceph"):
+                    call(check, given)
+
+    def test_a_guest_without_a_job_is_one_finding_and_not_two(self) -> None:
+        content = {place: seen(()) for place in cluster().content}
+        bare = cluster(jobs=seen((), "api backup"), content=content)
+        check = checks_in("test_backups")["backup_of_the_guest_is_fresh"]
+        with pytest.raises(pytest.skip.Exception, match="see guest_is_in_a_backup_job"):
+            call(check, cluster_site(bare))
+        with pytest.raises(Found, match="there is no backup"):
+            call(check, cluster_site(cluster(content=content)))
+
+    def test_a_dhcp_server_does_not_take_its_address_from_itself(self) -> None:
+        facts = addresses.agreeing()
+        far = addresses.with_guest("far", config=seen({"net0": f"virtio={addresses.FAR}"}))
+        given = {"facts": far, "guest": "far", "inventory": addresses.inventory()}
+        assert facts.dhcp
+        call(EVERY["address_outlives_a_dhcp_restart"], given)
+
+    @pytest.mark.parametrize(
+        ("running", "ends"), [(False, pytest.skip.Exception), (True, Unproven)]
+    )
+    def test_a_new_hypervisor_has_no_guest_yet(self, running: bool, ends: type[Exception]) -> None:
+        rows = managing().guests.value or ()
+        found: ProxmoxFacts = cluster(
+            guests=seen(tuple(row.model_copy(update={"running": running}) for row in rows))
+        )
+        request: Any = SimpleNamespace(getfixturevalue=lambda name: found)
+        with pytest.raises(ends):
+            _nothing_runs(request, site())

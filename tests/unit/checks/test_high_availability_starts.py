@@ -1,0 +1,74 @@
+"""Guests under high availability are started after all others, so a drill goes on waiting."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from blackstart.drill.steady_state import lost_guests
+from blackstart.drill.undeclared import BOUND_S, wait_for_undeclared
+from blackstart.drivers.base import Site
+from blackstart.model.circumstances import HighAvailability, Managed
+from blackstart.model.facts import SiteFacts
+from blackstart.model.observed import Observed
+from blackstart.simulation.drivers import SimulatedCluster
+from blackstart.simulation.world import Lies, World
+from tests.simulation.families import shared_site
+from tests.simulation.site import site_of
+from tests.unit.invariants.site import lost, seen
+
+K1 = 104
+
+
+class Managing(SimulatedCluster):
+    """A cluster whose high availability says this."""
+
+    said: Observed[HighAvailability]
+
+    def high_availability(self) -> Observed[HighAvailability]:
+        return self.said
+
+
+def booted(said: Observed[HighAvailability]) -> Site:
+    """Its node a2 has started all guests, and k1 is off."""
+    world = World(shared_site(), Lies(never_returns=frozenset({"k1"})))
+    world.boots_at("a2", world.clock.now)
+    world.clock.sleep(300)
+    cluster = Managing(world)
+    cluster.said = said
+    return replace(site_of(world), cluster=cluster)
+
+
+def managing(**changes: Any) -> Observed[HighAvailability]:
+    item = {"sid": f"vm:{K1}", "node": "a2", "state": "started", **changes}
+    managed = (Managed.model_validate(item),)
+    return seen(HighAvailability(managed=managed, maintenance=(), disarmed=False))
+
+
+SAID = [
+    (managing(), True),
+    (managing(state="recovery", node="a1"), True),
+    (lost("api GET ha"), True),
+    (managing(sid="vm:999"), False),
+    (managing(requested="stopped"), False),
+    (managing(state="error"), False),
+]
+
+
+@pytest.mark.parametrize(("said", "may_come"), SAID)
+def test_it_is_given_up_only_when_nothing_starts_it(
+    said: Observed[HighAvailability], may_come: bool
+) -> None:
+    assert ("k1" in lost_guests(booted(said), ("a2",), 0.0)) is not may_come
+
+
+@pytest.mark.parametrize(("said", "may_come"), SAID)
+def test_one_that_is_not_declared_as_well(said: Observed[HighAvailability], may_come: bool) -> None:
+    site = booted(said)
+    runs = seen("runs", "qm list")
+    before = SiteFacts(taken_at=site.clock.wall() - 400, undeclared={f"a2/{K1}": runs})
+    began = site.clock.monotonic()
+    wait_for_undeclared(site, before)
+    assert (site.clock.monotonic() - began >= BOUND_S) is may_come

@@ -1,0 +1,221 @@
+"""Incus in the inventory, discovery, the doctor and the boot graph, on its recorded answers."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from blackstart.collect.host.capture import capture, pseudonyms
+from blackstart.collect.readiness import ReadinessCollector
+from blackstart.discover.document import hosts_text
+from blackstart.discover.hosts import Hosts
+from blackstart.doctor import rounds
+from blackstart.drivers.incus.driver import IncusDriver
+from blackstart.drivers.incus.guests import IncusGuests, survey
+from blackstart.drivers.sections import Answer
+from blackstart.errors import InventoryError, Rejected
+from blackstart.faults.running_guests import running_guests
+from blackstart.graph.build import boot_graph
+from blackstart.graph.builder import boot_inputs
+from blackstart.loader.inventory import parse
+from blackstart.model.boot_graph import BootGraph, LinkKind
+from blackstart.model.facts import GuestFacts, SiteFacts
+from blackstart.model.guest_ids import identity
+from blackstart.model.incus_guests import CLUSTERED
+from blackstart.model.inventory import Inventory
+from blackstart.model.reach import Reach, State
+from tests.looks.looking import Look
+from tests.machine.incus_answers import NODE, SECRET, declared, mac, recorded, site
+from tests.unit.discover.test_domains import found
+from tests.unit.doctoring import NoPower, contacts
+from tests.unit.drivers.test_libvirt import Host
+from tests.unit.host_boots import answers
+
+VERSION = "6.0.4"
+NO_SYSTEMD = "! Error: Command not found\n= 127"
+IN_A_CLUSTER = ('"server_clustered": false', '"server_clustered": true')
+
+
+def host_with(root: Path, *changes: tuple[str, str]) -> Host:
+    return recorded(root, VERSION, *changes)
+
+
+class TestInventory:
+    """How an instance is declared."""
+
+    def parsed(self, api: str = "incus", name: str = "web", **guest: Any) -> Inventory:
+        guests = {name: {"node": NODE, "address": "192.0.2.61", "mac": mac("web"), **guest}}
+        nodes = {NODE: {"address": "192.0.2.11", "api": api}}
+        whole = {"site": "lab", "domain": "lab.test", "nodes": nodes, "guests": guests}
+        return parse(json.dumps(whole), "lab.yaml")
+
+    @pytest.mark.parametrize(
+        ("guest", "arguments"),
+        [
+            ({}, "web"),
+            ({"instance": "default_Web2", "kind": "qemu"}, "Web2"),
+            ({"instance": "media_db"}, "db --project media"),
+        ],
+    )
+    def test_its_name_on_the_command_line(self, guest: dict[str, str], arguments: str) -> None:
+        own = identity(self.parsed(**guest), "web")
+        assert own.tool.start.format(id=own.id) == f"incus --force-local start {arguments}"
+
+    @pytest.mark.parametrize(
+        ("given", "problem"),
+        [
+            ({"instance": "a; reboot"}, "is not a valid instance"),
+            ({"instance": "--all"}, "is not a valid instance"),
+            ({"vmid": 100}, "`vmid` is of Proxmox VE"),
+            ({"domain": "web"}, "`domain` is of libvirt"),
+            ({"api": "libvirt", "instance": "web"}, "`instance` is of Incus"),
+            ({"name": "12"}, "is a number"),
+        ],
+    )
+    def test_a_mistake(self, given: dict[str, Any], problem: str) -> None:
+        with pytest.raises(InventoryError, match=problem):
+            self.parsed(**given)
+
+
+class TestBooted:
+    """By what the instance answers from inside."""
+
+    def web(self, root: Path, *changes: tuple[str, str]) -> GuestFacts:
+        return IncusGuests(host_with(root, *changes), declared()).observe()["web"]
+
+    @pytest.mark.parametrize(
+        ("answer", "booted"),
+        [
+            ("running\n= 0", True),
+            ("degraded\n= 1", True),
+            ("starting\n= 1", False),
+            ("maintenance\n= 1", False),
+            ("! Failed to connect to bus: No such file or directory\n= 1", None),
+        ],
+    )
+    def test_systemd_says_so(self, tmp_path: Path, answer: str, booted: bool | None) -> None:
+        assert self.web(tmp_path, (NO_SYSTEMD, answer)).booted.value is booted
+
+    def test_another_init_has_not_booted_without_an_address(self, tmp_path: Path) -> None:
+        assert self.web(tmp_path, ('"192.0.2.61"', '"fe80::1"')).booted.value is False
+
+    def test_a_machine_whose_agent_is_silent_shows_no_address(self, tmp_path: Path) -> None:
+        facts = self.web(
+            tmp_path,
+            ('"type": "container"', '"type": "virtual-machine"'),
+            (NO_SYSTEMD, "! Error: VM agent isn't currently running\n= 1"),
+        )
+        assert (facts.booted.value, facts.interfaces.value) == (False, None)
+
+    def test_a_deleted_instance_is_unknown(self, tmp_path: Path) -> None:
+        facts = self.web(tmp_path, ('"name": "web"', '"name": "other"'))
+        assert facts.status.error == "there is no instance web"
+
+    def test_an_answer_that_is_cut_off_is_unknown(self, tmp_path: Path) -> None:
+        facts = self.web(tmp_path, ('"expanded_config"', '"'))
+        assert str(facts.status.error).startswith("not understood")
+
+
+class TestDoctor:
+    """Its question, after the login."""
+
+    def ask(self, host: Host) -> Reach:
+        return rounds.look(contacts(declared(), host), NODE)[1]
+
+    def test_it_answers(self, tmp_path: Path) -> None:
+        reach = self.ask(host_with(tmp_path))
+        assert (reach.state, reach.said) == (State.REACHED, "Incus 6.0.4, 5 guests")
+
+    def test_it_is_not_woken(self, tmp_path: Path) -> None:
+        host = host_with(tmp_path)
+        host.program("systemctl", "exit 3")
+        host.program("incus", f"touch {tmp_path}/woken")
+        assert self.ask(host).fix == "systemctl start incus.service  # on box1"
+        IncusDriver().read(host, declared(), NODE)
+        IncusGuests(host, declared()).observe()
+        with pytest.raises(Rejected, match="is not running"):
+            running_guests(site(host), NODE)
+        assert not (tmp_path / "woken").exists()
+
+    def test_a_cluster_is_refused(self, tmp_path: Path) -> None:
+        host = host_with(tmp_path, IN_A_CLUSTER)
+        assert (self.ask(host).state, CLUSTERED in self.ask(host).said) == (State.WRONG, True)
+        assert IncusGuests(host, declared()).observe()["web"].status.error == CLUSTERED
+        with pytest.raises(Rejected, match=CLUSTERED):
+            running_guests(site(host), NODE)
+
+
+class TestDiscovery:
+    """A first inventory."""
+
+    def text(self, root: Path, kinds: str) -> str:
+        carrier = found(NODE, "192.0.2.11", kinds=kinds)
+        carrier = replace(carrier, domains=survey(host_with(root), NODE))
+        return hosts_text(Hosts((carrier,)), "today")
+
+    def test_instances_with_an_address_are_guests(self, tmp_path: Path) -> None:
+        text = self.text(tmp_path, "incus")
+        inventory = parse(text, "written")
+        assert inventory.nodes[NODE].api == "incus"
+        assert {name: it.instance for name, it in inventory.guests.items()} == {
+            **dict.fromkeys(("web", "manual", "fleeting")),
+            "db": "media_db",
+        }
+        db = inventory.guests["db"]
+        assert (str(db.address), db.mac, db.kind) == ("192.0.2.62", mac("db"), "lxc")
+        assert "# left out: old (an instance of box1): it is off" in text
+
+    def test_beside_libvirt_a_person_decides(self, tmp_path: Path) -> None:
+        assert "# decide: box1 runs Incus too" in self.text(tmp_path, "libvirt\nincus")
+
+
+class TestStartOrder:
+    """In the boot graph."""
+
+    def graph(self, root: Path, *changes: tuple[str, str]) -> BootGraph:
+        kept = ('"ephemeral": true', '"ephemeral": false')
+        guests = IncusGuests(host_with(root, kept, *changes), declared()).observe()
+        facts = SiteFacts(taken_at=0.0, guests=dict(guests))
+        return boot_graph(boot_inputs(declared(), facts, {}, None))
+
+    def turns(self, graph: BootGraph) -> list[tuple[str, str, float]]:
+        links = (it for it in graph.links if it.kind is LinkKind.AFTER)
+        return [(it.before, it.after, it.delay_s) for it in links if it.before.startswith("start/")]
+
+    def test_by_priority_and_then_by_name(self, tmp_path: Path) -> None:
+        assert self.turns(self.graph(tmp_path)) == [
+            ("start/db", "start/fleeting", 1.0),
+            ("start/fleeting", "start/web", 0.0),
+        ]
+
+    @pytest.mark.parametrize("version", ["6.0.6", "6.21", "7.0.1"])
+    def test_later_versions_order_only_those_with_a_setting(
+        self, tmp_path: Path, version: str
+    ) -> None:
+        assert self.turns(self.graph(tmp_path, (f'"{VERSION}"', f'"{version}"'))) == []
+
+    def test_one_without_autostart_never_starts(self, tmp_path: Path) -> None:
+        graph = self.graph(tmp_path, ('"boot.autostart.delay": "1"', '"boot.autostart": "false"'))
+        assert [it.id for it in graph.parts if it.never] == ["start/db"]
+
+
+def test_a_bug_report_has_no_names_and_gives_the_same_finding(tmp_path: Path) -> None:
+    asked = IncusDriver().ask(host_with(tmp_path), declared(), NODE)
+    whole: dict[str, Answer] = {**answers(), **{f"incus.{key}": it for key, it in asked.items()}}
+    text = capture(whole, pseudonyms(whole, [NODE], "lab.test"))
+    assert [it for it in ("fleeting", "films", mac("db"), SECRET) if it in text] == []
+    file = tmp_path / "host.look"
+    file.write_text(f"what: it\ncheck: instances_start_with_their_host\nright: fail\n{text}")
+    verdict, problem = Look.read(file).answer()
+    assert (verdict, "is ephemeral" in problem) == ("fail", True)
+
+
+def test_readiness_has_it_only_where_it_is_declared(tmp_path: Path) -> None:
+    host, power = host_with(tmp_path), NoPower()
+    assert ReadinessCollector(declared(), host, power)().incus[NODE].instances.known
+    whole = {"site": "lab", "domain": "lab.test", "nodes": {NODE: {"address": "192.0.2.11"}}}
+    assert ReadinessCollector(Inventory.model_validate(whole), host, power)().incus == {}

@@ -1,0 +1,474 @@
+"""Guests of a libvirt host that would stay off with it: green, red, unproven."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from blackstart.drivers.libvirt.domains import ENDS, logs_of, look_at_domains, read_ends
+from blackstart.drivers.sections import run
+from blackstart.errors import Unproven
+from blackstart.model.domain_needs import Need
+from blackstart.model.facts import Mount
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_network import Bridging, Card
+from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import QEMU
+from blackstart.model.observed import Observed, unread
+from blackstart.model.readiness import (
+    Disk,
+    Domain,
+    DomainFacts,
+    GuestCard,
+    GuestEnd,
+    GuestEnds,
+    Hook,
+    Needed,
+)
+from tests.unit.calling import call, checks_in
+from tests.unit.collect.local import LocalRunner
+from tests.unit.drivers.test_libvirt import ANSWERS, UUID, Host
+from tests.unit.host_boots import well as well_host
+from tests.unit.invariants.site import MACS, seen
+from tests.unit.proxmox_cases import Given, assert_red, assert_table_is_whole, mount, mounted, site
+from tests.unit.proxmox_site import readiness
+
+FILES = ("test_libvirt",)
+OTHER = "8f2c1111-2222-4333-8444-555566667779"
+NAS = "192.0.2.20:/export/images"
+
+
+def domain(name: str = "box", uuid: str = UUID, **changes: Any) -> Domain:
+    well = Domain(name=name, uuid=uuid, running=True, autostart=True, persistent=True)
+    return well.model_copy(update=changes)
+
+
+def disk(path: str = "/var/lib/libvirt/images/box.qcow2", **changes: Any) -> Disk:
+    well = Disk(domain=UUID, kind="file", device="disk", target="vda", path=path)
+    return well.model_copy(update=changes)
+
+
+def inventory(**guest: Any) -> Inventory:
+    """One libvirt host with one declared guest, beside a cluster of Proxmox VE."""
+    box = {"node": "a1", "address": "192.0.2.61", "mac": MACS["box"], **guest}
+    nodes = {"a1": {"address": "192.0.2.11", "api": "libvirt"}}
+    whole = {"site": "home", "domain": "lab.test", "proxmox": {"token": "env:TOKEN"}}
+    return Inventory.model_validate({**whole, "nodes": nodes, "guests": {"box": box}})
+
+
+def network(name: str = "lan", **changes: Any) -> Needed:
+    on = dict.fromkeys(("defined", "autostart", "active"), True)
+    well = Needed(kind="network", name=name, domains=(UUID,), **on)
+    return well.model_copy(update=changes)
+
+
+def need(name: str = "/boot/guest", **changes: Any) -> Need:
+    well = Need(domain=UUID, kind="path", name=name, real=name, role="kernel", there=True)
+    return well.model_copy(update=changes)
+
+
+def hook(state: str = "runs", path: str = "/etc/libvirt/hooks/qemu") -> Hook:
+    return Hook.model_validate({"path": path, "state": state, "interpreter": "/bin/sh"})
+
+
+TAP = "fe:54:00:aa:bb:cc"
+"""The MAC that libvirt gives the port of a card with 52:54:00:aa:bb:cc."""
+
+
+def guest_card(
+    *vlans: int, untagged: int | None = None, network: str = "", port: str = ""
+) -> GuestCard:
+    well = {"untagged": untagged, "network": network, "port": port}
+    return GuestCard(domain=UUID, mac="52:54:00:aa:bb:cc", vlans=vlans, **well)
+
+
+def boots(
+    *vlans: int,
+    untagged: int | None = None,
+    aware: bool = True,
+    default: int = 1,
+    of_container: bool = False,
+) -> dict[str, HostBootFacts]:
+    """A host on whose bridge the guest's port passes these VLANs now."""
+
+    def card(name: str, kind: str, **more: Any) -> Card:
+        well = {"master": "", "vlan_aware": False, "vlan_id": None, "errors": 0, "addresses": ()}
+        return Card(name=name, kind=kind, up=True, **(well | more))
+
+    bridge = card("br0", "bridge", vlan_aware=aware, vlan_default=default)
+    other = card("tap9", "tun", mac="fe:00:00:00:00:09", master="br0")
+    own = ("veth", "62:1f:d9:f7:68:e3") if of_container else ("tun", TAP)
+    port = card("vnet0", own[0], mac=own[1], master="br0")
+    bridging = {
+        "vnet0": Bridging(vlans=vlans, untagged=untagged),
+        "tap9": Bridging(vlans=(7,), untagged=7),
+    }
+    facts = unread(HostBootFacts, "ssh a1", "not asked").model_copy(
+        update={
+            "cards": seen((bridge, port, other), "ip addr"),
+            "mounted": seen((), "/proc/self/mounts"),
+            "bridging": seen(bridging, "bridge vlan show"),
+        }
+    )
+    return {"a1": facts}
+
+
+BOOTED, WENT_DOWN = 1_800_000_000.0, 1_799_990_000.0
+
+
+def ended(reason: str, at: float, *, before: float | None = WENT_DOWN) -> GuestEnds:
+    """A host that was off for hours, and the last line of the guest's log."""
+    end = GuestEnd(at=at, reason=reason, line=f"shutting down, reason={reason}")
+    return GuestEnds(booted_at=BOOTED, before=before, guests={"box": end})
+
+
+RUNS_ON = ended("", BOOTED + 60)
+
+
+def given(
+    *domains: Domain,
+    disks: tuple[Disk, ...] = (disk(),),
+    needed: tuple[Needed, ...] = (network(),),
+    hooks: tuple[Hook, ...] = (hook(),),
+    cards: tuple[GuestCard, ...] = (guest_card(),),
+    scripts: tuple[str, ...] = (),
+    ends: GuestEnds = RUNS_ON,
+    needs: tuple[Need, ...] = (need(),),
+    **changes: Any,
+) -> Given:
+    """A host with these domains, one that is well by default."""
+    facts = DomainFacts(
+        domains=seen(domains or (domain(),), "virsh dominfo"),
+        disks=seen(disks, "virsh domblklist"),
+        needed=seen(needed, "virsh net-info"),
+        hooks=seen(hooks, "/etc/libvirt/hooks/qemu"),
+        cards=seen(cards, "virsh dumpxml"),
+        vlan_scripts=seen(scripts, "grep vlan"),
+        needs=seen(needs, "virsh dumpxml"),
+        ends=seen(ends, "/var/log/libvirt/qemu"),
+    )
+    on_nas: tuple[Mount, ...] = (
+        mount("/", "/dev/sda1"),
+        mount("/mnt/nas", NAS, "nfs4"),
+    )
+    return (
+        site(
+            readiness=readiness(domains={"a1": facts}),
+            libvirt_host="a1",
+            inventory=inventory(),
+            facts=mounted(*on_nas),
+            host_boots=boots(1, untagged=1),
+        )
+        | changes
+    )
+
+
+START, IMAGES = "domains_start_with_their_host", "images_are_on_the_host_itself"
+THERE, NETWORKS = "images_are_there", "networks_and_pools_start_before_their_domains"
+AGAIN, OFF = "guests_that_ran_run_again", domain(running=False)
+HOOKS, VLANS = "hooks_of_domains_can_run", "guests_get_their_vlans_again"
+RED: list[tuple[str, Given, str]] = [
+    (
+        THERE,
+        given(needs=(need("/base", role="backing file", of_drive=True, there=False),)),
+        "^box would not start without the backing file /base.*virsh edit box",
+    ),
+    (IMAGES, given(needs=(need("/mnt/nas/kernel"),)), "^box would start from /mnt/nas/kernel"),
+    (
+        "needs_of_domains_are_there",
+        given(needs=(need(there=False),)),
+        "^box would not start: the kernel /boot/guest is missing.*virsh edit box",
+    ),
+    (
+        "needs_of_domains_are_there",
+        given(
+            *(domain(), domain("pet", OTHER)),
+            needs=tuple(need("1:2", kind="usb", role="stick", domain=it) for it in (UUID, OTHER)),
+        ),
+        "^pet would not start: box has the stick 1:2, too",
+    ),
+    (
+        "needs_of_domains_come_back",
+        given(needs=(need("/tmp/kernel"),), host_boots={"a1": well_host()}),
+        "^box would not start at boot: the kernel /tmp/kernel is in /tmp",
+    ),
+    ("needs_of_domains_come_in_order", given(needs=(need("/dev/sdb"),)), "may be another device"),
+    *(
+        (
+            VLANS,
+            given(host_boots=boots(9, untagged=9), hooks=(hook(state),), scripts=(script,)),
+            "^box loses VLAN 9 ",
+        )
+        for state in ("skipped", "broken")
+        for script in (hook().path, "/etc/libvirt/hooks/called-by-it.sh")
+    ),
+    (
+        NETWORKS,
+        given(needed=(network(autostart=False, active=False),)),
+        "virsh net-autostart lan; virsh net-start lan",
+    ),
+    (START, given(domain(autostart=False)), "box would stay off.*virsh autostart box"),
+    (START, given(domain(autostart=False, running=False)), "box would stay off"),
+    (
+        START,
+        given(domain(), domain("pet", OTHER, autostart=False)),
+        "^pet would stay off",
+    ),
+    (START, given(domain(autostart=False, persistent=False)), "virsh define"),
+    (
+        IMAGES,
+        given(disks=(disk("/mnt/nas/box.qcow2"),)),
+        rf"box would start from /mnt/nas/box.qcow2 \({NAS}\)",
+    ),
+    (IMAGES, given(disks=(disk("rbd/box", kind="network"),)), r"rbd/box \(network\)"),
+    (START, given(domain("my box", autostart=False)), f"virsh autostart {UUID}"),
+    (THERE, given(disks=(disk(there=False),)), "^box would not start without /var/lib.*box.qcow2"),
+    (
+        NETWORKS,
+        given(needed=(network("my lan", autostart=False),)),
+        "^box would not start: the network my lan has no autostart.*net-autostart 'my lan'",
+    ),
+    (NETWORKS, given(needed=(network(defined=False),)), r"lan is not defined.*net-define"),
+    (NETWORKS, given(needed=(network(active=False),)), "lan is not active.*net-start lan"),
+    (NETWORKS, given(needed=(network(kind="pool", autostart=False),)), "pool-autostart lan"),
+    (
+        VLANS,
+        given(host_boots=boots(100, untagged=100)),
+        "^box loses VLAN 100 at its next start: it was set on vnet0 by hand"
+        ".*virsh edit box: <vlan><tag id='100'/></vlan> in the interface with 52:54:00:aa:bb:cc",
+    ),
+    (
+        VLANS,
+        given(host_boots=boots(1, 10, 20, untagged=1)),
+        "loses VLAN 10, 20 .*<vlan trunk='yes'><tag id='1' nativeMode='untagged'/><tag id='10'/>",
+    ),
+    (
+        VLANS,
+        given(cards=(guest_card(10, 20),), host_boots=boots(10, 20, untagged=20)),
+        "loses VLAN 20 ",
+    ),
+    (
+        VLANS,
+        given(host_boots=boots(*range(1, 4095), untagged=1)),
+        "loses VLAN 2-4094 .*a <tag> for",
+    ),
+    (
+        VLANS,
+        given(
+            cards=(guest_card(port="vnet0"),),
+            host_boots=boots(1, 20, untagged=1, of_container=True),
+        ),
+        "^box loses VLAN 20 at its next start: it was set on vnet0 by hand",
+    ),
+    (
+        AGAIN,
+        given(OFF, ends=ended("shutdown", WENT_DOWN - 60)),
+        r"^box is off and ran until its host went down \(shutting down.*virsh start box",
+    ),
+    (AGAIN, given(OFF, ends=ended("", WENT_DOWN - 9e6)), "ran when its host went down"),
+    (AGAIN, given(OFF, ends=ended("crashed", BOOTED + 60)), "has crashed since the boot"),
+    (HOOKS, given(hooks=(hook("skipped"),)), r"hooks/qemu is not executable.*chmod \+x"),
+    (HOOKS, given(hooks=(hook("missing"),)), "is a link to nothing"),
+    (HOOKS, given(hooks=(hook(), hook("broken", "/x"))), "^/x cannot be executed.*no guest starts"),
+]
+
+
+@pytest.mark.parametrize(("name", "case", "told"), RED)
+def test_a_guest_that_would_stay_off(name: str, case: Given, told: str) -> None:
+    assert_red(FILES, name, case, told)
+
+
+def test_each_check_has_a_red_case() -> None:
+    assert_table_is_whole(FILES, {name for name, _, _ in RED})
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        given(),
+        given(domain(), domain("old", OTHER, running=False, autostart=False)),
+        given(domain(autostart=False), inventory=inventory(running=False)),
+        given(disks=(disk("/mnt/nas/optional.iso", device="cdrom"),)),
+        given(needs=(need(domain=OTHER, there=False), need("/mnt/nas"))),
+        given(disks=(disk("/mnt/nasty/box.qcow2"), disk("/dev/vg0/box", kind="block"))),
+        given(disks=(disk(), disk("/old.iso", domain=OTHER, there=False))),
+        given(needed=(network(), network("lab", autostart=False, domains=(OTHER,)))),
+        given(needed=(network("lab", autostart=False, domains=()),)),
+        given(domain(running=False), inventory=inventory(running=False), hooks=(hook("broken"),)),
+    ],
+)
+def test_what_is_well(case: Given) -> None:
+    for check in checks_in(*FILES).values():
+        call(check, case)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        given(host_boots=boots(100, untagged=100, default=100)),
+        given(host_boots=boots(default=0)),
+        given(cards=(guest_card(100, untagged=100),), host_boots=boots(100, untagged=100)),
+        given(cards=(guest_card(100, untagged=100),)),  # written since it was started
+        given(cards=(guest_card(1, 10, 20, untagged=1),), host_boots=boots(1, 10, untagged=1)),
+        given(cards=()),  # the port of something else, such as a VPN
+        given(
+            cards=(guest_card(port="vnet0"),), host_boots=boots(1, untagged=1, of_container=True)
+        ),
+    ],
+)
+def test_vlans_that_come_again(case: Given) -> None:
+    call(checks_in(*FILES)[VLANS], case)
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        given(OFF, ends=ended("shutdown", WENT_DOWN - 9e5)),
+        given(OFF, ends=ended("shutdown", BOOTED + 60)),
+        given(OFF, ends=ended("migrated", WENT_DOWN - 60)),
+        given(OFF, ends=ended("crashed", WENT_DOWN - 9e5)),
+        given(OFF, ends=ended("", WENT_DOWN - 60), inventory=inventory(running=False)),
+        given(domain("new", running=False), ends=ended("", WENT_DOWN - 60)),
+        given(ends=ended("shutdown", WENT_DOWN - 60)),
+    ],
+)
+def test_a_guest_that_is_meant_to_be_off(case: Given) -> None:
+    call(checks_in(*FILES)[AGAIN], case)
+
+
+def test_without_the_journal_it_is_not_known_what_ran() -> None:
+    case = given(OFF, ends=ended("shutdown", WENT_DOWN - 60, before=None))
+    with pytest.raises(Unproven, match="whether these ran then is not known: box"):
+        call(checks_in(*FILES)[AGAIN], case)
+
+
+def test_vlans_that_a_hook_sets_or_that_no_bridge_has() -> None:
+    by_hand = boots(100, untagged=100)
+    hooked = given(host_boots=by_hand, scripts=("/etc/libvirt/hooks/qemu.d/vlans",))
+    plain = given(host_boots=boots(1, untagged=1, aware=False))
+    for case, said in ((hooked, "qemu.d/vlans sets VLANs"), (plain, "no guest is on a VLAN-aware")):
+        with pytest.raises(pytest.skip.Exception, match=said):
+            call(checks_in(*FILES)[VLANS], case)
+    with pytest.raises(Unproven, match="whether the network lan of libvirt sets VLANs"):
+        call(
+            checks_in(*FILES)[VLANS],
+            given(host_boots=by_hand, cards=(guest_card(network="lan"),)),
+        )
+
+
+def test_without_the_cards_of_containers_their_vlans_are_not_known() -> None:
+    case = given(host_boots=boots(1, 20, untagged=1, of_container=True))
+    seen_there = case["readiness"].domains["a1"]
+    lost = Observed(source="virsh dumpxml", error="no answer")
+    unread_cards = seen_there.model_copy(update={"cards": lost})
+    case["readiness"] = readiness(domains={"a1": unread_cards})
+    with pytest.raises(Unproven, match="no answer"):
+        call(checks_in(*FILES)[VLANS], case)
+
+
+def test_where_a_volume_is_is_not_known() -> None:
+    with pytest.raises(Unproven, match="volumes of storage pools"):
+        call(checks_in(*FILES)[IMAGES], given(disks=(disk("box", kind="volume"),)))
+
+
+def test_an_image_that_the_login_may_not_see() -> None:
+    with pytest.raises(Unproven, match="may not see /var/lib"):
+        call(checks_in(*FILES)[THERE], given(disks=(disk(there=None),)))
+
+
+def test_what_was_not_seen_proves_nothing() -> None:
+    nothing = unread(DomainFacts, "virsh", "no answer")
+    for domains in ({}, {"a1": nothing}):
+        case = given(readiness=readiness(domains=domains))
+        for check in checks_in(*FILES).values():
+            with pytest.raises(Unproven):
+                call(check, case)
+
+
+class TestLook:
+    """What the checks are told, read from virsh."""
+
+    def test_domains_and_disks_with_links_resolved(self, tmp_path: Path) -> None:
+        (tmp_path / "nas").mkdir()
+        (tmp_path / "images").symlink_to(tmp_path / "nas")
+        (tmp_path / "nas/my web.qcow2").touch()
+        table = " Type Device Target Source\n-----\n"
+        table += f" file   disk     vda      {tmp_path}/images/my web.qcow2\n"
+        table += " file   cdrom    sda      -\n network disk vdb rbd/web\n\n"
+        host = Host(tmp_path, ANSWERS | {"domblklist": table})
+        facts = look_at_domains(host, "kvm1")
+        assert facts.domains.value == (domain("web"),)
+        assert facts.disks.value == (
+            disk(f"{tmp_path}/nas/my web.qcow2"),
+            disk("rbd/web", kind="network", target="vdb"),
+        )
+
+    @pytest.mark.parametrize("broken", ["list", "dominfo", "domblklist"])
+    def test_an_error_is_no_empty_list(self, tmp_path: Path, broken: str) -> None:
+        host = Host(tmp_path, ANSWERS)
+        (tmp_path / f"{broken}.error").write_text("error: failed to connect to the hypervisor")
+        facts = look_at_domains(host, "kvm1")
+        errors = [str(it.error) for it in (facts.domains, facts.disks) if not it.known]
+        assert errors
+        assert all("failed to connect" in error for error in errors)
+        assert len(errors) == (2 if broken == "list" else 1)
+
+    def test_a_field_that_is_missing(self, tmp_path: Path) -> None:
+        host = Host(tmp_path, ANSWERS | {"dominfo": "Id: 1\nUUID: x\n"})
+        assert "there is no 'Name'" in str(look_at_domains(host, "kvm1").domains.error)
+
+    def test_vlans_of_each_card(self, tmp_path: Path) -> None:
+        """As virsh prints them; what is below <metadata> or a disk is no card."""
+        xml = """\
+<domain type='kvm' id='3'>
+  <devices>
+    <disk type='file' device='disk'>
+      <target dev='vda' bus='virtio'/>
+    </disk>
+    <interface type='bridge'>
+      <mac address='52:54:00:aa:bb:cc'/>
+      <source bridge='br0'/>
+      <vlan trunk='yes'>
+        <tag id='100' nativeMode='untagged'/>
+        <tag id='10'/>
+      </vlan>
+      <model type='virtio'/>
+    </interface>
+    <interface type='network'>
+      <mac address='52:54:00:aa:bb:cd'/>
+      <source network='default'/>
+    </interface>
+  </devices>
+</domain>
+"""
+        answers = ANSWERS | {"dumpxml": xml, "net-list": "", "pool-list": ""}
+        facts = look_at_domains(Host(tmp_path, answers), "kvm1")
+        assert facts.cards.value == (
+            guest_card(100, 10, untagged=100),
+            guest_card(network="default").model_copy(update={"mac": "52:54:00:aa:bb:cd"}),
+        )
+        assert facts.vlan_scripts.known
+
+    def test_the_last_line_of_each_log(self, tmp_path: Path) -> None:
+        """As libvirt writes them, between those of QEMU."""
+        (tmp_path / "my web.log").write_text(
+            "2026-04-12 20:00:00.100+0000: starting up libvirt version: 9.0.0, qemu version: 7.2\n"
+            "char device redirected to /dev/pts/1 (label charserial0)\n"
+            "2026-04-12 21:40:00.500+0000: shutting down, reason=crashed\n"
+        )
+        (tmp_path / "new.log").write_text("2026-04-12 20:00:00.100+0000: starting up libvirt\n")
+        (tmp_path / "empty.log").touch()
+        asked = ENDS[QEMU]
+        section = replace(asked, line=asked.line.replace(logs_of(QEMU), str(tmp_path)))
+        answer = run(LocalRunner(), "here", [section], timeout_s=60)["guest_ends"]
+        found = read_ends("log", answer).value
+        assert found is not None
+        assert {name: end.reason for name, end in found.guests.items()} == {
+            "my web": "crashed",
+            "new": "",
+        }
+        assert found.guests["my web"].at == 1776030000.5
+        assert found.booted_at > 1e9

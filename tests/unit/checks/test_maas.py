@@ -1,0 +1,198 @@
+"""Every check of MAAS shown green, red, unproven, and not applicable."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from blackstart.drivers.maas.answers import rack_controllers
+from blackstart.model.facts import unread
+from blackstart.model.maas_facts import MaasFacts, RackController, RackService
+from tests.unit import inner
+from tests.unit.checks.test_k3s import CONFTEST
+from tests.unit.drivers.dhcpd_files import RECORDED
+from tests.unit.invariants.site import seen
+from tests.unit.maas_site import IMAGE, LAN, WELL, rack
+from tests.unit.plugin.test_plugin import ROOT, inventory_text
+
+QUIET = WELL.model_copy(update={"syncs_by_itself": seen(False, "maas config")})
+DNS = {"dns_rack": RackService(status="dead", info="named is not running")}
+
+
+def check(
+    pytester: pytest.Pytester, maas: MaasFacts | None, *, declared: bool = True
+) -> pytest.RunResult:
+    """The checks on a site whose MAAS says that."""
+    document = json.loads(inventory_text())
+    document.pop("maas", None)
+    if declared:
+        document["maas"] = {"url": "https://10.0.0.105:5443/MAAS", "key": "env:MAAS"}
+    pytester.makefile(".yaml", lab=json.dumps(document))
+    facts = {"taken_at": 0.0, "maas": maas.model_dump(mode="json") if maas is not None else None}
+    pytester.makeconftest(CONFTEST.format(text=json.dumps(facts)))
+    source = Path(ROOT / "checks" / "test_maas.py").read_text()
+    pytester.path.joinpath("test_maas.py").write_text(source)
+    return inner.run(pytester, "--inventory", "lab.yaml", "-rs")
+
+
+def test_a_healthy_maas_is_green(pytester: pytest.Pytester) -> None:
+    result = check(pytester, QUIET)
+    result.assert_outcomes(passed=5)
+    assert result.ret == 0
+
+
+def test_each_is_red_with_its_fix(pytester: pytest.Pytester) -> None:
+    torn = IMAGE.model_copy(update={"complete": False})
+    ill = rack("off").model_copy(update={"services": {**rack("off").services, **DNS}})
+    changes: dict[str, Any] = {
+        "administrator": seen(False, "maas whoami"),
+        "racks": seen((ill,), "maas racks"),
+        "images": seen((torn,), "maas images"),
+        "syncs_by_itself": seen(True, "maas config"),
+        "subnets": seen((LAN, LAN.model_copy(update={"cidr": "192.0.2.128/25"})), "maas subnets"),
+    }
+    result = check(pytester, WELL.model_copy(update=changes))
+    result.assert_outcomes(failed=5)
+    assert result.ret == 1
+    result.stdout.fnmatch_lines_random(
+        [
+            "*the key's owner is not an administrator (maas whoami); take the key of one*",
+            "*dns_rack of maas is dead: named is not running; dhcpd of maas is off, and a subnet "
+            "is to have its DHCP from there (maas racks); on it: snap logs*",
+            "*not whole: ubuntu/noble amd64 20260901 (maas images); import them*",
+            "*overlapping: lan (192.0.2.0/24) and lan (192.0.2.128/25) (maas subnets)*",
+            "*MAAS imports boot images by itself, every hour (maas config); maas ADMIN maas set*",
+        ]
+    )
+
+
+def test_a_rack_controller_that_tells_of_no_service_is_unproven(pytester: pytest.Pytester) -> None:
+    mute = rack("running").model_copy(update={"services": {}})
+    nowhere = seen((), "maas subnets")
+    silent = QUIET.model_copy(update={"racks": seen((mute,), "maas racks"), "subnets": nowhere})
+    result = check(pytester, silent)
+    result.assert_outcomes(passed=4, failed=1)
+    assert result.ret == 3
+    result.stdout.fnmatch_lines(["*maas racks: no state is reported for any service of maas*"])
+
+
+def test_no_rack_controller_at_all_is_red(pytester: pytest.Pytester) -> None:
+    result = check(pytester, QUIET.model_copy(update={"racks": seen((), "maas racks")}))
+    result.assert_outcomes(passed=4, failed=1)
+    result.stdout.fnmatch_lines(["*no rack controller, so there is no DHCP server (maas racks)*"])
+
+
+@pytest.mark.parametrize(
+    ("maas", "said"),
+    [
+        (
+            unread(MaasFacts, "maas GET x/", "MAAS: Connection refused"),
+            "*x/: MAAS: Connection ref*",
+        ),
+        (None, "*MAAS was not asked*"),
+    ],
+    ids=["down", "not asked"],
+)
+def test_what_cannot_be_read_is_unproven(
+    maas: MaasFacts | None, said: str, pytester: pytest.Pytester
+) -> None:
+    result = check(pytester, maas)
+    assert result.ret == 3
+    assert "passed" not in result.parseoutcomes()
+    result.stdout.fnmatch_lines([said])
+
+
+@pytest.mark.parametrize(
+    ("racks", "name"),
+    [
+        ((rack("unknown"),), "dhcpd of maas"),
+        ((rack("running").model_copy(update={"services": {}}),), "dhcpd of maas"),
+        ((rack("running").model_copy(update={"system_id": "zzzzzz"}),), "dhcpd of bbbbbb"),
+    ],
+    ids=["unknown", "no dhcpd", "another rack"],
+)
+def test_a_service_of_which_nobody_says_how_it_is_is_unproven(
+    racks: tuple[RackController, ...], name: str, pytester: pytest.Pytester
+) -> None:
+    result = check(pytester, QUIET.model_copy(update={"racks": seen(racks, "racks")}))
+    assert result.ret == 3
+    result.stdout.fnmatch_lines([f"*racks: no state is reported for {name}*"])
+
+
+REGION = ("bind9", "ntp_region", "proxy", "regiond", "syslog_region", "temporal")
+RACK = ("agent", "dhcpd", "dhcpd6", "http", "rackd", "tftp")
+LEFT = ("dns_rack", "ntp_rack", "proxy_rack", "syslog_rack")
+
+
+def on_one_machine(**states: tuple[str, str]) -> RackController:
+    """Region and rack controller on one machine, as MAAS reports them when all is well."""
+    usual = dict.fromkeys((*REGION, *RACK), ("running", ""))
+    usual |= dict.fromkeys(LEFT, ("unknown", "managed by the region"))
+    services = {
+        name: RackService.model_validate({"status": status, "info": info})
+        for name, (status, info) in {**usual, **states}.items()
+    }
+    return rack("running").model_copy(update={"services": services})
+
+
+AWAY = dict.fromkeys(("rackd", "tftp", "dhcpd", "dhcpd6", "ntp_rack"), ("dead", ""))
+AWAY |= dict.fromkeys(("http", "dns_rack", "proxy_rack", "syslog_rack"), ("unknown", ""))
+STARTED = {name: ("unknown", "") for name in REGION if name != "regiond"}
+
+
+def services_run(pytester: pytest.Pytester, racks: tuple[RackController, ...]) -> pytest.RunResult:
+    """The checks where only the rack controllers' services are in question."""
+    return check(pytester, QUIET.model_copy(update={"racks": seen(racks, "racks")}))
+
+
+def test_region_and_rack_on_one_machine_are_green(pytester: pytest.Pytester) -> None:
+    """The region runs four of the rack's services there, and MAAS never gives their state."""
+    services_run(pytester, (on_one_machine(),)).assert_outcomes(passed=5)
+
+
+def test_a_dead_service_of_the_region_is_red(pytester: pytest.Pytester) -> None:
+    stopped = on_one_machine(bind9=("dead", "bind9 is currently stopped."))
+    result = services_run(pytester, (stopped,))
+    result.assert_outcomes(passed=4, failed=1)
+    result.stdout.fnmatch_lines(["*bind9 of maas is dead: bind9 is currently stopped.*"])
+
+
+def test_a_rackd_that_is_away_is_red_and_its_dhcpd_is_not_called_dead(
+    pytester: pytest.Pytester,
+) -> None:
+    result = services_run(pytester, (on_one_machine(**AWAY),))
+    assert result.ret == 1
+    result.stdout.fnmatch_lines(["*rackd of maas has no connection to MAAS*"])
+    result.stdout.no_fnmatch_line("*dhcpd of maas is dead*")
+    result.stdout.no_fnmatch_line("*dhcpd*.pid*")
+
+
+@pytest.mark.parametrize(
+    "states",
+    [{**AWAY, **STARTED}, {**AWAY, **STARTED, "rackd": ("running", "")}],
+    ids=["rackd not yet back", "rackd back"],
+)
+def test_a_maas_that_started_seconds_ago_is_unproven(
+    states: dict[str, tuple[str, str]], pytester: pytest.Pytester
+) -> None:
+    result = services_run(pytester, (on_one_machine(**states),))
+    assert result.ret == 3
+    result.stdout.fnmatch_lines(["*no state is reported for*dhcpd of maas*look again*"])
+
+
+def test_a_recorded_maas_on_one_machine_is_green(pytester: pytest.Pytester) -> None:
+    path = RECORDED / "captures" / "rackcontrollers-region-and-rack.json"
+    if not path.exists():
+        pytest.skip("the recorded answers of a genuine MAAS are not here")
+    (recorded,) = rack_controllers(json.loads(path.read_text())["body"])
+    alike = recorded.model_copy(update={"system_id": "bbbbbb"})
+    services_run(pytester, (alike,)).assert_outcomes(passed=5)
+
+
+def test_a_site_without_maas_is_skipped_with_the_reason(pytester: pytest.Pytester) -> None:
+    result = check(pytester, None, declared=False)
+    result.assert_outcomes(skipped=5)
+    result.stdout.fnmatch_lines(["*the inventory declares no MAAS*"])

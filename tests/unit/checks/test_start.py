@@ -1,0 +1,283 @@
+"""What is done right in one of the usual ways is green; what nobody can see is unproven."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.host_boots import answers, ask, fstab, rewritten, saying
+from tests.unit.invariants.site import document, site
+from tests.unit.start_drifts import (
+    MEDIA,
+    STICK,
+    UNITS,
+    VPN,
+    Drift,
+    container,
+    docker_after,
+    engine,
+    mount_unit,
+    nofail,
+    sysctl,
+    without_waiter,
+)
+
+ON_MEDIA = container("web", "/mnt/media/films")
+REQUIRED = f"{UNITS}\n\n{mount_unit('/mnt/media', RequiredBy='docker.service')}"
+BY_REMOTE = f"{UNITS}\n\n{mount_unit('/mnt/media', RequiredBy='remote-fs.target')}"
+REMOTE = "\n\nId=remote-fs.target\nLoadState=loaded\nActiveState=active\nSubState=active\n" + (
+    "UnitFileState=enabled\nFragmentPath=/usr/lib/systemd/system/remote-fs.target\n"
+    "NeedDaemonReload=no\nAfter=mnt-media.mount"
+)
+MOUNTED = answers()["mounted"].lines
+OVERRIDE = "file /etc/systemd/system/docker.service.d/override.conf"
+VOLUME = container("web", "").replace('"Type": "bind"', '"Type": "volume", "Name": "films"')
+
+
+def first(command: str) -> tuple[str, ...]:
+    """The healthy host's files, and a command that Docker's unit runs first."""
+    return (*answers()["files"].lines, OVERRIDE, "1:[Service]|", f"2:ExecStartPre={command}|")
+
+
+def owned(name: str) -> str:
+    """A unit of the owner's own, and Docker after it."""
+    unit = mount_unit("/x", Id=name, FragmentPath=f"/etc/systemd/system/{name}", Where="")
+    return f"{docker_after(name)}\n\n{unit}"
+
+
+WELL: list[tuple[str, Drift]] = [
+    # RequiresMountsFor=, or After= and Requires=
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(ON_MEDIA, units=docker_after("mnt-media.mount", units=REQUIRED)),
+    ),
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(ON_MEDIA, units=docker_after("remote-fs.target", units=BY_REMOTE) + REMOTE),
+    ),
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(
+            ON_MEDIA, units=MEDIA, mounted=["systemd-1 /mnt/media autofs rw 0 0", *MOUNTED]
+        ),
+    ),
+    # Docker mounts the NAS itself.
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(VOLUME, units=MEDIA, about=['["volume","films","nfs",":/export/films"]']),
+    ),
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(container("web", "/mnt/media", policy="no"), container(), units=MEDIA),
+    ),
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(
+            ON_MEDIA, units=MEDIA, files=first("sh -c 'until mountpoint -q /mnt/media; do :; done'")
+        ),
+    ),
+    # What local-fs.target requires
+    ("containers_wait_for_local_mounts", lambda: engine(container("web", "/srv/local/web"))),
+    (
+        "containers_wait_for_local_mounts",
+        lambda: engine(
+            container("web", "/tank/web"), mounted=[*MOUNTED, "tank /tank zfs rw,xattr 0 0"]
+        ),
+    ),
+    (
+        "published_addresses_are_up_first",
+        lambda: engine(
+            container(address="192.0.2.250"), files=sysctl("net.ipv4.ip_nonlocal_bind = 1")
+        ),
+    ),
+    ("published_addresses_are_up_first", lambda: engine(container(address="127.0.0.1"))),
+    (
+        "published_addresses_are_up_first",
+        lambda: engine(
+            container(address="192.0.2.250"), files=first("sh -c 'until ip a | grep 192.0.2.250'")
+        ),
+    ),
+    ("network_mounts_wait_for_the_network", lambda: fstab("n:/e /m nfs x-systemd.automount")),
+    # ifupdown2 is started before that target and not by it; so is what an owner wrote.
+    (
+        "network_mounts_wait_for_the_network",
+        lambda: rewritten("units", "WantedBy=network-online.target", "WantedBy=basic.target"),
+    ),
+    (
+        "services_wait_for_the_network",
+        lambda: rewritten(
+            "units",
+            "FragmentPath=/usr/lib/systemd/system/networking.service",
+            "FragmentPath=/etc/systemd/system/networking.service",
+        ),
+    ),
+    (
+        "network_mount_outlasts_the_boot_of_its_server",
+        lambda: rewritten("files", "mount-timeout=15", "automount,x-systemd.mount-timeout=5"),
+    ),
+    (
+        "network_mount_outlasts_the_boot_of_its_server",
+        lambda: rewritten("files", "nofail,x-systemd.mount-timeout=15", "bg"),
+    ),
+    ("network_mount_is_bounded", lambda: fstab("192.0.2.20:/e /mnt/media nfs _netdev,bg")),
+    # One graphics card: its first number stays.
+    (
+        "containers_get_devices_by_a_lasting_name",
+        lambda: engine(
+            container(devices=["/dev/dri/renderD128"]),
+            links=["/dev/dri/by-path/pci-0000:00:02.0-render ../renderD128"],
+        ),
+    ),
+    (
+        "next_up_makes_the_same_containers",
+        lambda: engine(
+            container(made_of="5f"),
+            definitions=["active", "project web", "unset NEVER_SET", "service web 5f"],
+        ),
+    ),
+]
+
+
+@pytest.mark.parametrize(("check", "host"), WELL, ids=[row[0] for row in WELL])
+def test_what_is_right_is_green(check: str, host: Drift) -> None:
+    said = ask(check, host())
+    assert said.verdict in ("pass", "n/a"), said
+
+
+UNSEEN: list[tuple[str, Drift, str]] = [
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(ON_MEDIA, units=MEDIA, files=first("/bin/sleep 30")),
+        "docker.service.d/override.conf:2: it is not known whether Docker waits for /mnt/media",
+    ),
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(ON_MEDIA, units=owned("wait-for-nas.service")),
+        "wait-for-nas.service: it is not known whether Docker waits for /mnt/media",
+    ),
+    (
+        "containers_wait_for_local_mounts",
+        lambda: engine(
+            container("web", "/srv/local"),
+            units=nofail("/srv/local").replace("After=basic.target", "X="),
+        ),
+        "the order of docker.service is not known",
+    ),
+    (
+        "shared_network_is_there_first",
+        lambda: engine(*VPN),
+        "the engine's version is not known",
+    ),
+    (
+        "network_mounts_wait_for_the_network",
+        lambda: saying(
+            "units", *without_waiter().replace("Id=ssh.service", "Id=dhcpcd.service").split("\n")
+        ),
+        "it is not known whether dhcpcd.service waits for an address",
+    ),
+]
+
+
+@pytest.mark.parametrize(("check", "host", "words"), UNSEEN, ids=[row[0] for row in UNSEEN])
+def test_what_cannot_be_seen_is_unproven(check: str, host: Drift, words: str) -> None:
+    said = ask(check, host())
+    assert (said.verdict, words in said.words) == ("unproven", True), said
+
+
+TWO = (
+    "/dev/dri/by-path/pci-0000:00:02.0-render ../renderD128",
+    "/dev/dri/by-path/pci-0000:01:00.0-render ../renderD129",
+)
+ILL: list[tuple[str, Drift, str]] = [
+    (
+        "containers_get_devices_by_a_lasting_name",
+        lambda: engine(container(devices=["/dev/dri/renderD129"]), links=TWO),
+        "/dev/dri:/dev/dri in place of /dev/dri/renderD129",
+    ),
+    (
+        "containers_get_devices_by_a_lasting_name",
+        lambda: engine(container(devices=["/dev/ttyUSB0"]), links=[f"{STICK} ../../ttyUSB0"]),
+        f"write {STICK}:/dev/ttyUSB0 in place of /dev/ttyUSB0 into its definition",
+    ),
+    (
+        "containers_get_devices_by_a_lasting_name",
+        lambda: engine(
+            container(devices=["/dev/ttyUSB0"]),
+            links=["/dev/serial/by-path/pci-0000:00:14.0-usb-0:1:1.0-port0 ../../ttyUSB0"],
+        ),
+        "write source: /dev/serial/by-path/pci-0000:00:14.0-usb-0:1:1.0-port0, target: /dev/ttyU",
+    ),
+    # A volume that is a directory of the NAS by another name.
+    (
+        "containers_wait_for_network_mounts",
+        lambda: engine(VOLUME, units=MEDIA, about=['["volume","films","none","/mnt/media/f"]']),
+        "Docker does not wait for /mnt/media, used by web",
+    ),
+    (
+        "published_addresses_are_up_first",
+        lambda: engine(
+            container(address="192.0.2.250"), files=sysctl("net.ipv4.ip_nonlocal_bind=0")
+        ),
+        "write net.ipv4.ip_nonlocal_bind=1 into /etc/sysctl.d/90-docker.conf",
+    ),
+    # ifupdown is enabled, and something else has the network.
+    (
+        "network_mounts_wait_for_the_network",
+        lambda: rewritten("files", "auto vmbr0", ""),
+        "nothing waits for the network before /mnt/media",
+    ),
+    (
+        "network_mount_outlasts_the_boot_of_its_server",
+        lambda: fstab("//nas-local/m /mnt/media cifs _netdev,nofail,x-systemd.mount-timeout=2min"),
+        "/mnt/media is tried once",
+    ),
+]
+
+
+@pytest.mark.parametrize(("check", "host", "words"), ILL, ids=[row[0] for row in ILL])
+def test_what_looks_alike_and_is_ill_is_red(check: str, host: Drift, words: str) -> None:
+    said = ask(check, host())
+    assert (said.verdict, words in said.words) == ("fail", True), said
+
+
+def test_a_virtual_address_comes_up_later_than_the_network() -> None:
+    """keepalived puts it there seconds after its host's own."""
+    well = engine(container(address="192.0.2.11"))
+    assert ask("published_addresses_are_up_first", well).verdict == "pass"
+    declared = site(virtual_addresses={"web": {"address": "192.0.2.11", "held_by": ["a1"]}})
+    assert ask("published_addresses_are_up_first", well, declared).verdict == "fail"
+
+
+def test_how_long_a_server_boots_is_its_owners_word() -> None:
+    nodes = document()["nodes"]
+    del nodes["nas"]["boot_budget"]
+    facts = rewritten("files", "mount-timeout=15", "mount-timeout=5")
+    said = ask("network_mount_outlasts_the_boot_of_its_server", facts, site(nodes=nodes))
+    assert said.verdict == "n/a"
+
+
+@pytest.mark.parametrize(
+    ("starter", "unit", "file"),
+    [
+        (["--name pihole"], "dns.service", "dns.service"),
+        (["--name=%N"], "pihole.service", "pihole.service"),
+        (["docker start -a %i"], "docker-box@pihole.service", "docker-box@.service"),
+        (["WorkingDirectory=/opt", "compose -f c.yaml up"], "web.service", "web.service"),
+        (["compose --ansi never -f /opt/c.yaml up"], "web.service", "web.service"),
+    ],
+)
+def test_a_container_of_a_unit_needs_no_restart_policy(
+    starter: list[str], unit: str, file: str
+) -> None:
+    path = f"/etc/systemd/system/{file}"
+    own = mount_unit("/x", Id=unit, FragmentPath=path, Where="", UnitFileState="enabled")
+    lines = [f"{path}:{text}" for text in starter]
+    facts = engine(container("pihole", policy="no"), units=f"{UNITS}\n\n{own}", starters=lines)
+    assert ask("containers_start_with_the_engine", facts).verdict == "pass"
+    off = facts.model_copy(update={"units": engine(units=UNITS).units})
+    assert ask("containers_start_with_the_engine", off).verdict == "fail"
+
+
+def test_who_needs_others_first_is_told_with_them() -> None:
+    facts = engine(container("web", policy="no", needs="db:service_healthy:false,log:x:true"))
+    said = ask("containers_start_with_the_engine", facts)
+    assert "web has restart: no, and db must be healthy first" in said.words

@@ -1,0 +1,68 @@
+"""``HostView``: facts as plain values, with the evidence that follows from reading them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from blackstart.checking import HostView
+from blackstart.errors import Found, Unproven
+from blackstart.model.observed import Observed
+from blackstart.plugin.checks import finding_of
+from tests.unit.host_boots import saying, well
+
+
+def test_a_fact_that_was_not_read_is_unproven() -> None:
+    missing = Observed[Any](source="ssh a1: lsblk", error="no answer")
+    boot = HostView({"a1": well().model_copy(update={"devices": missing})}, "a1")
+    assert boot.units == well().units.value
+    with pytest.raises(Unproven, match="ssh a1: lsblk: no answer"):
+        _ = boot.devices
+
+
+def test_a_misspelt_fact_is_a_defect_of_the_check() -> None:
+    with pytest.raises(AttributeError, match="no fact 'unit'"):
+        _ = HostView({"a1": well()}, "a1").unit
+
+
+def test_the_evidence_is_the_lines_and_each_other_source_once() -> None:
+    boot = HostView({"a1": well()}, "a1")
+    boot.skip_in_container()
+    shares = [line for line in boot.fstab if line.fstype == "nfs"]
+    assert all((boot.units, boot.devices, boot.units, boot.facts.cards))
+    boot.expect(True, "nothing", fix="nothing")
+    with pytest.raises(Found) as caught:
+        boot.expect(False, "wrong", lines=iter(shares), fix="repair it")
+    assert caught.value.evidence == (
+        "ssh a1: /etc/fstab:6",
+        "ssh a1: systemctl show",
+        "ssh a1: lsblk",
+    )
+
+
+def test_a_skip_cites_the_fact_that_was_read_last() -> None:
+    boot = HostView({"a1": well()}, "a1")
+    with pytest.raises(pytest.skip.Exception, match=r"^no disk$"):
+        boot.skip("no disk")
+    assert all((boot.devices, boot.units, boot.devices))
+    with pytest.raises(pytest.skip.Exception, match=r"^no disk \(ssh a1: lsblk\)$"):
+        boot.skip("no disk")
+
+
+def test_a_container_is_skipped() -> None:
+    with pytest.raises(pytest.skip.Exception, match="a container"):
+        HostView({"a1": saying("container", "container lxc")}, "a1").skip_in_container()
+
+
+def test_the_notes_of_a_docstring_stay_out_of_a_finding() -> None:
+    item: Any = SimpleNamespace(
+        name="test_x",
+        nodeid="checks/test_own.py::test_x",
+        path=Path("checks/test_own.py"),
+        function=SimpleNamespace(__doc__="A claim.\n\n    Why.\n\n    Notes: details.\n    "),
+        get_closest_marker=lambda name: None,
+    )
+    assert finding_of(item, None, "home").claim == "A claim. Why."

@@ -1,0 +1,113 @@
+"""The command line's own end: what went wrong in one line, and its exit code."""
+
+from __future__ import annotations
+
+import io
+import subprocess
+import sys
+from pathlib import Path
+
+import click
+import pytest
+from rich.console import Console
+
+from blackstart.cli.main import COMMANDS, blackstart, main
+from blackstart.cli.verify import verify
+from blackstart.errors import UsageError
+
+
+@pytest.mark.parametrize(
+    ("error", "said", "code"),
+    [
+        (UsageError("no such thing; write another"), "no such thing; write another", 2),
+        (FileNotFoundError(2, "No such file or directory", "a/b"), "a/b: No such file", 2),
+        (OSError(28, "No space left on device"), "blackstart: No space left on device", 2),
+    ],
+)
+def test_what_goes_wrong_is_one_line(
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    error: Exception,
+    said: str,
+    code: int,
+) -> None:
+    def fails(*_: object, **__: object) -> None:
+        raise error
+
+    monkeypatch.setattr(blackstart, "main", fails)
+    with pytest.raises(SystemExit) as ended:
+        main()
+    assert ended.value.code == code
+    line = capsys.readouterr().err
+    assert said in line
+    assert line.count("\n") == 1
+
+
+@pytest.mark.parametrize(("encoding", "name"), [("ascii", "müßig"), ("utf-8", "m\udcfc")])
+def test_what_a_terminal_cannot_show_is_escaped(
+    monkeypatch: pytest.MonkeyPatch, encoding: str, name: str
+) -> None:
+    """``LANG=C`` without UTF-8 mode, or a file whose name is not UTF-8: no traceback, and no exit
+    code 1 in place of the decision's."""
+    out = io.TextIOWrapper(io.BytesIO(), encoding)
+
+    def tells(*_: object, **__: object) -> None:
+        Console().print(f"GO {name}")
+
+    monkeypatch.setattr(sys, "stdout", out)
+    monkeypatch.setattr(blackstart, "main", tells)
+    main()
+    out.flush()
+    assert out.buffer.getvalue() == f"GO {name}\n".encode(encoding, "backslashreplace")
+
+
+def test_what_is_broken_off_is_unproven_and_no_no_go(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def ctrl_c(*_: object, **__: object) -> None:
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(verify, "callback", ctrl_c)
+    monkeypatch.setattr(sys, "argv", ["blackstart", "verify"])
+    with pytest.raises(SystemExit) as ended:
+        main()
+    assert ended.value.code == 3
+    assert capsys.readouterr().err == "blackstart: interrupted (Ctrl-C)\n"
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_help_says_of_a_command_what_the_command_says(name: str) -> None:
+    context = click.Context(blackstart)
+    command = blackstart.get_command(context, name)
+    assert command is not None
+    assert command.name == name
+    short = click.Command(name, help=COMMANDS[name][1]).get_short_help_str(200)
+    assert short == command.get_short_help_str(200)
+
+
+HEAVY = {"matplotlib", "networkx", "pydantic", "paramiko", "sushy", "proxmoxer", "kubernetes"}
+IDLE = {"rich", "difflib", "cryptography", "requests", "httpx", "_pytest"}
+IDLE |= {f"blackstart.drivers.{name}" for name in ("base", "sections", "hypervisors")}
+"""What is of no use for an inventory without a problem."""
+RACK = Path(__file__).parents[3] / "inventory/rack.yaml"
+CONNECT = "import blackstart.wiring; getattr(blackstart, 'setup_module', None)"
+"""As a run of checks, for which pytest looks into the package."""
+RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_mode=False)"
+
+
+@pytest.mark.parametrize(
+    ("start", "unwanted"),
+    [
+        ("import blackstart.plugin", HEAVY),
+        (RUN.format(["--help"]), HEAVY),
+        (RUN.format(["inventory", "check", str(RACK)]), (HEAVY | IDLE) - {"pydantic"}),
+        ("import blackstart.cli.verify", {"paramiko", "requests", "dns", "cryptography"}),
+        (CONNECT, {"httpx", "icmplib", "blackstart.face"}),
+    ],
+    ids=["plugin", "help", "inventory-check", "verify", "checks"],
+)
+def test_a_start_imports_no_driver_and_no_chart(start: str, unwanted: set[str]) -> None:
+    """Every run of pytest where this is installed imports the plugin."""
+    code = f"{start}; import sys; print(*sys.modules, file=sys.stderr)"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert not unwanted & set(done.stderr.split())

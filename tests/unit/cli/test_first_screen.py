@@ -1,0 +1,143 @@
+"""The first screen of ``verify``: 24 rows of 80 columns, the last one for the prompt."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Sequence
+from datetime import date
+
+import pytest
+from rich.console import Console
+
+from blackstart.forecast.expectation import Expectation
+from blackstart.model.cause import Cause
+from blackstart.model.finding import Accepted, Finding, decide
+from blackstart.model.inventory import Acceptance
+from blackstart.model.verdict import Verdict
+from blackstart.reports.verify import Report, in_order, show
+from blackstart.ui.terminal import LABEL_WIDTH
+from tests.unit.cli.test_decision import INVENTORY, TODAY, finding
+from tests.unit.forecasts import expectation
+
+ROWS, COLUMNS = 24, 80
+LONG = "a-guest-with-a-name-of-sixty-three-letters-as-host-names-may-be"
+AWAY = Cause("pve2", "pve2 does not answer (ssh: connection refused)", "switch pve2 on")
+GUESTS = tuple(f"vm{number}" for number in range(30))
+
+
+def wrong(
+    number: int, verdict: Verdict = Verdict.FAIL, name: str = "vm", **more: object
+) -> Finding:
+    """A finding with a problem and a fix of ordinary length."""
+    problem = f"{name}{number} would stay off, and so would all that waits for it " * (number % 4)
+    body = {"check": f"check_{number}_of_many", "problem": problem, "fix": f"qm set {number} --x"}
+    return finding(f"{name}{number}", verdict, **(body | more))
+
+
+def well() -> list[Finding]:
+    return [finding(name, check=f"check_{number}") for name in GUESTS for number in range(20)]
+
+
+def host_away() -> list[Finding]:
+    return well() + [wrong(number, Verdict.UNPROVEN, because=AWAY) for number in range(84)]
+
+
+def forty_different() -> list[Finding]:
+    kinds = [
+        {},
+        {"severity": "warning"},
+        {"verdict": Verdict.UNPROVEN},
+        {"verdict": Verdict.UNPROVEN, "because": Cause("x", "x " * 300, "y " * 300)},
+        {"verdict": Verdict.UNPROVEN, "severity": "warning"},
+    ]
+    return [wrong(number, **(kinds[number % 5])) for number in range(40)]  # type: ignore[arg-type]
+
+
+def long_names() -> list[Finding]:
+    return [
+        wrong(number, name=LONG, fix=f"qm set {number} --name {LONG} --description {LONG * 3}")
+        for number in range(9)
+    ] + [wrong(number, Verdict.UNPROVEN, name=f"{LONG}.{LONG}.{LONG}.") for number in range(9)]
+
+
+SITES = {
+    "thirty guests and nothing wrong": (well(), "lab", GUESTS),
+    "a host away": (host_away(), "lab", GUESTS),
+    "forty different findings": (forty_different(), "lab", GUESTS),
+    "long names": (long_names(), LONG, tuple(f"{LONG}-{name}" for name in GUESTS)),
+}
+
+
+def screen(
+    found: Sequence[Finding], site: str, down: Sequence[str], *, full: bool = False
+) -> list[str]:
+    """Rows as a terminal of 80 columns shows them; ``full``: with all that can be beside them."""
+    decision = decide(found, None, INVENTORY, TODAY).model_copy(update={"act": "reboot:pve1"})
+    new = frozenset(item.key for item in found if item.verdict is not Verdict.PASS)
+    expected = Expectation(error="no answer")
+    if full:
+        entry = Acceptance(check="c", target="t", reason=f"{LONG} " * 9, until=date(2027, 1, 1))
+        kept = [
+            Accepted(finding=item, reason=entry.reason, until=entry.until) for item in found[:9]
+        ]
+        absent = [
+            finding(name, not_applicable="no", evidence=("inventory: not_applicable",))
+            for name in down
+        ]
+        decision = decision.model_copy(
+            update={"accepted": kept, "not_applicable": absent, "elsewhere": tuple(found[:9])}
+        )
+        expected = expectation(*(f"guest/{name}" for name in down))
+    own = f"/srv/{LONG}/checks" if full else None
+    out = io.StringIO()
+    late = (f"check_of_many [{LONG}]: anna, due 2026-01-01",) * 9 if full else ()
+    findings = in_order(decision, found)
+    told = Report(
+        decision, findings, site, expected, new, own, tuple(down), "home.yaml", overdue=late
+    )
+    show(Console(file=out, width=COLUMNS, highlight=False), told, everything=False)
+    return [
+        line[at : at + COLUMNS]
+        for line in out.getvalue().splitlines()
+        for at in range(0, max(len(line), 1), COLUMNS)
+    ]
+
+
+@pytest.mark.parametrize("full", [False, True], ids=["", "and all else"])
+@pytest.mark.parametrize("name", SITES)
+def test_it_fits(name: str, full: bool) -> None:
+    found, site, down = SITES[name]
+    shown = screen(found, site, down, full=full)
+    print("\n".join(shown))
+    assert len(shown) < ROWS
+
+
+@pytest.mark.parametrize("name", SITES)
+def test_first_comes_the_decision_then_blockers_what_goes_down_gaps_news_the_next_command(
+    name: str,
+) -> None:
+    found, site, down = SITES[name]
+    labels = [row[:LABEL_WIDTH].strip() for row in screen(found, site, down)]
+    order = ["NO-GO", "UNPROVEN", "GO", "blocks", "down", "unseen", "warning", "unread"]
+    order += ["new", "next"]
+    told = [label for label in dict.fromkeys(labels) if label in order]
+    assert told == sorted(told, key=order.index)
+    assert {"down", "new", "next"} <= {*told}
+
+
+def test_at_most_five_blockers_each_with_its_fix_below_it() -> None:
+    rows = screen(*SITES["forty different findings"])
+    at = [number for number, row in enumerate(rows) if row.startswith("blocks")]
+    assert 3 <= len(at) <= 5
+    for here, after in zip(at, [*at[1:], len(rows)], strict=True):
+        assert any("  fix: qm set" in row for row in rows[here + 1 : after])
+    assert any(row.startswith("more ") for row in rows)
+
+
+def test_a_fix_is_whole_or_not_there() -> None:
+    """Half a command may be another one."""
+    rows = screen(*SITES["long names"])
+    fixes = [row.strip() for row in rows if "fix: " in row]
+    told = [fix for fix in fixes if not fix.startswith("fix: see blackstart explain ")]
+    assert len(fixes) > len(told)
+    assert told == ["fix: qm set 0 --x"]

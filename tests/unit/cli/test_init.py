@@ -1,0 +1,100 @@
+"""``blackstart init``: a folder that plans at once, and never writes over anything."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import CliRunner
+from ruamel.yaml import YAML
+
+from blackstart.cli import init as cli_init
+from blackstart.cli.init import init
+from blackstart.rack import enter
+from tests import preloaded
+from tests.unit import inner
+from tests.unit.plugin.test_plugin import CONFTEST, ROOT, inventory_text
+
+
+def write(folder: Path) -> int:
+    return CliRunner().invoke(init, [str(folder)]).exit_code
+
+
+def test_a_new_folder_shows_its_plan_before_there_is_a_rack(tmp_path: Path) -> None:
+    if enter.rack_home() is not None:
+        pytest.skip("a rack is up, and would be asked")
+    assert write(tmp_path) == 0
+    done = subprocess.run(
+        [preloaded.executable(), "-m", "pytest", "--plan", "-p", "no:cacheprovider"],
+        cwd=tmp_path,
+        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])},
+        capture_output=True,
+        text=True,
+        timeout=inner.BOUND_S,
+        check=False,
+    )
+    assert done.returncode == 3, done.stdout + done.stderr  # no guard was asked
+    assert "blackstart rack up" in done.stdout
+    assert "test_hidden_page[app1]: hidden-page on app1, by consent until 2099-12-31" in done.stdout
+    assert not (tmp_path / "reports").exists()
+
+
+def test_the_next_command_is_found_in_an_environment(tmp_path: Path) -> None:
+    """sudo looks for commands in the system's folders alone; ``rack up`` calls it by itself."""
+    said = CliRunner().invoke(init, [str(tmp_path / "lab")]).output
+    assert "&& blackstart rack up" in said
+
+
+def test_nothing_is_written_over(tmp_path: Path) -> None:
+    (tmp_path / "conftest.py").write_text("# mine\n")
+    assert write(tmp_path) != 0
+    assert [path.name for path in tmp_path.iterdir()] == ["conftest.py"]
+
+
+def test_its_own_check_passes_on_every_machine_of_a_healthy_site(pytester: pytest.Pytester) -> None:
+    assert write(pytester.path) == 0
+    pytester.makeconftest(CONFTEST.format(lies=""))
+    pytester.path.joinpath("lab.yaml").write_text(inventory_text())
+    pytester.syspathinsert(ROOT)
+    done = inner.run(pytester, "checks", "--inventory", "lab.yaml", "--shipped=none")
+    done.assert_outcomes(passed=2)
+
+
+def job(folder: Path) -> dict[str, Any]:
+    """The nightly job, as a CI system reads it."""
+    read: dict[str, Any] = YAML(typ="safe", pure=True).load(
+        folder / ".github/workflows/checks.yaml"
+    )
+    return read
+
+
+def test_the_nightly_job_installs_what_this_computer_has(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    known = "blackstart[report] @ git+https://git.example.org/ops/blackstart@3f2a0c8d"
+    monkeypatch.setattr(cli_init, "portable_requirement", lambda *_: known)
+    done = CliRunner().invoke(init, [str(tmp_path)])
+    assert job(tmp_path)["env"] == {"BLACKSTART": known}
+    assert "nightly:" not in done.output
+
+
+def test_a_nightly_job_that_does_not_know_what_to_install_says_so(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cli_init, "portable_requirement", lambda *_: None)
+    done = CliRunner().invoke(init, [str(tmp_path)])
+    assert "nightly: .github/workflows/checks.yaml has to be told" in done.output
+    whole = job(tmp_path)
+    (install,) = (
+        it["run"] for it in whole["jobs"]["verify"]["steps"] if "pip" in it.get("run", "")
+    )
+    given = {**os.environ, **whole["env"]}
+    ended = subprocess.run(
+        ["sh", "-e", "-c", install], cwd=tmp_path, env=given, capture_output=True, check=False
+    )
+    assert ended.returncode != 0
+    assert b"where blackstart comes from" in ended.stderr
+    assert not (tmp_path / ".venv").exists()

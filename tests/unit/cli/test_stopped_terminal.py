@@ -1,0 +1,66 @@
+"""A real terminal that is stopped (Ctrl-S) while a fault is held: the drill goes on and reverts."""
+
+from __future__ import annotations
+
+import os
+import pty
+import subprocess
+import sys
+import termios
+import threading
+import time
+from pathlib import Path
+
+from tests.unit.plugin.test_plugin import CONFTEST, ROOT, inventory_text
+
+SCENARIO = """
+import os, termios
+import pytest
+from blackstart.faults.reboot import reboot
+from blackstart.invariants import guests_boot
+
+@pytest.mark.drill(fault="reboot", budget="5m")
+def test_reboot(drill):
+    with drill.fault(reboot("a1")):
+        termios.tcflow(os.open(os.environ["STOPPED"], os.O_RDWR | os.O_NOCTTY), termios.TCOOFF)
+        drill.recovers(guests_boot("a1"))
+"""
+BOUND_S = 300.0
+
+
+def read_all(terminal: int, printed: list[bytes]) -> None:
+    while True:
+        try:
+            printed.append(os.read(terminal, 65536))
+        except OSError:  # its last writer has gone
+            return
+
+
+def test_it_is_closed_before_the_terminal_goes_on(tmp_path: Path) -> None:
+    (tmp_path / "lab.yaml").write_text(inventory_text())
+    (tmp_path / "conftest.py").write_text(CONFTEST.format(lies=""))
+    (tmp_path / "test_stopped.py").write_text(SCENARIO)
+    master, slave = pty.openpty()
+    printed: list[bytes] = []
+    threading.Thread(target=read_all, args=(master, printed), daemon=True).start()
+    words = ["-m", "pytest", "--inventory=lab.yaml", "--arm=lab", "-p", "no:cacheprovider"]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT), "STOPPED": os.ttyname(slave)}
+    drill = subprocess.Popen(
+        [sys.executable, *words], cwd=tmp_path, env=environment, stdout=slave, stderr=slave
+    )
+    try:
+        deadline = time.monotonic() + BOUND_S
+        journal: list[Path] = []
+        while time.monotonic() < deadline and drill.poll() is None:
+            journal = list(tmp_path.glob("reports/drills/*/journal.jsonl"))
+            if journal and "drill.end" in journal[0].read_text():
+                break
+            time.sleep(0.1)
+        assert drill.poll() is None, b"".join(printed).decode()
+        assert "fault.closed" in journal[0].read_text()
+        assert b"evidence" not in b"".join(printed)  # it stands still
+        termios.tcflow(slave, termios.TCOON)
+        assert drill.wait(BOUND_S) == 0, b"".join(printed).decode()
+    finally:
+        drill.kill()
+        os.close(slave)

@@ -1,0 +1,84 @@
+"""A new user's mistakes get their cause and remedy, and assumptions are stated."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from pydantic import TypeAdapter, ValidationError
+
+from blackstart import kill_service, restart_service, step_clock, stop_service
+from blackstart.drill import Drill
+from blackstart.errors import ScenarioError
+from blackstart.model.parts import Path
+from tests.unit import authoring, inner
+from tests.unit.plugin.test_plugin import inventory_text
+
+SCENARIO = """
+import pytest
+from blackstart import services_answer, stop_service
+
+@pytest.mark.drill(fault="service-stop", budget="5m")
+def test_stop(drill):
+    with drill.fault(stop_service("box", {unit!r})):
+        drill.recovers(services_answer())
+"""
+
+
+def simulate(pytester, *words, unit="pihole-FTL"):
+    document = json.loads(inventory_text())
+    document["guests"]["box"]["ssh"] = True
+    pytester.makefile(".yaml", lab=json.dumps(document))
+    pytester.makepyfile(test_stop=SCENARIO.format(unit=unit))
+    return inner.run(pytester, "--simulated", "--inventory=lab.yaml", *words)
+
+
+@pytest.mark.parametrize("fault", [stop_service, restart_service, kill_service])
+def test_a_unit_is_a_service_unless_it_has_another_suffix(fault):
+    given = fault("box", "pihole-FTL", "php8.2-fpm", "getty@tty1", "ssh.socket", "mount")
+    assert given.units == (
+        *("pihole-FTL.service", "php8.2-fpm.service", "getty@tty1.service"),
+        *("ssh.socket", "mount.service"),
+    )
+
+
+@pytest.mark.parametrize(("unit", "code"), [("pihole-FTL", 0), ("pi hole", 2), ("a.target", 2)])
+def test_a_unit_name_never_ends_in_a_traceback(pytester, unit, code):
+    result = simulate(pytester, unit=unit)
+    assert result.ret == code
+    assert "pydantic" not in result.stdout.str()
+    assert (f"test_stop.py:6: {unit!r} is not the name" in result.stdout.str()) is bool(code)
+
+
+@pytest.mark.parametrize("seconds", [10**12, 7.5, float("nan")])
+def test_an_impossible_clock_step_is_a_scenario_error(seconds):
+    with pytest.raises(ScenarioError, match="whole number of seconds"):
+        step_clock("a1", seconds)
+
+
+def test_a_simulation_says_that_it_assumed_a_quorum_device(pytester):
+    assumed = "assumed   a quorum device beside the 2 votes of the nodes"
+    assert assumed in simulate(pytester).stdout.str()
+    pytester.makefile(".yaml", world="votes: 2")
+    assert assumed not in simulate(pytester, "--world=world.yaml").stdout.str()
+
+
+@pytest.mark.parametrize(
+    ("path", "cause"),
+    [
+        ("/TV Shows", "contains a space"),
+        ("/data$", "contains '$'"),
+        ("/mnt/nas/", "write it as /mnt/nas"),
+        ("/srv/.backups", "begins with a dot"),
+        ("/", "is the root directory"),
+        ("mnt", "is not an absolute path"),
+    ],
+)
+def test_a_refused_path_names_the_cause(path, cause):
+    with pytest.raises(ValidationError) as refused:
+        TypeAdapter(Path).validate_python(path)
+    assert cause in str(refused.value)
+
+
+def test_the_reference_shows_how_arguments_are_passed():
+    assert authoring._signed(Drill.note, "drill.note") == "`drill.note(text, /, **data)`"

@@ -1,0 +1,564 @@
+"""``blackstart verify`` as a person types it, on simulated sites; and ``explain``."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+from contextlib import chdir, redirect_stderr, redirect_stdout
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import pytest
+
+from blackstart.cli import progress
+from blackstart.cli.main import main
+from blackstart.cli.verify import CHECKS, _beside, _mistake, checks_directory, own_checks
+from blackstart.cli.verify_twin import Twins
+from blackstart.errors import UsageError
+from blackstart.faults.reboot import reboot
+from blackstart.model.finding import Breaks, Finding, Severity
+from blackstart.model.verdict import Verdict
+from blackstart.reports.drill.files import write_files
+from blackstart.reports.findings.deficiency import Deficiency
+from blackstart.simulation.world import World
+from tests import preloaded
+from tests.simulation.drilling import Harness
+from tests.simulation.inventories import small_site
+from tests.unit import inner
+from tests.unit.plugin.test_plugin import CONFTEST, ROOT, inventory_text
+
+FEW = """
+from blackstart.plugin import own
+own.WITH = {**own.WITH, "checks": ()}  # there are hundreds, which have tests of their own
+"""
+OWN = 'import pytest\n@pytest.mark.check\ndef test_own():\n    """Own."""\n'
+
+
+@dataclass
+class Home:
+    """A directory like a checkout: checks, a conftest with a simulated site, an inventory."""
+
+    path: Path
+    package: Path = ROOT
+    """Where blackstart itself is imported from."""
+
+    def site(self, lies: str = "", inventory: str | None = None) -> None:
+        self.path.joinpath("conftest.py").write_text(CONFTEST.format(lies=lies) + FEW)
+        self.path.joinpath("lab.yaml").write_text(inventory or inventory_text())
+
+    def environment(self) -> dict[str, str]:
+        """For the command, and for the run of pytest that it starts."""
+        paths = os.pathsep.join((str(self.package), str(ROOT)))  # the simulated site is of tests/
+        usual = {"PYTEST_ADDOPTS": " ".join(inner.UNUSED)}
+        return usual | os.environ | {"PYTHONPATH": paths, "NO_COLOR": "1", "COLUMNS": "100"}
+
+    def run(self, *words: str) -> subprocess.CompletedProcess[str]:
+        """The command in this process; the checks run in one that has imported everything."""
+        out, err = (io.TextIOWrapper(io.BytesIO(), "utf-8") for _ in range(2))
+        with (
+            chdir(self.path),
+            patch.dict(os.environ, self.environment()),
+            patch.object(sys, "argv", ["blackstart", *words]),
+            patch.object(sys, "executable", preloaded.executable()),
+            redirect_stdout(out),
+            redirect_stderr(err),
+            pytest.raises(SystemExit) as ended,
+        ):
+            main()
+        said = []
+        for stream in (out, err):
+            stream.seek(0)
+            said.append(stream.read())
+        assert isinstance(ended.value.code, int)
+        return subprocess.CompletedProcess(words, ended.value.code, *said)
+
+    def run_apart(self, *words: str) -> subprocess.CompletedProcess[str]:
+        """The command in a process of its own, as a person starts it."""
+        return subprocess.run(
+            [sys.executable, "-m", "blackstart", *words],
+            cwd=self.path,
+            env=self.environment(),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=inner.BOUND_S,
+            check=False,
+        )
+
+    def verify(self, *words: str) -> subprocess.CompletedProcess[str]:
+        with patch.object(progress, "LINE_S", inner.BOUND_S):  # none, however slow this machine is
+            return self.run("verify", "--inventory", "lab.yaml", *words)
+
+    def document(self, *words: str) -> dict[str, Any]:
+        self.verify("--json", "out.json", *words)
+        document: dict[str, Any] = json.loads(self.path.joinpath("out.json").read_text())
+        return document
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Home:
+    checks = tmp_path / "checks"
+    checks.mkdir()
+    checks.joinpath("test_guest_boot.py").write_text(
+        ROOT.joinpath("checks/test_guest_boot.py").read_text()
+    )
+    return Home(tmp_path)
+
+
+def test_a_healthy_site_is_go(home: Home) -> None:
+    home.site()
+    done = home.verify("--before", "reboot:a1")
+    assert done.returncode == 0, done.stderr
+    first, *rest = done.stdout.splitlines()
+    assert first.startswith("GO        reboot:a1 on lab: 28 claims hold")
+    assert first.endswith("; no known cause of failure was found, and nothing was booted")
+    assert rest[-1].endswith(": blackstart verify --before reboot:a1 --twin --inventory lab.yaml")
+    assert any(line.startswith("down      for how long is not known") for line in rest)
+
+
+def test_a_go_says_that_a_twin_was_booted(home: Home) -> None:
+    home.site()
+    booted = Twins(lines=("a twin of a1 was booted",), booted=True)
+    with patch("blackstart.cli.verify.boot_twins", return_value=booted):
+        first, *rest = home.verify("--before", "reboot:a1", "--twin").stdout.splitlines()
+    assert first.startswith("GO ")
+    assert first.endswith("was found, and a twin was booted (hardware is not tested)")
+    assert "--twin" not in "".join(rest)
+
+
+CHANGED = """
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.host_services import ChangedService
+from blackstart.model.observed import Observed, unread
+
+@pytest.fixture(scope="session")
+def host_boots():
+    facts = unread(HostBootFacts, "ssh", "denied")
+    web = ChangedService(unit="nginx.service", files=("/etc/nginx/nginx.conf",))
+    changed = facts.model_copy(update={"changed_services": Observed(value=(web,), source="ssh")})
+    return {"a1": changed, "box": facts, "a2": changed}
+"""
+
+
+def test_a_go_lists_the_services_that_changed_after_they_started(home: Home) -> None:
+    home.site()
+    with home.path.joinpath("conftest.py").open("a") as conftest:
+        conftest.write(CHANGED)
+    go, changed, *_ = home.verify("--before", "reboot:a1").stdout.splitlines()
+    assert go.startswith("GO ")
+    assert (
+        changed == "changed   running, but never started in their present form: nginx.service [a1]"
+    )
+    everything = home.verify("--before", "reboot:a1", "--all", "--json", "out.json").stdout
+    assert "nginx.service [a1]: /etc/nginx/nginx.conf\nchanged   not known for box\n" in everything
+    assert json.loads(home.path.joinpath("out.json").read_text())["changed_services"] == {
+        "a1": [{"unit": "nginx.service", "files": ["/etc/nginx/nginx.conf"]}],
+        "box": None,
+    }
+
+
+def test_an_act_is_forecast_from_its_drills(home: Home) -> None:
+    home.site()
+    harness = Harness(home.path / "reports", World(small_site()))
+    harness.run(reboot("a1"))
+    write_files(harness.drills / "one", pictures=False)
+    done = home.verify("--before", "reboot:a1", "--json", "out.json")
+    assert re.search(r"\ndown      all 5 back after \S+ to \S+ \(from drills\)\n", done.stdout)
+    assert "\nlongest   " in done.stdout
+    returns = json.loads((home.path / "out.json").read_text())["outage"]["forecast"]["returns"]
+    assert {"node/a1", "dns/dns1", "service/web"} <= {it["subject"] for it in returns if it["back"]}
+
+
+def test_a_forecast_that_breaks_changes_no_decision(home: Home) -> None:
+    home.site()
+    with home.path.joinpath("conftest.py").open("a") as conftest:
+        conftest.write("import blackstart.forecast.collect as f\nf.forecast = lambda *_: 1/0\n")
+    done = home.verify("--before", "reboot:a1")
+    assert (done.returncode, done.stdout[:2]) == (0, "GO")
+    assert "no forecast could be made (ZeroDivisionError" in done.stdout
+    assert "with it: a1, dns1, box" in done.stdout
+
+
+def test_no_go_names_the_guest_its_evidence_and_its_fix(home: Home) -> None:
+    home.site("not_onboot=frozenset({'box'})")
+    done = home.verify("--before", "reboot:a1")
+    assert done.returncode == 1
+    assert done.stdout.startswith("NO-GO")
+    assert "no known cause" not in done.stdout
+    assert "--twin" not in done.stdout
+    assert "#1 guest_starts_with_its_node [box]: box would stay off" in done.stdout
+    assert "fix: qm set 102 --onboot 1" in done.stdout
+    elsewhere = home.verify("--before", "reboot:a2")
+    assert (elsewhere.returncode, elsewhere.stdout[:2]) == (0, "GO")
+    assert "elsewhere 1 more that this act does not touch" in elsewhere.stdout
+
+
+def test_json_says_the_same(home: Home) -> None:
+    home.site("not_onboot=frozenset({'box'})")
+    document = home.document()
+    assert document["decision"] == "no-go"
+    (wrong,) = (item for item in document["findings"] if item["verdict"] == "fail")
+    assert {
+        **{"check": "guest_starts_with_its_node", "target": "box", "severity": "critical"},
+        **{"blocks_boot": True, "incident": "2026-04-13-nas-mounts-after-power-loss"},
+        **{"fix": "qm set 102 --onboot 1", "number": 1},
+    }.items() <= wrong.items()
+    assert wrong["evidence"]
+
+
+def test_what_cannot_be_read_is_unproven_for_acts_that_touch_it(home: Home) -> None:
+    home.site("unreadable=frozenset({'box'})")
+    done = home.verify("--before", "reboot:a1")
+    assert (done.returncode, done.stdout.split()[0]) == (3, "UNPROVEN")
+    assert home.verify("--before", "reboot:a2").returncode == 0
+
+
+def test_what_is_new_since_last_time(home: Home) -> None:
+    home.site()
+    assert "first time here" in home.verify().stdout
+    home.site("not_onboot=frozenset({'box'})")
+    news = "new       since last time: guest_starts_with_its_node [box]"
+    assert news in home.verify().stdout
+    assert "new       nothing since last time" in home.verify().stdout
+    assert (home.path / "reports/verify/history/lab.json").exists()
+
+
+def test_an_accepted_ill_is_shown_with_its_end(home: Home) -> None:
+    document = json.loads(inventory_text())
+    entry = {"check": "guest_starts_with_its_node", "target": "box", "reason": "on loan"}
+    document["accept"] = [{**entry, "until": "2099-12-31"}]
+    home.site("not_onboot=frozenset({'box'})", json.dumps(document))
+    done = home.verify()
+    assert done.returncode == 0
+    assert "accepted  guest_starts_with_its_node [box] (until 2099-12-31: on loan)" in done.stdout
+    assert "no known cause of failure was found besides the accepted findings" in done.stdout
+    document["accept"] = [{**entry, "until": "2020-12-31"}]
+    home.site("not_onboot=frozenset({'box'})", json.dumps(document))
+    late = home.verify()
+    assert late.returncode == 1
+    assert "acceptance_has_not_expired [box]" in late.stdout
+
+
+def test_an_overdue_finding_is_told_until_it_is_green(home: Home) -> None:
+    home.site("not_onboot=frozenset({'box'})")
+    home.verify()
+    known = json.loads(home.path.joinpath("reports/findings/lab.json").read_text())
+    (found,) = (Deficiency.model_validate_json(json.dumps(it)) for it in known["findings"])
+    given = ["assign", "anna", found.id, "--due", "2026-01-31", "--inventory", "lab.yaml"]
+    assert home.run("findings", *given).returncode == 0
+    line = "overdue   guest_starts_with_its_node [box]: anna, due 2026-01-31"
+    assert line in home.verify().stdout.splitlines()
+    home.site()
+    assert "\noverdue" not in home.verify().stdout
+
+
+def test_explain_shows_one_finding_whole(home: Home) -> None:
+    home.site("not_onboot=frozenset({'box'})")
+    home.verify()
+    done = home.run("explain", "--inventory", "lab.yaml", "1")
+    assert done.returncode == 0
+    for word in ("FAIL", "claim", "problem", "evidence", "fix", "incident", "breaks"):
+        assert any(line.startswith(word) for line in done.stdout.splitlines()), word
+    missing = home.run("explain", "--inventory", "lab.yaml", "99")
+    assert (missing.returncode, missing.stderr) == (
+        2,
+        "blackstart: there is no finding 99; the last run has 1 to 40\n",
+    )
+
+
+def test_a_check_that_breaks_has_seen_nothing(home: Home) -> None:
+    home.site()
+    home.path.joinpath("checks/test_own.py").write_text(
+        "import pytest\n@pytest.mark.check\ndef test_own():\n    '''Own.'''\n    1 / 0\n"
+    )
+    done = home.verify()
+    assert done.returncode == 3
+    assert "own [lab]: the check broke: ZeroDivisionError" in done.stdout
+
+
+def test_a_run_that_broke_off_proves_nothing(home: Home) -> None:
+    home.site()
+    home.path.joinpath("checks/test_an_early_one.py").write_text(
+        "import pytest\n@pytest.mark.check\ndef test_own():\n"
+        '    """Own."""\n    pytest.exit(\'enough\', returncode=0)\n'
+    )
+    done = home.verify()
+    assert (done.returncode, "the checks said nothing" in done.stderr) == (3, True), done.stdout
+
+
+def test_checks_that_were_left_out_prove_nothing(
+    home: Home, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    home.site("not_onboot=frozenset({'box'})")
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-k uefi")
+    done = home.verify()
+    assert (done.returncode, "deselected" in done.stderr) == (3, True), done.stdout
+
+
+@pytest.mark.parametrize("text", ["", "[]", "{}", '{"findings": 1}'])
+def test_a_file_that_is_no_decision_is_told(home: Home, text: str) -> None:
+    kept = home.path / "reports/verify/lab.json"
+    kept.parent.mkdir(parents=True)
+    kept.write_text(text)
+    home.site()
+    done = home.run("explain", "--inventory", "lab.yaml", "1")
+    assert (done.returncode, "lab.json: " in done.stderr) == (2, True), done.stderr
+    assert done.stderr.endswith("; delete it\n")
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        (("--before", "reboot:zz"), "there is no node 'zz'; write reboot: and one of a1, a2"),
+        (("--before", "lunch"), "'lunch' is not an act"),
+    ],
+)
+def test_a_wrong_act_is_refused(home: Home, words: tuple[str, ...], said: str) -> None:
+    home.site()
+    done = home.verify(*words)
+    assert (done.returncode, said in done.stderr) == (2, True)
+
+
+def test_what_is_declared_not_applicable_is_shown_and_forbids_nothing(home: Home) -> None:
+    entry = {
+        "check": "guest_starts_with_its_node",
+        "targets": ["box"],
+        "reason": "somebody starts it by hand",
+    }
+    document = json.loads(inventory_text()) | {"not_applicable": [entry]}
+    home.site("not_onboot=frozenset({'box'})", json.dumps(document))
+    done = home.verify()
+    assert done.returncode == 0, done.stdout + done.stderr
+    line = "n/a       guest_starts_with_its_node [box]: somebody starts it by hand"
+    assert line in done.stdout.splitlines()
+
+
+def test_an_owners_own_checks_come_before_those_of_the_checkout(tmp_path: Path) -> None:
+    own, shipped = tmp_path / "checks", ROOT / "checks"
+    assert checks_directory((own, *CHECKS[1:])).resolve() == shipped
+    own.mkdir()
+    assert checks_directory((own, *CHECKS[1:])) == own
+
+
+def test_an_owners_own_checks_hide_none_of_blackstarts(home: Home) -> None:
+    """Neither a check in a file of the same name, nor an old copy, nor settings of pytest."""
+    home.path.joinpath("checks/test_last_boot.py").write_text(OWN)
+    home.site()
+    home.path.joinpath("conftest.py").write_text(CONFTEST.format(lies=""))
+    home.path.joinpath("pytest.ini").write_text("[pytest]\naddopts = --shipped=none\n")
+    document = home.document("--all", "--before", "upgrade")  # the act that has every check
+    asked = {item["check"] for item in document["findings"]}
+    written = "\n".join(path.read_text() for path in ROOT.glob("checks/test_*.py"))
+    assert asked > set(re.findall(r"^def test_(\w+)", written, re.MULTILINE))
+    (own,) = (item for item in document["findings"] if item["check"] == "own")
+    assert own["own"] == "checks/test_last_boot.py"
+    keys = [(item["check"], item["target"]) for item in document["findings"]]
+    assert len(keys) == len(set(keys)), "the copy of test_guest_boot.py is not counted again"
+    assert document["own_checks"] is None
+
+
+def test_it_says_whose_checks_were_asked_and_what_is_a_copy() -> None:
+    shipped = Finding(
+        check="starts",
+        target="a1",
+        verdict=Verdict.PASS,
+        severity=Severity.CRITICAL,
+        breaks=Breaks.BOOT,
+        claim="It starts.",
+    )
+    own = shipped.model_copy(update={"check": "own", "own": "checks/test_own.py"})
+    copied = shipped.model_copy(update={"own": "checks/test_old.py"})
+    assert _beside([shipped, own]) == "those of blackstart, and yours in checks/ (findings: 1)"
+    assert _beside([shipped, own, copied]).endswith("delete what is a copy (checks/test_old.py)")
+
+
+def test_a_decision_on_an_owners_own_checks_alone_is_never_a_go(home: Home) -> None:
+    own = home.path / "checks"
+    own.joinpath("test_guest_boot.py").unlink()
+    own.joinpath("test_own.py").write_text(OWN)
+    elsewhere = {"check": "clock_is_in_sync", "targets": ["a1"], "reason": "it has none"}
+    document = json.loads(inventory_text()) | {"not_applicable": [elsewhere]}
+    home.site("not_onboot=frozenset({'box'})", json.dumps(document))  # which they do not look for
+    done = home.verify("--json", "out.json", "--only-own")
+    assert done.returncode == 3
+    assert done.stdout.startswith("UNPROVEN  any act on lab: 1 claims hold\n")
+    line = f"checks    those of {own} alone, and none of blackstart's own, so this is never a go"
+    assert line in done.stdout.splitlines()
+    assert "next      blackstart verify --inventory lab.yaml" in done.stdout.splitlines()
+    told = json.loads(home.path.joinpath("out.json").read_text())
+    assert (told["decision"], told["own_checks"]) == ("unproven", str(own))
+    explained = home.run("explain", "--inventory", "lab.yaml", "1").stdout
+    assert "own [lab]" in explained
+    assert "yours     checks/test_own.py" in explained.splitlines()
+    assert not home.path.joinpath("reports/verify/lab.json").exists(), "the site's own decision"
+
+
+def test_there_must_be_own_checks_to_ask_them_alone(home: Home) -> None:
+    shutil.rmtree(home.path / "checks")
+    home.site()
+    done = home.verify("--only-own")
+    assert (done.returncode, done.stderr.count("\n")) == (2, 1)
+    assert "there is no checks/ of your own here" in done.stderr
+
+
+def test_a_test_without_our_marker_counts_too(home: Home) -> None:
+    home.site()
+    home.path.joinpath("checks/test_own.py").write_text(
+        "def test_the_lamp_is_on():\n    assert 0, 'it is off'\n"
+    )
+    done = home.verify()
+    assert done.returncode == 1
+    assert "#1 the_lamp_is_on [lab]: it is off" in done.stdout
+
+
+def test_a_file_that_cannot_be_read_is_named_with_the_reason(home: Home) -> None:
+    home.site()
+    home.path.joinpath("checks/test_own.py").write_text("import pytest\nimport no_such_module\n")
+    home.path.joinpath("checks/test_typo.py").write_text("def test_own(:\n")
+    done = home.verify()
+    assert done.returncode == 2
+    remedy = "correct it, or take it out of checks/\n"
+    missing = "ModuleNotFoundError: No module named 'no_such_module'"
+    assert done.stderr == (
+        f"blackstart: checks/test_own.py:2: {missing}; {remedy}"
+        f"checks/test_typo.py:1: SyntaxError: invalid syntax; {remedy}"
+    )
+
+
+def test_the_checks_of_blackstart_are_nobodys_own() -> None:
+    assert [own_checks(directory) for directory in CHECKS[1:]] == [None]
+
+
+def test_checks_are_installed_where_they_are_looked_for() -> None:
+    """The package links to them, and the wheel has what the link leads to."""
+    assert CHECKS[1].resolve() == ROOT / "checks"
+
+
+def test_an_installed_package_has_its_checks_with_it(home: Home, tmp_path: Path) -> None:
+    """From an empty folder, with no checkout beside it."""
+    installed = tmp_path / "site-packages" / "blackstart"
+    compiled = shutil.ignore_patterns("__pycache__")
+    shutil.copytree(ROOT / "blackstart", installed, ignore=compiled)
+    shutil.rmtree(installed / "checks")
+    home.site()
+    home.path.joinpath("checks").rename(installed / "checks")
+    home.path.joinpath("conftest.py").rename(installed / "checks" / "conftest.py")
+    home.path.joinpath("lab.yaml").rename(tmp_path / "site.yaml")
+    empty = tmp_path / "empty"
+    empty.mkdir()
+    done = Home(empty, installed.parent).run_apart("verify", "--inventory", "../site.yaml")
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.stdout.startswith("GO        any act on lab: 28 claims hold")
+    assert "\nchecks " not in done.stdout
+
+
+def test_without_checks_it_says_where_to_run(tmp_path: Path) -> None:
+    with pytest.raises(UsageError, match="there is no checks/ here"):
+        checks_directory((tmp_path / "checks", tmp_path / "elsewhere"))
+
+
+REFERENCE = """
+from blackstart.errors import UsageError
+from blackstart.model.finding import Breaks, Finding, Severity
+from blackstart.model.verdict import Verdict
+
+@pytest.fixture(scope="session")
+def site(inventory):
+    raise UsageError("env:NO_SUCH is not set; export NO_SUCH before you start")
+"""
+
+
+def test_a_mistake_that_keeps_every_check_from_beginning_is_told_once(home: Home) -> None:
+    home.site()
+    with home.path.joinpath("conftest.py").open("a") as conftest:
+        conftest.write(REFERENCE)
+    done = home.verify()
+    assert done.returncode == 2
+    assert done.stderr == ("blackstart: env:NO_SUCH is not set; export NO_SUCH before you start\n")
+
+
+def test_a_mistake_is_told_once_whatever_the_length_of_the_names() -> None:
+    """pytest fills up to the width of the screen, so that a long name leaves a single line."""
+    names = ["test_short", "test_somebody_can_log_in_when_a_mount_fails[store-local]"]
+    heads = [f" ERROR at setup of {name} ".center(80, "_") for name in names]
+    said = "\n".join(f"{head}\nwrong; do this\nand that" for head in heads)
+    assert _mistake(f"{said}\n=== short test summary info ===") == "wrong; do this\nand that"
+
+
+def test_json_for_a_program_is_all_there_is_on_standard_output(home: Home) -> None:
+    home.site()
+    done = home.verify("--json", "-")
+    assert json.loads(done.stdout)["decision"] == "go"
+    assert done.stderr.startswith("GO")
+    assert not home.path.joinpath("-").exists()
+
+
+def test_a_directory_that_keeps_nothing_keeps_no_decision_from_its_file(home: Home) -> None:
+    home.site()
+    home.path.joinpath("reports").write_text("a file, where a directory is to be made")
+    done = home.verify("--json", "out.json")
+    assert (done.returncode, done.stdout[:2], done.stderr.count("\n")) == (2, "GO", 1)
+    assert json.loads(home.path.joinpath("out.json").read_text())["decision"] == "go"
+
+
+def test_a_file_that_cannot_be_written_keeps_explain_from_nothing(home: Home) -> None:
+    home.site()
+    done = home.verify("--json", "missing/out.json")
+    assert (done.returncode, done.stdout[:2], done.stderr.count("\n")) == (2, "GO", 1)
+    assert home.path.joinpath("reports/verify/lab.json").exists()
+
+
+def test_the_decision_is_kept_when_the_reader_of_a_pipe_has_left(home: Home) -> None:
+    home.site("not_onboot=frozenset({'box'})")
+    reading, writing = os.pipe()
+    os.close(reading)
+    with os.fdopen(writing, "wb") as pipe:
+        words = [preloaded.executable(), "-m", "blackstart", "verify", "--inventory", "lab.yaml"]
+        place = {"cwd": home.path, "env": home.environment()}
+        subprocess.run(words, stdout=pipe, timeout=inner.BOUND_S, check=False, **place)
+    assert "box would stay off" in home.run("explain", "--inventory", "lab.yaml", "1").stdout
+
+
+TOO_FEW_VOTES = """
+import pytest
+from blackstart.checking import expect
+@pytest.mark.check
+@pytest.mark.claim(severity="critical", breaks="redundancy", harms=("cold-start",))
+def test_votes(hypervisor):
+    "As on a cluster of two."
+    expect(False, "one vote is left", evidence="votes", fix="add one")
+"""
+
+
+def test_what_forbids_only_a_cold_start_leads_to_a_reboot(home: Home) -> None:
+    home.site()
+    home.path.joinpath("checks/test_votes.py").write_text(TOO_FEW_VOTES)
+    done = home.verify()
+    assert done.stdout.startswith("NO-GO     any act on lab: 2 forbid a cold start"), done.stdout
+    assert done.stdout.endswith("verify --inventory lab.yaml --before reboot:a1\n")
+
+
+DUE = """
+import pytest
+@pytest.mark.check
+def test_what_is_due(host_dues):
+    pass
+"""
+
+
+def test_only_a_run_before_an_upgrade_reads_what_is_due_and_plans_it(home: Home) -> None:
+    home.site()
+    home.path.joinpath("checks/test_due.py").write_text(DUE)
+    planned = home.document("--before", "upgrade")
+    assert {turn["node"] for turn in planned["upgrade"]["order"]} <= planned["due"].keys()
+    assert "what_is_due" in {item["check"] for item in planned["findings"]}
+    compared = home.document("--after", "upgrade")
+    assert (compared["decision"], "due" in compared) == ("unproven", False)
+    assert "what_is_due" not in {item["check"] for item in compared["findings"]}

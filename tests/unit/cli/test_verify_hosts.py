@@ -1,0 +1,153 @@
+"""What ``blackstart verify HOST`` refuses, with the remedy, before it judges anything."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address, ip_network
+from pathlib import Path
+
+import pytest
+
+from blackstart.cli import discover_hosts
+from blackstart.cli.logins import plain_access
+from blackstart.cli.verify_hosts import read_named
+from blackstart.drivers.ssh.connection import LoginRefused
+from blackstart.errors import Unreachable
+from blackstart.model.cause import only_root
+from blackstart.model.circumstances import Here, Route
+from blackstart.model.observed import Observed
+from blackstart.wiring import connect
+from tests.unit.discover.test_hosts import ME, ONE, TWO, Site, plain, site
+from tests.unit.first_contact import Typed, typed
+
+
+def verify(home: Site, *words: str, known: str = "known_hosts") -> Typed:
+    access = ("--ssh-key", str(home.key), "--known-hosts", str(home.home / known))
+    return typed("verify", *words, *access)
+
+
+def test_a_key_that_is_not_known_is_shown_with_the_command_that_prints_it(tmp_path: Path) -> None:
+    (tmp_path / "empty").write_text("")
+    with site(tmp_path, {ONE: plain("nas", ONE)}) as home:
+        port = home.ports[ONE]
+        done = verify(home, f"{ME}@{ONE}:{port}", known="empty")
+    assert done.code == 3
+    assert f"`ssh-keyscan -p {port} {ONE}` prints what answers now" in done.stderr
+
+
+def test_a_refused_login_is_unproven_and_no_no_go(tmp_path: Path) -> None:
+    with site(tmp_path, {ONE: plain("nas", ONE)}) as home:
+        done = verify(home, f"no-such-user@{ONE}:{home.ports[ONE]}")
+    assert (done.code, done.stdout) == (3, "")
+    assert f"refuses no-such-user with {home.key}" in done.stderr
+
+
+def test_a_name_without_an_address_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    def address(name: str) -> str:
+        raise Unreachable(f"the name {name} has no address (Name or service not known)")
+
+    monkeypatch.setattr(discover_hosts, "_address", address)
+    done = typed("verify", "root@nsa")
+    assert (done.code, done.stdout) == (3, "")
+    assert "nsa: the name nsa has no address" in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        (("home.yaml",), "home.yaml is a file and not a host; write --inventory home.yaml"),
+        (("inventory/home",), "write --inventory inventory/home"),
+        (("nas", "--inventory", "home.yaml"), "give nas or --inventory home.yaml, not both"),
+        (("nas", "--engine", "dask://a:1"), "--engine reads the site of an inventory"),
+        (("--save", "home.yaml"), "--save belongs to hosts; name one"),
+        (("nas:ssh",), "'nas:ssh' has no port after the colon"),
+        (("nas", "--save", "taken.yaml"), "taken.yaml is there already and is not overwritten"),
+    ],
+)
+def test_a_wrong_command_line_asks_nobody(
+    words: tuple[str, ...], said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "taken.yaml").touch()
+    monkeypatch.setattr(discover_hosts, "_address", lambda _: pytest.fail("asked"))
+    done = typed("verify", *words)
+    assert done.code == 2
+    assert said in done.stderr
+
+
+def test_this_machine_is_known_to_others_by_the_address_near_its_gateway(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    bridge, lan, gateway = map(ip_address, ("172.17.0.1", "192.0.2.7", "192.0.2.1"))
+    routes = (
+        Route(network=ip_network("0.0.0.0/0"), gateway=gateway, metric=0),
+        Route(network=ip_network("172.17.0.0/16"), gateway=None, metric=0),
+        Route(network=ip_network("192.0.2.0/24"), gateway=None, metric=0),
+    )
+    own = Here(boot_id="", addresses=(bridge, lan), routes=routes, resolvers=(), mounts=())
+    seen = Observed(source="/proc", value=own)
+    monkeypatch.setattr(discover_hosts, "look_here", lambda: seen)
+    plain_login = plain_access(None, None, None)
+    asked, _ = discover_hosts.asked(["localhost", f"{ME}@{lan}"], (), (), plain_login, own=True)
+    read = discover_hosts.read_hosts(asked)
+    assert [(host.address, host.here) for host in read.found] == [(str(lan), True)] * 2
+
+
+@pytest.mark.parametrize("text", ["localhost:2222", "somebody@localhost"])
+def test_another_login_on_this_machine_goes_over_ssh(text: str) -> None:
+    plain_login = plain_access(None, None, None)
+    (asked,), _ = discover_hosts.asked([text], (), (), plain_login, own=True)
+    assert not asked.own
+
+
+def test_what_only_others_show_is_unproven_with_the_command_that_shows_it(tmp_path: Path) -> None:
+    pve = plain("pve1", ONE, kinds="proxmox", container="container \nuser 1000")
+    guest = plain("web", TWO, container="container lxc\nuser 0")
+    with site(tmp_path, {ONE: pve, TWO: guest}) as home:
+        places = [f"{ME}@{address}:{port}" for address, port in home.ports.items()]
+        named = read_named(places, str(home.key), str(tmp_path / "known_hosts"))
+    unseen = {item.check: item.because for item in named.unseen if item.because is not None}
+    assert named.act == "upgrade"
+    assert unseen.keys() == {"container_starts_with_its_host"}
+    assert "pve1 runs Proxmox VE, and its guests are left out" in named.text
+    assert "web is a container (lxc)" in unseen["container_starts_with_its_host"].problem
+    hidden = named.unseen[0].model_copy(update={"because": only_root("pve1")})
+    first = next(named.told([hidden]))
+    assert first.because is not None
+    assert first.because.fix.startswith(f"blackstart verify root@{ONE}:{home.ports[ONE]} ")
+
+
+def test_one_host_of_several_that_does_not_answer_keeps_all_from_a_go(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def address(name: str) -> str:
+        if name != "pi":
+            return name
+        raise Unreachable(f"the name {name} has no address")
+
+    monkeypatch.setattr(discover_hosts, "_address", address)
+    with site(tmp_path, {ONE: plain("nas", ONE)}) as home:
+        known = str(tmp_path / "known_hosts")
+        named = read_named(["pi", f"{ME}@{ONE}:{home.ports[ONE]}"], str(home.key), known)
+    assert [(it.check, it.target, it.severity) for it in named.unseen] == [
+        ("host_is_read", "pi", "critical")
+    ]
+
+
+@pytest.mark.parametrize(("own", "alias"), [("nas", None), ("diskstation", "nas")])
+def test_a_key_that_ssh_knows_by_the_hosts_name_is_enough(
+    own: str, alias: str | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """ssh(1) keeps the name that was typed, and not the address behind it."""
+    monkeypatch.setattr(discover_hosts, "_address", lambda _: ONE)
+    with site(tmp_path, {ONE: plain(own, ONE)}) as home:
+        file = tmp_path / "known_hosts"
+        file.write_text(file.read_text().replace(ONE, "nas"))
+        named = read_named([f"{ME}@nas:{home.ports[ONE]}"], str(home.key), str(file))
+        access = named.inventory.ssh_of(own)
+        assert access is not None
+        assert access.host_key_alias == alias
+        with connect(named.inventory) as later:
+            assert later.runner.run(own, "true", timeout_s=30).ok
+            file.write_text(file.read_text().replace("[nas]", "[other]"))
+        with connect(named.inventory) as later, pytest.raises(LoginRefused, match="ssh-keyscan"):
+            later.runner.run(own, "true", timeout_s=30)

@@ -1,0 +1,167 @@
+"""Nothing in the user's directory, settings or plugins removes a shipped check unnoticed."""
+
+from __future__ import annotations
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+from blackstart.cli import progress
+from tests.unit import inner
+from tests.unit.cli.test_verify import Home
+from tests.unit.plugin.test_plugin import CONFTEST
+
+STAYS_OFF = "guest_starts_with_its_node"
+"""The shipped check that fails for the guest ``box`` on the site of these tests."""
+ONE_FILE = """
+import pathlib, blackstart.plugin.accounting, blackstart.shipped
+glob = pathlib.Path.glob
+def few(self, pattern):  # there are hundreds, which have tests of their own
+    ours = self == blackstart.shipped.PACKAGE / "checks"
+    return glob(self, "test_guest_boot.py" if ours else pattern)
+pathlib.Path.glob = few
+"""
+IS_IT = f"'{STAYS_OFF}[box]' in item.name"
+SUPPRESSING = {
+    "removes all": "def pytest_collection_modifyitems(items):\n"
+    "    items[:] = [it for it in items if 'blackstart' not in it.nodeid]",
+    "removes one target": "def pytest_collection_modifyitems(items):\n"
+    f"    items[:] = [item for item in items if not {IS_IT}]",
+    "marks skip": "def pytest_collection_modifyitems(items):\n"
+    f"    [item.add_marker(pytest.mark.skip('later')) for item in items if {IS_IT}]",
+    "marks xfail": "def pytest_collection_modifyitems(items):\n"
+    f"    [item.add_marker(pytest.mark.xfail(run=False)) for item in items if {IS_IT}]",
+    "skips in a fixture": "@pytest.fixture(autouse=True)\ndef later(request):\n"
+    f"    if '{STAYS_OFF}' in request.node.name: pytest.skip()",
+    "does not call": "@pytest.hookimpl(tryfirst=True)\ndef pytest_pyfunc_call(): return True",
+    "does not collect": "@pytest.hookimpl(wrapper=True)\ndef pytest_pycollect_makeitem(name):\n"
+    f"    made = yield\n    return [] if '{STAYS_OFF}' in name else made",
+    "sets an option": "def pytest_configure(config): config.option.shipped = 'none'",
+}
+HIDING = {
+    "swallows the error": "@pytest.hookimpl(wrapper=True)\ndef pytest_runtest_call():\n"
+    "    try: return (yield)\n    except Exception: return []",
+    "replaces the function": "def pytest_collection_modifyitems(items):\n"
+    "    for item in items: item.obj = lambda **_: None",
+}
+REGISTER = """
+class Plugin:
+    pass
+def pytest_sessionstart(session):
+    plugin = Plugin()
+    vars(plugin).update({name: it for name, it in HOOKS.items() if name.startswith("pytest_")})
+    session.config.pluginmanager.register(plugin)
+"""
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Home:
+    """A site on which only a shipped check fails, and a check of the user's that passes."""
+    home = Home(tmp_path)
+    home.site()
+    site = CONFTEST.format(lies="not_onboot=frozenset({'box'})")
+    (tmp_path / "conftest.py").write_text(site + ONE_FILE)
+    (tmp_path / "checks").mkdir()
+    (tmp_path / "checks/test_own.py").write_text("def test_own(): pass\ndef check_own(): pass\n")
+    return home
+
+
+def with_hooks(home: Home, code: str) -> None:
+    """Add code to conftest.py. Hooks for single items become a plugin, which sees every item."""
+    if any(word in code for word in ("pyfunc_call", "makeitem", "runtest_call")):
+        code = f"HOOKS = {{'pytest': pytest}}\nexec({code!r}, HOOKS)\n{REGISTER}"
+    with (home.path / "conftest.py").open("a") as conftest:
+        conftest.write(f"\n{code}\n")
+
+
+def verdicts(home: Home, *words: str) -> tuple[int, dict[tuple[str, str], str], str]:
+    done = home.verify("--json", "out.json", *words)
+    assert (home.path / "out.json").exists(), done.stderr
+    findings = json.loads((home.path / "out.json").read_text())["findings"]
+    found = {(it["check"], it["target"]): it["verdict"] for it in findings}
+    return done.returncode, found, done.stdout
+
+
+@pytest.mark.parametrize(
+    ("settings", "own"),
+    [
+        ("python_functions = check_*", "check_own"),
+        ("python_files = test_own.py\npython_classes = *\nnorecursedirs = *", "own"),
+        ("addopts = -x --lf --pdb --color=yes --ignore-glob=*guest* -m 'not slow'", "own"),
+        ("addopts = -n 2", "own"),
+    ],
+)
+def test_shipped_and_own_checks_run_with_the_users_settings(home, monkeypatch, settings, own):
+    monkeypatch.setenv("PYTEST_ADDOPTS", "-p no:hypothesispytest")
+    (home.path / "pytest.ini").write_text(f"[pytest]\n{settings}\n")
+    code, found, _ = verdicts(home)
+    assert (code, found[STAYS_OFF, "box"], found[own, "lab"]) == (1, "fail", "pass")
+    assert "unproven" not in found.values()
+
+
+@pytest.mark.parametrize("how", SUPPRESSING)
+def test_a_suppressed_check_is_unproven_for_every_act(home, how):
+    with_hooks(home, SUPPRESSING[how])
+    code, found, output = verdicts(home, "--before", "reboot:a2")
+    assert code == 3
+    assert "unproven" in {verdict for (check, _), verdict in found.items() if check == STAYS_OFF}
+    assert "kept shipped checks from running" in output
+
+
+@pytest.mark.parametrize("how", HIDING)
+def test_a_hook_does_not_change_the_result_of_a_shipped_check(home, how):
+    with_hooks(home, HIDING[how])
+    code, found, _ = verdicts(home)
+    assert (code, found[STAYS_OFF, "box"]) == (1, "fail")
+
+
+@pytest.mark.parametrize(
+    "options", ["-k own", "--co", "--setup-only", "-p no:blackstart-own", "-p no:blackstart"]
+)
+def test_options_that_keep_checks_from_running_are_unproven(home, monkeypatch, options):
+    monkeypatch.setenv("PYTEST_ADDOPTS", " ".join((*inner.UNUSED, options)))
+    assert home.verify().returncode == 3
+
+
+def test_an_own_file_that_cannot_be_collected_is_never_ignored(home):
+    (home.path / "pytest.ini").write_text("[pytest]\naddopts = --continue-on-collection-errors\n")
+    (home.path / "checks/test_typo.py").write_text("def test_own(:\n")
+    done = home.verify()
+    assert (done.returncode, "test_typo.py:1" in done.stderr) == (2, True)
+
+
+def test_plain_pytest_is_unproven_when_a_hook_removes_shipped_checks(home, pytester):
+    with_hooks(home, SUPPRESSING["removes all"])
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(home.path)
+        result = inner.run_forked(pytester, "checks", "--inventory", "lab.yaml")
+    assert result.ret == 3
+    assert "kept shipped checks from running" in result.stdout.str()
+
+
+def test_files_in_the_working_directory_shadow_no_module(home):
+    for name in ("secrets", "typing", "json", "pytest", "click", "statistics", "checks/ipaddress"):
+        (home.path / f"{name}.py").write_text("open('shadowed', 'a').write(__name__)\n")
+    (home.path / "helper.py").write_text("ANSWER = 42\n")
+    (home.path / "checks/test_helped.py").write_text(
+        "import helper, secrets\ndef test_helped(): assert helper.ANSWER and secrets.token_hex()\n"
+    )
+    done = home.run_apart("verify", "--inventory", "lab.yaml", "--all")
+    assert "shadowed" not in os.listdir(home.path)  # noqa: PTH208
+    assert (done.returncode, "helped" in done.stdout) == (1, False), done.stdout + done.stderr
+
+
+def test_a_long_run_reports_its_step_on_standard_error(home, monkeypatch):
+    monkeypatch.setattr(progress, "LINE_S", 0.05)
+    (home.path / "checks/test_slow.py").write_text("import time\ndef test_slow(): time.sleep(1)\n")
+    done = home.run("verify", "--inventory", "lab.yaml")
+    assert "blackstart: running test_slow (" in done.stderr
+    assert done.stdout.startswith("NO-GO")
+
+
+def test_a_timeout_names_the_step(home, monkeypatch):
+    monkeypatch.setattr("blackstart.cli.verify.BOUND_S", 0.001)
+    done = home.verify()
+    assert (done.returncode, done.stderr.endswith(", while loading checks\n")) == (3, True)

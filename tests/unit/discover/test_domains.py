@@ -1,0 +1,149 @@
+"""Guests of libvirt in a first inventory: what virsh shows of them, and what is left out."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from blackstart.collect.host.survey import understand
+from blackstart.discover.document import MaasFound, hosts_text, machines_text
+from blackstart.discover.domains import _free
+from blackstart.discover.hosts import HostFound, Hosts
+from blackstart.drivers.libvirt.domains import list_domains, survey_domains
+from blackstart.drivers.sections import Answer
+from blackstart.loader.inventory import parse
+from blackstart.model.host_survey import Domains, DomainSeen
+from blackstart.model.inventory import SshAccess
+from blackstart.model.maas_facts import Interface, Link, MaasNode
+from blackstart.model.observed import Observed
+from tests.unit.discover.test_hosts import plain
+from tests.unit.drivers.test_libvirt import ANSWERS, MAC, NO_AGENT, UUID, Host
+
+VIRSH = shutil.which("virsh")
+KVM, GUEST = "192.0.2.11", "192.0.2.61"
+LEASED = f"""\
+ Name       MAC address          Protocol     Address
+-------------------------------------------------------------------------------
+ vnet0      {MAC}    ipv4         192.168.122.62/24
+
+"""
+
+
+def found(name: str, address: str, **more: str) -> HostFound:
+    """A host that was read by ssh."""
+    said = {key: Answer(tuple(text.split("\n"))) for key, text in plain(name, address).items()}
+    said |= {key: Answer(tuple(text.split("\n"))) for key, text in more.items()}
+    return HostFound(name, address, SshAccess(user="root"), understand(name, said))
+
+
+def text(domains: Domains, *others: HostFound) -> str:
+    """The inventory of a host with these guests."""
+    carrier = replace(found("kvm1", KVM, kinds="libvirt"), domains=domains)
+    return hosts_text(Hosts((carrier, *others)), "today")
+
+
+def virsh(root: Path, answers: Mapping[str, str] = {}) -> Host:
+    """A host whose virsh knows one domain, ``web``."""
+    return Host(root, {**ANSWERS, "domifaddr": LEASED, **answers})
+
+
+def test_a_guest_with_an_agent(tmp_path: Path) -> None:
+    host = virsh(tmp_path)
+    inventory = parse(text(survey_domains(host, "kvm1")), "written")
+    guest = inventory.guests["web"]
+    assert (guest.node, str(guest.address), guest.mac, guest.domain) == ("kvm1", GUEST, MAC, None)
+    assert (guest.running, inventory.nodes["kvm1"].api) == (True, "libvirt")
+    assert not any("domifaddr" in line for line in host.asked), "the agent has told it already"
+
+
+@pytest.mark.skipif(VIRSH is None, reason="no virsh on this machine: install libvirt-clients")
+def test_a_genuine_virsh(tmp_path: Path) -> None:
+    """With libvirt's own driver for tests, which is a host in the memory of virsh."""
+    host = Host(tmp_path, {})
+    host.program("virsh", f'shift 2; exec {VIRSH} --connect test:///default "$@"')
+    assert len(list_domains(host, "kvm1")) == 1
+    (guest,) = parse(text(survey_domains(host, "kvm1")), "written").guests.values()
+    assert (str(guest.address), guest.mac) == ("192.168.122.3", "aa:bb:cc:dd:ee:ff")
+
+
+def test_one_without_an_agent_has_the_address_that_its_host_knows(tmp_path: Path) -> None:
+    host = virsh(tmp_path, {"qemu-agent-command.error": NO_AGENT})
+    written = text(survey_domains(host, "kvm1"))
+    assert str(parse(written, "written").guests["web"].address) == "192.168.122.62"
+    assert "# decide: web's address: its host knows it, no agent inside confirms it" in written
+
+
+@pytest.mark.parametrize(
+    ("answers", "why"),
+    [
+        ({"dominfo": ANSWERS["dominfo"].replace("running", "shut off")}, "it is off, and its"),
+        ({"domifaddr": ""}, "its addresses are not known: exit 1: error: argument unsupported"),
+        ({"domiflist": ""}, "it has no network card"),
+    ],
+)
+def test_one_without_a_known_address_is_a_comment(
+    tmp_path: Path, answers: dict[str, str], why: str
+) -> None:
+    host = virsh(tmp_path, {"qemu-agent-command.error": NO_AGENT, **answers})
+    written = text(survey_domains(host, "kvm1"))
+    assert parse(written, "written").guests == {}
+    assert f"  # left out: web (a domain of kvm1): {why}" in written
+
+
+@pytest.mark.parametrize(
+    ("called", "name", "domain"),
+    [("Web.Lan", "web", "Web.Lan"), ("12", "12", UUID), ("my web", "my-web", UUID)],
+)
+def test_a_name_that_no_inventory_has(tmp_path: Path, called: str, name: str, domain: str) -> None:
+    info = ANSWERS["dominfo"].replace("Name:           web", f"Name:           {called}")
+    inventory = parse(text(survey_domains(virsh(tmp_path, {"dominfo": info}), "kvm1")), "written")
+    assert {key: guest.domain for key, guest in inventory.guests.items()} == {name: domain}
+
+
+def test_a_guest_that_was_read_itself_is_no_node(tmp_path: Path) -> None:
+    domains = survey_domains(virsh(tmp_path), "kvm1")
+    inventory = parse(text(domains, found("shop", GUEST), found("web", "192.0.2.77")), "written")
+    assert [*inventory.nodes] == ["kvm1", "web"]
+    guest = inventory.guests["shop"]
+    assert (guest.domain, guest.ssh) == ("web", True)
+
+
+def test_guests_that_are_not_known_are_told(tmp_path: Path) -> None:
+    host = virsh(tmp_path, {"list.error": "error: failed to connect to the hypervisor"})
+    written = text(survey_domains(host, "kvm1"))
+    assert "# left out: guests of kvm1: not known: exit 1: error: failed to connect" in written
+    assert "guests: {}" in written
+
+
+def test_a_nas_may_be_a_guest_whose_address_is_not_known(tmp_path: Path) -> None:
+    mounted = "/dev/sda1 / ext4 rw 0 0\n192.0.2.99:/srv /mnt/srv nfs4 rw 0 0"
+    client = found("web1", "192.0.2.21", mounted=mounted)
+    known = parse(text(survey_domains(virsh(tmp_path), "kvm1"), client), "written")
+    assert known.nodes["nas1"].ssh == "none"
+    silent: Domains = Observed(source="virsh", error="no answer")
+    assert "nas1" not in parse(text(silent, client), "written").nodes
+
+
+def test_beside_the_machines_of_maas(tmp_path: Path) -> None:
+    """One host is known to MAAS, the one with libvirt is not."""
+    link = Link(mode="static", address="192.0.2.21", subnet=None)
+    card = Interface(name="eth0", mac=None, links=(link,))
+    machine = MaasNode(
+        system_id="x", kind="machine", hostname="box", fqdn="box.lab.test", interfaces=(card,)
+    )
+    section = {"url": "https://192.0.2.53/MAAS", "key": "env:MAAS_KEY"}
+    maas = MaasFound(section, "192.0.2.53", {}, (), "3.6", (machine,))
+    carrier = found("kvm1", KVM, kinds="libvirt")
+    read = Hosts((replace(carrier, domains=survey_domains(virsh(tmp_path), "kvm1")),))
+    inventory = parse(machines_text(maas, "today", read), "written")
+    assert ([*inventory.nodes], [*inventory.guests]) == (["box", "kvm1"], ["web"])
+
+
+def test_a_name_that_is_taken_gets_that_of_its_node_and_then_a_number() -> None:
+    web = DomainSeen.model_construct(name="web")
+    names = [_free(web, "kvm1", taken) for taken in ((), {"web"}, {"web", "web-kvm1"})]
+    assert names == ["web", "web-kvm1", "web-2"]

@@ -1,0 +1,511 @@
+"""``blackstart discover`` at hosts over ssh: what is a node, what it serves, who refuses."""
+
+from __future__ import annotations
+
+import json
+import os
+import pwd
+import re
+import shlex
+import socket
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+
+from blackstart.cli import discover_hosts
+from blackstart.collect.host.survey import read_listeners, understand
+from blackstart.discover.document import MaasFound, machines_text
+from blackstart.discover.entrance import libvirt_entrance, ssh_entrance
+from blackstart.discover.hosts import HostFound, Hosts
+from blackstart.drivers.names import DnsLookup
+from blackstart.drivers.sections import Answer
+from blackstart.errors import UsageError
+from blackstart.loader.inventory import parse
+from blackstart.model.host_survey import Listener
+from blackstart.model.inventory import Inventory, SshAccess
+from blackstart.model.maas_facts import Interface, Link, MaasNode
+from blackstart.model.observed import Observed
+from tests.contract.played import PLAYER
+from tests.unit.drivers import sshd
+from tests.unit.drivers.captures import needs_captures
+from tests.unit.drivers.tls_server import Authority, serving
+from tests.unit.first_contact import Typed, genuine, typed
+
+ME = pwd.getpwuid(os.getuid()).pw_name
+ABSENT = "absent"
+
+
+def card(*addresses: str, name: str = "eth0") -> str:
+    """ip(8) of one card."""
+    found = [{"local": it, "prefixlen": 24} for it in addresses]
+    body = {"ifname": name, "flags": ["UP"], "operstate": "UP", "link_type": "ether"}
+    return json.dumps(
+        [{**body, "addr_info": found, "stats64": {"rx": {"errors": 0}, "tx": {"errors": 0}}}]
+    )
+
+
+def plain(name: str, *addresses: str, **more: str) -> dict[str, str]:
+    """What a Debian host without any duty answers."""
+    said = {
+        "own_name": f"{name}\n192.0.2.1 STREAM {name}",
+        "cards": card(*addresses),
+        "mounted": "/dev/sda1 / ext4 rw 0 0",
+        "files": "file /etc/resolv.conf\n1:search lab.test|",
+        "docker": ABSENT,
+        "container": "container ",
+        "kinds": "",
+        "power": "",
+        "listeners": "00000000:0016",
+    }
+    return {**said, **more}
+
+
+@dataclass
+class Site:
+    """Hosts on loopback, which all have one key, and a file with their host keys."""
+
+    home: Path
+    ports: Mapping[str, int]
+    key: Path
+
+    def discover(self, *words: str, known: str = "known_hosts") -> Typed:
+        access = ("--ssh-key", str(self.key), "--known-hosts", str(self.home / known))
+        return typed("discover", *access, *words)
+
+    def all(self, *words: str) -> Typed:
+        """At every host."""
+        hosts = (f"{ME}@{address}:{port}" for address, port in self.ports.items())
+        return self.discover(*(word for host in hosts for word in ("--host", host)), *words)
+
+
+@contextmanager
+def site(home: Path, hosts: Mapping[str, Mapping[str, str] | str]) -> Iterator[Site]:
+    """Each host by its address; a text is the command that answers in place of it."""
+    with ExitStack() as stack:
+        ports: dict[str, int] = {}
+        known: list[str] = []
+        allowed: list[str] = []
+        for number, (address, said) in enumerate(hosts.items()):
+            folder = home / f"host{number}"
+            (folder / "said").mkdir(parents=True)
+            run = said
+            if not isinstance(said, str):
+                for section, text in said.items():
+                    (folder / "said" / section).write_text(text)
+                run = shlex.join([sys.executable, "-S", str(PLAYER), str(folder / "said")])
+            options = (f"ForceCommand {run}", f"ListenAddress {address}")
+            server = stack.enter_context(sshd.running(folder, *options))
+            allowed.append((folder / "authorized_keys").read_text())
+            (folder / "authorized_keys").write_text(allowed[0])
+            ports[address] = server.port
+            known.append(f"[{address}]:{server.port} {server.host_key}\n")
+        (home / "known_hosts").write_text("".join(known))
+        yield Site(home, ports, home / "host0" / "id")
+
+
+def written(done: Typed) -> Inventory:
+    """What it wrote: an inventory in which nothing may be broken."""
+    assert done.code == 0, done.stderr
+    found = parse(done.stdout, "written")
+    assert not any(node.may_break for node in found.nodes.values())
+    return found
+
+
+ONE, TWO, THREE = "127.0.0.11", "127.0.0.12", "127.0.0.13"
+
+
+def test_a_site_of_a_nas_a_docker_host_and_a_name_server(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shot = [
+        "/photos-db-1",
+        "running",
+        "always",
+        "photos",
+        "db",
+        "/opt/photos/compose.yaml",
+        "False",
+    ]
+    container = [*shot, None, "/var/lib/docker/containers/1/hostname", [], [], {}, "bridge", "", ""]
+    container[9] = [{"Source": "/opt/photos/data", "Name": ""}]
+    nas = plain("nas.lab.test", ONE)
+    nas["files"] += "\nfile /var/lib/nfs/etab\n1:/srv/media\t192.0.2.0/24(rw)|"
+    docker = plain(
+        "docker1", TWO, kinds="libvirt", listeners="00000000:0050\n0100007F:1538\n00000000:C350"
+    )
+    docker |= {"docker": f"active\n\n{json.dumps(container)}\n"}
+    docker["mounted"] += f"\n{ONE}:/srv/media /mnt/media nfs4 rw 0 0\n"
+    docker["mounted"] += "192.0.2.98:/under /mnt/old nfs rw 0 0\n"
+    docker["mounted"] += "192.0.2.99:/old /mnt/old nfs rw 0 0\n//nas/x /mnt/x cifs rw 0 0"
+    pihole = plain("pihole", THREE, listeners="00000000:0035")
+
+    def ask(_: object, server: str, name: str, kind: str = "A") -> Observed[tuple[str, ...]]:
+        known = {"nas.lab.test": ONE, "docker1.lab.test": "192.0.2.77"}
+        assert (server, kind) == (THREE, "A")
+        return Observed(source="dns", value=(known[name],) if name in known else ())
+
+    monkeypatch.setattr(DnsLookup, "ask", ask)
+    with site(tmp_path, {ONE: nas, TWO: docker, THREE: pihole}) as home:
+        done = home.all()
+    found = written(done)
+    assert (found.site, found.domain) == ("lab", "lab.test")
+    assert {name: node.role for name, node in found.nodes.items()} == {
+        "nas": "nas",
+        "docker1": "hypervisor",
+        "pihole": "host",
+    }
+    assert [node.api for node in found.nodes.values()] == [None, "libvirt", None]
+    (mount,) = found.mounts.values()
+    assert (mount.host, mount.path, mount.server, mount.export) == (
+        *("docker1", "/mnt/media"),
+        *("nas", "/srv/media"),
+    )
+    assert found.dns is not None
+    assert ([*found.dns.servers], [*found.dns.names]) == (["pihole"], ["nas.lab.test"])
+    text = done.stdout
+    assert "#   nas1:\n#     address: 192.0.2.99\n" in text
+    assert "docker1 mounts //nas/x at /mnt/x (cifs); `mounts:` are of NFS" in text
+    assert f"#   docker1-80:\n#     tcp: {TWO}:80\n" in text
+    assert not re.search(r"\b5432\b", text), "a port of the loopback serves nobody else"
+    assert "50000" not in text, "nor does a port that any program was given"
+    # What is a comment is right as soon as it is none.
+    project = text[text.index("# compose:") : text.index("# decide: which of these would")]
+    more = parse(text + project.replace("# ", "", 1).replace("\n# ", "\n"), "more")
+    photos = more.compose["photos"]
+    assert (photos.guest, photos.services) == ("docker1", ("db",))
+    assert (photos.directory, photos.sentinel) == ("/opt/photos", "/opt/photos/data/FILE")
+
+
+def test_a_name_server_that_does_not_answer_is_no_name_server(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    silent = Observed[tuple[str, ...]](source="dns", error="timeout")
+    monkeypatch.setattr(DnsLookup, "ask", lambda *_: silent)
+    with site(tmp_path, {ONE: plain("a", ONE, listeners="00000000:0035")}) as home:
+        done = home.all()
+        (tmp_path / "host0" / "said" / "files").write_text("file /etc/resolv.conf\n1:search a..b|")
+        odd = home.all()
+    assert written(done).dns is None
+    assert (written(odd).dns, written(odd).domain) == (None, "home.arpa")
+
+
+@pytest.mark.parametrize(
+    ("text", "right"),
+    [
+        ("nas", ("", "nas", None)),
+        ("root@192.0.2.21:2222", ("root", "192.0.2.21", 2222)),
+        ("2001:db8::21", ("", "2001:db8::21", None)),
+        ("pi@[2001:DB8::21]", ("pi", "2001:db8::21", None)),
+        ("pi@[2001:db8::21]:22", ("pi", "2001:db8::21", 22)),
+    ],
+)
+def test_how_a_host_is_written(text: str, right: tuple[str, str, int | None]) -> None:
+    assert ssh_entrance(text) == right
+
+
+@pytest.mark.parametrize(
+    "text", ["", "a b", "-oProxyCommand=x", "a:0", "a:ssh", "@", "x y@a", "[a]:1"]
+)
+def test_what_names_no_host(text: str) -> None:
+    with pytest.raises(UsageError, match="write "):
+        ssh_entrance(text)
+
+
+def test_over_ipv6(tmp_path: Path) -> None:
+    """Also who listens there: on every address of IPv6, on its own, on the loopback alone."""
+    every, own = "0" * 32, "B80D0120000000000000000021000000"
+    lines = (f"{every}:0050", f"{own}:01BB", "0" * 24 + "01000000:1538", "0100007F:1538")
+    said = plain("six", "2001:db8::21", listeners="\n".join(lines))
+    with site(tmp_path, {"::1": said}) as home:
+        done = home.discover("--host", f"{ME}@[::1]:{home.ports['::1']}")
+    assert str(written(done).nodes["six"].address) == "::1"
+    assert "#     tcp: '[::1]:80'" in done.stdout
+    assert read_listeners(lines) == (
+        Listener(address="", port=80),
+        Listener(address="2001:db8::21", port=443),
+    )
+
+
+def test_one_machine_is_one_node_and_clones_keep_their_own(tmp_path: Path) -> None:
+    hosts = {
+        ONE: plain("raspberrypi", ONE, THREE),
+        TWO: plain("raspberrypi", TWO),
+        THREE: plain("raspberrypi", ONE, THREE),
+    }
+    with site(tmp_path, hosts) as home:
+        done = home.all()
+        again = home.all("--host", f"{ME}@{ONE}:{home.ports[ONE]}")
+    found = written(done)
+    assert {name: str(node.address) for name, node in found.nodes.items()} == {
+        "raspberrypi": ONE,
+        "raspberrypi-2": TWO,
+    }
+    assert f"  # left out: {THREE} (raspberrypi): it is raspberrypi\n" in done.stdout
+    assert "# raspberrypi-2 calls itself raspberrypi." in done.stdout
+    assert f"decide: raspberrypi has {THREE} too" in done.stdout
+    assert written(again).nodes == found.nodes
+
+
+def test_names_from_ansible_and_what_hosts_say_is_text(tmp_path: Path) -> None:
+    odd = plain("x\n", ONE)
+    odd["own_name"] = "no: {a: 1}\n192.0.2.1 STREAM"
+    odd["mounted"] += "\n192.0.2.9:/a\\040b /mnt/#\\040{x} nfs rw 0 0"
+    odd["files"] = "file /etc/resolv.conf\n1:search on|"
+    with site(tmp_path, {ONE: odd, TWO: plain("localhost", TWO)}) as home:
+        lines = [
+            f"{name} ansible_host={address} ansible_port={port} ansible_user={ME}"
+            for name, (address, port) in zip(("a1", "Web.Lan"), home.ports.items(), strict=True)
+        ]
+        (tmp_path / "hosts").write_text("\n".join([*lines, "win ansible_connection=winrm"]))
+        done = home.discover("--ansible", str(tmp_path / "hosts"))
+    found = written(done)
+    assert ([*found.nodes], found.site, found.domain) == (["no-a-1", "web"], "on", "on")
+    assert "# no-a-1 calls itself no: {a: 1}." in done.stdout
+    assert "left out: no-a-1 mounts 192.0.2.9:/a b at /mnt/# {x}; `mounts:` takes no" in done.stdout
+    assert "left out: win: it is not reached by ssh" in done.stderr
+
+
+def test_an_unknown_host_key_is_shown_with_the_command_that_adds_it(tmp_path: Path) -> None:
+    with site(tmp_path, {ONE: plain("a", ONE), TWO: plain("b", TWO)}) as home:
+        keys = (tmp_path / "known_hosts").read_text().splitlines(keepends=True)
+        (tmp_path / "some").write_text(keys[0])
+        words = [f"--host={ME}@{address}:{port}" for address, port in home.ports.items()]
+        done = home.discover(*words, known="some")
+        assert (done.code, done.stdout) == (1, "")
+        assert f"{TWO} ({TWO}:{home.ports[TWO]}): its host key is not in" in done.stderr
+        command = f"ssh -p {home.ports[TWO]} -o UserKnownHostsFile={tmp_path}/some {ME}@{TWO} true"
+        assert f"once you have said yes: {command}" in done.stderr
+        assert (tmp_path / "some").read_text() == keys[0], "never accepted silently"
+        missing = home.discover(*words, known="none")
+        assert (missing.code, missing.stderr.count("once you have said yes")) == (1, 2)
+
+
+def test_a_refused_login_names_user_and_remedy(tmp_path: Path) -> None:
+    with site(tmp_path, {ONE: plain("a", ONE)}) as home:
+        (tmp_path / "host0" / "authorized_keys").write_text("")
+        done = home.all()
+    assert (done.code, done.stdout) == (1, "")
+    assert f"refuses {ME} with {home.key}" in done.stderr
+    assert "once you have said yes" not in done.stderr, "its key is known"
+
+
+def test_hosts_without_an_answer_are_left_out(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """One hangs after the login, one accepts connections and is silent, one has no shell."""
+    monkeypatch.setattr(discover_hosts, "HOST_S", 3.0)
+    hosts = {ONE: plain("a", ONE), TWO: "/bin/sleep 20", THREE: "/bin/echo no shell here"}
+    with socket.create_server((ONE, 0)) as silent, site(tmp_path, hosts) as home:
+        quiet = f"--host={ME}@{ONE}:{silent.getsockname()[1]}"
+        done = home.all(quiet, "--host=nowhere.invalid")
+        alone = home.discover(quiet)
+    assert [*written(done).nodes] == ["a"]
+    assert done.stderr.count("left out: ") == 4
+    assert f"left out: {TWO}: " in done.stderr
+    assert "it runs no script: that takes sh and timeout(1)" in done.stderr
+    assert "the name nowhere.invalid has no address" in done.stderr
+    assert (alone.code, alone.stdout) == (3, "")
+    assert "no host answers, so there is nothing to write" in alone.stderr
+
+
+def test_a_host_with_busybox_alone_is_a_node_all_the_same(tmp_path: Path) -> None:
+    """No systemctl, no ip -j, no getent: what it does not show is told."""
+    small = {"kinds": "nas", "listeners": "00000000:0050", "mounted": "/dev/sda1 / ext4 rw 0 0"}
+    with site(tmp_path, {ONE: small}) as home:
+        done = home.all()
+    (node,) = written(done).nodes.items()
+    assert (node[0], node[1].role) == ("host-127-0-0-11", "nas")
+    assert "# decide: Docker of host-127-0-0-11 not known: exit 127" in done.stdout
+
+
+def test_compare_shows_both_sides_and_changes_nothing(tmp_path: Path) -> None:
+    hosts = {ONE: plain("a", ONE), TWO: plain("b", TWO)}
+    hosts[TWO]["mounted"] += f"\n{ONE}:/srv /mnt/srv nfs rw 0 0"
+    with site(tmp_path, hosts) as home:
+        file = tmp_path / "home.yaml"
+        assert home.all("-o", str(file)).code == 0
+        same = home.all("--compare", str(file))
+        assert (same.code, same.stdout) == (0, f"# {file} lacks nothing of what was found.\n")
+        file.write_text(
+            "site: x\ndomain: lan\n"
+            f"nodes: {{first: {{address: {ONE}}}, old: {{address: 192.0.2.9}}}}\n"
+        )
+        before = file.read_text()
+        done = home.all("--compare", str(file))
+        wrong = home.all("--compare", str(file), "-o", str(tmp_path / "new.yaml"))
+    assert (done.code, file.read_text(), wrong.code) == (0, before, 2)
+    assert "#   nodes.old\n" in done.stdout
+    assert "    server: first\n" in done.stdout, "by the name that it has there"
+    first = f"nodes:\n  first: {{address: {ONE}}}\n"
+    pasted = before.partition("nodes")[0] + done.stdout.replace("nodes:\n", first, 1)
+    more = parse(pasted, "pasted")
+    assert ([*more.nodes], more.mounts["b-srv"].host) == (["first", "b"], "b")
+
+
+def test_merge_adds_what_is_new_and_keeps_every_line(tmp_path: Path) -> None:
+    hosts = {ONE: plain("a", ONE), TWO: plain("b", TWO)}
+    hosts[TWO]["mounted"] += f"\n{ONE}:/srv /mnt/srv nfs rw 0 0"
+    mine = f"""\
+# Of the house; the printer is not mine.
+site:   x
+domain: 'lan'
+nodes:
+    first:  # the old name
+        address: {ONE}
+        may_break: {{reboot: {{until: 2099-12-31}}}}
+
+# Budgets are to be agreed upon.
+hold: 20s"""
+    with site(tmp_path, hosts) as home:
+        file = tmp_path / "home.yaml"
+        file.write_text(mine)
+        done = home.all("--merge", str(file))
+        again = home.all("--merge", str(file))
+        wrong = home.all("--merge", str(file), "--compare", str(file))
+        text = file.read_text()
+        file.write_text(f"site: x\ndomain: lan\nnodes: {{first: {{address: {ONE}}}}}\n")
+        braces = home.all("--merge", str(file))
+    assert (done.code, again.code, wrong.code, braces.code) == (0, 0, 2, 2)
+    assert "2 entries added" in done.stderr
+    assert "lacks nothing" in again.stdout
+    assert "line 3: `nodes:` has its entries in braces" in braces.stderr
+    assert set(mine.splitlines()) <= set(text.splitlines())
+    merged = parse(text, "merged")
+    assert ([*merged.nodes], merged.hold) == (["first", "b"], 20)
+    assert (merged.mounts["b-srv"].host, merged.mounts["b-srv"].server) == ("b", "first")
+    assert text.index("    b:") < text.index("# Budgets")
+
+
+@needs_captures
+def test_beside_an_api_what_both_show_is_one_node(tmp_path: Path) -> None:
+    """Proxmox VE shows pve1 and a guest; ssh reads both, and a NAS that no API shows."""
+    authority = Authority.make(tmp_path)
+    hosts = {
+        ONE: plain("pve1", ONE, kinds="proxmox\nlibvirt"),
+        TWO: plain("web", "192.0.2.100", TWO),
+        THREE: plain("nas", THREE, kinds="nas"),
+    }
+    hosts[ONE]["mounted"] += f"\n{THREE}:/vms /mnt/pve/nas nfs4 rw 0 0"
+    with serving(authority.issue(tmp_path, "127.0.0.1")) as api, site(tmp_path, hosts) as home:
+        genuine(api)
+        url = ("--proxmox", f"https://127.0.0.1:{api.port}", "--token", "env:PVE_TOKEN")
+        done = home.all(*url, "--ca", str(authority.ca))
+        alone = home.discover(*url, "--ca", str(authority.ca), f"--host={ME}@{THREE}:1")
+    found = written(done)
+    assert {name: (str(it.address), it.api, it.role) for name, it in found.nodes.items()} == {
+        "pve1": ("127.0.0.1", "proxmox", "hypervisor"),
+        "nas": (THREE, None, "nas"),
+    }
+    assert [*found.guests] == ["vm100"]
+    assert all(found.ssh_of(name) is not None for name in found.nodes)
+    assert found.mounts["pve1-nas"].server == "nas"
+    assert "What the API of Proxmox VE 9.1.7 and 3 hosts showed" in done.stdout
+    assert "left out: 127.0.0.13" in alone.stderr
+    only = written(alone)
+    assert ([*only.nodes], only.ssh) == (["pve1"], "none"), "the API answers all the same"
+
+
+def test_beside_maas_a_machine_that_is_not_read_has_no_login() -> None:
+    def machine(name: str, address: str) -> MaasNode:
+        link = Link(mode="static", address=address, subnet=None)
+        card = Interface(name="eth0", mac=None, links=(link,))
+        fqdn = f"{name}.lab.test"
+        return MaasNode(
+            system_id=name, kind="machine", hostname=name, fqdn=fqdn, interfaces=(card,)
+        )
+
+    said = {name: Answer(tuple(text.split("\n"))) for name, text in plain("other", TWO).items()}
+    access = SshAccess(user="root")
+    read = Hosts((HostFound("box1", TWO, access, understand("box1", said)),))
+    machines = (machine("box1", TWO), machine("box2", THREE))
+    section = {"url": "https://192.0.2.53/MAAS", "key": "env:MAAS_KEY"}
+    maas = MaasFound(section, "192.0.2.53", {}, (), "3.6", machines)
+    found = parse(machines_text(maas, "today", read), "written")
+    assert [*found.nodes] == ["box1", "box2"]
+    assert (found.ssh, found.nodes["box1"].ssh, found.nodes["box2"].ssh) == (access, None, "none")
+    nothing = replace(maas, machines=())
+    assert [*parse(machines_text(nothing, "today", read), "written").nodes] == ["other"]
+
+
+def test_a_server_that_only_its_clients_show_is_a_nas_without_a_login(tmp_path: Path) -> None:
+    """Unless it was to be read, and did not answer: its owner then has a login there."""
+    client = plain("a", ONE)
+    client["mounted"] += f"\n{TWO}:/srv /mnt/srv nfs4 rw 0 0\n{TWO}:/old /mnt/old nfs rw 0 0"
+    with site(tmp_path, {ONE: client}) as home:
+        found = written(home.all())
+        tried = home.all(f"--host={ME}@{TWO}:1")
+    nas = found.nodes["nas1"]
+    assert (str(nas.address), nas.role, nas.ssh) == (TWO, "nas", "none")
+    assert {it.path: it.server for it in found.mounts.values()} == {
+        "/mnt/srv": "nas1",
+        "/mnt/old": "nas1",
+    }
+    assert [*written(tried).nodes] == ["a"]
+    assert f"#   nas1:\n#     address: {TWO}\n" in tried.stdout
+
+
+def test_a_nas_that_lets_us_in_for_files_alone_has_its_own_name(tmp_path: Path) -> None:
+    """It is read by nothing but its clients, also where guests of libvirt are not known."""
+    client = plain("a", ONE, kinds="libvirt")
+    client["mounted"] += f"\n{TWO}:/srv /mnt/srv nfs4 rw 0 0"
+    with site(tmp_path, {ONE: client, TWO: "/bin/echo This account is for files alone."}) as home:
+        lines = [
+            f"{name} ansible_host={address} ansible_port={port} ansible_user={ME}"
+            for name, (address, port) in zip(("a", "Vault"), home.ports.items(), strict=True)
+        ]
+        (tmp_path / "hosts").write_text("\n".join(lines))
+        found = written(home.discover("--ansible", str(tmp_path / "hosts")))
+        by_address = written(home.all())
+    nas = found.nodes["vault"]
+    assert (str(nas.address), nas.role, nas.ssh) == (TWO, "nas", "none")
+    assert found.mounts["a-srv"].server == "vault"
+    assert [*by_address.nodes] == ["a", "nas1"]
+
+
+def test_hosts_with_libvirt_by_the_urls_that_virsh_takes(tmp_path: Path) -> None:
+    """Two of them, one also as a plain host; where no socket shows, virsh says what is wrong."""
+    hosts = {ONE: plain("kvm1", ONE, kinds="libvirt"), TWO: plain("kvm2", TWO)}
+    with site(tmp_path, hosts) as home:
+        urls = [f"--libvirt=qemu+ssh://{ME}@{at}:{port}/system" for at, port in home.ports.items()]
+        keys = f"?keyfile={home.key}&known_hosts={tmp_path / 'known_hosts'}"
+        done = home.discover(*urls, f"--host={ME}@{TWO}:{home.ports[TWO]}")
+        by_url = typed("discover", f"{urls[0]}{keys}")
+    found = written(done)
+    assert {name: (node.api, node.role) for name, node in found.nodes.items()} == {
+        "kvm1": ("libvirt", "hypervisor"),
+        "kvm2": ("libvirt", "hypervisor"),
+    }
+    assert "left out: guests of kvm2: not known: " in done.stdout
+    assert [*written(by_url).nodes] == ["kvm1"]
+
+
+@pytest.mark.parametrize(
+    ("url", "said"),
+    [
+        ("qemu:///system", "names no host; write qemu+ssh://root@HOST/system"),
+        ("qemu+ssh:///system", "names no host; write qemu+ssh://root@HOST/system"),
+        ("root@192.0.2.21", "not a hypervisor; write qemu+ssh://root@HOST/system"),
+        ("qemu://192.0.2.21/system", "over ssh, not TLS; write qemu+ssh://"),
+        ("qemu+tcp://192.0.2.21/system", "over ssh, not tcp; write qemu+ssh://"),
+        ("qemu+ssh://192.0.2.21/session", "guests of a session start with no host; write"),
+        ("qemu+ssh://192.0.2.21", "no path; write qemu+ssh://root@HOST/system"),
+        ("qemu+ssh://root:hunter2@192.0.2.21/system", "the URL contains a password"),
+        ("qemu+ssh://[::1/system", "cannot be read; write qemu+ssh://"),
+        ("qemu+ssh://a/system?no_verify=1", "host keys are always verified"),
+        ("qemu+ssh://a/system?keyfile=/nowhere/id", "keyfile"),
+    ],
+)
+def test_a_libvirt_url_that_leads_to_no_login(url: str, said: str) -> None:
+    done = typed("discover", "--libvirt", url)
+    assert (done.code, done.stdout) == (2, "")
+    assert said in done.stderr
+    assert "hunter2" not in done.stderr
+
+
+def test_an_ipv6_host_with_libvirt() -> None:
+    found = libvirt_entrance("qemu+ssh://root@[2001:db8::21]:2222/system")
+    assert (found.user, found.host, found.port) == ("root", "2001:db8::21", 2222)

@@ -1,0 +1,91 @@
+"""``discover`` writes ``power:`` from the hosts' UPS monitors, and notices where it has drifted."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from blackstart.collect.host.survey import understand
+from blackstart.discover.compare import compared, lacks
+from blackstart.discover.document import hosts_text
+from blackstart.discover.hosts import HostFound, Hosts
+from blackstart.discover.merge import merged
+from blackstart.drivers.sections import Answer
+from blackstart.loader.inventory import parse
+from blackstart.model.inventory import Inventory, SshAccess
+from tests.looks import power
+from tests.unit.discover.test_hosts import plain
+
+
+def host(name: str, number: int, monitor: str = "") -> HostFound:
+    address = f"192.0.2.{number}"
+    files = dict(power.SETUPS["nut installed"])
+    files["/etc/nut/upsmon.conf"] += f"MONITOR {monitor}\n" if monitor else ""
+    said = {key: Answer(tuple(text.splitlines())) for key, text in plain(name, address).items()}
+    said |= power.shown(files, {})
+    return HostFound(address, address, SshAccess(), understand(name, said))
+
+
+def text_of(*hosts: HostFound) -> str:
+    return hosts_text(Hosts(hosts), "today")
+
+
+def rack(pve2: str = "") -> str:
+    return text_of(
+        host("nas1", 20, f"rackups@localhost 1 mon {power.PASSWORD} primary"),
+        host("pve1", 11, f"rackups@192.0.2.20 1 mon {power.PASSWORD} secondary"),
+        host("pve2", 12, pve2),
+    )
+
+
+def supplies(text: str) -> dict[str, Any]:
+    found = parse(text, "written").supplies
+    return {label: it.model_dump(exclude_defaults=True) for label, it in found.items()}
+
+
+def differences(found: str, declared: Inventory) -> str:
+    return "\n".join(compared(parse(found, "found"), declared, "home.yaml"))
+
+
+BY_NAME = "rackups@nas1.lab.test:3493 1 mon x slave"
+
+
+def test_primary_and_secondaries_are_written() -> None:
+    text = rack(BY_NAME)
+    fed = {"feeds": ("nas1", "pve1", "pve2"), "secondaries": ("pve1", "pve2")}
+    assert supplies(text) == {"rackups": {"host": "nas1", "name": "rackups", **fed}}
+    assert "# decide: `feeds` assumes" in text
+    assert power.PASSWORD not in text
+
+
+def test_a_server_that_was_not_read_is_written_by_its_address() -> None:
+    text = text_of(
+        host("pve1", 11, "ups@192.0.2.99 1 u x slave"), host("pve2", 12, "b@box 1 u x slave")
+    )
+    fed = {"feeds": ("pve1",), "secondaries": ("pve1",)}
+    assert supplies(text) == {"ups": {"host": "192.0.2.99", "name": "ups", **fed}}
+    assert "pve2 monitors b on box, an unknown machine" in text
+
+
+def test_a_site_without_a_ups_hears_nothing() -> None:
+    text = text_of(host("pve1", 11))
+    assert "power" not in text
+    assert "UPS" not in text
+
+
+def test_drift_is_noticed_both_ways() -> None:
+    two, three = rack(), rack(BY_NAME)
+    assert differences(two, parse(two, "home")) == "# home.yaml lacks nothing of what was found."
+    joined = differences(three, parse(two, "home"))
+    assert "rackups: pve2 is its secondary, and is not in `secondaries`" in joined
+    assert "rackups: pve2 shuts down for it, and is not in `feeds`" in joined
+    assert "pve2 is in `secondaries`, and was not seen" in differences(two, parse(three, "home"))
+    assert "#   power.supplies.rackups" in differences(
+        text_of(host("nas1", 20)), parse(two, "home")
+    )
+
+
+def test_a_new_ups_is_merged_unless_it_is_declared_as_ups() -> None:
+    before = text_of(host("nas1", 20), host("pve1", 11), host("pve2", 12))
+    found = parse(rack(), "found")
+    assert supplies(merged(before, lacks(found, parse(before, "home")))) == supplies(rack())
+    assert lacks(found, parse(f"{before}ups: {{host: nas1, name: rackups}}\n", "home")) == {}

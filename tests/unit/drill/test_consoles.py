@@ -1,0 +1,226 @@
+"""A boot that stops: its console ends the drill early, and its controller brings it back."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, replace
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drill import DrillFailed
+from blackstart.drill.consoles import Consoles
+from blackstart.drill.rollback import Rollback
+from blackstart.drivers.base import CommandResult
+from blackstart.errors import Unreachable
+from blackstart.faults.reboot import power_cut, reboot
+from blackstart.model.stopped_boot import stopped_at
+from blackstart.reports.drill.terminal import Headlines
+from blackstart.safety.journal import read
+from blackstart.simulation.world import World
+from tests.unit.faults.dark_site import Bench
+
+SHELL = (
+    'You are in emergency mode. After logging in, type "journalctl -xb" to view\n'
+    "Press Enter for maintenance\n(or press Control-D to continue): "
+)
+PANIC = "[    2.0] Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)"
+
+
+class Stops(World):
+    """The first ``stops`` boots of a1 end in the emergency shell."""
+
+    stops = 1
+
+    def boots_at(self, name: str, begins_at: float) -> None:
+        super().boots_at(name, begins_at)
+        if name == "a1" and self.nodes[name].boot <= 1 + self.stops:
+            self.nodes[name].up_at = math.inf
+            for guest in self.guests.values():
+                if guest.node == name:
+                    guest.up_at = None
+
+
+class StopsTwice(Stops):
+    stops = 9
+
+
+@dataclass
+class Screen:
+    """The console of a1, of each boot since the fault."""
+
+    world: World
+    ends: str = SHELL
+
+    def shown(self) -> str:
+        node = self.world.nodes["a1"]
+        now, lines = self.world.clock.now, ["[ OK ] Reached target reboot.target"]
+        stopped = getattr(self.world, "stops", 0)
+        for boot in range(2, node.boot + 1):
+            lines.append("[    0.000000] Linux version 6.12")
+            if boot <= 1 + stopped and (boot < node.boot or now >= node.power_at + 20):
+                lines.append(self.ends)
+            elif now >= node.up_at:
+                lines.append("a1 login: ")
+        return "\n".join(lines)
+
+    def end(self) -> str:
+        return self.shown()
+
+
+def bench(root: Path, make: type[World], ends: str = SHELL) -> Bench:
+    made = Bench(root, make=make)
+    screens = {"a1": Screen(made.world, ends)}
+    made.site = replace(made.site, record_console=screens.get)
+    return made
+
+
+@pytest.mark.parametrize("fault", [reboot("a1"), power_cut("a1")])
+def test_the_drill_ends_early_and_the_machine_is_back(tmp_path: Path, fault) -> None:
+    made = bench(tmp_path, Stops)
+    began = made.world.clock.now
+    with pytest.raises(DrillFailed) as caught:
+        made.run(fault)
+    assert str(caught.value).count("FAIL boot [a1]") == 1
+    assert "its console: 'You are in emergency mode." in str(caught.value)
+    assert "not proven reverted" not in str(caught.value)
+    assert made.world.host_up("a1")
+    assert made.left_open() == 0
+    assert made.world.clock.now - began < made.inventory.nodes["a1"].boot_budget * 2
+    (entry,) = read(tmp_path / "drills/one/journal.jsonl").of("boot.stopped")
+    assert entry.data["then"] == "restarted at its management controller"
+    assert "Press Enter" in (tmp_path / "drills/one/console-a1.log").read_text()
+
+
+def test_nothing_is_restarted_before_the_undo_is_sent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    made, send, boots = bench(tmp_path, Stops), Rollback.send, []
+
+    def slow(rollback: Rollback, *undo) -> str:
+        rollback.site.clock.sleep(120)
+        boots.append(made.world.nodes["a1"].boot)
+        return send(rollback, *undo)
+
+    monkeypatch.setattr(Rollback, "send", slow)
+    with pytest.raises(DrillFailed):
+        made.run(reboot("a1"))
+    assert boots[0] == 2
+    assert made.world.nodes["a1"].boot == 3
+
+
+def test_one_that_stops_again_is_left_and_told(tmp_path: Path) -> None:
+    made = bench(tmp_path, StopsTwice, "grub rescue> ")
+    with pytest.raises(DrillFailed, match="not proven reverted"):
+        made.run(reboot("a1"))
+    assert made.world.bitten.count("boot a1") == 2
+    assert made.left_open() == 1
+
+
+@dataclass
+class Kept:
+    """A login from before the emergency shell, which goes on beside it until it is forgotten."""
+
+    forgotten: bool = False
+
+    def run(self, host: str, command: str, *, timeout_s: float) -> CommandResult:
+        if self.forgotten:
+            raise Unreachable(f"{host}: connection refused")
+        return CommandResult(0, "", "")
+
+    def forget(self, host: str) -> None:
+        self.forgotten = True
+
+
+def test_a_login_that_outlives_the_boot_is_no_sign_of_one(tmp_path: Path) -> None:
+    made = bench(tmp_path, World)
+    shown = ["", *[SHELL] * 20]
+    screen = SimpleNamespace(shown=lambda: shown.pop(0))
+    site = replace(made.site, runner=Kept(), record_console=lambda host: screen)
+    consoles = Consoles(site, None, site.clock)
+    consoles.record(["a1"])
+    aborted = None
+    while aborted is None:
+        site.clock.sleep(10)
+        aborted = consoles.aborts()
+    assert "its console: 'You are in emergency mode" in str(aborted)
+
+
+def test_a_machine_that_answers_a_login_is_never_restarted_for_its_console(tmp_path: Path) -> None:
+    made = bench(tmp_path, World)
+    shown = ["", *[SHELL] * 20]
+    screen = SimpleNamespace(shown=lambda: shown.pop(0))
+    site = replace(made.site, record_console=lambda host: screen)
+    consoles = Consoles(site, None, site.clock)
+    consoles.record(["a1"])
+    for _ in range(10):
+        site.clock.sleep(10)
+        assert consoles.aborts() is None
+        consoles.restart()
+    assert made.world.nodes["a1"].boot == 1
+
+
+HUNG = "[  725.1] INFO: task umount:912 blocked for more than 604 seconds."
+
+
+@pytest.mark.parametrize(
+    ("console", "quoted"),
+    [
+        (f"{HUNG}\n[  725.2] Call Trace:\n", ["task umount:912 blocked for more than 604 seconds"]),
+        ("Checking the disk, password=hunter22\n", ["Checking the disk, password=<secret>"]),
+        (f"{HUNG}\n[    0.0] Linux version 6.12\na1 login: ", []),
+    ],
+)
+def test_a_long_wait_shows_the_console_once(tmp_path: Path, console: str, quoted: list) -> None:
+    shown, said = iter([""]), []
+    screen = SimpleNamespace(shown=lambda: next(shown, console))
+    site = replace(bench(tmp_path, World).site, record_console=lambda host: screen)
+    consoles = Consoles(site, Headlines(site.clock.monotonic, said.append), site.clock)
+    consoles.record(["a1"])
+    for _ in range(80):
+        site.clock.sleep(10)
+        assert consoles.aborts() is None
+    for line, words in zip(said, quoted, strict=True):
+        assert "console of a1: " in line
+        assert words in line
+
+
+@dataclass
+class Old:
+    """A controller that shows again what an earlier boot has said."""
+
+    def shown(self) -> str:
+        return SHELL
+
+    end = shown
+
+
+def test_what_an_earlier_boot_has_said_ends_nothing(tmp_path: Path) -> None:
+    made = bench(tmp_path, World)
+    made.site = replace(made.site, record_console=lambda host: Old())
+    made.run(reboot("a1"))
+
+
+@pytest.mark.parametrize(
+    ("console", "line"),
+    [
+        ("[ OK ] Started sshd\na1 login: ", ""),
+        (f"Linux version 6\n{SHELL}", "You are in emergency mode. After logging in, type"),
+        (f"{PANIC}\n[    0.000000] Linux version 6.12.1\n", ""),
+        (f"[    0.000000] Linux version 6.12.1\n{PANIC}", "[ 2.0] Kernel panic - not syncing: VFS"),
+        ("ALERT!  UUID=1 does not exist.  Dropping to a shell!\n(initramfs) ", "ALERT! UUID=1"),
+        ("error: no such device: 1.\nEntering rescue mode...\ngrub rescue> ", "grub rescue>"),
+        (
+            "Booting from Hard Disk...\nBoot failed: not a bootable disk\n\nNo bootable device.",
+            "No b",
+        ),
+        ("Welcome to GRUB!\nGNU GRUB  version 2.12\n", ""),
+        (f"{PANIC}\n[    3.0] Rebooting in 10 seconds..\n", ""),
+        ("", ""),
+    ],
+)
+def test_where_a_boot_has_stopped(console: str, line: str) -> None:
+    found = stopped_at(console)
+    assert found.startswith(line)
+    assert bool(found) == bool(line)

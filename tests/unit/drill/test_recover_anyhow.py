@@ -1,0 +1,191 @@
+"""Recover sends each undo whatever the terminal, the disk and the journal do, and tells it."""
+
+from __future__ import annotations
+
+import errno
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from unittest.mock import patch
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from blackstart.drill.rollback import Recovered
+from blackstart.simulation.world import Lies, World
+from blackstart.ui.output import BackgroundPrinter
+from tests.simulation.drilling import Harness, Watcher
+from tests.simulation.families import shared_site
+from tests.unit.drill.test_recovering import broken
+
+NO_SPACE = OSError(errno.ENOSPC, "No space left on device")
+
+
+@pytest.fixture
+def harness(tmp_path: Path) -> Harness:
+    """A NAS that is cut off, and a dead-man that does nothing about it."""
+    made = Harness(tmp_path, World(shared_site(), Lies(deadman_idle=True)))
+    broken(made, "nas-block", "1")
+    return made
+
+
+def roll_back(harness: Harness) -> Recovered:
+    (done,) = harness.recover()
+    assert done.proof.holds, done.proof.detail
+    assert not harness.world.left_behind()
+    return done
+
+
+class Gone(Watcher):
+    """A terminal that has been closed."""
+
+    def note(self, text: str) -> None:
+        raise BrokenPipeError(errno.EPIPE, "Broken pipe")
+
+
+def test_into_a_closed_pipe(harness: Harness) -> None:
+    harness.watcher = Gone()
+    assert roll_back(harness).unwritten == ""
+    assert not harness.open()
+
+
+def test_a_journal_that_cannot_be_opened(harness: Harness) -> None:
+    def refuse(*_: object) -> None:
+        raise OSError(errno.EROFS, "Read-only file system")
+
+    with patch("blackstart.safety.journal.private_file", refuse):
+        assert "Read-only file system" in roll_back(harness).unwritten
+    assert harness.open()  # nothing says that it is closed, and a second time is safe
+    assert roll_back(harness).unwritten == ""
+    assert not harness.open()
+
+
+@pytest.mark.parametrize("after", range(6))
+def test_a_disk_that_is_full_from_some_line_on(harness: Harness, after: int) -> None:
+    real, lines = os.write, []
+
+    def write(file: int, data: bytes) -> int:
+        lines.append(data)
+        if len(lines) > after:
+            raise NO_SPACE
+        return real(file, data)
+
+    with patch("blackstart.safety.journal.os.write", write):
+        assert "No space left on device" in roll_back(harness).unwritten
+    assert put_back_again(harness)
+
+
+def put_back_again(harness: Harness) -> bool:
+    """Whatever was open still has been closed, and nothing is left."""
+    return all(item.proof.holds for item in harness.recover()) and not harness.open()
+
+
+def test_a_full_disk_that_has_no_lock_yet(harness: Harness) -> None:
+    def refuse(*_: object) -> None:
+        raise NO_SPACE
+
+    with patch("blackstart.safety.lease.open_shared", refuse):
+        roll_back(harness)
+
+
+def test_a_defect_in_one_undo_never_stops_the_next(harness: Harness) -> None:
+    broken(harness, "guest-stop", "2")
+    real = harness.site.deadmen.disarm
+    asked: list[str] = []
+
+    def disarm(deadman: object) -> tuple[str, ...]:
+        asked.append("x")
+        if len(asked) == 1:
+            raise MemoryError
+        return real(deadman)  # type: ignore[arg-type]
+
+    with patch.object(type(harness.site.deadmen), "disarm", lambda _, deadman: disarm(deadman)):
+        done = harness.recover()
+    assert [item.proof.holds for item in done] == [False, True]
+    assert "MemoryError" in done[0].proof.detail
+
+
+# -- what is printed ----------------------------------------------------------------------------
+
+TALK = """
+import sys, time
+from blackstart.ui.output import BackgroundPrinter
+with BackgroundPrinter() as aside:
+    for number in range(20000):
+        aside.say(f"line {number}")
+    aside.say("to the other stream", err=True)
+sys.stderr.write(f"lost: {aside.lost}")
+sys.exit(5)
+"""
+
+
+def talking(stdout: int) -> subprocess.CompletedProcess[bytes]:
+    return subprocess.run(
+        [sys.executable, "-c", TALK],
+        stdout=stdout,
+        stderr=subprocess.PIPE,
+        timeout=300,
+        check=False,
+        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])},
+    )
+
+
+def closed_pipe() -> int:
+    reading, writing = os.pipe()
+    os.close(reading)
+    return writing
+
+
+def full_disk() -> int:
+    return os.open("/dev/full", os.O_WRONLY)
+
+
+@pytest.mark.parametrize(
+    ("stream", "said"), [(closed_pipe, "Broken pipe"), (full_disk, "No space left on device")]
+)
+def test_a_lost_output_is_told_once_and_ends_nothing(stream: Callable[[], int], said: str) -> None:
+    handle = stream()
+    try:
+        done = talking(handle)
+    finally:
+        os.close(handle)
+    assert done.returncode == 5
+    assert done.stderr.decode() == f"to the other stream\nlost: {said}"
+
+
+def test_all_is_printed_in_order() -> None:
+    @click.command()
+    def talk() -> None:
+        with BackgroundPrinter() as aside:
+            for number in range(100):
+                aside.say(str(number))
+        assert aside.lost == ""
+
+    assert CliRunner().invoke(talk).output.split() == [str(number) for number in range(100)]
+
+
+def test_a_terminal_that_stands_still_keeps_nothing_waiting() -> None:
+    """Ctrl-S: the pipe is full and not read until the work is done."""
+    script = """
+import os
+from blackstart.ui.output import BackgroundPrinter
+with BackgroundPrinter() as aside:
+    aside.say("x" * 1_000_000)
+    os.write(2, b"worked on")
+"""
+    with subprocess.Popen(
+        [sys.executable, "-c", script],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])},
+    ) as child:
+        assert child.stdout is not None
+        assert child.stderr is not None
+        try:
+            assert child.stderr.read(9) == b"worked on"  # pytest's own timeout bounds it
+            assert len(child.stdout.read()) == 1_000_001
+        finally:
+            child.kill()

@@ -1,0 +1,131 @@
+"""Faults that an owner brings along: found, consented to, planned; and what is wrong with them."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from blackstart.errors import InventoryError
+from blackstart.faults.own import own_fault
+from blackstart.loader.inventory import load
+from blackstart.model import fault_table
+from blackstart.model.fault_table import faults, kind_of
+from tests.unit.faults.scripted import scripted
+
+SITE = """\
+site: home
+domain: home.example
+nodes:
+  a1: {address: 192.0.2.1, may_break: {quiet-log: {until: 2099-12-31}}}
+"""
+FAULT = """\
+from blackstart import own_fault
+
+quiet_log = own_fault(
+    "quiet-log",
+    breaks="systemctl stop rsyslog.service",
+    active_if="! systemctl is-active --quiet rsyslog.service",
+    undo="systemctl start rsyslog.service",
+    undone_if="systemctl is-active --quiet rsyslog.service",
+)
+"""
+
+
+@pytest.fixture(autouse=True)
+def _as_before() -> Iterator[None]:
+    """What a test registers or imports is gone after it."""
+    path, modules = list(sys.path), set(sys.modules)
+    with patch.dict(fault_table._own):
+        yield
+    sys.path[:] = path
+    for name in set(sys.modules) - modules:
+        if name.split(".")[0] in {"faults", "brought"}:
+            del sys.modules[name]
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Path:
+    """An owner's folder, with the inventory in a folder of its own."""
+    for folder in ("inventory", "scenarios", "faults"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "inventory/home.yaml").write_text(SITE)
+    (tmp_path / "faults/quiet_log.py").write_text(FAULT)
+    return tmp_path
+
+
+def test_a_fault_in_the_folder_beside_the_scenarios_can_be_consented_to(home: Path) -> None:
+    site = load(home / "inventory/home.yaml")
+    assert list(site.may_break("a1")) == ["quiet-log"]
+
+
+def test_two_faults_of_one_name_are_told_with_their_place(home: Path) -> None:
+    (home / "faults/other.py").write_text(FAULT.replace("rsyslog", "cron"))
+    with pytest.raises(InventoryError, match=r"quiet_log.py:3: .*are called 'quiet-log'"):
+        load(home / "inventory/home.yaml")
+
+
+def test_without_that_folder_the_name_is_unknown(home: Path) -> None:
+    (home / "scenarios").rmdir()
+    with pytest.raises(InventoryError, match=r"home.yaml:4: 'quiet-log' is none of reboot, "):
+        load(home / "inventory/home.yaml")
+
+
+def test_a_fault_of_an_installed_package_is_found(home: Path) -> None:
+    (home / "faults/quiet_log.py").unlink()
+    package = home / "site-packages"
+    metadata = package / "brought-1.0.dist-info"
+    metadata.mkdir(parents=True)
+    (package / "brought.py").write_text(FAULT)
+    (metadata / "METADATA").write_text("Metadata-Version: 2.1\nName: brought\nVersion: 1.0\n")
+    (metadata / "entry_points.txt").write_text("[blackstart.faults]\nlog = brought\n")
+    sys.path.insert(0, str(package))
+    assert "quiet-log" in load(home / "inventory/home.yaml").may_break("a1")
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("def broken(:\n", r"faults/quiet_log.py:1: SyntaxError"),
+        ("\n\nimport there_is_none\n", r"faults/quiet_log.py:3: ModuleNotFoundError: .*there_is"),
+        (FAULT.replace('"quiet-log"', '"reboot"'), r"quiet_log.py:3: ValueError: 'reboot' is a f"),
+        (
+            FAULT.replace('"quiet-log"', '"Quiet Log"'),
+            r"ValueError: 'Quiet Log' is not a valid name",
+        ),
+        (FAULT.replace("stop rsyslog", r"stop\nrsyslog"), "are one line of shell"),
+    ],
+)
+def test_a_fault_that_cannot_be_read_is_named_with_its_line(
+    home: Path, text: str, said: str
+) -> None:
+    (home / "faults/quiet_log.py").write_text(text)
+    with pytest.raises(InventoryError, match=said):
+        load(home / "inventory/home.yaml")
+
+
+def test_who_puts_things_back_runs_no_code_of_the_owners(home: Path) -> None:
+    (home / "faults/quiet_log.py").write_text("raise SystemExit('never')\n")
+    site = load(home / "inventory/home.yaml", own_faults=False)
+    assert "quiet-log" in site.may_break("a1")
+
+
+def test_its_lines_are_the_plan_and_the_undo() -> None:
+    make = own_fault("mine", breaks="b 'x'", active_if="a", undo="u", undone_if="d", on=["node"])
+    site, asked = scripted({"sh -c d": 0})
+    plan = make("a1").plan(site)
+    assert asked.asked == [("a1", "sh -c d")]
+    (undo,) = plan.undo
+    assert (undo.command(), undo.proof(), undo.by_hand()) == ("sh -c u", "sh -c d", "u")
+    assert (kind_of("mine").applies_to, "mine" in faults()) == (("nodes",), True)
+
+
+def test_one_without_effect_proves_nothing() -> None:
+    make = own_fault("mine", breaks="b", active_if="a", undo="u", undone_if="d")
+    site, _ = scripted({"sh -c a": 1, "sh -c d": 0})
+    fault = make("a1")
+    proof = fault.prove_active(site, fault.plan(site))
+    assert (proof.holds, proof.detail) == (False, "a1: no effect within 60 s: exit 1 of 'a'")

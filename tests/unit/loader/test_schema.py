@@ -1,0 +1,45 @@
+"""The JSON schema that editors use takes what the harness takes."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import CliRunner
+from jsonschema import Draft202012Validator
+from ruamel.yaml import YAML
+
+from blackstart.cli.inventory import inventory
+from blackstart.loader.inventory import load
+
+ROOT = Path(__file__).parents[3]
+SHIPPED = sorted([*ROOT.glob("inventory/*.yaml"), *ROOT.glob("tests/unit/inventories/*.yaml")])
+
+
+def errors(document: Any) -> list[str]:
+    """What an editor would mark; it reads a date as text."""
+    schema = json.loads(CliRunner().invoke(inventory, ["schema"]).output)
+    plain = json.loads(json.dumps(document, default=str))
+    found = Draft202012Validator(schema).iter_errors(plain)
+    return [f"{'.'.join(map(str, error.path))}: {error.message}" for error in found]
+
+
+def read(path: Path) -> Any:
+    return YAML(typ="safe", pure=True).load(path)
+
+
+@pytest.mark.parametrize("path", SHIPPED, ids=[path.name for path in SHIPPED])
+def test_an_inventory_that_loads_has_no_mark(path: Path) -> None:
+    load(path)
+    assert errors(read(path)) == []
+
+
+def test_mistakes_are_marked() -> None:
+    document = read(ROOT / "inventory/rack.yaml")
+    document["dead_man"] = 60
+    document["nodes"]["pve1"]["adress"] = "192.0.2.1"
+    marked = errors(document)
+    assert any(line.startswith("dead_man: ") for line in marked)
+    assert any("adress" in line for line in marked)

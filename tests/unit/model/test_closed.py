@@ -1,0 +1,152 @@
+"""Many findings with one cause: one line for a person, every finding as data."""
+
+from __future__ import annotations
+
+import socket
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.runner import SshRunner
+from blackstart.errors import Unreachable
+from blackstart.model.cause import Cause, common, inactive, offline
+from blackstart.model.closed import LOGIN, WITHOUT_SSH
+from blackstart.model.finding import FINDINGS, Finding, decide
+from blackstart.model.verdict import Verdict
+from blackstart.reports.verify import Report, document, explained, in_order, lines
+from tests.unit.cli.test_decision import GUEST, INVENTORY, NODE, OTHER, TODAY, finding
+
+
+def refused(host: str, runner: SshRunner) -> Unreachable:
+    """What the driver says of a host that cannot be read."""
+    with pytest.raises(Unreachable) as error:
+        runner.run(host, "true", timeout_s=5)
+    return error.value
+
+
+def closed(host: str) -> Unreachable:
+    return refused(host, SshRunner({}, {host}))
+
+
+def away(host: str, directory: Path) -> Unreachable:
+    """Nobody listens there."""
+    known = directory / "known_hosts"
+    known.touch()
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        port = free.getsockname()[1]
+    return refused(host, SshRunner({host: SshTarget("127.0.0.1", port, "root", None, known)}))
+
+
+def unseen(target: str, error: Unreachable, check: str = "root_is_writable") -> Finding:
+    text = f"ssh {target}: {error}"
+    return finding(target, Verdict.UNPROVEN, problem=text, check=check, because=error.because)
+
+
+def told(
+    found: list[Finding], *, everything: bool = False, new: frozenset[Any] = frozenset()
+) -> list[str]:
+    """What a person reads, a line each, with its word."""
+    decision = decide(found, None, INVENTORY, TODAY)
+    whole = Report(decision, in_order(decision, found), "lab", None, new)
+    return [f"{label} {text}" for label, text, _ in lines(whole, everything=everything)]
+
+
+SEALED = [unseen(NODE, closed(NODE), f"check_{number}") for number in range(31)]
+HIDDEN = "unseen {} is not inspected (`ssh: none` in the inventory): {} unseen (such as #{})"
+
+
+def test_thirty_claims_of_one_closed_host_are_one_line_with_its_grant() -> None:
+    said = told([*SEALED, finding(GUEST)])
+    place = said.index(HIDDEN.format(NODE, "31 claims", 1))
+    assert said[place + 1].strip() == f"fix: {LOGIN}"
+    assert sum(line.startswith("unseen") for line in said) == 1
+
+
+def test_each_host_has_its_own_line_and_guests_are_told_under_theirs() -> None:
+    behind = finding(GUEST, Verdict.UNPROVEN, check="mounts", because=closed(NODE).because)
+    found = [unseen(NODE, closed(NODE)), behind, unseen(OTHER, closed(OTHER))]
+    said = [line for line in told(found) if line.startswith("unseen")]
+    assert [line.partition(" is not")[0] for line in said] == [f"unseen {NODE}", f"unseen {OTHER}"]
+    assert "2 claims unseen" in said[0]
+
+
+def test_a_host_that_does_not_answer_is_one_line_and_one_word_of_news(tmp_path: Path) -> None:
+    error = away(OTHER, tmp_path)
+    found = [unseen(OTHER, error, f"check_{number}") for number in range(84)]
+    said = told([*found, finding(GUEST)], new=frozenset(item.key for item in found))
+    line = f"unseen {OTHER} does not answer (ssh: connection refused): 84 claims unseen"
+    (place,) = (at for at, text in enumerate(said) if text.startswith(line))
+    assert f"fix: on the console of {OTHER}: systemctl start ssh" in said[place + 1]
+    assert f"new since last time: {OTHER}" in said
+
+
+def test_all_shows_each_of_them() -> None:
+    said = [line for line in told(SEALED, everything=True) if line.startswith("unseen")]
+    assert len(said) == 31
+    assert all(WITHOUT_SSH in line for line in said)
+
+
+def test_as_data_each_of_them_is_there_and_names_its_cause() -> None:
+    kept = FINDINGS.validate_json(FINDINGS.dump_json(tuple(SEALED)))  # as pytest hands them over
+    decision = decide(kept, None, INVENTORY, TODAY)
+    plain = document(decision, in_order(decision, kept), "lab", "now")
+    assert [item["because"]["name"] for item in plain["findings"]] == [NODE] * 31
+    assert plain["decision"] == "unproven"
+    shown = dict(explained(plain["findings"][0], "now"))
+    assert (shown["because"], shown["fix"]) == (SEALED[0].because.problem, LOGIN)
+    alone = document(decision, [finding(GUEST)], "lab", "now")
+    assert "because" not in alone["findings"][0]
+
+
+def test_what_is_unseen_for_another_reason_keeps_its_line() -> None:
+    other = finding(OTHER, Verdict.UNPROVEN, problem=f"{NODE} does not answer", check="other")
+    said = told([*SEALED, other, finding(GUEST)])
+    assert f"unseen #32 other [{OTHER}]: {NODE} does not answer" in said
+    assert HIDDEN.format(NODE, "31 claims", 1) in said
+
+
+def test_a_host_that_is_away_is_one_cause_whoever_says_so(tmp_path: Path) -> None:
+    """ssh does not answer, the cluster has it offline, and a check is red for it."""
+    error = away(OTHER, tmp_path)
+    found = [
+        unseen(OTHER, error),
+        finding(OTHER, Verdict.FAIL, check="node_is_online", because=offline(OTHER)),
+        finding(GUEST, Verdict.UNPROVEN, because=offline(OTHER)),
+        finding(NODE, Verdict.UNPROVEN, check="a", because=offline(OTHER)),
+    ]
+    said = [line for line in told(found) if OTHER in line and "fix:" not in line]
+    problem = f"blocks {OTHER} does not answer (ssh: connection refused)"
+    assert said == [f"{problem}: 1 claim fails, 3 unseen (such as #1)"]
+
+
+def test_several_red_checks_with_one_cause_are_one_blocker() -> None:
+    cause = inactive("nas")
+    found = [
+        finding(f"vm{number}", Verdict.FAIL, because=cause, problem="no", fix="mount it")
+        for number in range(9)
+    ]
+    said = told([*found, finding("vm9", Verdict.FAIL, problem="off")])
+    assert "blocks store nas is not active: 9 claims fail (such as #1)" in said
+    assert f" {'  fix: '}{cause.fix}" in said
+    assert any(line.startswith("blocks #10 ") for line in said)
+
+
+def test_a_single_red_check_is_told_in_its_own_words() -> None:
+    alone = finding(GUEST, Verdict.FAIL, because=inactive("nas"), problem="it would not start")
+    assert f"blocks #1 guest_starts_with_its_node [{GUEST}]: it would not start" in told([alone])
+
+
+def test_a_gap_with_any_other_reason_has_no_common_cause() -> None:
+    one, two = Cause("a", "a is away"), Cause("b", "b is away")
+    assert common([one, two]) == one
+    assert common([one, None]) is None
+    assert common([]) is None
+
+
+def test_the_decision_is_the_same() -> None:
+    decision = decide(SEALED, None, INVENTORY, TODAY)
+    assert decision.word == "unproven"
+    assert len(decision.unseen) == 31

@@ -1,0 +1,199 @@
+"""Hosts are read by the workers of a real Dask cluster: processes of their own, on loopback."""
+
+from __future__ import annotations
+
+import json
+import os
+import pwd
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+from distributed import Client, get_worker
+
+from blackstart.collect.looking import ALL, FACTS, HOSTS, look_at_all
+from blackstart.errors import TimedOut, Unproven, UsageError
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import unread
+from blackstart.plugin import engine
+from blackstart.wiring import connect
+from tests.unit.drivers import sshd
+
+ROOT = Path(__file__).parents[3]
+HOSTS_OF_SITE = {"box": "127.0.0.1", "store": "127.0.0.2", "router": "127.0.0.3"}
+BOUND_S = 120.0
+
+
+def until(true: Callable[[], Any]) -> None:
+    deadline = time.monotonic() + BOUND_S
+    while not true():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+@contextmanager
+def running(directory: Path, *words: str) -> Iterator[subprocess.Popen[bytes]]:
+    """One process of Dask, ended by its id."""
+    command = [sys.executable, "-m", "dask", *words, "--host", "127.0.0.1", "--no-dashboard"]
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    with (directory / f"{words[0]}.log").open("a") as log:
+        process = subprocess.Popen(command, cwd=directory, env=environment, stdout=log, stderr=log)
+    try:
+        yield process
+    finally:
+        process.kill()
+        process.wait(timeout=BOUND_S)
+
+
+class Cluster:
+    """A scheduler, and workers for the site ``home``."""
+
+    def __init__(self, directory: Path, stack: ExitStack) -> None:
+        self._directory, self._stack = directory, stack
+        file = directory / "scheduler.json"
+        stack.enter_context(
+            running(directory, "scheduler", "--port", "0", "--scheduler-file", str(file))
+        )
+        until(lambda: file.exists() and file.read_text().endswith("}"))
+        self.address = json.loads(file.read_text())["address"]
+        self.engine = self.address.replace("tcp://", "dask://")
+
+    def worker(self) -> subprocess.Popen[bytes]:
+        """One more, as the message about a missing one says to start it."""
+        start = engine.START.format(scheduler=self.address, label="blackstart-home")
+        words = [*start.split()[1:], "--no-nanny", "--nthreads", "1"]
+        return self._stack.enter_context(running(self._directory, *words))
+
+
+def test_only_one_worker_asks_what_all_hosts_share() -> None:
+    """Name servers and APIs get as many questions as without workers: their limits are for one."""
+    hosts = tuple(f"host{number}" for number in range(7))
+    for workers in range(1, 10):
+        parts = engine._parts(hosts, workers)
+        asked = [snapshot for only, _ in parts for snapshot in only if snapshot != HOSTS]
+        assert sorted(asked) == sorted({*ALL} - {HOSTS})
+        read = [host for only, share in parts for host in share if HOSTS in only]
+        assert sorted(read) == sorted(hosts)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with ExitStack() as stack:
+        yield Cluster(tmp_path_factory.mktemp("dask"), stack)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[sshd.Sshd, Inventory]]:
+    """Three plain hosts: one real sshd at three addresses, which takes its time for a command."""
+    directory = tmp_path_factory.mktemp("sshd")
+    more = [f"ListenAddress {address}" for address in HOSTS_OF_SITE.values() if address[-1] != "1"]
+    slow = 'ForceCommand sleep 0.3; exec sh -c "$SSH_ORIGINAL_COMMAND"'
+    with sshd.running(directory, *more, slow) as server:
+        key = server.known_hosts.read_text().split(None, 1)[1].strip()
+        server.write_known_hosts(
+            *(f"[{address}]:{server.port} {key}" for address in HOSTS_OF_SITE.values())
+        )
+        login = {
+            "user": pwd.getpwuid(os.getuid()).pw_name,
+            "key": f"file:{server.key}",
+            "known_hosts": f"file:{server.known_hosts}",
+            "port": server.port,
+        }
+        nodes = {
+            name: {"address": address, "role": "host"} for name, address in HOSTS_OF_SITE.items()
+        }
+        yield (
+            server,
+            Inventory.model_validate(
+                {"site": "home", "domain": "home.test", "ssh": login, "nodes": nodes}
+            ),
+        )
+
+
+def test_a_scheduler_without_a_worker_for_the_site_says_how_to_start_one(
+    cluster: Cluster, site: tuple[sshd.Sshd, Inventory]
+) -> None:
+    with pytest.raises(UsageError, match=r"no worker for home; run there: dask worker tcp://"):
+        engine.look_on_workers(cluster.engine, site[1])
+
+
+def test_workers_read_the_same_and_a_lost_one_hides_nothing(
+    cluster: Cluster, site: tuple[sshd.Sshd, Inventory], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server, inventory = site
+    with connect(inventory) as here:
+        right = look_at_all(here)
+    lost, other = cluster.worker(), cluster.worker()
+    with engine.Client(cluster.address, set_as_default=False) as client:
+        client.wait_for_workers(2, timeout=BOUND_S)
+    before, found = server.logins(), {}
+    reading = threading.Thread(
+        target=lambda: found.update(engine.look_on_workers(cluster.engine, inventory))
+    )
+    reading.start()
+    until(lambda: server.logins() > before)
+    lost.send_signal(signal.SIGKILL)
+    reading.join()
+    assert found.keys() == right.keys()
+    assert list(found[HOSTS]) == list(right[HOSTS]) == list(HOSTS_OF_SITE)
+    for name, facts in right[HOSTS].items():
+        assert found[HOSTS][name].fstab == facts.fstab
+        assert found[HOSTS][name].own_name == facts.own_name
+    assert found[FACTS].hosts["box"].boot_id == right[FACTS].hosts["box"].boot_id
+
+    away = unread(HostBootFacts, "ssh", "no route")
+    dues = engine.dues_on_workers(cluster.engine, inventory, dict.fromkeys(HOSTS_OF_SITE, away))
+    assert {name: it.plan.error for name, it in dues.items()} == dict.fromkeys(
+        HOSTS_OF_SITE, "no route"
+    )
+
+    access = inventory.ssh.model_copy(update={"key": "file:/nowhere/id"})
+    with pytest.raises(UsageError, match=r"(?s)a worker cannot read the site: .*/nowhere/id"):
+        engine.look_on_workers(cluster.engine, inventory.model_copy(update={"ssh": access}))
+
+    # Once more, without a worker that could read anything.
+    monkeypatch.setattr(engine, "WHOLE_S", 1.0)
+    other.send_signal(signal.SIGSTOP)
+    found = engine.look_on_workers(cluster.engine, inventory)
+    other.send_signal(signal.SIGCONT)
+    assert isinstance(found[FACTS], TimedOut)
+    assert "no worker has read it" in str(found[HOSTS]["store"].fstab.error)
+
+
+@pytest.mark.parametrize("given", ["dask://", "http://one:8786", "dask://one:8786/path", "one"])
+def test_what_names_no_scheduler_is_refused(given: str, site: tuple[sshd.Sshd, Inventory]) -> None:
+    with pytest.raises(UsageError, match=r"write dask://HOST:PORT"):
+        engine.look_on_workers(given, site[1])
+
+
+def test_a_scheduler_that_is_away_proves_nothing(
+    site: tuple[sshd.Sshd, Inventory], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(engine, "CONNECT_S", 1.0)
+    with pytest.raises(Unproven, match="does not answer"):
+        engine.look_on_workers(f"dask://127.0.0.1:{sshd.free_port()}", site[1])
+
+
+def profiled_beside_a_look() -> tuple[bool, bool]:
+    """Whether Dask's profiler runs during a look and after it; for a worker."""
+    profiler = get_worker().periodic_callbacks["profile"]
+    with engine.unprofiled():
+        until(lambda: not profiler.is_running())
+        during = profiler.is_running()
+    until(profiler.is_running)
+    return during, profiler.is_running()
+
+
+def test_no_profiler_slows_a_look() -> None:
+    with Client(
+        processes=False, n_workers=1, threads_per_worker=1, dashboard_address="127.0.0.1:0"
+    ) as here:
+        assert here.submit(profiled_beside_a_look).result(timeout=60) == (False, True)

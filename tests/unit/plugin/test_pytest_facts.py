@@ -1,0 +1,82 @@
+"""The two looks at a site: side by side, and one that fails leaves the other."""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import replace
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from blackstart.drivers.base import Site
+from blackstart.errors import TimedOut, Unproven
+from blackstart.model.readiness import Readiness
+from blackstart.plugin import looking as pytest_facts
+from blackstart.simulation.world import Lies, World
+from tests.simulation.inventories import small_site
+from tests.simulation.site import site_of
+from tests.unit import proxmox_site as well
+
+WITHOUT_PROXMOX = {"proxmox": None, "nodes": {}, "guests": {}}
+
+
+def fixture(name: str, *given: Any) -> Any:
+    """What a fixture of the plugin gives."""
+    return getattr(pytest_facts, name)._get_wrapped_function()(*given)
+
+
+def looked(site: Site) -> Any:
+    """The looks at a site, from this machine."""
+    asked = SimpleNamespace(
+        config=SimpleNamespace(getoption={"engine": None}.get, stash=pytest.Stash()),
+        getfixturevalue={"site": site}.get,
+    )
+    return fixture("looks", asked, site.inventory)
+
+
+def simulated() -> Site:
+    return site_of(World(small_site(), Lies()))
+
+
+def test_both_are_looked_at_side_by_side() -> None:
+    both = threading.Barrier(2, timeout=20)
+    site = simulated()
+    snapshot = site.facts()
+
+    def facts() -> Any:
+        both.wait()
+        return snapshot
+
+    def ready() -> Readiness:
+        both.wait()
+        return well.readiness()
+
+    looks = looked(replace(site, facts=facts, readiness=ready))
+    assert fixture("facts", looks) == snapshot
+    assert fixture("readiness", looks) == well.readiness()
+
+
+def test_one_that_fails_leaves_the_other() -> None:
+    def late() -> Readiness:
+        raise TimedOut("no answer within 42 s")
+
+    looks = looked(replace(simulated(), readiness=late))
+    assert fixture("facts", looks).hosts
+    with pytest.raises(Unproven, match="no answer within 42 s"):
+        fixture("readiness", looks)
+
+
+def test_a_site_that_could_not_be_looked_at_is_unproven() -> None:
+    with pytest.raises(Unproven, match="the site could not be looked at: no route"):
+        fixture("facts", {"facts": TimedOut("no route")})
+
+
+def test_a_site_that_nobody_asks_is_unproven_and_one_without_the_api_is_skipped() -> None:
+    looks = looked(replace(simulated(), readiness=None))
+    nothing = fixture("readiness", looks)
+    with pytest.raises(Unproven, match="the Proxmox VE API was not asked"):
+        fixture("proxmox", nothing, well.inventory())
+    with pytest.raises(pytest.skip.Exception, match="declares no Proxmox VE"):
+        fixture("proxmox", nothing, well.inventory().model_copy(update=WITHOUT_PROXMOX))
+    assert fixture("proxmox", well.readiness(), well.inventory()) == well.cluster()

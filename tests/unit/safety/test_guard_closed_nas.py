@@ -1,0 +1,100 @@
+"""A NAS without a login, shown red: it must serve its clients, and no drill may touch it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from blackstart.model.facts import Mount, Observed
+from blackstart.safety.guard import Request
+from blackstart.simulation.snapshot import seen, unseen
+from tests.simulation.inventories import small_site
+from tests.unit.guarding import answer, planned, refusal, request_for, under
+
+NAS = {"address": "10.0.0.13", "role": "nas", "ssh": "none"}
+CLOSED = unseen("`ssh: none` in the inventory")
+ASKED_ITSELF = {"at_work": {"nas": CLOSED}, "arrays": {"nas": CLOSED}}
+
+
+def mounted(source: str = "10.0.0.13:/srv", fstype: str = "nfs4", **more: Any) -> Mount:
+    return Mount(source=source, target="/mnt/m", fstype=fstype, **{"answers": True, **more})
+
+
+def asked(drills: Path, *mounts: Mount, box: Observed[Any] | None = None, **more: Any) -> Request:
+    """A site with such a NAS; ``mounts`` are those of the guest ``box``."""
+    nodes = small_site().model_dump(mode="json", exclude_defaults=True)["nodes"]
+    nodes = {name: {**node, "boot_budget": "90s"} for name, node in nodes.items()}
+    request = request_for(drills, inventory=small_site(nodes={**nodes, "nas": NAS}, **more))
+    return under(request, mounted={"box": box or seen(mounts)}, **ASKED_ITSELF)
+
+
+@pytest.mark.parametrize(
+    "mount",
+    [
+        mounted(),
+        mounted("nas:/srv"),
+        mounted("NAS.lab.test:/srv"),
+        mounted("//10.0.0.13/media", "cifs"),
+        mounted("storage.lab.test:/srv"),
+    ],
+)
+def test_what_a_client_has_mounted_shows_that_it_works(tmp_path: Path, mount: Mount) -> None:
+    dns = small_site().model_dump(mode="json", exclude_defaults=True)["dns"]
+    dns["names"]["storage.lab.test"] = {"addresses": ["10.0.0.13"]}
+    said = answer("healthy", asked(tmp_path, mount, dns=dns))
+    assert said.refusal is None
+    assert said.because == (
+        "nas answers its clients: /mnt/m on box; not seen: the inside of nas (`ssh: none`)"
+    )
+
+
+def test_the_others_say_what_they_do_not_see(tmp_path: Path) -> None:
+    request = asked(tmp_path, mounted())
+    assert answer("busy", request).because.endswith(
+        "not seen: what is at work on nas (`ssh: none`)"
+    )
+    assert "not seen: arrays, pools and disks of nas" in answer("storage", request).because
+
+
+def test_a_mount_that_hangs(tmp_path: Path) -> None:
+    said = refusal("healthy", asked(tmp_path, mounted(answers=False)))
+    assert "nas does not answer its clients: /mnt/m on box" in said
+
+
+@pytest.mark.parametrize(
+    "mount", [mounted("10.0.0.14:/srv"), mounted("/dev/sda1", "ext4"), mounted("nas", "tmpfs")]
+)
+def test_nothing_is_mounted_from_it(tmp_path: Path, mount: Mount) -> None:
+    said = refusal("healthy", asked(tmp_path, mount))
+    assert "whether nas works is not known" in said
+    assert "declare `ssh:` with a user and a key" in said
+
+
+def test_a_client_that_cannot_be_read(tmp_path: Path) -> None:
+    said = refusal("healthy", asked(tmp_path, box=unseen("no route to host")))
+    assert "what box has mounted cannot be seen (no route to host)" in said
+
+
+@pytest.mark.parametrize(
+    "hit",
+    [{"target": "nas"}, {"nodes_down": ("a1", "nas")}, {"undo_host": "nas"}],
+    ids=["target", "down", "undo"],
+)
+def test_a_drill_that_touches_it_is_refused(tmp_path: Path, hit: dict[str, Any]) -> None:
+    request = planned(asked(tmp_path, mounted()), **hit)
+    said = refusal("healthy", request)
+    assert "this drill touches it, and without a login nobody sees whether it comes back" in said
+    assert "what is at work on nas cannot be seen" in refusal("busy", request)
+    assert "the state of the storage on nas cannot be seen" in refusal("storage", request)
+
+
+def test_a_hypervisor_without_a_login_is_no_such_nas(tmp_path: Path) -> None:
+    """Nothing that others show says how it is."""
+    nodes = {**small_site().model_dump(mode="json", exclude_defaults=True)["nodes"]}
+    nodes = {name: {**node, "boot_budget": "90s"} for name, node in nodes.items()}
+    closed = {"address": "10.0.0.14", "ssh": "none"}
+    request = request_for(tmp_path, inventory=small_site(nodes={**nodes, "old": closed}))
+    said = refusal("healthy", under(request, mounted={"box": seen((mounted("old:/srv"),))}))
+    assert "old does not answer" in said

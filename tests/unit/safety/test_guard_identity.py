@@ -1,0 +1,107 @@
+"""A vmid that belongs to another guest by now, shown red; and what is no other guest."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from blackstart.errors import Refusal, UsageError
+from blackstart.faults.guest_reboot import reboot_guest
+from blackstart.model.facts import Observed
+from blackstart.safety.guard import Request, check_waivers
+from blackstart.simulation.world import OTHERS_CARD, Lies, World
+from tests.simulation.drilling import Harness
+from tests.simulation.families import fault_of, shared_site
+from tests.unit.guarding import answer, refusal, request_for
+
+BOX = "bc:24:11:00:00:02"
+GUARD = "guest-identity"
+
+
+def seen(value: Any) -> Observed[Any]:
+    return Observed[Any](value=value, source="api")
+
+
+LOST: Observed[Any] = Observed[Any](source="api", error="403 VM.Audit")
+
+
+def of_box(drills: Path, **facts: Observed[Any]) -> Request:
+    """A reboot of box (vmid 102), of which the API says so."""
+    request = request_for(drills, fault=reboot_guest("box"))
+    box = request.facts.guests["box"].model_copy(update=facts)
+    guests = {**request.facts.guests, "box": box}
+    return replace(request, facts=request.facts.model_copy(update={"guests": guests}))
+
+
+def card(mac: str, name: str = "box") -> Observed[Any]:
+    return seen({"name": name, "net0": f"virtio={mac.upper()},bridge=vmbr0"})
+
+
+@pytest.mark.parametrize(
+    "facts",
+    [
+        {"config": card(BOX)},
+        {"config": card(BOX, "a-name-of-its-owner")},
+        {"config": card(OTHERS_CARD), "interfaces": seen({BOX: ("10.0.0.102",)})},
+        {"config": LOST, "interfaces": seen({BOX: ()})},
+        {"config": seen({"name": "box"}), "interfaces": LOST},
+        {"config": seen({"hostname": "box.lab.test"}), "interfaces": LOST},
+    ],
+)
+def test_the_declared_one(tmp_path: Path, facts: dict[str, Observed[Any]]) -> None:
+    assert answer(GUARD, of_box(tmp_path, **facts)).refusal is None
+
+
+@pytest.mark.parametrize(
+    ("facts", "said"),
+    [
+        (
+            {"config": card(OTHERS_CARD, "nextcloud"), "interfaces": LOST},
+            f"qemu 102 is not box ({BOX}) but nextcloud ({OTHERS_CARD})",
+        ),
+        ({"config": card(OTHERS_CARD), "interfaces": LOST}, "is not box"),
+        ({"config": seen({}), "interfaces": LOST}, "a guest without a name (no network card)"),
+        ({"config": LOST, "interfaces": LOST}, "whether vmid 102 is box cannot be seen (403"),
+        ({"node": seen("a2")}, "box is on a2 and declared on a1"),
+    ],
+)
+def test_another_guest(tmp_path: Path, facts: dict[str, Observed[Any]], said: str) -> None:
+    assert said in refusal(GUARD, of_box(tmp_path, **facts))
+
+
+def test_one_that_goes_down_with_its_node_counts(tmp_path: Path) -> None:
+    taken = request_for(tmp_path / "1", lies=Lies(replaced={"dns1": 0.0}))
+    assert "is not dns1" in refusal(GUARD, taken)
+    elsewhere = request_for(tmp_path / "2", lies=Lies(replaced={"k1": 0.0}))
+    assert answer(GUARD, elsewhere).because == "guests looked at: 2, as declared"
+
+
+@pytest.mark.parametrize("family", ["guest-stop", "guest-reboot", "guest-wipe"])
+def test_no_drill_touches_it(tmp_path: Path, family: str) -> None:
+    world = World(shared_site(), Lies(replaced={"box": 0.0}))
+    with pytest.raises(Refusal, match="is not box"):
+        Harness(tmp_path, world).run(fault_of(family))
+    assert world.bitten == []
+
+
+def test_one_that_took_the_number_meanwhile_is_neither_stopped_nor_started(tmp_path: Path) -> None:
+    world = World(shared_site(), Lies(replaced={"box": 10.0}))
+    harness = Harness(tmp_path, world)
+    harness.run(fault_of("guest-stop"), hold_s=30.0)
+    assert harness.verdict() == "fail"
+    (tried, *_) = harness.journal().of("fault.revert-tried")
+    assert not tried.data["holds"]
+    assert world.guests["box"].up_at is None, "whoever has the number now was started"
+    assert len(harness.open()) == 1
+    world.lies.replaced.clear()
+    assert [item.proof.holds for item in harness.recover()] == [True]
+    world.clock.pass_without_harness(60.0)
+    assert not world.ails()
+
+
+def test_no_reason_overrules_it() -> None:
+    with pytest.raises(UsageError, match="cannot be waived"):
+        check_waivers({GUARD: "the inventory is old"})

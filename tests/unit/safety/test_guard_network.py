@@ -1,0 +1,166 @@
+"""A host's network is changed only while its management controller answers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from blackstart.faults.base import Fault
+from blackstart.faults.own import own_fault
+from blackstart.faults.service import restart_service
+from blackstart.model import fault_table
+from blackstart.model.network_changes import changes_network
+from blackstart.rehearsal.faults import rehearse
+from blackstart.rehearsal.model import Turn
+from blackstart.safety.guard import Request
+from tests.simulation.families import copies
+from tests.simulation.inventories import small_site
+from tests.unit.faults.scripted import scripted
+from tests.unit.guarding import answer, at, refusal, request_for
+from tests.unit.safety.test_guards_redness import Dead
+
+OFF = "bridge vlan del dev eno1 vid 100"
+
+
+@pytest.fixture(autouse=True)
+def _as_before() -> Iterator[None]:
+    with patch.dict(fault_table._own):
+        yield
+
+
+def asked(drills: Path, fault: Fault) -> Request:
+    """A healthy site, of which this fault is to be made."""
+    site, _ = scripted({"InvocationID": "one", "": 0})
+    return replace(request_for(drills), plan=fault.plan(site))
+
+
+def vlan_off(target: str) -> Fault:
+    back = "bridge vlan add dev eno1 vid 100"
+    return own_fault("vlan-off", breaks=OFF, active_if="true", undo=back, undone_if="true")(target)
+
+
+def test_a_bridge_is_touched_only_with_a_controller_that_answers(tmp_path: Path) -> None:
+    request = asked(tmp_path, vlan_off("a1"))
+    assert answer("out-of-band", request).refusal is None
+    dead = refusal("out-of-band", at(request, power=Dead(request.site.power.world)))  # type: ignore[attr-defined]
+    assert "the management controller of a1 does not answer" in dead
+    nodes = {
+        name: node.model_copy(update={"out_of_band": None, "ipmi": None})
+        for name, node in small_site().nodes.items()
+    }
+    none = small_site().model_copy(update={"nodes": nodes})
+    bare = replace(request_for(tmp_path / "bare", inventory=none, cut=False), plan=request.plan)
+    assert refusal("out-of-band", bare) == (
+        "a1 declares no management controller (out_of_band, ipmi); "
+        "out-of-band is the only way in when the network of a1 is cut"
+    )
+
+
+@pytest.mark.parametrize(
+    ("given", "needed"),
+    [({}, False), ({"cuts_network": True}, True), ({"undo": "ifreload -a"}, True)],
+)
+def test_a_script_needs_a_controller_if_declared_or_undone_by_a_network_change(
+    given: dict[str, object], needed: bool
+) -> None:
+    lines = {"breaks": "/root/cut", "active_if": "true", "undo": "/root/fix", "undone_if": "true"}
+    plan = own_fault("cut", **lines | given)("a1").plan(scripted({"": 0})[0])
+    assert plan.needs_out_of_band is needed
+
+
+def test_a_guest_has_the_console_of_its_hypervisor(tmp_path: Path) -> None:
+    assert answer("out-of-band", asked(tmp_path, vlan_off("box"))).because == "it is not needed"
+
+
+def test_a_rehearsal_needs_no_controller(tmp_path: Path) -> None:
+    request = asked(tmp_path, rehearse(Turn(host="a1", copies=copies("box"))))
+    assert answer("out-of-band", request).because == "it is not needed"
+
+
+def test_restarting_a_service_needs_one_where_it_is_the_network(tmp_path: Path) -> None:
+    network = restart_service("a1", "systemd-networkd.service").plan(scripted({"": "one"})[0])
+    docker = restart_service("a1", "docker.service").plan(scripted({"": "one"})[0])
+    assert (network.needs_out_of_band, docker.needs_out_of_band) == (True, False)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        OFF,
+        "sh -c 'ip link set br0 down'",
+        "ip -4 addr flush dev br0",
+        "true; ifdown br0",
+        "netplan apply",
+        "tc qdisc add dev eno1 root netem loss 99%",
+        "/sbin/tc -s filter replace dev eno1 ingress matchall action drop",
+        "tc -batch /root/loss",
+        "ifconfig eth0 down",
+        "route del default",
+        "ethtool -s eno1 speed 10",
+        "dhclient -v -r eth0",
+        "systemctl stop cron dhcpcd",
+        "nmcli connection modify br0 bridge.vlan-filtering no",
+        "systemctl restart 'networking.service'",
+        "systemctl stop --no-block NetworkManager",
+        "service networking stop",
+        "/etc/init.d/networking restart",
+        "invoke-rc.d --force networking force-reload",
+        "ip l s eno1 down",
+        "ip lin se dev eno1 down",
+        "ip -f inet a f dev eno1",
+        "ip ro d default",
+        "ip 'link' \"set\" eno1 down",
+        "bridge v d dev eno1 vid 100",
+        "tc q r dev eno1 root netem loss 99%",
+        "nmcli -w 5 con do lan",
+        "nmcli r all off",
+        "systemctl --now mask systemd-networkd.socket",
+        "systemctl -s KILL kill NetworkManager",
+        "systemctl isolate rescue.target",
+        "ifconfig eth0 0",
+        "modprobe -r e1000e",
+        "pkill -9 dhclient",
+        "wg-quick down wg0",
+        "ovs-vsctl del-port vmbr0 eno1",
+        "echo 1 > /sys/class/net/eno1/device/remove",
+    ],
+)
+def test_what_changes_the_network(line: str) -> None:
+    assert changes_network(line)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "ip addr show",
+        "ip -j link",
+        "ip -br address",
+        "tc -s qdisc show dev eno1",
+        "ifconfig eth0",
+        "ethtool -S eno1",
+        "systemctl stop cron; echo network",
+        "bridge vlan show",
+        "systemctl stop rsyslog.service",
+        "systemctl restart NetworkManager-dispatcher.service",
+        "systemctl is-active systemd-networkd.service",
+        "nmcli connection show",
+        "nft add table inet blackstart",
+        "docker network disconnect web box",
+        "ip a s",
+        "ip l sh eno1",
+        "ip r g 192.0.2.1",
+        "bridge v s",
+        "nmcli d s",
+        "service networking status",
+        "service cron stop",
+        "systemctl disable networking",
+        "modprobe -r usb_storage",
+        "cat /sys/class/net/eno1/carrier",
+    ],
+)
+def test_what_does_not(line: str) -> None:
+    assert not changes_network(line)

@@ -1,0 +1,76 @@
+"""Without quorum a node resets itself only where high availability is active: check and guard."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drivers.proxmox.cluster import ProxmoxCluster, high_availability
+from blackstart.simulation.world import Lies
+from tests.unit import guarding
+from tests.unit.calling import call, checks_in
+from tests.unit.drivers.captures import needs_captures, replay
+from tests.unit.invariants.site import seen
+from tests.unit.proxmox_cases import assert_red, counted, site
+from tests.unit.proxmox_site import cluster
+
+CHECK = "quorum_survives_without_it"
+
+
+@pytest.mark.parametrize(
+    ("survivor", "guest_on", "policy", "resets"),
+    [
+        ("idle, watchdog standby", "a1", "conditional", False),
+        ("idle", "a1", "freeze", False),
+        ("idle", "a1", "migrate", True),
+        ("idle", "a2", "conditional", True),
+        ("active, watchdog active", "a1", "conditional", True),
+        ("old timestamp - dead?, watchdog standby", "a1", "conditional", True),
+    ],
+)
+def test_a_reboot_of_one_of_two(
+    survivor: str, guest_on: str, policy: str, resets: bool, tmp_path: Path
+) -> None:
+    answers = {
+        "cluster/options": {"ha": {"shutdown_policy": policy}},
+        "cluster/ha/status/current": [
+            {"type": "quorum"},
+            {"type": "lrm", "node": "a1", "status": "a1 (active, Mon Jun 15 10:00:00 2026)"},
+            {"type": "lrm", "node": "a2", "status": f"a2 ({survivor}, Mon Jun 15 10:00:00 2026)"},
+            {"type": "service", "sid": "vm:101", "node": guest_on, "state": "started"},
+        ],
+    }
+    ha = ProxmoxCluster(SimpleNamespace(get=answers.get)).high_availability()
+    asked = guarding.request_for(tmp_path, cut=False, lies=Lies(votes=2))
+    said = guarding.answer("ha-fencing", guarding.cluster(asked, high_availability=ha))
+    assert (said.refusal is not None) is resets
+    given = site(cluster(high_availability=ha, shutdown_policy=seen(policy)), facts=counted(2))
+    if resets:
+        assert_red(["test_cluster"], CHECK, given, "1 votes are left")
+    else:
+        with pytest.raises(pytest.skip.Exception, match="is idle on a2"):
+            call(checks_in("test_cluster")[CHECK], given)
+
+
+def test_the_guard_refuses_without_the_shutdown_policy(tmp_path: Path) -> None:
+    asked = guarding.request_for(tmp_path, cut=False, lies=Lies(votes=2))
+    ha = guarding.managing("vm:101", idle=("a2",))
+    assert guarding.refusal("ha-fencing", guarding.cluster(asked, high_availability=ha))
+
+
+def test_disarmed_it_resets_nobody() -> None:
+    ha = guarding.managing("vm:101", node="a2", disarmed=True)
+    with pytest.raises(pytest.skip.Exception, match="is disarmed"):
+        call(
+            checks_in("test_cluster")[CHECK], site(cluster(high_availability=ha), facts=counted(2))
+        )
+
+
+@needs_captures
+@pytest.mark.parametrize("name", ["200-ha-status-armed", "200-ha-status-lrm-dead"])
+def test_the_recorded_master_is_idle(name: str) -> None:
+    ha = high_availability(json.loads(replay(name).body)["data"])
+    assert (ha.are_idle(["pve1"]), ha.are_idle(["pve2"])) == (True, False)

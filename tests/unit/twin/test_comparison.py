@@ -1,0 +1,200 @@
+"""What counts as a loss, and whose fault it is."""
+
+import subprocess
+from types import SimpleNamespace
+
+import pytest
+
+from blackstart.drivers.base import CommandResult
+from blackstart.twin import causes, comparison
+from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS
+from blackstart.twin.snapshot import Interface, Mount
+from blackstart.upgrades.system_state import Container, Listener, Module, Modules
+from tests.unit.twin import parts
+from tests.unit.twin import states as host
+from tests.unit.twin.states import DEAD, FAILED, RUNNING, snapshot
+
+NFS = {**host.MOUNTS, "/mnt/media": Mount("nas:/media", "nfs4")}
+
+
+def losses(before=None, **twin):
+    return comparison.losses(parts.host(), before or snapshot(), snapshot(boot_id="twin", **twin))
+
+
+def keys(found):
+    return [loss.key for loss in found]
+
+
+def test_an_equal_twin_has_lost_nothing():
+    assert losses() == []
+
+
+def test_a_failed_unit_is_one_loss_with_its_port():
+    (loss,) = losses(units={**host.UNITS, "nginx.service": FAILED}, listeners={})
+    assert (loss.key, loss.final) == ((UNITS, "nginx.service"), True)
+    assert loss.evidence == ("with it: port 80/tcp (nginx) no longer listens",)
+
+
+def test_nothing_is_lost_before_the_boot_has_ended():
+    found = losses(units={**host.UNITS, "nginx.service": DEAD}, state="starting", mounts={})
+    assert {loss.pending for loss in found} == {True}
+
+
+def test_a_server_in_a_login_session_is_lost():
+    game = Listener(program="python3", unit="session-4.scope")
+    assert keys(losses(snapshot(listeners={**host.LISTENERS, "8130/tcp": game}))) == [
+        (PORTS, "8130/tcp")
+    ]
+
+
+def test_a_container_takes_its_published_port_along():
+    wiki = Container(name="wiki", image="web", image_id="1", status="running")
+    proxy = Listener(program="docker-proxy", unit="docker.service")
+    before = snapshot(containers={"wiki": wiki}, listeners={**host.LISTENERS, "8111/tcp": proxy})
+    assert keys(losses(before)) == [(CONTAINERS, "wiki")]
+    assert keys(losses(snapshot(podman={"wiki": ""}))) == [(CONTAINERS, "wiki")]
+
+
+def test_addresses_routes_and_mounts_are_compared_without_systemd():
+    before = snapshot(
+        units=None,
+        addresses={"192.0.2.10/24": Interface("eth0"), "192.0.2.53/24": Interface("lo")},
+        mounts={**host.MOUNTS, "/srv": Mount("/dev/vdb", "xfs")},
+    )
+    found = losses(before, units=None, routes={}, mounts={"/": Mount("/dev/vda1", "ext4", False)})
+    assert keys(found) == [
+        (MOUNTS, "/"),
+        (MOUNTS, "/srv"),
+        (NETWORK, "192.0.2.53/24 on lo"),
+        (NETWORK, "default via 192.0.2.1 on eth0"),
+    ]
+    assert {loss.lack for loss in found} == {None}
+
+
+@pytest.mark.parametrize(
+    "before",
+    [
+        snapshot(mounts=NFS),
+        snapshot(addresses={"100.64.0.7/32": Interface("tailscale0", "tun")}),
+        snapshot(addresses={"192.0.2.11/24": Interface("wlan0")}),
+        snapshot(mounts=None),
+        snapshot(state="starting"),
+    ],
+)
+def test_what_the_twin_cannot_have_or_was_not_read_is_unproven(before):
+    (loss,) = losses(before)
+    assert loss.lack is not None
+
+
+def test_a_module_is_lost_only_if_the_kernel_lacks_it():
+    loaded = {"zfs": Module(foreign=True), "coretemp": Module()}
+    before = snapshot(modules=Modules(loaded=loaded, available=("zfs", "coretemp")))
+    twin = Modules(available=("coretemp",), wanted=("coretemp",))
+    assert keys(losses(before, modules=twin)) == [(MODULES, "zfs")]
+
+
+@pytest.mark.parametrize(
+    ("path", "unit"), [("/", "-.mount"), ("/srv/my-data/ä", r"srv-my\x2ddata-\xc3\xa4.mount")]
+)
+def test_mount_units_are_named_as_by_systemd(path, unit):
+    assert comparison.mount_unit(path) == unit
+
+
+class Twin:
+    """Runs the real queries in a shell, with stand-ins for systemctl, journalctl and dmesg."""
+
+    def __init__(self, directory, journals, kernel="", shown=""):
+        for unit, lines in journals.items():
+            (directory / f"--unit={unit}").write_text("".join(f"[  9.1] {it}\n" for it in lines))
+        (directory / "shown").write_text(shown)
+        (directory / "kernel").write_text(kernel)
+        programs = {
+            "journalctl": 'for last; do :; done; cat -- "$last"',
+            "systemctl": '[ "$2" = --value ] || cat shown',
+            "dmesg": "cat kernel",
+        }
+        for name, text in programs.items():
+            (directory / name).write_text(f"#!/bin/sh\n{text}\n")
+            (directory / name).chmod(0o755)
+        self.directory = directory
+
+    def run(self, _host, command, *, timeout_s, stdin):
+        done = subprocess.run(
+            ["sh", "-c", command],
+            input=stdin,
+            cwd=self.directory,
+            env={"PATH": f"{self.directory}:/usr/bin:/bin"},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        return CommandResult(done.returncode, done.stdout, done.stderr)
+
+
+def explain(tmp_path, journals, *, kvm=True, changed=(), **more):
+    plan = SimpleNamespace(emulator=SimpleNamespace(kvm=kvm), memory_mib=32, host=parts.host())
+    machine = SimpleNamespace(plan=plan, cache=SimpleNamespace(changed=lambda: changed))
+    before = snapshot(units=dict.fromkeys(journals, RUNNING), listeners={}, mounts=NFS)
+    found = losses(before, units=dict.fromkeys(journals, FAILED), mounts=NFS)
+    return causes.Examiner(machine, before).explain(found, Twin(tmp_path, journals, **more), "nas")
+
+
+def test_the_cause_is_the_programs_own_error(tmp_path):
+    journal = [
+        "systemd[1]: Starting app.service - App...",
+        "python[7]: Traceback (most recent call last):",
+        "python[7]:     raise JSONDecodeError(error)",
+        "python[7]: json.decoder.JSONDecodeError: Expecting value\x1b[2J",
+        "systemd[1]: app.service: Failed with result 'exit-code'.",
+    ]
+    (loss,) = explain(tmp_path, {"app.service": journal * 3})
+    assert loss.cause == "python: json.decoder.JSONDecodeError: Expecting value"
+    assert (len(loss.evidence), loss.lack) == (5, None)
+
+
+@pytest.mark.parametrize(
+    ("line", "options", "reason"),
+    [
+        ("curl: Could not resolve host: example.org", {}, "no internet"),
+        ("cannot open /mnt/media/db: No such file or directory", {}, "file server"),
+        ("Error: cannot open /dev/ttyUSB0", {}, "hardware"),
+        ("Main process exited, code=killed, status=4/ILL", {}, "processor"),
+        ("killed by the OOM killer: oom-kill", {}, "memory"),
+        ("start operation timed out. Terminating.", {"kvm": False}, "too slow"),
+        ("start operation timed out. Terminating.", {}, None),
+        ("Error: database disk image is malformed", {"changed": [1]}, "changed blocks"),
+        ("Error: database disk image is malformed", {}, None),
+        ("failed", {"changed": [1], "kernel": "EXT4-fs error (device vda1)"}, "changed blocks"),
+        ("cannot open /mnt/media2/db: No such file or directory", {}, None),
+        ("bind() to 0.0.0.0:80 failed (98: Address already in use)", {"changed": [1]}, None),
+    ],
+)
+def test_the_twins_own_lacks_are_told_from_the_hosts_faults(tmp_path, line, options, reason):
+    (loss,) = explain(tmp_path, {"app.service": [f"app[7]: {line}"]}, **options)
+    assert reason in loss.lack.reason if reason else loss.lack is None
+
+
+@pytest.mark.parametrize(
+    ("device", "kvm", "lack"),
+    [("vdb1", False, causes.SLOW), ("vdb1", True, None), ("vdc1", False, None)],
+)
+def test_a_timeout_for_a_device_that_the_host_has_may_be_slowness(device, kvm, lack):
+    described = parts.host(block_devices=frozenset({"/dev/vdb1"}))
+    plan = SimpleNamespace(emulator=SimpleNamespace(kvm=kvm), memory_mib=64, host=described)
+    console = f"[ TIME ] Timed out waiting for device dev-{device}.device - /dev/{device}.\n"
+    examiner = causes.Examiner(SimpleNamespace(plan=plan), snapshot())
+    assert examiner.lack_of_machine(console) == lack
+
+
+def test_a_lack_passes_to_the_units_that_require_it(tmp_path):
+    journals = {
+        "app.service": ["systemd[1]: Dependency failed for app.service - App."],
+        "vpn.service": ["vpn[3]: Temporary failure in name resolution"],
+    }
+    found = explain(tmp_path, journals, shown="Requires=vpn.service sysinit.target\n")
+    assert [loss.lack for loss in found] == [causes.NO_NETWORK] * 2
+
+
+def test_a_hardware_monitor_is_a_minor_lack(tmp_path):
+    (loss,) = explain(tmp_path, {"smartmontools.service": ["smartd[3]: Unable to monitor"]})
+    assert loss.lack.minor
