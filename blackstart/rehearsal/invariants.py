@@ -158,7 +158,7 @@ class CopiesCutOff:
     network: Mapping[str, Observed[Isolation]]
     name: str = "copies-cut-off"
 
-    def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:  # noqa: ARG002 - it has its own
+    def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
         """One judgement, for the host."""
         findings = Findings(self.name, self.turn.host)
         seen = findings.after(self.network.get(self.turn.host), "the network of the copies")
@@ -197,7 +197,7 @@ class CopiesCameBack:
     trials: Mapping[str, Trial]
     name: str = JUDGEMENT
 
-    def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:  # noqa: ARG002 - it has its own
+    def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
         """One judgement for each of them."""
         judged = tuple(
             self._copy(copy.point.guest, counted(copy.upgrade))

@@ -1,7 +1,7 @@
 """Read the text on a twin's console, and save its screen as an image.
 
 Consoles draw bitmap fonts on a grid, so a character is recognised by the checksum of its cell.
-``glyphs.txt`` has the checksums of common console fonts; ``tests/unit/twin/make_glyphs.py`` writes it.
+``glyphs.txt`` has the checksums of common console fonts; ``make_glyphs.py`` in the tests writes it.
 """
 
 from __future__ import annotations
