@@ -1,7 +1,100 @@
-"""The layout of results in a terminal: a column of labels, and text beside it."""
+"""The layout of results in a terminal: a column of labels, and word-wrapped text beside it.
+
+A file or pipe gets one unwrapped line for each entry, so that ``grep`` finds all of it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from rich.cells import cell_len
+from rich.text import Text
+
+from blackstart.model.printable import printable
+
+if TYPE_CHECKING:
+    from rich.console import Console
 
 MOST = 5
 """How many items of one kind are printed without ``--all``."""
 LABEL_WIDTH = 10
+NARROWEST = 20
+"""The fewest columns beside a label in which text is still wrapped."""
 Line = tuple[str, str, str]
-"""The label to search for, the text, the style."""
+"""One entry of a result: its label, its text, and the rich style of the label."""
+
+_WORD = re.compile(r" *[^ ]+")
+_SHELL_WORD = re.compile(r""" *(?:\w's\b|s'(?= )|'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^ ])+""")
+"""A word with the spaces before it; quoted text is one word, and an apostrophe is no quote."""
+_COMMAND = re.compile(r"\b(?:fix|by hand): |\b(?:blackstart|pytest|sudo|ssh) [a-z]+ .*-|`| --\w")
+_COMMAND_LABELS = frozenset({"next", "fix"})
+
+
+def wrap(text: str, width: int, indent: int = 0, *, command: bool | None = None) -> str:
+    """Wrap text at spaces for a terminal of ``width`` columns; it starts in column ``indent``.
+
+    Prose is broken with newlines. Text that may contain a ``command`` (detected unless stated) is
+    padded with spaces to the right edge instead, so that the terminal itself wraps it and a copy
+    still runs in a shell. A word that is longer than a row is left to the terminal.
+    """
+    if width - indent < NARROWEST:
+        return text
+    if command is None:
+        command = _COMMAND.search(text) is not None
+    first, *others = text.split("\n")
+    margin = 0 if command else indent  # indentation would break a here-document
+    rest = (" " * margin + _wrap_line(it, width, margin, command=command) for it in others)
+    return "\n".join([_wrap_line(first, width, indent, command=command), *rest])
+
+
+def _wrap_line(text: str, width: int, indent: int, *, command: bool) -> str:
+    hanging = min(indent + len(text) - len(text.lstrip(" ")), width - NARROWEST)
+    parts: list[str] = []
+    column = indent
+    for spaced in (_SHELL_WORD if command else _WORD).findall(text):
+        word = spaced.lstrip(" ")
+        if parts and column + cell_len(spaced) > width and hanging + cell_len(word) <= width:
+            line_end = " " * (width - column) if command else "\n"
+            parts.append(line_end + " " * hanging + word)
+            column = hanging + cell_len(word)
+        else:
+            parts.append(spaced)
+            column = (column + cell_len(spaced) - 1) % width + 1
+    return "".join(parts)
+
+
+def count_rows(text: str, width: int, indent: int = LABEL_WIDTH) -> int:
+    """Return how many rows of a terminal the text takes beside a label, once wrapped."""
+    wrapped = " " * indent + wrap(text, width, indent)
+    return sum(max(-(-cell_len(line) // width), 1) for line in wrapped.split("\n"))
+
+
+def print_line(console: Console, label: str, text: str, style: str = "") -> None:
+    """Print a label in ``style`` and its text, word-wrapped if the console is a terminal."""
+    head = f"{label:<{LABEL_WIDTH - 1}} "
+    text = printable(text)
+    if console.is_terminal:
+        command = True if label in _COMMAND_LABELS else None
+        text = wrap(text, console.width, cell_len(head), command=command)
+    console.print(Text.assemble((head, style), text), soft_wrap=True)
+
+
+def print_lines(console: Console, lines: Iterable[Line]) -> None:
+    """Print each entry with ``print_line``."""
+    for label, text, style in lines:
+        print_line(console, label, text, style)
+
+
+def print_text(console: Console, text: str, style: str = "") -> None:
+    """Print text without a label, word-wrapped if the console is a terminal."""
+    text = printable(text)
+    if console.is_terminal:
+        text = wrap(text, console.width)
+    console.print(Text(text, style), soft_wrap=True)
+
+
+def count(number: int, singular: str, plural: str = "") -> str:
+    """Return a number with its noun, such as "1 check" or "2 checks"."""
+    return f"{number} {singular if number == 1 else plural or f'{singular}s'}"
