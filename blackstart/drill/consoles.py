@@ -17,6 +17,7 @@ from blackstart.model.reasons import Reason
 from blackstart.model.stopped_boot import stopped_at, waits_at, waits_for_login
 from blackstart.pace import paced
 from blackstart.redaction import mask, without_secrets
+from blackstart.safety.terms import Note, NoteKind
 
 LOOK_S = 5.0
 STOPPED_S = paced(30.0)
@@ -121,7 +122,8 @@ class Consoles:
         machine.quoted_at = now
         if line:
             machine.quoted = len(shown)
-            self.log.note(f"console of {host}: {mask(' '.join(line.split()))[:160]!r}")
+            quoted = mask(" ".join(line.split()))[:160]
+            self.log.note(Note(f"console of {host}: {quoted!r}", NoteKind.WAITING))
 
     def _answers(self, host: str) -> bool:
         """Whether one can log in now: an earlier login goes on beside an emergency shell."""

@@ -22,6 +22,7 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.reasons import Reason
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.model.virtual_addresses import without_virtual
+from blackstart.safety.terms import Note, NoteKind
 
 SETTLE_POLL_S = 2.0
 TELL_S = 30.0
@@ -40,7 +41,7 @@ class _Waiting:
         now = self.site.clock.monotonic()
         if self._told_at is None or now - self._told_at >= TELL_S:
             self._told_at = now
-            self.log.note(f"still waits for {what}")
+            self.log.note(Note(f"still waits for {what}", NoteKind.WAITING))
 
 
 @dataclass(frozen=True, slots=True)

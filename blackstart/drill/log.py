@@ -21,7 +21,7 @@ from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.redaction import mask, without_secrets
 from blackstart.safety.journal import Journal
 from blackstart.safety.private import write_private
-from blackstart.safety.terms import DrillObserver
+from blackstart.safety.terms import DrillObserver, Note
 
 
 @dataclass
@@ -95,7 +95,8 @@ class DrillLog:
 
     def note(self, text: str) -> None:
         """A message for people, without what looks like a secret."""
-        self._show(lambda: self.observer.note(mask(text)))
+        note = Note.of(text)
+        self._show(lambda: self.observer.note(Note(mask(str(note)), note.kind, **note.data)))
 
     def judged(self, judgement: Judgement) -> None:
         """Record a judgement; the drill's verdict is the worst of them."""

@@ -40,7 +40,7 @@ from blackstart.safety.journal import SIMULATED
 from blackstart.safety.open_drills import register
 from blackstart.safety.place import who
 from blackstart.safety.private import private_directory
-from blackstart.safety.terms import Terms
+from blackstart.safety.terms import Note, NoteKind, Terms
 
 # --- Tries leases before and after a fault; other snapshots do not, as a trial changes the server.
 
@@ -364,7 +364,9 @@ class Admission:
 
     def _show(self, plan: Plan) -> None:
         """Show what goes down, how the fault ends, what it foretells, and the rescue commands."""
-        self.log.note(f"blast radius: {', '.join(plan.blast_radius) or 'nothing'}")
+        radius = ", ".join(plan.blast_radius) or "nothing"
+        data = {"fault": plan.fault, "target": plan.target, "radius": radius}
+        self.log.note(Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data))
         self.log.note(f"ends: {plan.reversibility}")
         for line in plan.parameters.get("foretold", ()):
             self.log.note(line)

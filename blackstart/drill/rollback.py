@@ -28,6 +28,7 @@ from blackstart.safety.journal import Entry, Journal
 from blackstart.safety.lease import can_be_held, hold
 from blackstart.safety.open_faults import CLOSED, PUT_BACK, OpenFault, forget_closed, survey
 from blackstart.safety.private import caller
+from blackstart.safety.terms import Note, NoteKind
 
 REVERT_ATTEMPTS = 3
 REVERT_PAUSE_S = 2.0
@@ -90,7 +91,7 @@ class Rollback:
             if last.holds:
                 break
             if attempt < REVERT_ATTEMPTS:
-                self._say(f"not proven yet: {last.detail}")
+                self._say(Note(f"not proven yet: {last.detail}", NoteKind.REVERT_PENDING))
         self._say(last.detail)
         if not last.holds:
             self._write("fault.revert-unproven", **named, reason=last.detail)

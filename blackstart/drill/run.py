@@ -42,7 +42,7 @@ from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.safety.deadman import Renewal
 from blackstart.safety.open_faults import PLANNED
-from blackstart.safety.terms import Terms
+from blackstart.safety.terms import Note, NoteKind, Terms
 
 NOTE = "scenario.note"
 
@@ -256,7 +256,7 @@ class Run:
         def poll() -> bool | None:
             if answer(over):
                 return True
-            remind(f"still waits for {describe(over)}")
+            remind(Note(f"still waits for {describe(over)}", NoteKind.WAITING))
             return None
 
         limit = f"at most {format_duration(seconds)}" if math.isfinite(seconds) else "no timeout"
@@ -266,7 +266,7 @@ class Run:
     def note(self, text: str, data: Mapping[str, object]) -> None:
         """Show a scenario's message, and keep it in the journal."""
         self._log.write(NOTE, **data, text=text)
-        self._log.note(text)
+        self._log.note(Note(text, NoteKind.SCENARIO))
 
     def leave(self) -> None:
         """Report what remains when a second signal ends the process during a revert."""
@@ -339,7 +339,7 @@ class Run:
         left = self._terms.budget_s - (clock.monotonic() - counted_from)
 
         def progress(text: str) -> None:
-            self._log.write("recover.progress", text=text)
+            self._log.write("recover.progress", text=str(text))
             self._log.note(text)
 
         with self._log.phase("recover", f"at most {max(left, 0):.0f} s more"):

@@ -16,6 +16,7 @@ from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import DriverError
 from blackstart.model.guest_ids import hypervisor_of, identity
 from blackstart.model.subjects import guest_behind
+from blackstart.safety.terms import Note, NoteKind
 
 POLL_S = 1.0
 TERMINAL_POLL_S = 5.0
@@ -95,7 +96,8 @@ class RecoveryWait:
         said = awaited or f"everything to hold for {self.hold_s:.0f} s"
         show = self.remind if said == self._said else self.progress
         self._said = said
-        show(f"{len(subjects) - len(down)} of {len(subjects)} answer; waiting for {said}")
+        text = f"{len(subjects) - len(down)} of {len(subjects)} answer; waiting for {said}"
+        show(Note(text, NoteKind.PROGRESS))
 
 
 def left_to_high_availability(site: Site) -> Callable[[str, str], bool]:

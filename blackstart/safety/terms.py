@@ -4,9 +4,45 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum
 from itertools import chain, count
 from pathlib import Path
 from typing import Protocol
+
+
+class NoteKind(StrEnum):
+    """The topic of a progress message, so that observers can filter without parsing its text."""
+
+    DETAIL = "detail"
+    """Anything else: guards' answers, proofs and judgements."""
+    BLAST_RADIUS = "blast-radius"
+    """What one fault affects. ``Note.data`` has ``fault``, ``target`` and ``radius``."""
+    PROGRESS = "progress"
+    """How many probed subjects respond. It may be sent every second."""
+    WAITING = "waiting"
+    """Why a wait takes long. It is already rate-limited."""
+    REVERT_PENDING = "revert-pending"
+    """A revert is not confirmed yet and will be retried."""
+    SCENARIO = "scenario"
+    """A message from ``drill.note``."""
+
+
+class Note(str):
+    """The text of a progress message, together with its kind and the values in it."""
+
+    __slots__ = ("data", "kind")
+    kind: NoteKind
+    data: Mapping[str, str]
+
+    def __new__(cls, text: str, kind: NoteKind = NoteKind.DETAIL, **data: str) -> Note:
+        note = super().__new__(cls, text)
+        note.kind, note.data = kind, data
+        return note
+
+    @classmethod
+    def of(cls, text: str) -> Note:
+        """Return ``text`` as a note; a plain string has the kind ``DETAIL``."""
+        return text if isinstance(text, Note) else cls(text)
 
 
 class DrillObserver(Protocol):
@@ -19,7 +55,7 @@ class DrillObserver(Protocol):
         """The latest phase has ended; ``detail`` says how."""
 
     def note(self, text: str) -> None:
-        """A message for people."""
+        """Show a progress message. ``Note.of(text).kind`` gives its topic."""
 
     def drill_end(self, directory: Path) -> None:
         """The drill is over and its journal closed; ``directory`` has all its files."""
