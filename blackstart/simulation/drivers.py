@@ -22,7 +22,7 @@ from blackstart.model.proxmox_facts import Volume
 from blackstart.model.samples import Sample, Series, longest_silence_s, surely_down
 from blackstart.model.subjects import subjects_of
 from blackstart.model.undo import Undo
-from blackstart.simulation.imports import IDLE_MIB, SimulatedImages
+from blackstart.simulation.imports import IDLE_MIB
 from blackstart.simulation.shell import Shell, sections
 from blackstart.simulation.snapshot import (
     DAY_S,
@@ -225,6 +225,45 @@ class SimulatedProbes:
             )
             for name, samples in self._samples.items()
         )
+
+
+@dataclass
+class SimulatedImages:
+    """``ImageSync`` of the MAAS of a world."""
+
+    world: World
+
+    def start_import(self) -> None:
+        self._ask()
+        if not self.world.lies.import_swallowed:
+            self.world.bitten.append("import")
+            self.world.image_import.began_at = self.world.clock.now
+            self.world.image_import.whole = False
+            self.world.image_import.begun += 1
+
+    def stop_import(self) -> None:
+        self._ask()
+        self.world.image_import.began_at = None
+
+    def importing(self) -> bool:
+        self._ask()
+        return False  # a lock that may never be seen held
+
+    def last_import(self) -> int:
+        self._ask()
+        return self.world.image_import.begun
+
+    def incomplete(self) -> tuple[str, ...]:
+        self._ask()
+        return () if self.world.image_import.whole else ("ubuntu/noble amd64",)
+
+    def _ask(self) -> None:
+        world, guest = self.world, self.world.image_import.guest
+        for reason, (begins, ends) in world.lies.maas_refuses.items():
+            if begins <= world.elapsed < ends:
+                raise Rejected(reason)
+        if guest is not None and not world.pings(guest):
+            raise Unreachable("MAAS: Connection refused")
 
 
 class NoNames:

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from blackstart.faults.memory import CHUNK_MIB, FillMemory
 from blackstart.model.inventory import Inventory
 from blackstart.model.steps import C, Change, Export, Undo
-
-if TYPE_CHECKING:
-    from blackstart.simulation.world import World
+from blackstart.simulation.clock import SimulatedClock
 
 RETURNS_S = 2.0
 """Seconds until a unit that was restarted is active again."""
@@ -39,7 +37,9 @@ class SimulatedHost:
     that is well redeploys them at boot.
     """
 
-    world: World = field(repr=False, compare=False)
+    inventory: Inventory = field(repr=False, compare=False)
+    clock: SimulatedClock = field(repr=False, compare=False)
+    on_out_of_memory: Callable[[], None] = field(repr=False, compare=False)
     name: str
     memory_mib: int
     units: dict[str, Unit] = field(default_factory=dict)
@@ -72,11 +72,6 @@ class SimulatedHost:
         for name in self.units:
             self.start(name)
 
-    @property
-    def inventory(self) -> Inventory:
-        """What is declared of its site."""
-        return self.world.inventory
-
     def in_effect(self, kind: type[C]) -> tuple[C, ...]:
         """The changes of this class that are not undone yet."""
         return tuple(it for it in dict.fromkeys(self.pending.values()) if isinstance(it, kind))
@@ -87,7 +82,7 @@ class SimulatedHost:
 
     def run_out_of_memory(self) -> None:
         """Its kernel kills a guest."""
-        self.world.out_of_memory(self.name)
+        self.on_out_of_memory()
 
     def active(self, *names: str) -> bool:
         """Whether one of these units runs."""
@@ -140,8 +135,8 @@ class SimulatedHost:
         """A unit stops with its parts, and comes back unless the site says that it stays down."""
         for unit in (name, *self.parts(name)):
             self.units[unit].active = False
-            if name not in self.world.lies.stays_down:
-                self.units[unit].returns_at = self.world.clock.now + RETURNS_S
+            if name not in self.clock.lies.stays_down:
+                self.units[unit].returns_at = self.clock.now + RETURNS_S
                 self.returning.add(unit)
 
     @property

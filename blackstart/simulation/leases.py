@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from blackstart.model.inventory import Inventory
-
-if TYPE_CHECKING:
-    from blackstart.simulation.world import World
 
 LEASE_S = 120.0
 MANAGED = "networkctl --no-legend list eth0 | grep -q configur"
@@ -47,29 +43,10 @@ class Leases:
         if name in self.ends:
             self.asking.add(name)
 
-    def tick(self, world: World) -> None:
-        """Clients whose lease is half over ask; those whose lease has ended are without."""
-        now = world.clock.now
-        for name, ends in self.ends.items():
-            if ends - now > LEASE_S / 2 and name not in self.asking:
-                continue
-            if not world.guest_up(name) or not world.hosts[name].active(CLIENT):
-                continue
-            if name not in world.lies.no_lease and self._served(world):
-                self._given(world, name)
-            elif ends <= now:
-                world.guests[name].address = ""
-
-    def _served(self, world: World) -> bool:
-        """Without a declared server somebody unknown serves, always."""
-        if not self.served_by:
-            return True
-        return any(world.guest_up(it) and world.hosts[it].active(SERVER) for it in self.served_by)
-
-    def _given(self, world: World, name: str) -> None:
-        starts = [world.hosts[it].units[SERVER].invocation for it in self.served_by]
-        address = world.guests[name].address or str(world.inventory.guests[name].address)
-        if max(starts, default=1) > 1:
-            address = world.lies.purged.get(name, address)
-        world.guests[name].address = address
-        self.begins(name, world.clock.now)
+    def due(self, now: float) -> list[str]:
+        """Return the clients that were told to renew, or whose lease is half over."""
+        return [
+            name
+            for name, ends in self.ends.items()
+            if ends - now <= LEASE_S / 2 or name in self.asking
+        ]

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from dataclasses import dataclass
+from functools import partial
+from typing import Protocol
 from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandResult
@@ -18,22 +19,18 @@ from blackstart.model.families import endpoint_parts
 from blackstart.model.guest_ids import cluster_members, hypervisor_of, identity
 from blackstart.model.inventory import Guest, Inventory, NfsMount, Node
 from blackstart.model.mount_answer import PORTS, MountState
+from blackstart.model.practice_ups import Course
 from blackstart.model.subjects import guest_behind
 from blackstart.model.undo import Undo
 from blackstart.safety.deadman import TICK_S as LOOKS_EVERY_S
+from blackstart.simulation.clock import BEGAN_AT, TICK_S, SimulatedClock
 from blackstart.simulation.failure_modes import Lies
 from blackstart.simulation.host import SimulatedHost, Unit
-from blackstart.simulation.imports import Import
-from blackstart.simulation.leases import Leases
-
-if TYPE_CHECKING:
-    from blackstart.simulation.ups import Outage
+from blackstart.simulation.imports import KILLED_AFTER_S, PEAK_MIB, TAKES_S, Import
+from blackstart.simulation.leases import CLIENT, SERVER, Leases
 
 __all__ = ["TICK_S", "ArmedUndo", "Lies", "SimulatedClock", "World"]
 
-TICK_S = 0.5
-BEGAN_AT = 1000.0
-EPOCH = 1_800_000_000.0
 GUEST_UNITS = (
     *("snap.maas.pebble.service", "named.service", "isc-dhcp-server.service"),
     *("docker.service", "systemd-networkd.service"),
@@ -50,47 +47,6 @@ INTACT = "as it was"
 WATCHED_S = 5.0
 """Seconds after which a unit that somebody watches is started again."""
 MEMORY_MIB = {"hypervisor": 8192, "nas": 4096, "host": 4096, "guest": 2048}
-
-
-@dataclass
-class SimulatedClock:
-    """Seconds that pass only in ``sleep``; whoever wants to see time pass subscribes.
-
-    While the harness's machine is suspended they pass for the world alone; who wakes up can
-    tell from this clock, as from ``CLOCK_BOOTTIME`` (clock_gettime(2)).
-    """
-
-    lies: Lies
-    now: float = BEGAN_AT
-    epoch: float = EPOCH
-    world: Callable[[], None] = lambda: None
-    on_tick: list[Callable[[], None]] = field(default_factory=list)
-
-    def monotonic(self) -> float:
-        return self.now
-
-    def wall(self) -> float:
-        jumped = sum(by for at, by in self.lies.wall_jumps if self.now - BEGAN_AT >= at)
-        return self.epoch + self.now + jumped
-
-    def sleep(self, seconds: float) -> None:
-        until = self.now + seconds
-        while self.now < until:
-            self.now = min(self.now + TICK_S, until)
-            self.world()
-            for tick in tuple(self.on_tick):
-                tick()
-            if self.lies.suspended and self.now - BEGAN_AT >= self.lies.suspended[0]:
-                (_, length), self.lies.suspended = self.lies.suspended, None
-                self.pass_without_harness(length)
-                until += length
-
-    def pass_without_harness(self, seconds: float) -> None:
-        """Time goes by for the world alone."""
-        until = self.now + seconds
-        while self.now < until:
-            self.now = min(self.now + TICK_S, until)
-            self.world()
 
 
 @dataclass
@@ -141,6 +97,18 @@ class ArmedUndo:
     looks_at: float = 0.0
 
 
+class PowerOutage(Protocol):
+    """A sequence of mains power events that the simulated UPS is playing."""
+
+    course: Course
+
+    def tick(self, world: World) -> None:
+        """Apply every event that is due to the world."""
+
+    def end(self, world: World) -> None:
+        """Drop the remaining events and restore power now."""
+
+
 class World:
     """The state of the simulated site."""
 
@@ -180,7 +148,7 @@ class World:
         self.hosts = {name: self._host(name) for name in (*self.nodes, *self.guests)}
         self.leases = Leases.of(inventory, BEGAN_AT)
         self.image_import = Import(inventory.maas.guest if inventory.maas else None)
-        self.outage: Outage | None = None
+        self.outage: PowerOutage | None = None
         """The last history that its UPS was given."""
         self.commands: list[tuple[str, str]] = []
         self.deadmen: dict[str, ArmedUndo] = {}
@@ -192,7 +160,9 @@ class World:
     def _host(self, name: str) -> SimulatedHost:
         node = self.inventory.nodes.get(name)
         host = SimulatedHost(
-            self,
+            self.inventory,
+            self.clock,
+            partial(self.out_of_memory, name),
             name,
             MEMORY_MIB[node.role if node is not None else "guest"],
             redeploys=not self.lies.no_redeploy,
@@ -506,12 +476,53 @@ class World:
                 self.stop_guest(guest)
         if self.outage is not None:
             self.outage.tick(self)
-        self.leases.tick(self)
-        self.image_import.tick(self)
+        self._renew_leases()
+        self._advance_image_import()
         for name, armed in tuple(self.deadmen.items()):
             if self._fires(armed) and self._undone(armed):
                 del self.deadmen[name]
                 self.fired[name] = self.clock.now
+
+    def _renew_leases(self) -> None:
+        """Renew every lease that is due; a client whose lease has expired loses its address."""
+        for name in self.leases.due(self.clock.now):
+            if not self.guest_up(name) or not self.hosts[name].active(CLIENT):
+                continue
+            if name not in self.lies.no_lease and self._is_dhcp_served():
+                self._grant_lease(name)
+            elif self.leases.ends[name] <= self.clock.now:
+                self.guests[name].address = ""
+
+    def _is_dhcp_served(self) -> bool:
+        """Return whether a DHCP server runs. If none is declared, an unknown one always does."""
+        servers = self.leases.served_by
+        return not servers or any(
+            self.guest_up(name) and self.hosts[name].active(SERVER) for name in servers
+        )
+
+    def _grant_lease(self, guest: str) -> None:
+        starts = [self.hosts[name].units[SERVER].invocation for name in self.leases.served_by]
+        address = self.guests[guest].address or self.declared_address(guest)
+        if max(starts, default=1) > 1:
+            address = self.lies.purged.get(guest, address)
+        self.guests[guest].address = address
+        self.leases.begins(guest, self.clock.now)
+
+    def _advance_image_import(self) -> None:
+        """End a running MAAS image import if it is complete, or its guest is down or killed."""
+        running = self.image_import
+        if running.began_at is None or running.guest is None:
+            return
+        ran_s = self.clock.now - running.began_at
+        hypervisor = self.hosts[self.guests[running.guest].node]
+        too_big = self.lies.import_kills or hypervisor.available_mib < PEAK_MIB
+        if not self.guest_up(running.guest):
+            running.began_at = None
+        elif too_big and ran_s >= KILLED_AFTER_S:
+            running.began_at = None
+            self.kill_guest(running.guest)
+        elif ran_s >= TAKES_S:
+            running.began_at, running.whole = None, True
 
     def _fires(self, armed: ArmedUndo) -> bool:
         now = self.clock.now

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from blackstart.safety.journal import Entry
-from blackstart.simulation.world import BEGAN_AT
+from blackstart.simulation.clock import BEGAN_AT
 
 TELLS = {
     "drill.begin": ("budget_s",),

@@ -32,9 +32,10 @@ from blackstart.reports.evidence.pack import check, pack
 from blackstart.reports.evidence.page import page
 from blackstart.reports.history.record import history
 from blackstart.reports.history.table import document, show
+from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import EPOCH, World
+from blackstart.simulation.world import World
 
 from .drilling import Harness
 from .inventories import small_site

@@ -21,9 +21,10 @@ from blackstart.safety.chain import following
 from blackstart.safety.guards.consent import clock_is_behind
 from blackstart.safety.guards.practised import attended_passes
 from blackstart.safety.open_faults import open_faults
+from blackstart.simulation.clock import EPOCH
 from blackstart.simulation.drivers import simulated_site
 from blackstart.simulation.failure_modes import Lies
-from blackstart.simulation.world import EPOCH, World
+from blackstart.simulation.world import World
 
 from .drilling import Harness
 from .families import shared_site

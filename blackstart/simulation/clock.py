@@ -1,0 +1,53 @@
+"""The virtual clock of a simulated site."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from blackstart.simulation.failure_modes import Lies
+
+TICK_S = 0.5
+BEGAN_AT = 1000.0
+EPOCH = 1_800_000_000.0
+
+
+@dataclass
+class SimulatedClock:
+    """Seconds that pass only in ``sleep``; whoever wants to see time pass subscribes.
+
+    While the harness's machine is suspended they pass for the world alone; who wakes up can
+    tell from this clock, as from ``CLOCK_BOOTTIME`` (clock_gettime(2)).
+    """
+
+    lies: Lies
+    now: float = BEGAN_AT
+    epoch: float = EPOCH
+    world: Callable[[], None] = lambda: None
+    on_tick: list[Callable[[], None]] = field(default_factory=list)
+
+    def monotonic(self) -> float:
+        return self.now
+
+    def wall(self) -> float:
+        jumped = sum(by for at, by in self.lies.wall_jumps if self.now - BEGAN_AT >= at)
+        return self.epoch + self.now + jumped
+
+    def sleep(self, seconds: float) -> None:
+        until = self.now + seconds
+        while self.now < until:
+            self.now = min(self.now + TICK_S, until)
+            self.world()
+            for tick in tuple(self.on_tick):
+                tick()
+            if self.lies.suspended and self.now - BEGAN_AT >= self.lies.suspended[0]:
+                (_, length), self.lies.suspended = self.lies.suspended, None
+                self.pass_without_harness(length)
+                until += length
+
+    def pass_without_harness(self, seconds: float) -> None:
+        """Time goes by for the world alone."""
+        until = self.now + seconds
+        while self.now < until:
+            self.now = min(self.now + TICK_S, until)
+            self.world()
