@@ -133,7 +133,9 @@ def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
         fix = "declare every node below `nodes:`, with its `address:` and `api: proxmox`"
         hosts = _with_gap(hosts, members, Cause("other nodes of the cluster", problem, fix))
     if cluster.hidden:
-        problem = f"the token may not see {', '.join(cluster.hidden)}, so guests may be missing"
+        problem = (
+            f"the API token has no access to {', '.join(cluster.hidden)}, so guests may be missing"
+        )
         fix = f"{'; '.join(cluster.hidden.values())}; or remove `proxmox:` to use pvesh over ssh"
         hosts = _with_gap(hosts, members, Cause("guests hidden from the token", problem, fix))
     meant = [it for it in cluster.guests if _is_meant(it) or str(it.vmid) in cluster.managed]
@@ -172,7 +174,7 @@ def _found(own_id: int | str, name: str, guest: Shown) -> FoundGuest:
 
 
 def _gap(what: str, host: str, seen: Observed[Any]) -> Cause:
-    problem = f"the {what} of {host} cannot be listed: {seen.error}"
+    problem = f"the {what} of {host} could not be listed: {seen.error}"
     return seen.because or Cause(f"{what} of {host}", problem, command_line("doctor"))
 
 
@@ -180,8 +182,8 @@ def _second_hypervisor(node: str, row: Hypervisor, guests: tuple[FoundGuest, ...
     names = ", ".join(guest.name for guest in guests)
     return Cause(
         f"{row.title} on {node}",
-        f"{node} also has guests of {row.title} ({names}), and only one hypervisor of a node "
-        "is judged",
-        f"verify them with a second inventory that has `api: {row.api}` for {node}; then list "
-        "machine_shows_itself in not_applicable of both",
+        f"{node} also has {row.title} guests ({names}), but blackstart checks only one "
+        "hypervisor per node",
+        f"verify those guests with a second inventory that has `api: {row.api}` for {node}; then "
+        "list machine_shows_itself under not_applicable in both inventories",
     )

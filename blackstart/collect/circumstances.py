@@ -66,7 +66,7 @@ class HostCircumstances:
                 case [[at, path], [now]] if at.isdigit() and now.isdigit():
                     return NewestFile(path=path, age_s=float(int(now) - int(at)))
                 case [[now]] if now.isdigit():
-                    raise Rejected("there is no file in it")
+                    raise Rejected("the directory contains no non-empty file")
             raise Rejected(result.stderr.strip() or f"exit {result.exit_code}")
 
         return observe(f"ssh {host}: files below {directory}", read)

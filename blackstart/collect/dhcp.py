@@ -63,7 +63,9 @@ def follow(
                 return found
         left_s = max(1.0, end - time.monotonic())
         known |= _read_files(runner, host, files.wanted, root, left_s)
-    raise Rejected(f"its files include each other more than {ROUNDS} deep")
+    raise Rejected(
+        f"the DHCP server's configuration includes are nested more than {ROUNDS} levels deep"
+    )
 
 
 def files_section(paths: Iterable[str], root: str = "") -> Section:
@@ -171,7 +173,7 @@ def _read(
 ) -> Observed[T]:
     """A file as a fact; the first line of the answer is its path."""
     if answer.error is not None or not answer.lines:
-        return lost(f"ssh {guest}: {usual}", answer.error or "the answer is empty")
+        return lost(f"ssh {guest}: {usual}", answer.error or "the command printed nothing")
     path, *lines = answer.lines
     return observe(f"ssh {guest}: {path}", lambda: understand(lines))
 
@@ -184,7 +186,7 @@ def _leases(lines: Sequence[str]) -> LeaseFile:
         packed = base64.b64decode("".join(lines), validate=True)
         data = stream.decompress(packed, 2 * MAX_LEASES)
     except (ValueError, zlib.error) as error:
-        raise Rejected(f"the file did not come whole: {error}") from None
+        raise Rejected(f"the lease file was not transferred completely: {error}") from None
     if not stream.eof:
-        raise Rejected("the file did not come whole")
+        raise Rejected("the lease file was not transferred completely")
     return read_leases(data.decode(errors="replace"))

@@ -5,7 +5,7 @@ root=@ROOT@
 show() {
     size=$(wc -c <"$1") || exit
     [ "$size" -le @MAX_BYTES@ ] || {
-        echo "${1#"$root"} has $size bytes, and at most @MAX_BYTES@ are read" >&2; exit 1; }
+        echo "${1#"$root"} has $size bytes; the limit is @MAX_BYTES@" >&2; exit 1; }
     echo "=${1#"$root"}"
     # The configuration of AdGuard Home has keys and passwords in other parts.
     case $1 in *.yaml)
@@ -37,10 +37,10 @@ for place in @PLACES@; do
     file=$root${place#*:}
     size=$(wc -c <"$file") || exit
     [ "$size" -le @MAX_BYTES@ ] || {
-        echo "${place#*:} has $size bytes, and at most @MAX_BYTES@ are read" >&2; exit 1; }
+        echo "${place#*:} has $size bytes; the limit is @MAX_BYTES@" >&2; exit 1; }
     echo "${place#*:}"
     @PRINT@
     exit
 done
-echo 'no dhcpd.conf of MAAS or isc-dhcp-server' >&2
+echo 'found no dhcpd.conf of MAAS or isc-dhcp-server' >&2
 exit 1

@@ -83,7 +83,11 @@ def look_at_dhcp_servers(
         for server in (it for it in running if it.of_a_bridge == of_a_bridge):
             left_s = end - time.monotonic()
             if left_s <= 0:
-                yield unread(DhcpFacts, f"ssh {host}: {server.program}", "no time was left for it")
+                yield unread(
+                    DhcpFacts,
+                    f"ssh {host}: {server.program}",
+                    "the timeout expired before this DHCP server was read",
+                )
             elif facts := _facts(runner, host, server, left_s):
                 yield facts
 
@@ -196,7 +200,7 @@ def _facts(runner: CommandRunner, host: str, server: _Server, timeout_s: float) 
         lease_s=Observed(source=source, value=found.lease_s),
         recorded=Observed(source=source, value=()),
         leases=_leases(runner, host, server, found, timeout_s),
-        failover=lost(source, "it was not asked"),
+        failover=lost(source, "the failover state is read only from ISC dhcpd"),
     )
 
 

@@ -27,5 +27,5 @@ def look_at_login(runner: CommandRunner, host: str, *, timeout_s: float) -> Logi
     answers = run(runner, host, SECTIONS, timeout_s=timeout_s)
     user, journal = answers["user"], answers["journal"]
     if user.error is not None or not user.lines:
-        raise Rejected(f"{host}: logged in, and `id -u` gives nothing: {user.error}")
+        raise Rejected(f"{host}: the login succeeded, but `id -u` printed nothing: {user.error}")
     return Login(root=user.lines[0] == "0", journal=bool(journal.lines))

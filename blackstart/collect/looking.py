@@ -75,7 +75,7 @@ def require_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
     found = look_at_all(site, only)
     for answer in found.values():
         if isinstance(answer, DriverError):
-            raise Unproven(f"the site could not be looked at: {answer}")
+            raise Unproven(f"the site could not be inspected: {answer}")
     return found
 
 
@@ -112,7 +112,10 @@ def _of(name: str, error: DriverError) -> DriverError:
     if error.because is not None:
         return error
     own = type(error)(str(error))
-    fix = f"see whether it is on and reachable; {command_line('doctor')} asks it again"
+    fix = (
+        f"check that {name} is up and reachable, then test the connection with: "
+        f"{command_line('doctor')}"
+    )
     own.because = Cause(name, f"{name} does not answer ({error})", fix)
     return own
 

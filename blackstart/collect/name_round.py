@@ -16,7 +16,7 @@ from blackstart.model.inventory import Inventory
 PAUSE_S = 0.2
 # After so many unanswered questions in a row the rest are not asked.
 SILENT_AFTER = 2
-SEE = "see whether its service runs, and whether port 53 is open to this machine"
+SEE = "check that the DNS service is running, and that port 53 is reachable from this machine"
 
 Answer = Observed[tuple[str, ...]]
 
@@ -77,7 +77,7 @@ def look_at_names(
     silent = 0
     for number, question in enumerate(_questions(inventory, server)):
         if silent >= SILENT_AFTER:
-            error = f"not asked: {server} left {silent} questions in a row unanswered"
+            error = f"query skipped: {server} did not answer the previous {silent} queries"
             question.put(found, question.unanswered(error))
             continue
         if number and pause_s:

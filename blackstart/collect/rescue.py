@@ -24,7 +24,7 @@ _GUESTS = "\n".join(
         "for vmid in $1; do",
         "    found=no",
         *(row.configuration for row in ROWS),
-        '    [ "$found" = yes ] || { echo "guest $vmid has no configuration here" >&2; exit 1; }',
+        '    [ "$found" = yes ] || { echo "guest $vmid is not defined on this host" >&2; exit 1; }',
         "done",
     ]
 )
@@ -64,7 +64,7 @@ def by_hand(runner: CommandRunner, host: str, guests: Iterable[str]) -> Observed
 
 def text_of(host: str, answers: Mapping[str, Answer]) -> str:
     """A file for a person: each section below its question, without private values."""
-    parts = [f"# {host}, as it was before the drill. Private values and comments are left out."]
+    parts = [f"# State of {host} before the drill. Secrets and comments have been removed."]
     for section in SECTIONS:
         answer = answers[section.name]
         parts.append(f"\n## {section.name}")

@@ -166,7 +166,9 @@ class SiteCollector:
 
     def _maas_dhcp(self, guest: str) -> DhcpFacts:
         if guest in self.inventory.guests and self.inventory.ssh_of(guest) is None:
-            return _no_dhcp(guest)(f"no login is allowed there; add ssh: true to guests.{guest}")
+            return _no_dhcp(guest)(
+                f"the inventory allows no login to {guest}; add `ssh: true` to guests.{guest}"
+            )
         return look_at_dhcp(self.runner, guest, timeout_s=self._left_s())
 
     def _certificate(self, name: str, certificate: Certificate) -> Part:
@@ -225,5 +227,5 @@ def _mounted_at(
 ) -> Observed[tuple[Mount, ...]]:
     """What its host has mounted at the path of a declared mount."""
     if all_mounts is None:
-        return lost(f"ssh {mount.host}", "not read")
+        return lost("the host's mounts were not read", "not read")
     return part(all_mounts, lambda mounts: tuple(it for it in mounts if it.target == mount.path))

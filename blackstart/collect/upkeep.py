@@ -73,8 +73,8 @@ def look_at_storage(runner: CommandRunner, host: str) -> Observed[StorageHealth]
 def work_in(lines: Mapping[str, Lines]) -> tuple[str, ...]:
     """The maintenance that the answers show."""
     found = [f"{it.work} of {it.name}" for it in read_arrays(lines["arrays"]) if it.work]
-    found += [f"{name} runs" for name in sorted(set(lines["programs"]))]
-    found += [f"{path} is held" for path in lines["packages"]]
+    found += [f"{name} is running" for name in sorted(set(lines["programs"]))]
+    found += [f"{path} is locked" for path in lines["packages"]]
     found += [
         f"{volume[2]} of {volume[1]}"
         for volume in map(_DM_RAID.match, lines["lvm"])
@@ -108,7 +108,7 @@ def health_in(lines: Mapping[str, Lines]) -> StorageHealth:
         damage += read_errors(lines[kind]) if present[kind] else ()
     return StorageHealth(
         damage=tuple(dict.fromkeys(damage)),
-        seen=tuple(f"{kind} looked at" if it else f"no {kind}" for kind, it in present.items()),
+        seen=tuple(f"{kind} checked" if it else f"no {kind}" for kind, it in present.items()),
     )
 
 
@@ -139,7 +139,7 @@ def _zfs(lines: Lines) -> list[str]:
         elif device and device[1] != "NAME" and {*device.groups()[2:]} != {"0"}:
             found.append(f"{pool}: {device[1]} has errors")
     # It also lists pools with disks of another block size, which are healthy.
-    return found if pool else [f"zpool says: {text[0]}"]
+    return found if pool else [f"zpool reports: {text[0]}"]
 
 
 def _btrfs(lines: Lines) -> list[str]:
@@ -153,4 +153,4 @@ def _btrfs(lines: Lines) -> list[str]:
 
 def _ceph(lines: Lines) -> list[str]:
     text = " ".join(line.strip() for line in lines)
-    return [] if text.startswith("HEALTH_OK") else [f"ceph says {text[:120] or 'nothing'}"]
+    return [] if text.startswith("HEALTH_OK") else [f"Ceph reports {text[:120] or 'nothing'}"]

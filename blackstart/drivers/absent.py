@@ -33,11 +33,13 @@ class NoGuestControl:
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         """Raises ``Rejected``."""
-        raise Rejected(f"{guest}, within {timeout_s:.0f} s: {WHY}")
+        raise Rejected(f"{guest} cannot be rebooted within {timeout_s:.0f} s: {WHY}")
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
         """Raises ``Rejected``."""
-        raise Rejected(f"{node}, since {since_wall:.0f}: {WHY}")
+        raise Rejected(
+            f"cannot tell whether {node} has started its guests since {since_wall:.0f}: {WHY}"
+        )
 
 
 class NoClusterView:

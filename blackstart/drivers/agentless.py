@@ -34,7 +34,7 @@ _ASKED = shell(
     13,
     """\
 route=$(ip route get "$1") || exit 1
-case $route in local*) echo "that is the host's own address" >&2; exit 1 ;; esac
+case $route in local*) echo "the address belongs to the host itself" >&2; exit 1 ;; esac
 if ! command -v ping >/dev/null; then
     said=unasked; bash -c 'echo >"/dev/udp/$1/9"' bash "$1" 2>/dev/null
 elif ping -c 1 -w 2 "$1" >/dev/null 2>&1; then said=answers
@@ -95,9 +95,11 @@ class WithAgentless:
 
     def _ask(self, facts: GuestFacts, guest: Guest) -> list[str]:
         if guest.address == NO_ADDRESS:
-            raise Rejected("its address is not known")
+            raise Rejected("the guest's address is not known")
         if guest.mac not in cards(facts.config.value or {}):
-            raise Rejected(facts.config.error or f"it has no card {guest.mac}")
+            raise Rejected(
+                facts.config.error or f"the guest has no NIC with the MAC address {guest.mac}"
+            )
         node, arguments = facts.node.value or guest.node, (str(guest.address), "")
         answers = run(self._runner, node, (_ASKED,), arguments=arguments, timeout_s=LOOK_S)
         answer = answers[_ASKED.name]
@@ -130,20 +132,21 @@ def _from_outside(
     # Linux answers for an address on each of its cards.
     own = fresh and mac in cards(facts.config.value or {})
     if isinstance(answer, DriverError):
-        why = f"{node} cannot ask {guest.address}: {answer}"
+        why = f"{node} cannot probe {guest.address}: {answer}"
     elif "routed" in words:
         why = f"{node} is not in the network of {guest.address}"
     elif fresh and mac is not None and not own:
-        why = f"{mac} answers at {guest.address}, which is not one of its cards"
+        why = f"the MAC address {mac} answers at {guest.address}, but is not one of the guest's"
     else:
-        why = f"it does not answer {node} at {guest.address}"
-    error = f"it has no agent, and {why}"
+        why = f"{node} gets no reply from {guest.address}"
+    error = f"the guest has no guest agent, and {why}"
     booted = Observed[bool](source=source, error=error)
     # An entry stays REACHABLE for up to 45 s, so a ping without an answer counts more.
     if (own and "silent" not in words) or words == ["answers", "routed"]:
         booted = Observed[bool](source=source, value=True)
     way_out = (
-        "if the address is right, install qemu-guest-agent or write: not_applicable: "
+        "if the address is correct, install qemu-guest-agent, or add to the inventory: "
+        "not_applicable: "
         f"[{{check: every_source_agrees, targets: [{name}], reason: no agent}}]"
     )
     interfaces = Observed[dict[str, tuple[str, ...]]](

@@ -64,7 +64,7 @@ def observe(source: str, read: Callable[[], V]) -> Observed[V]:
     except DriverError as error:
         return lost(source, error)
     except (ValueError, KeyError, IndexError, TypeError, AttributeError) as error:
-        return lost(source, f"not understood: {error}")
+        return lost(source, f"the output could not be parsed: {error}")
 
 
 def _answers(

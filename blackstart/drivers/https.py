@@ -20,7 +20,7 @@ import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, Self
 
 import requests
 import urllib3
@@ -39,9 +39,9 @@ _NOT_OF_TLS = ("wrong version number", "record layer failure")
 
 VERIFY_FAILED = "certificate verify failed"
 CLOSED = "the connection was closed during the TLS handshake"
-NO_TLS = "this port answers without TLS; name the one that has it"
-BROKE = "the connection broke"
-_PRESENTED = "the certificate is not the pinned one: it has "
+NO_TLS = "this port does not speak TLS; use the server's TLS port"
+BROKE = "the connection was closed before the response arrived"
+_PRESENTED = "the server's certificate is not the pinned one: its fingerprint is "
 
 MAX_BYTES = 64 << 20
 """Maximum size of an unpacked answer; a machine takes about 40 KiB in MAAS' ``machines/``."""
@@ -53,6 +53,24 @@ _ReadTimeout = urllib3.exceptions.ReadTimeoutError
 
 class NoTls(Unreachable):
     """The port answers, but not with TLS; nothing was sent."""
+
+
+class ConnectionBroken(Unreachable):
+    """The server closed the connection instead of responding."""
+
+
+CauseCode = Literal["unverified", "not_pinned", "no_tls", "closed", "other"]
+
+
+class RootCause(str):
+    """The text of a low-level connection error, with a ``code`` that classifies it."""
+
+    code: CauseCode
+
+    def __new__(cls, text: str, code: CauseCode = "other") -> Self:
+        cause = super().__new__(cls, text)
+        cause.code = code
+        return cause
 
 
 class TooLarge(requests.RequestException):
@@ -67,7 +85,7 @@ def read_body(chunks: Iterable[bytes]) -> bytes:
         parts.append(chunk)
         size += len(chunk)
         if size > MAX_BYTES:
-            raise TooLarge(f"the answer is larger than {MAX_BYTES >> 20} MiB")
+            raise TooLarge(f"the response is larger than {MAX_BYTES >> 20} MiB")
     return b"".join(parts)
 
 
@@ -168,7 +186,7 @@ class Answer(NamedTuple):
         try:
             return json.loads(self.body)
         except RecursionError:
-            raise ValueError("it is nested too deeply") from None
+            raise ValueError("the JSON is nested too deeply") from None
 
 
 class JsonApi:
@@ -287,7 +305,7 @@ def no_answer(error: Exception, name: str, declared: str, bounds: Bounds) -> Dri
         case requests.exceptions.Timeout() | requests.ConnectionError(args=(_ReadTimeout(),)):
             kind, words = TimedOut, f"no answer within {bounds.read_s:.0f} s"
         case _ if _broke(error):
-            words = BROKE
+            kind, words = ConnectionBroken, BROKE
         case _:
             words = root_cause(error)
     return kind(f"{name}: {words}")
@@ -299,13 +317,13 @@ def tls_failure(error: BaseException, declared: str) -> str:
 
     A connection that was closed or is none of TLS has shown no certificate.
     """
-    words = root_cause(error)
-    if "EOF occurred" in words or "closed (EOF)" in words:  # Python 3.11.2 says the latter
+    cause = root_cause(error)
+    if cause.code == "closed":
         return CLOSED
-    if not issubclass(unanswered(words), Untrusted):
-        return words
-    entry = "fingerprint" if words.startswith(_PRESENTED) else "ca"
-    return f"{words}; see {declared.format(entry)}"
+    if not issubclass(unanswered(cause), Untrusted):
+        return cause
+    entry = "fingerprint" if cause.code == "not_pinned" else "ca"
+    return f"{cause}; see {declared.format(entry)}"
 
 
 def trust_store(ca: Path | None) -> str:
@@ -316,7 +334,7 @@ def trust_store(ca: Path | None) -> str:
     """
     if ca is not None:
         if not ca.is_file():
-            raise UsageError(f"CA file {ca} is not there; correct `ca:` in the inventory")
+            raise UsageError(f"CA file {ca} does not exist; correct `ca:` in the inventory")
         return str(ca)
     paths = ssl.get_default_verify_paths()
     store = paths.cafile or paths.capath
@@ -325,29 +343,31 @@ def trust_store(ca: Path | None) -> str:
     return store
 
 
-def unanswered(cause: str) -> type[Unreachable]:
+def unanswered(cause: RootCause) -> type[Unreachable]:
     """``Untrusted`` when the certificate is the root cause, ``NoTls`` when there is none."""
-    if cause == NO_TLS:
+    if cause.code == "no_tls":
         return NoTls
-    return Untrusted if cause.startswith((VERIFY_FAILED, _PRESENTED)) else Unreachable
+    return Untrusted if cause.code in ("unverified", "not_pinned") else Unreachable
 
 
-def root_cause(error: BaseException) -> str:
+def root_cause(error: BaseException) -> RootCause:
     """The message of the operating system or OpenSSL at the bottom of a chain of exceptions."""
     words = str(error)
     for seen in _chain(error):
         if isinstance(seen, ssl.SSLCertVerificationError):
-            return f"{VERIFY_FAILED}: {seen.verify_message}"
+            return RootCause(f"{VERIFY_FAILED}: {seen.verify_message}", "unverified")
         if isinstance(seen, ssl.SSLError) and seen.library == "X509":
-            return f"{VERIFY_FAILED}: no certificate can be read in the CA file"
+            text = f"{VERIFY_FAILED}: the CA file contains no readable certificate"
+            return RootCause(text, "unverified")
         if isinstance(seen, ssl.SSLError) and any(words in str(seen) for words in _NOT_OF_TLS):
-            return NO_TLS
+            return RootCause(NO_TLS, "no_tls")
         another = isinstance(seen, urllib3.exceptions.SSLError) and _ANOTHER.match(str(seen))
         if another:
-            return _PRESENTED + with_colons(another[1])
+            return RootCause(_PRESENTED + with_colons(another[1]), "not_pinned")
         if isinstance(seen, OSError) and seen.strerror:
             words = seen.strerror
-    return words
+    closed = "EOF occurred" in words or "closed (EOF)" in words  # the latter on Python 3.11.2
+    return RootCause(words, "closed" if closed else "other")
 
 
 def _chain(error: BaseException) -> Iterator[BaseException]:
@@ -366,7 +386,7 @@ def header_word(text: str, what: str) -> str:
     """Checks that a secret is printable ASCII without a blank. Raises ``UsageError`` without it."""
     if not _WORD.fullmatch(text):
         raise UsageError(
-            f"{what} is not one word of ASCII; see whether a second line, a blank or a typographic "
-            "mark went along with it"
+            f"{what} must be printable ASCII without spaces; check whether a second line, a "
+            "space or a typographic character was copied with it"
         )
     return text

@@ -51,7 +51,7 @@ class LocalRunner:
     ) -> CommandResult:
         bound_s = math.ceil(max(timeout_s, 1))
         began = time.monotonic()
-        late = f"{host}: the command had not ended after {bound_s} s"
+        late = f"{host}: the command timed out after {bound_s} s"
         try:
             done = subprocess.run(
                 ["sh", "-c", bounded(command, bound_s)],

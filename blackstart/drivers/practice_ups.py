@@ -23,7 +23,9 @@ class RackUps:
         try:
             return Course.model_validate(self.controllers.read(self.host, PATH).get("Course"))
         except ValidationError as error:
-            raise Rejected(f"{self.host}: its controller shows no UPS of this version") from error
+            raise Rejected(
+                f"{self.host}: its BMC does not provide the practice UPS that this version expects"
+            ) from error
 
     def play(self, order: Order) -> None:
         """Begin a history: one command, sent once."""

@@ -14,7 +14,7 @@ import re
 import secrets
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Literal
@@ -27,8 +27,9 @@ KILL_AFTER_S = 1
 LOGIN_S = paced_seconds(15)
 FOUND = (0, 1)
 """Exit statuses of grep(1) without an error: lines or none."""
-NOT_REACHED, CUT_OFF = "the host did not get to it", "the output ends in the middle"
-NO_RIGHT = "no right to look into "
+NOT_REACHED = "the script timed out or ended before it reached this command"
+CUT_OFF = "the script timed out or ended while this command was running"
+NO_RIGHT = "no permission to read "
 HIDDEN = f"""\
 hidden() {{
     up=$1
@@ -98,6 +99,8 @@ class Answer:
 
     lines: tuple[str, ...] = ()
     error: str | None = None
+    timed_out: bool = field(default=False, compare=False)
+    """Whether the command exceeded its own timeout."""
 
     @property
     def is_there(self) -> bool:
@@ -109,6 +112,11 @@ class Answer:
         if self.error is not None:
             raise Rejected(self.error)
         return self.lines
+
+    def raise_for_error(self, context: str) -> None:
+        """Raise ``TimedOut`` or ``Rejected``, prefixed with ``context``, if the command failed."""
+        if self.error is not None:
+            raise (TimedOut if self.timed_out else Rejected)(f"{context}: {self.error}")
 
 
 class ShellFile:
@@ -136,7 +144,10 @@ class ShellFile:
         """
         text = self.parts[part]
         if mismatched := {*_PLACEHOLDER.findall(text)} ^ {*values}:
-            raise ValueError(f"{self._path.name}, {part}: missing or unused: {sorted(mismatched)}")
+            raise ValueError(
+                f"{self._path.name}, part {part}: missing or unused placeholders: "
+                f"{sorted(mismatched)}"
+            )
         return _PLACEHOLDER.sub(lambda match: str(values[match[1]]), text)
 
 
@@ -305,7 +316,7 @@ def _answer(section: Section, out: _Part | None, errors: _Part | None) -> Answer
     if status is None:
         return Answer(error=CUT_OFF)
     if error := _failure(section, status, lines, errors[0] if errors else []):
-        return Answer(error=error)
+        return Answer(error=error, timed_out=status in _TIMED_OUT)
     # A mark is always on its own line, which adds one empty line before it.
     return Answer(lines=tuple(lines[:-1] if lines and not lines[-1] else lines))
 

@@ -69,7 +69,7 @@ class NamedHost(str, Host):  # type: ignore[misc]
     def backend(self) -> RunnerBackend:
         """testinfra's way to the host."""
         if self.connect is None:
-            raise Unproven(f"{self} can only be asked while its check runs")
+            raise Unproven(f"commands can be run on {self} only while its check is running")
         return RunnerBackend(_Once(self.connect()), str(self), COMMAND_TIMEOUT_S)
 
     @cached_property
@@ -81,7 +81,10 @@ class NamedHost(str, Host):  # type: ignore[misc]
     def __getattr__(self, name: str) -> Any:
         if name in modules:
             return getattr(self._asking, name)
-        raise AttributeError(f"a host has no {name!r}; testinfra has: {', '.join(sorted(modules))}")
+        raise AttributeError(
+            f"a host has no attribute {name!r}; the testinfra modules are: "
+            f"{', '.join(sorted(modules))}"
+        )
 
 
 class _Asking(Host):  # type: ignore[misc]
@@ -94,7 +97,9 @@ class _Asking(Host):  # type: ignore[misc]
         if result.rc not in expected:
             said = (result.stderr or result.stdout).strip()
             line = self.backend.quote(command, *args)
-            raise Unproven(f"{self.backend.hostname}: `{line}` exited {result.rc}: {said}")
+            raise Unproven(
+                f"{self.backend.hostname}: `{line}` exited with status {result.rc}: {said}"
+            )
         return result
 
     def check_output(self, command: str, *args: str, **kwargs: Any) -> str:

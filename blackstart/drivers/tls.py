@@ -24,7 +24,7 @@ from blackstart.model.parts import with_colons
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(5.0)
-OWN_CERTIFICATE = "/etc/pve/local/pve-ssl.pem, or pveproxy-ssl.pem where that is there"
+OWN_CERTIFICATE = "/etc/pve/local/pve-ssl.pem, or pveproxy-ssl.pem if that exists"
 
 
 class TlsLook:
@@ -133,7 +133,8 @@ def compare_first(host: str, port: int, error: str) -> str:
     if seen.value is None:
         return ""
     return (
-        f"it presents {with_colons(seen.value)}: compare that on the host itself (openssl x509 "
-        f"-noout -fingerprint -sha256 -in its certificate; of Proxmox {OWN_CERTIFICATE}), then pin "
-        "it as fingerprint, or give its CA"
+        f"the server presents a certificate with the fingerprint {with_colons(seen.value)}: "
+        "compare it with the one on the host itself (openssl x509 -noout -fingerprint -sha256 "
+        f"-in CERTIFICATE; on Proxmox VE that is {OWN_CERTIFICATE}), then pin it as the "
+        "fingerprint, or supply its CA"
     )

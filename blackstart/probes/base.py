@@ -101,7 +101,7 @@ def down(error: BaseException) -> Answer:
         # An SSLError is an OSError whose number is OpenSSL's: its 1 is not EPERM.
         if isinstance(cause, OSError) and not isinstance(cause, ssl.SSLError) and cause.errno:
             if cause.errno in OURS:
-                raise ProbeBroken(f"this machine cannot ask: {cause}") from error
+                raise ProbeBroken(f"this machine cannot send the probe: {cause}") from error
             detail = os.strerror(cause.errno)
         cause = cause.__cause__ or cause.__context__
     return Answer(False, detail)

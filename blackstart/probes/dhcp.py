@@ -46,12 +46,16 @@ class DhcpProbe:
             offers = await self._client.offers(self.timeout_s, until=self.server)
         except OSError as error:
             where = self.wire.interface
-            raise ProbeBroken(f"this machine cannot ask for DHCP on {where}: {error}") from error
+            raise ProbeBroken(
+                f"this machine cannot send DHCP requests on {where}: {error}"
+            ) from error
         servers = [str(offer.server) for offer in offers]
         if str(self.server) in servers:
             return Answer(True)
-        said = f"no offer within {self.timeout_s:g} s"
-        return Answer(False, f"{said}; {', '.join(servers)} offered" if servers else said)
+        said = f"no DHCP offer within {self.timeout_s:g} s"
+        return Answer(
+            False, f"{said}; offers came only from {', '.join(servers)}" if servers else said
+        )
 
     async def close(self) -> None:
         """There is nothing to close."""

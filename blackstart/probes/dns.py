@@ -64,7 +64,7 @@ class DnsProbe:
 
     def __post_init__(self) -> None:
         if not self.names:
-            raise ValueError(f"{self.name}: no names to ask for")
+            raise ValueError(f"{self.name}: the DNS probe has no names to query")
         self._turn = cycle(
             (name, kind)
             for name, addresses in self.names.items()

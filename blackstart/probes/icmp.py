@@ -128,7 +128,8 @@ class Echo:
 # --- ICMP echo (RFC 792, RFC 4443). icmplib opens the sockets and explains the errors.
 
 REMEDY = (
-    "no permission for ICMP; run as root, or allow this group in sysctl net.ipv4.ping_group_range"
+    "no permission to send ICMP; run as root, or add your group to the sysctl "
+    "net.ipv4.ping_group_range"
 )
 BUFFER = 1 << 22
 """Bytes for packets on their way out and in. The usual 208 KiB hold a few hundred small ones, and
@@ -170,18 +171,18 @@ class EchoSocket:
         line, destination = self._ways.get(address) or self._way(address)
         number = next(self._sequence) & 0xFFFF
         if number in self._waiting:
-            raise NotAsked("65536 questions are open")
+            raise NotAsked("65536 ICMP requests are already waiting for a reply")
         try:
             line.sock.sendto(line.echo.request(number), destination)
         except BlockingIOError as error:
-            raise NotAsked("too many packets wait to be sent") from error
+            raise NotAsked("the send buffer of the ICMP socket is full") from error
         bound = self._bounds.after(timeout_s)
         bound.add(number)
         self._waiting[number] = told, timeout_s, bound
 
     def _late(self, number: int) -> None:
         timeout_s = self._waiting[number][1]
-        self._tell(number, Answer(False, f"no echo within {timeout_s:g} s"))
+        self._tell(number, Answer(False, f"no ping reply within {timeout_s:g} s"))
 
     def _tell(self, number: int, outcome: Answer | Exception) -> None:
         waiting = self._waiting.pop(number, None)
@@ -225,7 +226,7 @@ class EchoSocket:
             return
         except OSError as error:
             asyncio.get_running_loop().remove_reader(line.sock)
-            self._give_up(ProbeBroken(f"the ICMP socket broke: {error}"))
+            self._give_up(ProbeBroken(f"the ICMP socket failed: {error}"))
 
     def _give_up(self, error: ProbeBroken) -> None:
         for number in tuple(self._waiting):
@@ -268,7 +269,7 @@ def _outcome(version: int, heard: Heard) -> Answer | Exception:
             return down(error)
         except ProbeBroken as own:
             return own
-    return Answer(False, f"ICMP type {heard.kind}")
+    return Answer(False, f"the ping was answered with an ICMP error of type {heard.kind}")
 
 
 def _permitted_socket(version: int) -> ICMPv4Socket | ICMPv6Socket:
@@ -279,7 +280,7 @@ def _permitted_socket(version: int) -> ICMPv4Socket | ICMPv6Socket:
         except SocketPermissionError:
             continue
         except ICMPSocketError as error:
-            raise ProbeBroken(f"no ICMP socket: {error}") from error
+            raise ProbeBroken(f"cannot open an ICMP socket: {error}") from error
     raise ProbeBroken(REMEDY)
 
 

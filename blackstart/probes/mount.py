@@ -68,7 +68,7 @@ class MountProbe:
         seen = understand(self.path, self.bound_s, result.exit_code, result.stdout, result.stderr)
         if seen is None:
             said = result.stderr.strip() or f"exit {result.exit_code}"
-            raise ProbeBroken(f"{self.host} cannot ask for its mounts: {said}")
+            raise ProbeBroken(f"the mount probe cannot run on {self.host}: {said}")
         return Answer(seen.state is MountState.ANSWERS, seen.detail)
 
     async def close(self) -> None:

@@ -187,7 +187,7 @@ class ProbeRunner:
         except Exception as error:  # after any error nothing is proven
             with self._lock:
                 for track in self._tracks:
-                    track.broken = track.broken or f"the prober died: {error!r}"
+                    track.broken = track.broken or f"the probe thread crashed: {error!r}"
         finally:
             self._ready.set()
 
@@ -341,7 +341,7 @@ class ProbeRunner:
                 if await self._stalled_since(at):
                     self._withdraw(track)
                 else:
-                    trouble = f"it did not keep its own bound of {bound_s:g} s"
+                    trouble = f"the probe overran its own timeout of {bound_s:g} s"
             else:
                 trouble = f"{type(outcome).__name__}: {outcome}"
         finally:

@@ -40,8 +40,8 @@ class TcpProbe:
     def __post_init__(self) -> None:
         if self.port == SSH_PORT or self.port in self.ssh_ports:
             raise UsageError(
-                f"{self.name}: {self.host}:{self.port} is a secure shell; bare connections to it "
-                "lock this address out of real logins, so probe another port of this service"
+                f"{self.name}: {self.host}:{self.port} is an ssh port, and sshd locks out "
+                "addresses that connect without logging in; probe another port of this service"
             )
 
     async def ask(self) -> Answer:
@@ -81,7 +81,7 @@ class TcpProbe:
             raise ProbeBroken(self._refusal())
 
     def _refusal(self) -> str:
-        return f"{self.host}:{self.port} greets as a secure shell, which must not be probed"
+        return f"{self.host}:{self.port} sent an ssh banner, and ssh ports must not be probed"
 
     async def close(self) -> None:
         """There is nothing to close."""

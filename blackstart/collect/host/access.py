@@ -80,7 +80,7 @@ FIND: Mapping[str, tuple[str, ...]] = {
 # Without the database of udev, lsblk shows UUIDs and labels to root alone.
 _NEEDS_UDEV = f"""\
 [ -O / ] || [ -x /run/udev/data ] || ! grep -qsE '^(PART)?(UUID|LABEL)=' /etc/fstab ||
-    echo '{NO_RIGHT}the disks, and udev does not list them'
+    echo '{NO_RIGHT}the disks directly, and udev does not list them'
 """
 
 

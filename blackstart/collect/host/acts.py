@@ -78,7 +78,7 @@ ACTS = Subject(
             "acts",
             8,
             HIDDEN + _SH("acts") + _SH("volatile"),
-            source="rc.local, jobs of cron, rules of udev, scripts of units and networks, hooks",
+            source="rc.local, cron jobs, udev rules, unit and network scripts, hooks",
         ),
     ),
 )

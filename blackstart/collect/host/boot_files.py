@@ -25,7 +25,9 @@ def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile
         raise NotUnderstood(lines[0][:80])
     found = []
     for kind, release, path in listed:
-        state, reason = results.get(path, ("unchecked", "it was not selected for verification"))
+        state, reason = results.get(
+            path, ("unchecked", "the file was not selected for verification")
+        )
         fields = {"kind": kind, "release": release, "path": path, "state": state}
         found.append(BootFile.model_validate({**fields, "reason": reason.strip()}))
     return tuple(found)

@@ -24,7 +24,7 @@ list_kernels() {
 }
 reaches() {
     state=intact reason=''
-    [ "$size" -ge "$1" ] || { state=damaged reason="it has $size of $1 bytes"; return 1; }
+    [ "$size" -ge "$1" ] || { state=damaged reason="it has only $size of $1 bytes"; return 1; }
 }
 decompress() {
     case $format in
@@ -58,9 +58,9 @@ stream() {
     esac
     output=$({ tail -c "+$(($1 + 1))" "$file" | head -c "$2" | decompress | find_trailer; } 2>&1)
     case $format/$output in
-    *'status 12'[67].*) state=unchecked reason="no program for $format is installed" ;;
+    *'status 12'[67].*) state=unchecked reason="no $format decompressor is installed" ;;
     *'status 1'[3-9][0-9].*|*[Mm]emory*|*'nrecognized option'*|*'nvalid option'*)
-        state=unchecked reason="the program for $format could not finish" ;;
+        state=unchecked reason="the $format decompressor could not finish" ;;
     *'status 0.'*'without trailer'*) state=damaged reason='its cpio archive is truncated' ;;
     *'status 0.'*|gzip/*'status 2.'*|lz4/*'with trailer'*) state=intact ;;
     zstd/*'unsupported format'*'with trailer'*|zstd/*'unknown header'*'with trailer'*) state=intact ;;
@@ -76,7 +76,7 @@ initrd() {
     while magic "$file" $at; [ "${magic#30373037303[12]}" != "$magic" ]; do
         [ $at -gt 0 ] ||
             trailers=$(nice grep -aboE "$last_entry" "$file") ||
-            [ $? -eq 1 ] || { state=unchecked reason='grep cannot print offsets'; return; }
+            [ $? -eq 1 ] || { state=unchecked reason='grep on this host cannot print byte offsets'; return; }
         state=damaged reason='its cpio archive is truncated' end=''
         for trailer in $trailers; do
             [ "${trailer%%:*}" -lt $at ] || { end=$((${trailer%%:*} + 26)); break; }

@@ -154,7 +154,7 @@ def _addresses(text: str) -> Iterator[str]:
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    bound = reader.of_all("configuration of servers in /etc", read_bound)
+    bound = reader.of_all("listen addresses in the server configurations in /etc", read_bound)
     # The checks know no loopback interface, and would take its further addresses for missing.
     own = reader.fact("cards", read_loopback).value or ()
     return {

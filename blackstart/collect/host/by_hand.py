@@ -153,7 +153,7 @@ BY_HAND = Subject(
             "rootless", _SH("rootless"), source="/run/user/*/docker.sock, /var/lib/systemd/linger"
         ),
         builtin("by_hand", _LEFT, source="ss -ltnp, sessions of systemd-logind"),
-        builtin("routing", _ROUTING, source="ip_forward of the kernel and in /etc"),
+        builtin("routing", _ROUTING, source="ip_forward in the running kernel and in /etc"),
     ),
     {NAME: "all", KUBELET: "swap", **dict.fromkeys(_FLAGS, "swap")},
 )

@@ -76,7 +76,7 @@ if [ -n "$left" ]; then
     # ss names only the processes whose open files this user can list.
     for process in $left; do
         [ -r "/proc/$process/fd" ] || [ ! -e "/proc/$process" ] ||
-            { echo "no right to look into /proc/$process/fd"; break; }
+            { echo "no permission to read /proc/$process/fd"; break; }
     done
     timeout -k 1 @SECONDS@ ss -H -l -t -n -p &&
     for file in /etc/crontab /etc/cron.d/* /var/spool/cron/* /var/spool/cron/crontabs/*; do

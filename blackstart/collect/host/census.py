@@ -36,7 +36,7 @@ for path in /run/libvirt/libvirt-sock /run/libvirt/virtqemud-sock; do
 done"""
 _DOCKER = tuple(it for it in OF_SURVEY if it.name == "docker")
 _SECTIONS = (
-    builtin("kinds", KINDS + _LIBVIRT, source="files of hypervisors"),
+    builtin("kinds", KINDS + _LIBVIRT, source="files that identify hypervisors"),
     files_section((Subject(lambda _: {}, files={FSTAB: "table"}),)),
     *(it for it in OF_SURVEY if it.name == "mounted"),
 )

@@ -62,7 +62,7 @@ CHECKERS = Subject(
             "refused",
             30,
             sealed_if_possible(for_each_service(_SH("checkers"))),
-            source="sshd -t, nginx -t and the checkers of other services",
+            source="sshd -t, nginx -t and other services' configuration tests",
         ),
     ),
 )

@@ -18,7 +18,7 @@ rejected() {
         case $line in *:) ;; *) break ;; esac
     done
     case $status in
-    124|137) unchecked 'its checker timed out'; return ;;
+    124|137) unchecked 'the configuration test timed out'; return ;;
     # The checker is not installed, or a library is missing, which services.sh reports.
     127) return ;;
     esac
@@ -36,7 +36,7 @@ check_quietly() {
 # For checkers that create logs, PID files or directories.
 may_write() {
     [ "$sealed" = no ] || return 0
-    if [ "$own_uid" = 0 ]; then unchecked 'its checker writes files, and no read-only mount namespace could be created'
+    if [ "$own_uid" = 0 ]; then unchecked 'the configuration test writes files, and no read-only mount namespace could be created'
     else unchecked 'needs root'; fi
     return 1
 }

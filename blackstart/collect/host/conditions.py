@@ -84,7 +84,7 @@ CONDITIONS = Subject(
             "conditions",
             5,
             HIDDEN + _SH("conditions"),
-            source="Condition, Assert of units, and their files",
+            source="Condition and Assert settings of units, and the files that they name",
         ),
         where_there_is(
             shell(
@@ -95,6 +95,8 @@ CONDITIONS = Subject(
             ),
             *("/etc/openvpn", "/etc/nginx", "/etc/apache2"),
         ),
-        shell("user_units", 5, _SH("user_units"), source="units of users, /var/lib/systemd/linger"),
+        shell(
+            "user_units", 5, _SH("user_units"), source="systemd user units, /var/lib/systemd/linger"
+        ),
     ),
 )

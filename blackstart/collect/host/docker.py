@@ -305,7 +305,13 @@ DOCKER = Subject(
             *_CLIENT,
         ),
         where_there_is(
-            shell("starters", 5, _SH("starters"), statuses=FOUND, source=f"docker in {_PLACES}"),
+            shell(
+                "starters",
+                5,
+                _SH("starters"),
+                statuses=FOUND,
+                source=f"units that call docker in {_PLACES}",
+            ),
             *_BINARIES,
         ),
         where_there_is(

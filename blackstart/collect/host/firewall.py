@@ -196,7 +196,7 @@ FIREWALL = Subject(
             "firewall",
             20,
             _SH("firewall", LOAD=shlex.quote(_SH("load"))),
-            source="nft list ruleset, iptables -S, and the files that a boot loads",
+            source="nft list ruleset, iptables -S, and the rule files loaded at boot",
         ),
     ),
 )

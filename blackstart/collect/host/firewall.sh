@@ -54,7 +54,7 @@ if [ -f "$nft_file" ] && begin_file nft "$nft_file" 'nft +(-[a-z]+ +)*.?(add|ins
     elif saved=$(unshare --net sh -c @LOAD@ sh "$nft_file"); then
         printf 'live %s\nsaved %s\n' "$live" "$saved" | sed -E 's/"comment": "(\\.|[^"\\])*"/"comment": ""/g' -
     elif nft -c -f "$nft_file" 2>/dev/null; then
-        echo 'unchecked it cannot be loaded into an empty network namespace'
+        echo 'unchecked the file cannot be loaded into an empty network namespace'
     fi
 fi
 for version in 4 6; do

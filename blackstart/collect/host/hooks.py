@@ -66,7 +66,9 @@ _KINDS = (
 )
 _SH = ShellFile(__file__)
 _HOOKS = _SH("hooks", READ=" ".join(_READ), EXECUTED=" ".join(_EXECUTED))
-HOOKS = shell("hooks", 8, _HOOKS, source="files of network daemons, scripts that a boot runs")
+HOOKS = shell(
+    "hooks", 8, _HOOKS, source="configuration of network daemons, and scripts that run at boot"
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -100,7 +100,10 @@ def _killed(reader: Reader, container: Observed[str]) -> Observed[Lines]:
     if count.value == 0 and kernels.value is None:
         kernels = Observed(source=count.source, value=())
     if count.value and not kernels.value:
-        lost = f"killed since the boot: {count.value}; the journal no longer says what"
+        lost = (
+            f"out-of-memory kills since boot: {count.value}; the journal no longer names the "
+            "processes"
+        )
         kernels = Observed(source=count.source, value=(lost,))
     if failures.value is None or kernels.value is None:
         return kernels if kernels.value is None else failures
@@ -150,7 +153,7 @@ MACHINE = Subject(
             "failures",
             6,
             f"{_JOURNAL_SEEN}exec {shlex.join(_FAILURES)}",
-            source="journalctl -b, failed units and kills for memory",
+            source="journalctl -b, failed units and out-of-memory kills",
         ),
         shell("last_end", 8, _LAST_END, source="journalctl -b -1"),
     ),

@@ -266,14 +266,15 @@ MOUNTS = Subject(
             "mount_files",
             4,
             HIDDEN + _SH("mount_files"),
-            source="files that /etc/fstab names, storage.cfg",
+            source="files named in /etc/fstab and storage.cfg",
         ),
         MOUNT_OPTIONS,
         shell(
             "content",
             READ_S + 3,
             each_mount("content"),
-            source=f"/proc/self/mounts, each looked into within {paced_seconds(READ_S)} s",
+            source="/proc/self/mounts, listing each mount with a timeout of "
+            f"{paced_seconds(READ_S)} s",
         ),
     ),
     {FSTAB: "table", CRYPTTAB: "all"},

@@ -187,7 +187,7 @@ def _listed(lines: Sequence[str]) -> list[dict[str, Any]]:
     """A JSON list; older versions print nothing for an empty one."""
     found = json.loads("".join(lines) or "[]")
     if not isinstance(found, list):
-        raise ValueError(f"no list: {found!r:.40}")
+        raise ValueError(f"expected a JSON list, got {found!r:.40}")
     return found
 
 

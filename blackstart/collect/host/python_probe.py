@@ -96,7 +96,7 @@ def check_settings(path: str) -> None:
         return
     except Exception as error:  # each parser has its own error class
         lines = re.findall(r"line \d+", str(error))
-        report("syntax", path, lines[-1] if lines else "its end")
+        report("syntax", path, lines[-1] if lines else "the end of the file")
 
 
 def main(mode: str, *arguments: str) -> None:

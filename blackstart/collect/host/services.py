@@ -138,6 +138,8 @@ SERVICES = Subject(
             sealed_if_possible(HIDDEN + _SH("loading")),
             source="systemd-analyze verify",
         ),
-        shell("changed_services", 15, _CHANGED, source="change times of the files of services"),
+        shell(
+            "changed_services", 15, _CHANGED, source="change times of the files that services use"
+        ),
     ),
 )

@@ -22,8 +22,8 @@ from blackstart.model.observed import Observed
 _SH = ShellFile(__file__)
 _KEY_PROBLEMS = {
     "missing": "is missing or empty",
-    "unreadable": "is not readable for the user",
-    "unsafe": "or a directory above it is writable for others",
+    "unreadable": "is not readable by the user",
+    "unsafe": "or a directory above it is writable by other users",
 }
 _REFUSING = {
     "pubkeyauthentication": ("PubkeyAuthentication", "no"),
@@ -102,7 +102,7 @@ def _account_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
                 for pattern in patterns
             )
             if patterns and named == (verb == "Deny"):
-                yield f"{verb}{noun} {' '.join(patterns)} excludes it", f"{verb}{noun}"
+                yield f"{verb}{noun} {' '.join(patterns)} excludes this login", f"{verb}{noun}"
     if "locked" in login.flags and login.value("usepam") == "no":
         yield "the account's password is locked, and UsePAM is no", "UsePAM"
 
@@ -121,11 +121,14 @@ def _obstacles(login: _Login) -> Iterator[tuple[str, str]]:
     if methods and not {"any", "publickey"} & {*methods.split()}:
         yield f"AuthenticationMethods requires {methods}", "AuthenticationMethods"
     if (root := login.value("chrootdirectory")) not in ("", "none", "/"):
-        yield f"ChrootDirectory confines it to {root}", "ChrootDirectory"
+        yield f"ChrootDirectory confines the login to {root}", "ChrootDirectory"
     usable = {"usable"} if login.value("strictmodes") == "yes" else {"usable", "unsafe"}
     if not usable & {*login.keys.values()}:
         problems = [f"{file} {_KEY_PROBLEMS[state]}" for file, state in login.keys.items()]
-        yield ", ".join(problems) or "no key file is configured", "AuthorizedKeysFile or that file"
+        yield (
+            ", ".join(problems) or "no authorized_keys file is configured",
+            "AuthorizedKeysFile or that file",
+        )
 
 
 def read_login(lines: Lines) -> SshLogin:

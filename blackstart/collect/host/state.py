@@ -50,7 +50,7 @@ MOUNTS = shell(
     "mounts",
     READ_S + 3,
     each_mount("answers", OPEN=open_in("$1")),
-    source=f"/proc/self/mounts, each read within {paced_seconds(READ_S)} s",
+    source=f"/proc/self/mounts, reading each mount with a timeout of {paced_seconds(READ_S)} s",
 )
 STATE = (
     builtin(
@@ -199,7 +199,7 @@ def _memory(lines: Lines) -> int:
         match line.split():
             case ["MemAvailable:", amount, "kB"] if amount.isdigit():
                 return int(amount)
-    raise NotUnderstood("no MemAvailable")
+    raise NotUnderstood("/proc/meminfo has no MemAvailable line")
 
 
 def _addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
@@ -230,7 +230,7 @@ def _mounts(lines: Lines) -> tuple[Mount, ...]:
         answers, fstype, source, target = fields
         found.append(Mount(source=source, target=target, fstype=fstype, answers=answers == "yes"))
     if not found:
-        raise NotUnderstood("not even a root file system")
+        raise NotUnderstood("the mount table is empty")
     return tuple(sorted(found, key=lambda mount: (mount.target, mount.source)))
 
 
@@ -238,7 +238,7 @@ def read_oom(lines: Lines, kills: int | None) -> Lines:
     """The kernel's lines about kills, newest last. An incomplete journal proves nothing without the
     kernel's count of ``kills``."""
     if not lines and kills != 0:
-        raise NotUnderstood("the journal has no kernel lines of this boot")
+        raise NotUnderstood("the journal has no kernel messages from this boot")
     if lines == (HAS_LINES,) and kills is None:
         raise NotUnderstood("the journal has lost the beginning of this boot")
     return tuple(line for line in lines if BOOT_BANNER not in line and line != HAS_LINES)

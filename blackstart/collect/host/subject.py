@@ -58,10 +58,10 @@ def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
         open_row = ""
         found[name].append((int(match[1]), match[2][:-1]))
     if open_row:
-        raise NotWhole(f"{name}: ends in the middle")
+        raise NotWhole(f"{name}: the transfer of the file was cut off")
     for path, rows in found.items():
         if [number for number, _ in rows] != list(range(1, len(rows) + 1)):
-            raise NotWhole(f"{path}: lines are missing")
+            raise NotWhole(f"{path}: lines were lost in the transfer of the file")
     return {path: tuple(rows) for path, rows in found.items()}
 
 

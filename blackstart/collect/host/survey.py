@@ -50,7 +50,7 @@ done
 _FILES = Subject(lambda _: {}, files={STUB: "all", BEHIND_STUB: "all", FSTAB: "table", ETAB: "all"})
 _SHARED = ("own_name", "cards", "mounted", "docker", "container", "power")
 SECTIONS = (
-    builtin("kinds", KINDS, source="files of hypervisors, k3s and NAS systems"),
+    builtin("kinds", KINDS, source="files that identify hypervisors, k3s and NAS systems"),
     builtin("listeners", _LISTENERS, source="/proc/net/tcp, /proc/net/tcp6"),
     files_section((_FILES,)),
     *(section for section in OF_BOOTS if section.name in _SHARED),
@@ -61,7 +61,7 @@ def survey_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostSu
     """Read one host, within ``timeout_s`` seconds. Raises ``DriverError`` when it shows nothing."""
     answers = run(runner, host, SECTIONS, timeout_s=timeout_s)
     if all(answer.error is not None for answer in answers.values()):
-        what = "logged in, but it runs no script: that takes sh and timeout(1)"
+        what = "the login succeeded, but scripts do not run there; they need sh and timeout(1)"
         raise Rejected(f"{host}: {what} ({answers['kinds'].error})")
     return understand(host, answers)
 

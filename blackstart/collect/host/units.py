@@ -51,7 +51,7 @@ def read_units(lines: Sequence[str]) -> tuple[Unit, ...]:
     """
     units = {unit.name: unit for unit in map(_unit, _blocks(lines))}
     if not units:
-        raise ValueError("not one unit")
+        raise ValueError("systemctl lists no units")
     return tuple(units.values())
 
 
@@ -62,7 +62,7 @@ def read_unit_files(lines: Sequence[str]) -> dict[str, str]:
         name, state, *_ = line.split()
         found[name] = state
     if ALWAYS_THERE not in found:
-        raise ValueError(f"not even {ALWAYS_THERE}")
+        raise ValueError(f"systemctl does not list {ALWAYS_THERE}, which every systemd host has")
     return found
 
 

@@ -46,7 +46,7 @@ def read_opened(lines: Lines) -> Lines:
     end = lines.index("kept:")
     now, kept = _zones(lines[:end]), _zones(lines[end + 1 :])
     if now - kept and lines[-1] == "scripted":
-        raise NotUnderstood("a script runs firewall-cmd, and may do so at boot")
+        raise NotUnderstood("a script runs firewall-cmd, and may restore these rules at boot")
     return tuple(
         f"--zone={zone} --add-{key.removesuffix('s')}={word}"
         for zone, key, word in sorted(now - kept)

@@ -5,7 +5,7 @@
 #: unwritten
 # Kubernetes sets kernel settings by containers that run at each boot, Proxmox VE pages for guests.
 # Routes of ifupdown and ip(8) are of the protocol "boot"; so are those of DHCP and of tunnels.
-unreadable_places() { [ -O / ] || echo 'no right to look into all of /etc'; }
+unreadable_places() { [ -O / ] || echo 'no permission to read all of /etc'; }
 written() {
     kind=$1 text=$2; shift 2
     grep -rqsIF "$@" $places
@@ -82,7 +82,7 @@ done
 [ ! -r /sys/fs/selinux/enforce ] || {
     read -r now </sys/fs/selinux/enforce || :
     [ "$now" != 0 ] || ! grep -qs '^SELINUX=enforcing' /etc/selinux/config ||
-        echo 'selinux SELinux is permissive, and enforcing after a boot'
+        echo 'selinux SELinux is permissive now, but enforcing after a boot'
 }
 :
 

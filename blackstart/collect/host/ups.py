@@ -281,8 +281,8 @@ def _timer_defect(said: _Said, directory: str) -> Defect | None:
         values = {"PIPEFN": "/run/nut/upssched.pipe", "LOCKFN": "/run/nut/upssched.lock"}
         lines = " and ".join(f"{key} {values.get(key, 'SCRIPT')}" for key in lacking)
         return Defect(
-            problem=f"upssched exits without {' and '.join(lacking)} before its first AT line",
-            fix=f"write {lines} above the AT lines of {file}",
+            problem=f"upssched exits because {' and '.join(lacking)} must precede the first AT line",
+            fix=f"add {lines} above the AT lines of {file}",
         )
     if matched and (paths := said["upssched-cannot-create"]):
         return Defect(
@@ -293,7 +293,7 @@ def _timer_defect(said: _Said, directory: str) -> Defect | None:
         return Defect(
             problem=f"upssched ignores the AT line of {unmatched[0][3]}: its UPS is not spelled "
             "exactly as in MONITOR",
-            fix=f"in the AT lines of {file} write * in place of the UPS",
+            fix=f"in the AT lines of {file}, replace the UPS name with *",
         )
     return None
 

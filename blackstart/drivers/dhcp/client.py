@@ -112,21 +112,23 @@ def encode(message: Message) -> bytes:
 def decode(data: bytes) -> Message:
     """A server's message. Raises ``Malformed`` for anything else, and for a truncated one."""
     if len(data) < _FIXED.size:
-        raise Malformed(f"{len(data)} bytes, a message has {_FIXED.size} at least")
+        raise Malformed(
+            f"the message has {len(data)} bytes, but a DHCP message has at least {_FIXED.size}"
+        )
     fields = _FIXED.unpack_from(data)
     operation, hardware, length, xid = *fields[:3], fields[4]
     held, given, chaddr, name, file, cookie = *fields[7:9], *fields[11:15]
     if (operation, hardware, length) != (2, _ETHERNET, _MAC_BYTES):
-        raise Malformed("no answer of a server to an Ethernet client")
+        raise Malformed("the message is not a server's reply to an Ethernet client")
     if cookie != _COOKIE:
-        raise Malformed("BOOTP without DHCP's magic cookie")
+        raise Malformed("the message is BOOTP without the DHCP magic cookie")
     options = _options(data[_FIXED.size :], name, file)
     kind = options.get(Option.MESSAGE_TYPE, b"")
     if len(kind) != 1 or kind[0] not in set(Kind):
-        raise Malformed(f"message type {kind.hex() or 'missing'}")
+        raise Malformed(f"invalid DHCP message type: {kind.hex() or 'missing'}")
     lease = options.get(Option.LEASE_TIME)
     if lease is not None and len(lease) != 4:
-        raise Malformed(f"a lease time of {len(lease)} bytes")
+        raise Malformed(f"the lease time option has {len(lease)} bytes instead of 4")
     return Message(
         kind=Kind(kind[0]),
         xid=xid,
@@ -141,7 +143,7 @@ def decode(data: bytes) -> Message:
 def _address(options: dict[int, bytes], option: Option) -> IPv4Address | None:
     value = options.get(option)
     if value is not None and len(value) != 4:
-        raise Malformed(f"option {option} of {len(value)} bytes is not an address")
+        raise Malformed(f"option {option} has {len(value)} bytes, so it is not an IPv4 address")
     return IPv4Address(value) if value is not None else None
 
 
@@ -151,7 +153,7 @@ def _options(body: bytes, name: bytes, file: bytes) -> dict[int, bytes]:
     _gather(found, body)
     overload = found.get(Option.OVERLOAD, b"\0")
     if len(overload) != 1 or overload[0] > 3:
-        raise Malformed(f"option overload {overload.hex()}")
+        raise Malformed(f"invalid value of the overload option: {overload.hex()}")
     for bit, field in ((1, file), (2, name)):
         if overload[0] & bit:
             _gather(found, field)
@@ -175,10 +177,10 @@ def _walk(field: bytes) -> Iterator[tuple[int, bytes]]:
         length = field[at] if at < len(field) else len(field)
         value = field[at + 1 : at + 1 + length]
         if len(value) != length:
-            raise Malformed(f"option {code} is cut off")
+            raise Malformed(f"DHCP option {code} is truncated")
         yield code, value
         at += 1 + length
-    raise Malformed("the options do not end")
+    raise Malformed("the DHCP options have no end marker")
 
 
 # --- A DHCP client that asks as a new machine does, and keeps no address.
@@ -243,7 +245,9 @@ class DhcpClient:
     def __init__(self, wire: Wire, mac: str = MAC) -> None:
         """Raises ``UsageError`` for a MAC that may belong to a real card."""
         if not _OWN_MAC.fullmatch(mac):
-            raise UsageError(f"{mac} is not locally administered: it may be some machine's own")
+            raise UsageError(
+                f"{mac} is not a locally administered MAC address, so it may belong to a real NIC"
+            )
         self._wire = wire
         self._mac = mac
 
@@ -293,10 +297,12 @@ class DhcpClient:
                 if answer.server != lease.server:
                     continue
                 if answer.kind is Kind.NAK:
-                    raise Rejected(f"{lease.server} refuses {lease.address} (NAK)")
+                    raise Rejected(f"{lease.server} refused the request for {lease.address} (NAK)")
                 given = _lease(answer, Kind.ACK)
                 if given is not None and given.address != lease.address:
-                    raise Rejected(f"{lease.server} gave {given.address} for {lease.address}")
+                    raise Rejected(
+                        f"{lease.server} assigned {given.address} instead of {lease.address}"
+                    )
                 if given is not None:
                     return given
         raise TimedOut(f"{lease.server} did not answer within {timeout_s:g} s")
@@ -389,14 +395,16 @@ class DhcpLeases:
         except TimedOut as error:
             return Observed(source=source, error=str(error))
         except OSError as error:
-            return Observed(source=source, error=f"this machine cannot ask: {error.strerror}")
+            return Observed(
+                source=source, error=f"this machine cannot send DHCP requests: {error.strerror}"
+            )
         return Observed(source=source, value=trial)
 
     async def _attempt(self, client: DhcpClient, server: IPv4Address) -> LeaseTrial:
         offers = await client.offers(self._answer_s, until=server)
         offered = next((offer for offer in offers if offer.server == server), None)
         if offered is None:
-            return LeaseTrial(refused=f"made no offer within {self._answer_s:g} s")
+            return LeaseTrial(refused=f"made no DHCP offer within {self._answer_s:g} s")
         try:
             return await self._keep(client, offered)
         finally:
@@ -408,11 +416,15 @@ class DhcpLeases:
         try:
             taken = await client.take(offered, self._answer_s)
         except (Rejected, TimedOut) as error:
-            return LeaseTrial(address=address, refused=f"offered, and gave no lease: {error}")
+            return LeaseTrial(
+                address=address, refused=f"offered an address but granted no lease: {error}"
+            )
         try:
             kept = await client.keep(taken, self._answer_s)
         except (Rejected, TimedOut) as error:
-            return LeaseTrial(address=address, refused=f"gave a lease, but did not renew: {error}")
+            return LeaseTrial(
+                address=address, refused=f"granted a lease but did not renew it: {error}"
+            )
         return LeaseTrial(address=address, lease_s=kept.lease_s)
 
 
@@ -436,5 +448,7 @@ class DhcpOffers:
         try:
             offers = asyncio.run(DhcpClient(self._wire(interface)).offers(self._window_s))
         except OSError as error:
-            return Observed(source=source, error=f"this machine cannot ask: {error.strerror}")
+            return Observed(
+                source=source, error=f"this machine cannot send DHCP requests: {error.strerror}"
+            )
         return Observed(source=source, value=tuple(str(offer.server) for offer in offers))

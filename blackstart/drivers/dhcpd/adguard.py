@@ -33,7 +33,7 @@ def read_adguard(config: str, leases: str, files: Files) -> Configuration | None
         return None
     first, last = (settings.get(name, "") for name in ("range_start", "range_end"))
     if family(first) != family(last) or not settings.get("lease_duration", "0").isdigit():
-        raise Malformed(1, "no dhcpv4 settings of AdGuard Home", path=config)
+        raise Malformed(1, "the dhcpv4 settings of AdGuard Home are invalid", path=config)
     return Configuration(
         hosts=tuple(
             HostEntry(
@@ -68,7 +68,7 @@ def read_adguard_leases(text: str) -> tuple[Lease, ...]:
             if not item.get("static")
         )
     except ValueError:
-        raise Malformed(1, "no time of a lease") from None
+        raise Malformed(1, "a lease has an invalid expiry time") from None
 
 
 def _settings(text: str) -> Iterator[tuple[str, str]]:
@@ -90,5 +90,5 @@ def _records(text: str) -> list[Mapping[str, Any]]:
         if not all(isinstance(item["ip"], str) and isinstance(item["mac"], str) for item in found):
             raise ValueError
     except (AttributeError, KeyError, TypeError, ValueError):
-        raise Malformed(1, "no leases of AdGuard Home") from None
+        raise Malformed(1, "the file is not a valid AdGuard Home lease file") from None
     return list(found)

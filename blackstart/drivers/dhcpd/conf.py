@@ -112,7 +112,7 @@ def _read(statement: Statement, found: _Found) -> None:
     elif statement.block is not None and keyword in _HOLD_OTHERS:
         _block(statement, found)
     elif keyword not in (_OPAQUE if statement.block is not None else PARAMETERS):
-        raise Malformed(statement.line, "no statement that dhcpd knows")
+        raise Malformed(statement.line, "unknown dhcpd statement")
 
 
 def _block(statement: Statement, found: _Found) -> None:
@@ -133,14 +133,14 @@ def _block(statement: Statement, found: _Found) -> None:
 def _include(statement: Statement, found: _Found) -> None:
     """``include "file";``, where a relative path begins at the root: systemd starts dhcpd there."""
     if found.files is None:
-        raise Malformed(statement.line, "it includes another file, which was not read")
+        raise Malformed(statement.line, "the statement includes another file, which was not read")
     (given,) = values.words(statement, 1)
     path = f"/{given.strip(_QUOTE).lstrip('/')}"
     if found.depth >= MAX_DEPTH:
-        raise Malformed(statement.line, f"more than {MAX_DEPTH} files that include each other")
+        raise Malformed(statement.line, f"includes are nested more than {MAX_DEPTH} levels deep")
     there = found.files.at(path)
     if not there and path not in found.files.wanted:
-        raise Malformed(statement.line, f"it includes {path}, which is not there")
+        raise Malformed(statement.line, f"the included file {path} does not exist")
     before, found.depth = found.path, found.depth + 1
     for name, text in there:
         found.path = name
@@ -156,9 +156,11 @@ def _host(statement: Statement, found: _Found) -> None:
     entry = values.host_entry(statement, other=PARAMETERS, names=True)
     entry = entry.model_copy(update={"file": found.path})
     if entry.dynamic or entry.deleted:
-        raise Malformed(entry.line, "only the lease file has dynamic and deleted host entries")
+        raise Malformed(
+            entry.line, "dynamic and deleted host entries are allowed only in the lease file"
+        )
     if entry.name in found.hosts:
-        raise Malformed(entry.line, "a second host of one name")
+        raise Malformed(entry.line, "duplicate host name")
     found.hosts[entry.name] = entry
 
 
@@ -166,7 +168,7 @@ def _failover(statement: Statement, found: _Found) -> None:
     """``failover peer "name" { … }`` declares; ``failover peer "name";`` in a pool uses it."""
     given = statement.arguments
     if len(given) != 2 or given[0].lower() != "peer":
-        raise Malformed(statement.line, "failover takes the word peer and a name")
+        raise Malformed(statement.line, "expected `failover peer NAME`")
     (found.used_peers if statement.block is None else found.peers).add(given[1].strip('"'))
 
 
@@ -175,25 +177,27 @@ def _range(statement: Statement) -> AddressRange:
     given = statement.arguments
     given = given[1:] if given[:1] == ("dynamic-bootp",) else given
     if len(given) not in (1, 2) or statement.block is not None:
-        raise Malformed(statement.line, "range takes one or two addresses")
+        raise Malformed(statement.line, "`range` takes one or two addresses")
     first, last = (values.address(item, statement.line) for item in (given[0], given[-1]))
     if IPv4Address(first) > IPv4Address(last):
-        raise Malformed(statement.line, "a range that ends before it begins")
+        raise Malformed(statement.line, "the address range ends before it begins")
     return AddressRange(first=first, last=last)
 
 
 def _network(statement: Statement) -> IPv4Network:
     given = statement.arguments
     if len(given) != 3 or given[1].lower() != "netmask":
-        raise Malformed(statement.line, "subnet takes an address, the word netmask and a mask")
+        raise Malformed(statement.line, "expected `subnet ADDRESS netmask MASK`")
     network, mask = (values.address(item, statement.line) for item in (given[0], given[2]))
     try:
         return IPv4Network(f"{network}/{mask}")
     except ValueError:
-        raise Malformed(statement.line, "no subnet: its mask leaves bits of the address") from None
+        raise Malformed(
+            statement.line, "invalid subnet: the address has bits set outside the netmask"
+        ) from None
 
 
 def _check_range(item: AddressRange, line: int, networks: list[IPv4Network]) -> None:
     first, last = IPv4Address(item.first), IPv4Address(item.last)
     if not any(first in network and last in network for network in networks):
-        raise Malformed(line, "a range that lies in no subnet of the file")
+        raise Malformed(line, "the address range is outside every declared subnet")

@@ -81,13 +81,15 @@ def read_dnsmasq(text: str, files: Files) -> Configuration | None:
         partners=(),
         lease_s=max(found.lease_times, default=_DEFAULT_S),
         lease_files=(found.leases,) if found.writes_leases else (),
-        without_lease_file="" if found.writes_leases else "it writes no lease file (leasefile-ro)",
+        without_lease_file=""
+        if found.writes_leases
+        else "dnsmasq writes no lease file (leasefile-ro)",
     )
 
 
 def _read(text: str, found: _Found, path: str, depth: int) -> None:
     if depth > MAX_DEPTH:
-        raise Malformed(1, f"more than {MAX_DEPTH} files that include each other", path=path)
+        raise Malformed(1, f"includes are nested more than {MAX_DEPTH} levels deep", path=path)
     for number, line in enumerate(text.splitlines(), 1):
         name, _, value = _COMMENT.sub("", line).partition("=")
         name, value = name.strip(), value.strip().replace('"', "")
@@ -145,7 +147,7 @@ def _hosts(value: str, line: int, path: str) -> Iterator[HostEntry]:
         if ":" in part:
             found = _MAC.fullmatch(part)
             if found is None:
-                raise Malformed(line, "no MAC address where one belongs", path=path)
+                raise Malformed(line, "invalid MAC address", path=path)
             if int(found[1] or "1", 16) == _ETHERNET:
                 macs.append(_mac(found[2]))
         elif (address := _address(part)) is not None:
@@ -225,7 +227,7 @@ def read_dnsmasq_leases(text: str) -> tuple[Lease, ...]:
         if not words:
             continue
         if len(words) < _LEASE_FIELDS or not words[0].isdigit() or _address(words[2]) is None:
-            raise Malformed(number, "no lease")
+            raise Malformed(number, "invalid lease record")
         mac = _MAC.fullmatch(words[1])
         found.append(
             Lease(

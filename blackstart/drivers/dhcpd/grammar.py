@@ -70,7 +70,9 @@ def statements(text: str) -> tuple[Statement, ...]:
     Errors never quote the text, because ``dhcpd.conf`` contains keys.
     """
     if len(text) > MAX_CHARACTERS:
-        raise Malformed(1, f"more than {MAX_CHARACTERS // 1024 // 1024} Mi characters")
+        raise Malformed(
+            1, f"the file is larger than {MAX_CHARACTERS // 1024 // 1024} Mi characters"
+        )
     blocks = [_Open((), 0)]
     words: list[_Token] = []
     after_block = False
@@ -102,7 +104,7 @@ def _tokens(text: str) -> Iterator[_Token]:
         found = _TOKEN.match(text, position)
         if found is None:
             string = text[position] == '"'
-            what = "a string that does not end" if string else "a character that no word has"
+            what = "unterminated string" if string else "invalid character"
             raise Malformed(line, what)
         kind = found.lastgroup
         if kind == "space":
@@ -124,7 +126,7 @@ def _joined(tokens: Iterator[_Token]) -> Iterator[_Token]:
         if inline:
             depth += 1 if token.text == "{" else -1
         if depth < 0 or (depth and token.text == ";"):
-            raise Malformed(token.line, "braces that do not match")
+            raise Malformed(token.line, "unbalanced braces")
         if token.is_mark and not inline:
             keyword, defines = "", False
         else:
@@ -141,7 +143,7 @@ def _texts(words: list[_Token]) -> tuple[str, ...]:
         if depth < 0:
             break
     if depth:
-        raise Malformed(words[0].line, "parentheses that do not match")
+        raise Malformed(words[0].line, "unbalanced parentheses")
     return tuple(word.text for word in words)
 
 
@@ -151,9 +153,9 @@ def _statement(words: list[_Token]) -> Statement:
 
 def _open(blocks: list[_Open], words: list[_Token], brace: _Token) -> None:
     if not words:
-        raise Malformed(brace.line, "a block that nothing names")
+        raise Malformed(brace.line, "an opening brace without a statement before it")
     if len(blocks) > MAX_DEPTH:
-        raise Malformed(brace.line, f"more than {MAX_DEPTH} blocks in each other")
+        raise Malformed(brace.line, f"blocks are nested more than {MAX_DEPTH} levels deep")
     blocks.append(_Open(_texts(words), words[0].line))
 
 
@@ -161,6 +163,6 @@ def _close(blocks: list[_Open], words: list[_Token], brace: _Token) -> None:
     if words:
         raise Malformed(words[0].line, "no semicolon after the statement that begins here")
     if len(blocks) == 1:
-        raise Malformed(brace.line, "a closing brace without a block")
+        raise Malformed(brace.line, "a closing brace without an opening brace")
     ended = blocks.pop()
     blocks[-1].inside.append(Statement(ended.head, ended.line, tuple(ended.inside)))

@@ -44,9 +44,9 @@ def read_kea(path: str, files: Files, data: str = DATA) -> Configuration | None:
         server = json.loads(_TOKEN.sub(_cleaned, text))["Dhcp4"]
         return _configuration(server, data)
     except json.JSONDecodeError as error:
-        raise Malformed(error.lineno, "no JSON, as Kea reads it") from None
+        raise Malformed(error.lineno, "the Kea configuration is not valid JSON") from None
     except (AttributeError, KeyError, TypeError, ValueError):
-        raise Malformed(1, "no configuration of Kea's DHCPv4 server") from None
+        raise Malformed(1, "the file is not a valid configuration of Kea's DHCPv4 server") from None
 
 
 def _cleaned(found: re.Match[str]) -> str:
@@ -56,7 +56,7 @@ def _cleaned(found: re.Match[str]) -> str:
 def _plain(path: str, files: Files, depth: int) -> str:
     """The text without comments, with what it includes in its place."""
     if depth > MAX_DEPTH:
-        raise Malformed(1, f"more than {MAX_DEPTH} files that include each other", path=path)
+        raise Malformed(1, f"includes are nested more than {MAX_DEPTH} levels deep", path=path)
 
     def plain(found: re.Match[str]) -> str:
         if found["include"]:
@@ -89,14 +89,14 @@ def _configuration(server: Part, data: str) -> Configuration:
 def _lease_files(database: Part, data: str) -> tuple[tuple[str, ...], str]:
     """``lease_files`` and ``without_lease_file`` of a ``Configuration``."""
     if database.get("type", "memfile") != "memfile":
-        return (), "its leases are in a database"
+        return (), "Kea keeps its leases in a database, which blackstart does not read"
     if database.get("persist") is False:
-        return (), "it writes no lease file (persist: false)"
+        return (), "Kea writes no lease file (persist: false)"
     name = database.get("name")
     path = posixpath.join(data, name or "kea-leases4.csv")
     # The data directory is compiled in, and older versions take the working directory for a name.
     certain = posixpath.isabs(name) if name else data == DATA
-    without = "" if certain else f"its lease file is not in {data}"
+    without = "" if certain else f"Kea's lease file is not in {data}"
     return tuple(f"{path}{ending}" for ending in _OLDER), without
 
 
@@ -178,5 +178,5 @@ def read_kea_leases(text: str) -> tuple[Lease, ...]:
                 state="active" if held else "free",
             )
         except (AddressValueError, KeyError, ValueError):
-            raise Malformed(number, "no lease") from None
+            raise Malformed(number, "invalid lease record") from None
     return tuple(found.values())

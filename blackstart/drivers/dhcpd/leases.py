@@ -72,7 +72,7 @@ def read_leases(text: str) -> LeaseFile:
             name, state = _failover(record)
             peers[name] = state
         elif record.keyword not in _OTHER_RECORDS:
-            raise Malformed(record.line, "no record that dhcpd writes")
+            raise Malformed(record.line, "unknown record type in the lease file")
     return LeaseFile(tuple(leases.values()), tuple(hosts.values()), peers)
 
 
@@ -94,11 +94,11 @@ def _host(record: Statement) -> HostEntry:
         item.keyword in ("uid", "hardware") for item in record.block or ()
     )
     if host.deleted and (identified or host.addresses):
-        raise Malformed(host.line, "a deleted host entry that still has an address")
+        raise Malformed(host.line, "a deleted host entry still has an address")
     if not host.deleted and not host.dynamic:
-        raise Malformed(host.line, "a host entry that is neither dynamic nor deleted")
+        raise Malformed(host.line, "a host entry is marked neither `dynamic` nor `deleted`")
     if not host.deleted and not identified:
-        raise Malformed(host.line, "a host entry without hardware or uid")
+        raise Malformed(host.line, "a host entry has neither `hardware` nor `uid`")
     return host
 
 
@@ -109,30 +109,34 @@ def _check_update(was: HostEntry | None, now: HostEntry) -> None:
     not ``dynamic`` belongs to an entry in ``dhcpd.conf``.
     """
     if was is None and now.deleted and now.dynamic:
-        raise Malformed(now.line, "the deletion of a host entry that the file never made")
+        raise Malformed(
+            now.line, "the record deletes a host entry that the lease file never created"
+        )
     if was is None or was.deleted or now.deleted:
         return
     if (was.mac, was.addresses) != (now.mac, now.addresses):
-        raise Malformed(now.line, f"a second host entry of a name; the first is in line {was.line}")
+        raise Malformed(
+            now.line, f"duplicate host entry; the first one with this name is in line {was.line}"
+        )
 
 
 def _lease(record: Statement) -> Lease:
     if record.block is None or len(record.arguments) != 1:
-        raise Malformed(record.line, "lease takes one address and a block")
+        raise Malformed(record.line, "expected `lease ADDRESS` and a block")
     found: dict[str, Statement] = {}
     for item in record.block:
         if item.keyword in _TAKEN:
             found[item.keyword] = values.once(found.get(item.keyword), item)
         elif item.keyword not in _OTHERS_OF_LEASE:
-            raise Malformed(item.line, "no statement that dhcpd knows in a lease block")
+            raise Malformed(item.line, "unknown dhcpd statement in a lease block")
         elif item.keyword == "set":
             _check_set(item)
     times = {name: values.moment(found[name]) for name in _TIMES & found.keys()}
     states = {name: _state(found[name]) for name in _BINDINGS & found.keys()}
     if "binding" not in states:
-        raise Malformed(record.line, "a lease without a binding state")
+        raise Malformed(record.line, "the lease has no binding state")
     if states["binding"] == "active" and not ("ends" in times and {"hardware", "uid"} & {*found}):
-        raise Malformed(record.line, "an active lease without its end or its client")
+        raise Malformed(record.line, "an active lease has no end time or no client")
     return Lease(
         address=values.address(record.arguments[0], record.line),
         mac=values.hardware(found["hardware"]) if "hardware" in found else None,
@@ -147,17 +151,17 @@ def _failover(record: Statement) -> tuple[str, FailoverState]:
     """``failover peer "NAME" state { my state STATE at TIME; partner state STATE at TIME; }``."""
     given = record.arguments
     if len(given) != 3 or (given[0].lower(), given[2].lower()) != ("peer", "state"):
-        raise Malformed(record.line, "failover takes the word peer, a name and the word state")
+        raise Malformed(record.line, "expected `failover peer NAME state`")
     states: dict[str, str] = {}
     for item in record.block or ():
         if item.keyword not in ("my", "partner"):
             continue
         word, state, at = (*(word.lower() for word in item.arguments[:3]), "", "", "")[:3]
         if (word, at) != ("state", "at") or state not in FAILOVER_STATES:
-            raise Malformed(item.line, "no failover state that dhcpd knows")
+            raise Malformed(item.line, "unknown failover state")
         states[item.keyword] = state
     if len(states) != 2:
-        raise Malformed(record.line, "a failover peer without the states of both")
+        raise Malformed(record.line, "the failover record lacks `my state` or `partner state`")
     return given[1].strip('"'), FailoverState(mine=states["my"], partner=states["partner"])
 
 
@@ -165,14 +169,14 @@ def _check_set(statement: Statement) -> None:
     """dhcpd discards the whole lease when this is damaged ("possibly corrupt lease file")."""
     given = statement.arguments
     if len(given) != 3 or not _SET.fullmatch(" ".join(given)):
-        raise Malformed(statement.line, "set takes a name, an equals sign and one value")
+        raise Malformed(statement.line, "expected `set NAME = VALUE`")
 
 
 def _state(statement: Statement) -> str:
     before = ("state",) if statement.keyword == "binding" else ("binding", "state")
     given = tuple(word.lower() for word in statement.arguments)
     if given[:-1] != before or given[-1] not in STATES or statement.block is not None:
-        raise Malformed(statement.line, "no binding state that dhcpd knows")
+        raise Malformed(statement.line, "unknown binding state")
     return given[-1]
 
 

@@ -25,21 +25,21 @@ WITHOUT_END_S = 2**32 - 1
 def once(found: Statement | None, statement: Statement) -> Statement:
     """The statement. Raises ``Malformed`` for a second one of its kind."""
     if found is not None:
-        raise Malformed(statement.line, f"a second {statement.keyword} in one block")
+        raise Malformed(statement.line, f"`{statement.keyword}` appears twice in one block")
     return statement
 
 
 def alone(statement: Statement) -> Statement:
     """A statement of one word. Raises ``Malformed`` for arguments or a block."""
     if statement.arguments or statement.block is not None:
-        raise Malformed(statement.line, f"{statement.keyword} takes no value")
+        raise Malformed(statement.line, f"`{statement.keyword}` takes no value")
     return statement
 
 
 def words(statement: Statement, count: int) -> tuple[str, ...]:
     """The arguments. Raises ``Malformed`` when there are not ``count`` of them."""
     if len(statement.arguments) != count or statement.block is not None:
-        raise Malformed(statement.line, f"{statement.keyword} takes {count} words")
+        raise Malformed(statement.line, f"`{statement.keyword}` takes {count} argument(s)")
     return statement.arguments
 
 
@@ -49,7 +49,7 @@ def seconds(statement: Statement) -> int:
     if text in ("-1", "infinite"):
         return WITHOUT_END_S
     if not re.fullmatch(r"[1-9][0-9]{0,9}", text):
-        raise Malformed(statement.line, f"{statement.keyword} takes a number of seconds")
+        raise Malformed(statement.line, f"`{statement.keyword}` takes a number of seconds")
     return int(text)
 
 
@@ -58,7 +58,7 @@ def address(text: str, line: int) -> str:
     try:
         return str(IPv4Address(text))
     except AddressValueError:
-        raise Malformed(line, "no IPv4 address where one belongs") from None
+        raise Malformed(line, "invalid IPv4 address") from None
 
 
 def hardware(statement: Statement) -> str | None:
@@ -66,14 +66,14 @@ def hardware(statement: Statement) -> str | None:
     kind, octets = words(statement, 2)
     # db.c writes unknown types as unknown-N.
     if kind.lower() not in _HARDWARE_TYPES and not re.fullmatch(r"unknown-[0-9]{1,3}", kind):
-        raise Malformed(statement.line, "no type of hardware that dhcpd knows")
+        raise Malformed(statement.line, "unknown hardware type")
     if not _OCTETS.fullmatch(octets):
-        raise Malformed(statement.line, "no hardware address where one belongs")
+        raise Malformed(statement.line, "invalid hardware address")
     if kind.lower() != "ethernet":
         return None
     parts = [part.zfill(2) for part in octets.lower().split(":")]
     if len(parts) != 6:
-        raise Malformed(statement.line, "no MAC address: it does not have six octets")
+        raise Malformed(statement.line, "invalid MAC address: it does not have six octets")
     return ":".join(parts)
 
 
@@ -81,9 +81,9 @@ def fixed_addresses(statement: Statement, *, names: bool) -> tuple[str, ...]:
     """The addresses of ``fixed-address``; host names only where ``names`` are allowed."""
     given = statement.arguments
     if not given or statement.block is not None or any(item != "," for item in given[1::2]):
-        raise Malformed(statement.line, "fixed-address takes addresses with commas between")
+        raise Malformed(statement.line, "`fixed-address` takes a comma-separated list of addresses")
     if len(given) % 2 == 0:
-        raise Malformed(statement.line, "fixed-address ends with a comma")
+        raise Malformed(statement.line, "`fixed-address` ends with a comma")
     return tuple(
         item.lower() if names and _HOST.fullmatch(item) else address(item, statement.line)
         for item in given[::2]
@@ -94,10 +94,10 @@ def entry_name(statement: Statement) -> str:
     """The name of a ``host`` block, as written. Raises ``Malformed`` without a valid one."""
     given = statement.arguments
     if len(given) != 1:
-        raise Malformed(statement.line, "host takes one name")
+        raise Malformed(statement.line, "`host` takes exactly one name")
     name = given[0].strip('"')
     if not _ENTRY_NAME.fullmatch(name):
-        raise Malformed(statement.line, "no host name where one belongs")
+        raise Malformed(statement.line, "invalid host name")
     return name
 
 
@@ -113,12 +113,12 @@ def moment(statement: Statement) -> float | None:
         return float(given[1])
     found = _TIME.fullmatch(" ".join(given[1:]))
     if found is None or not re.fullmatch("[0-6]", given[0]) or statement.block is not None:
-        raise Malformed(statement.line, f"no time after {statement.keyword}")
+        raise Malformed(statement.line, f"invalid time after `{statement.keyword}`")
     try:
         year, month, day, hour, minute, second = map(int, found.groups())
         when = datetime(year, month, day, hour, minute, second, tzinfo=UTC)
     except ValueError:
-        raise Malformed(statement.line, f"no time after {statement.keyword}") from None
+        raise Malformed(statement.line, f"invalid time after `{statement.keyword}`") from None
     if when.isoweekday() % 7 != int(given[0]):
         raise Malformed(
             statement.line, f"{statement.keyword}: the date has the wrong day of the week"
@@ -132,14 +132,14 @@ def host_entry(statement: Statement, *, other: frozenset[str], names: bool) -> H
     Raises ``Malformed`` for any other keyword: a typing error must not hide an address.
     """
     if statement.block is None:
-        raise Malformed(statement.line, "host without a block")
+        raise Malformed(statement.line, "the `host` statement has no block")
     name = entry_name(statement)
     found: dict[str, Statement] = {}
     for inner in statement.block:
         if inner.keyword in ("hardware", "fixed-address", "dynamic", "deleted"):
             found[inner.keyword] = once(found.get(inner.keyword), inner)
         elif inner.keyword not in other:
-            raise Malformed(inner.line, "no statement that dhcpd knows in a host block")
+            raise Malformed(inner.line, "unknown dhcpd statement in a host block")
     for flag in ("dynamic", "deleted"):
         if flag in found:
             alone(found[flag])

@@ -10,7 +10,7 @@ from blackstart.drivers.hypervisor import SshHypervisor
 from blackstart.drivers.incus import guests
 from blackstart.drivers.incus import host as incus_host
 from blackstart.drivers.sections import Answer, run
-from blackstart.errors import DriverError, Rejected, TimedOut
+from blackstart.errors import DriverError
 from blackstart.model.guest_ids import identity
 from blackstart.model.host_survey import Domains
 from blackstart.model.incus_guests import (
@@ -110,10 +110,7 @@ class IncusDriver(SshHypervisor[IncusFacts]):
         answers = incus_host.reduced(
             run(runner, host, incus_host.OF_GUESTS, timeout_s=guests.STEP_S)
         )
-        error = answers["instances"].error
-        if error is not None:
-            late = error.startswith("no answer")
-            raise (TimedOut if late else Rejected)(f"incus on {host}: {error}")
+        answers["instances"].raise_for_error(f"incus on {host}")
         return f"Incus {answers['server'].lines[0]}, {len(answers['instances'].lines)} guests"
 
     def survey(self, runner: CommandRunner, host: str) -> Domains:

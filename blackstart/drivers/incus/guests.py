@@ -104,7 +104,7 @@ class IncusGuests:
             instances = listing.instances
             instance = next((it for it in instances.value or () if it.id == guest), None)
             if instance is None:
-                why = instances.error or f"there is no instance {guest}"
+                why = instances.error or f"Incus has no instance {guest}"
                 facts[name] = unread(GuestFacts, instances.source, why)
             else:
                 listed[name] = node, instance, listing
@@ -143,13 +143,13 @@ class IncusGuests:
                 ended = daemon == "active" or (daemon != "activating" and system in _BOOTED)
                 return ended and int(booted) >= since_wall
         why = answer.error or " ".join(answer.lines)
-        raise Rejected(f"{node}: whether its guests were started cannot be seen: {why}")
+        raise Rejected(f"{node}: cannot tell whether Incus has finished starting its guests: {why}")
 
     def _place(self, guest: str) -> tuple[str, str]:
         try:
             return self._places[guest]
         except KeyError:
-            raise Rejected(f"{guest}: no such guest of Incus in the inventory") from None
+            raise Rejected(f"{guest}: the inventory has no Incus guest with this name") from None
 
     def _state(self, guest: str) -> _State:
         node, instance = self._place(guest)
@@ -215,12 +215,14 @@ def _seen(
 ) -> DomainSeen:
     source, inside = listing.instances.source, f"ssh {node}: incus exec {instance.id}"
     if not is_instance_id(instance.id):
-        facts = unread(GuestFacts, source, f"the project name {instance.project} is not supported")
+        facts = unread(
+            GuestFacts, source, f"the Incus project name {instance.project} is not supported"
+        )
         return DomainSeen(name=instance.name, id=instance.id, facts=facts, outside={})
     outside: Addresses = {}
     if answers is None:
         booted = Observed[bool](source=source, value=False)
-        interfaces = lost(source, f"it is {instance.status}")
+        interfaces = lost(source, f"the instance is {instance.status}")
     elif isinstance(answers, DriverError):
         booted = interfaces = lost(inside, answers)
     else:
@@ -288,7 +290,7 @@ def _inside(
         macs = [card.get("hwaddr", "").lower() for card in instance.devices_of("nic").values()]
         has_address = any(addresses.get(mac) for mac in macs)
         return Observed[bool](source=interfaces.source, value=has_address), interfaces
-    unknown = lost(source, f"whether it has booted is not known: {state or 'no answer'}")
+    unknown = lost(source, f"cannot tell whether the instance has booted: {state or 'no answer'}")
     return unknown, interfaces if instance.kind == "lxc" else unknown
 
 

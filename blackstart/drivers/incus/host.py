@@ -138,7 +138,8 @@ def _fact(source: str, answer: Answer, read: Callable[[Lines], T]) -> Observed[T
 
 def not_understood(error: Exception) -> str:
     """The first line of the error: further ones may quote the answer."""
-    return f"not understood: {type(error).__name__}: {str(error).partition(chr(10))[0]}"
+    first_line = str(error).partition("\n")[0]
+    return f"the output could not be parsed: {type(error).__name__}: {first_line}"
 
 
 def reduced(answers: Mapping[str, Answer]) -> dict[str, Answer]:

@@ -22,7 +22,7 @@ from blackstart.drivers.libvirt.needs import (
     reduced,
 )
 from blackstart.drivers.sections import Answer, Section, ShellFile, run, shell
-from blackstart.errors import DriverError, Rejected, TimedOut
+from blackstart.errors import DriverError
 from blackstart.model.domain_needs import Need
 from blackstart.model.facts import GuestFacts
 from blackstart.model.guest_tools import domain_id
@@ -129,7 +129,7 @@ def read_ends(source: str, answer: Answer) -> Observed[GuestEnds]:
                 found[name] = GuestEnd(at=at, reason=reason, line=said)
         ends = GuestEnds(booted_at=times["booted"], before=times.get("before"), guests=found)
     except (KeyError, ValueError) as error:
-        return Observed(source=source, error=f"not understood: {error}")
+        return Observed(source=source, error=f"the output could not be parsed: {error}")
     return Observed(source=source, value=ends)
 
 
@@ -163,7 +163,8 @@ def _sections(connection: Connection) -> tuple[Section, ...]:
     )
 
 
-_VIRSH_IS_THERE = 'command -v virsh >/dev/null || { echo "virsh is not there" >&2; exit 1; }'
+NO_VIRSH = "virsh is not installed"
+_VIRSH_IS_THERE = f'command -v virsh >/dev/null || {{ echo "{NO_VIRSH}" >&2; exit 1; }}'
 SECTIONS = {it: _sections(it) for it in CONNECTIONS.values()}
 LISTED = {
     it: shell("listed", 8, f"{_VIRSH_IS_THERE}\n{it.has_started}\n{it.virsh} list --all --uuid")
@@ -176,9 +177,7 @@ def list_domains(
 ) -> tuple[str, ...]:
     """The UUIDs of all domains. Raises ``Rejected`` with virsh's words, and ``TimedOut``."""
     answer = run(runner, host, (LISTED[connection],), timeout_s=LIST_S)["listed"]
-    if answer.error is not None:
-        late = answer.error.startswith("no answer")
-        raise (TimedOut if late else Rejected)(f"virsh on {host}: {answer.error}")
+    answer.raise_for_error(f"virsh on {host}")
     return tuple(line for line in answer.lines if line.strip())
 
 
@@ -199,7 +198,7 @@ def ask_domains(runner: CommandRunner, host: str, connection: Connection) -> Map
             answers["domain_xml"] = Answer(reduced(answers["domain_xml"].lines))
             named = [item for items in _named(answers).values() for item in items]
         except ValueError as error:
-            answers["domain_xml"] = Answer(error=f"not understood: {error}")
+            answers["domain_xml"] = Answer(error=f"the output could not be parsed: {error}")
     sections = need_sections(named, connection)
     if not named:
         return answers | {it.name: Answer() for it in sections}
@@ -224,7 +223,9 @@ def understand_domains(
         cards=read_cards(f"{source} dumpxml --inactive", answers["needed"]),
         ends=read_ends(f"ssh {host}: {logs_of(connection)}", answers["guest_ends"]),
         vlan_scripts=read_scripts(f"ssh {host}: grep vlan", answers["vlan_scripts"]),
-        needs=_needs(f"{source} dumpxml --inactive, and what it names", answers),
+        needs=_needs(
+            f"{source} dumpxml --inactive, and the files and devices named there", answers
+        ),
     )
 
 
@@ -248,10 +249,12 @@ def _needs(source: str, answers: Mapping[str, Answer]) -> Observed[tuple[Need, .
     try:
         named = _named(answers)
     except ValueError as error:
-        return Observed(source=source, error=f"not understood: {error}")
+        return Observed(source=source, error=f"the output could not be parsed: {error}")
     for domain in _domains("", answers["domains"]).value or ():
         if domain.uuid not in named:
-            return Observed(source=source, error=f"the definition of {domain.name} was not read")
+            return Observed(
+                source=source, error=f"the XML definition of {domain.name} could not be read"
+            )
     networks = (it for it in documents(answers["domain_xml"].lines) if it.tag == "network")
     seen = Seen.of(
         (line for it in ("needs", "need_makers", "needs_in_libvirt") for line in answers[it].lines),
@@ -334,7 +337,7 @@ def _domains(source: str, answer: Answer) -> Observed[tuple[Domain, ...]]:
             for block in blocks
         )
     except KeyError as error:
-        return Observed(source=source, error=f"there is no {error} in the answer")
+        return Observed(source=source, error=f"the output of virsh has no field {error}")
     return Observed(source=source, value=found)
 
 
@@ -344,7 +347,7 @@ def _disks(source: str, answer: Answer) -> Observed[tuple[Disk, ...]]:
     rows = [line.split(" ", 5) for line in answer.lines if line.strip()]
     wrong = [" ".join(row) for row in rows if len(row) != 6]
     if wrong:
-        return Observed(source=source, error=f"not understood: {wrong[0][:120]}")
+        return Observed(source=source, error=f"the output could not be parsed: {wrong[0][:120]}")
     found = tuple(
         Disk(
             domain=domain,
@@ -380,7 +383,7 @@ def _needed(source: str, answer: Answer) -> Observed[tuple[Needed, ...]]:
             for block in _blocks(answer.lines, "Name")
         }
     except KeyError as error:
-        return Observed(source=source, error=f"there is no {error} in the answer")
+        return Observed(source=source, error=f"the output of virsh has no field {error}")
     found = []
     for key in dict.fromkeys([*known, *users]):
         defined, autostart, active = known.get(key, (False, False, False))

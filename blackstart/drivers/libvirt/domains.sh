@@ -6,7 +6,7 @@ while read -r key value _; do [ "$key" != btime ] || echo "booted $value"; done 
 before=$(journalctl -b -1 -n 1 -q -o short-unix 2>/dev/null) && echo "before ${before%%[. ]*}"
 logs=@LOGS@
 [ -d $logs ] || exit 0
-[ -r $logs ] && [ -x $logs ] || { echo "$logs may not be read by this user" >&2; exit 1; }
+[ -r $logs ] && [ -x $logs ] || { echo "this user may not read $logs" >&2; exit 1; }
 for log in "$logs"/*.log; do
     [ -f "$log" ] || continue
     line=$(grep -aE '^[0-9: .+-]+: (starting up|shutting down)' "$log" | tail -n 1 | cut -c 1-120)

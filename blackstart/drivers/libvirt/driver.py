@@ -19,7 +19,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.readiness import DomainFacts
 
 _FIXES = {
-    "virsh is not there": "apt install libvirt-clients",
+    domains.NO_VIRSH: "apt install libvirt-clients",
     "has not started its guests": "systemctl start libvirtd.service || systemctl start virtqemud",
     "ermission denied": "usermod -aG libvirt {user}",
     "authentication": "usermod -aG libvirt {user}",

@@ -104,12 +104,12 @@ pid=$(cat "/run/libvirt/lxc/$name.pid" 2>/dev/null) || {{
     echo "the container is not running" >&2
     exit 1
 }}
-first=$(pgrep --oldest --parent "$pid") || {{ echo "it has no process yet" >&2; exit 1; }}
+first=$(pgrep --oldest --parent "$pid") || {{ echo "the container has no init yet" >&2; exit 1; }}
 state=$(nsenter --all --root --wd --target "$first" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin \
     systemctl is-system-running 2>&1)
 case $state in
 initializing | starting | running | degraded | maintenance | stopping) echo "$state" ;;
-*) echo "whether it has booted is not known: ${{state:-no answer}}" >&2; exit 1 ;;
+*) echo "cannot tell whether the container has booted: ${{state:-no answer}}" >&2; exit 1 ;;
 esac
 exec nsenter --net --target "$first" ip -json address show""",
     read=_of_namespaces,
@@ -206,7 +206,7 @@ def _reboot(connection: Connection, domain: GuestId, unit: str) -> str:
 {connection.info}
 info=$(info {domain}) || exit 1
 echo "$info" | grep -q '^Persistent: *yes' || {{
-    echo "it exists only while it runs: define it first (virsh dumpxml, virsh define)" >&2
+    echo "the guest is transient: make it persistent first (virsh dumpxml, virsh define)" >&2
     exit 1
 }}
 systemd-run --quiet --wait --collect --unit={unit} --property=KillMode=process \
@@ -288,7 +288,9 @@ class LibvirtGuests:
         match result.stdout.split():
             case [booted, ("yes" | "no") as tried] if booted.isdigit():
                 return tried == "yes" and int(booted) >= since_wall
-        raise Rejected(f"{node}: whether its guests were started cannot be seen: {result.stderr}")
+        raise Rejected(
+            f"{node}: cannot tell whether libvirt has finished starting its guests: {result.stderr}"
+        )
 
     def _connection(self, node: str) -> Connection:
         return connection_of(self._inventory, node)
@@ -297,7 +299,7 @@ class LibvirtGuests:
         try:
             return self._domains[guest]
         except KeyError:
-            raise Rejected(f"{guest}: no such guest of libvirt in the inventory") from None
+            raise Rejected(f"{guest}: the inventory has no libvirt guest with this name") from None
 
     def _vitals(self, guest: str) -> tuple[str, Vitals]:
         node, domain = self._place(guest)
@@ -307,11 +309,13 @@ class LibvirtGuests:
             raise Rejected(f"{guest}: {result.stderr.strip() or f'exit {result.exit_code}'}")
         state, *process = map(str.strip, result.stdout.splitlines() or [""])
         if not state:
-            raise Rejected(f"{guest}: its state is missing from the answer of virsh")
+            raise Rejected(f"{guest}: the output of virsh has no state")
         status = STATES.get(state, state)
         numbers = process[0].split() if process else []
         if status == "running" and len(numbers) != 2:
-            raise Rejected(f"{guest}: a running guest without a process")
+            raise Rejected(
+                f"{guest}: libvirt reports the guest as running, but its process was not found"
+            )
         uptime_s, memory_kib = map(int, numbers) if numbers else (0, 0)
         return status, Vitals(
             running=status == "running", uptime_s=float(uptime_s), memory=memory_kib << 10
@@ -374,7 +378,7 @@ def _field(info: Observed[tuple[str, ...]], name: str) -> Observed[str]:
         key, colon, value = line.partition(":")
         if colon and key == name:
             return Observed(source=info.source, value=value.strip())
-    return Observed(source=info.source, error=f"there is no {name} in the answer")
+    return Observed(source=info.source, error=f"the output of virsh has no field {name}")
 
 
 def _config(
@@ -441,6 +445,8 @@ def _inside(
     try:
         has_booted, found = inside.read("\n".join(answer.lines))
     except (ValueError, LookupError, TypeError, AttributeError) as error:
-        lost = Observed[dict[str, tuple[str, ...]]](source=source, error=f"not understood: {error}")
+        lost = Observed[dict[str, tuple[str, ...]]](
+            source=source, error=f"the output could not be parsed: {error}"
+        )
         return missing_because(lost), lost
     return Observed[bool](source=source, value=has_booted), Observed(source=source, value=found)

@@ -77,9 +77,12 @@ def must_survive_a_restart(runner: CommandRunner, host: str, connection: Connect
     answer = run(runner, host, (asked_hooks(connection),), timeout_s=LOOK_S)["hooks"]
     seen = hooks(f"ssh {host}: {hooks_of(connection)}", answer)
     if seen.value is None:
-        raise Rejected(f"{host}: whether libvirt can run its hooks is not known: {seen.error}")
+        raise Rejected(
+            f"{host}: cannot tell whether libvirt can run its hook scripts: {seen.error}"
+        )
     broken = [it.path for it in seen.value if it.state == "broken"]
     if broken:
         raise Rejected(
-            f"{host}: a restart of libvirt would end every guest: {', '.join(broken)} cannot be run"
+            f"{host}: restarting libvirt would stop every guest, because the hook script "
+            f"{', '.join(broken)} cannot be executed"
         )

@@ -24,7 +24,7 @@ from blackstart.model.mounting import is_address
 # --- What definitions of libvirt name outside themselves: formatdomain, formatnetwork.
 
 NVRAM, TEMPLATE = "NVRAM", "NVRAM template"
-MEMORY = "place of a memory device"
+MEMORY = "path of a memory device"
 _NAMED: tuple[tuple[str, str, Kind, str], ...] = (
     # Where, which attribute (none: the text), of which kind, and what it is to the domain.
     ("os/kernel", "", "path", "kernel"),
@@ -278,11 +278,11 @@ STATES: Mapping[str, tuple[bool | None, str]] = {
     "there": (True, ""),
     "volatile": (True, ""),
     "missing": (False, ""),
-    "hidden": (None, "is hidden from this login"),
+    "hidden": (None, "is in a directory that this user cannot read"),
     "noexec": (False, "is not executable"),
     "noiommu": (False, "is in no IOMMU group"),
     "unbound": (False, "is not bound to vfio-pci"),
-    "several": (False, "is there more than once"),
+    "several": (False, "matches more than one device"),
     "novalue": (False, "has no value"),
     "unsupported": (False, "is not supported by the installed QEMU"),
 }
@@ -349,7 +349,7 @@ class Seen:
         rest = [it for it in found if it not in (nvram, template)]
         if nvram.there or (nvram.there is None and not (template and template.there)):
             return [*rest, nvram]
-        lost = {"there": None, "why": "is missing, and its template is not named"}
+        lost = {"there": None, "why": "is missing, and the domain names no template for it"}
         return [*rest, template or nvram.model_copy(update=lost)]
 
     def _chain(self, domain: str, item: Named) -> Iterator[Need]:
@@ -370,7 +370,7 @@ class Seen:
     def _need(self, domain: str, item: Named) -> Need:
         key = f"{item.name} {item.asked[0]}" if item.kind == "machine" else item.name
         state, real = self.rows.get((item.kind, key), [("", "")])[0]
-        there, why = STATES.get(state, (None, "was not seen"))
+        there, why = STATES.get(state, (None, "could not be checked"))
         signs = _signs(item)
         if item.kind == "pci":
             # A hook that names a device may bind it, and does not make it.

@@ -50,10 +50,10 @@ def understood(read: Callable[P, T]) -> Callable[P, T]:
             where = ".".join(str(step) for step in detail["loc"])
             words = f"{where}: {detail['msg']}"
         except KeyError as error:
-            words = f"it lacks {error}"
+            words = f"the field {error} is missing"
         except (TypeError, ValueError, AttributeError, IndexError) as error:
             words = str(error)
-        raise Rejected(f"the answer is not understood ({read.__name__}): {words}")
+        raise Rejected(f"the MAAS response could not be parsed ({read.__name__}): {words}")
 
     return reader
 
@@ -71,7 +71,7 @@ def version(answer: Json) -> MaasVersion:
     text = str(answer["version"])
     match = re.match(r"(\d+\.\d+)\b", text)
     if match is None:
-        raise Rejected(f"MAAS does not say its version: {text!r}")
+        raise Rejected(f"MAAS reports no valid version: {text!r}")
     if match[1] not in SERIES:
         raise Rejected(f"MAAS {text} is not supported (supported: {', '.join(SERIES)})")
     return MaasVersion(text=text, series=match[1])
@@ -178,7 +178,7 @@ def ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
         if kind in _KINDS and entry["ip"] is None:
             continue  # an interface without an address, or an automatic link of a released machine
         if kind not in _KINDS:
-            raise ValueError(f"alloc_type {kind!r} of {entry['ip']}")
+            raise ValueError(f"unknown alloc_type {kind!r} of the address {entry['ip']}")
         macs = [_mac(card["mac_address"]) for card in records(entry["interface_set"])]
         found += [
             Reservation(
@@ -272,7 +272,7 @@ def subnets(answer: object) -> tuple[Subnet, ...]:
         for entry in records(answer)
     )
     if not found:
-        raise Rejected("the list of subnets is empty")
+        raise Rejected("MAAS lists no subnets")
     return found
 
 

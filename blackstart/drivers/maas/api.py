@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import urlsplit
 
-from blackstart.drivers.https import BROKE, Answer, Bounds, JsonApi, NoTls, Trust
+from blackstart.drivers.https import Answer, Bounds, ConnectionBroken, JsonApi, NoTls, Trust
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError, Rejected, Unreachable, UsageError
 from blackstart.pace import paced
@@ -38,11 +38,14 @@ NO_SUCH_ENDPOINT = "Unknown API endpoint"
 # MAAS' messages about a login (maasserver/api/auth.py, piston3/oauth.py), and their meaning.
 _EXPIRED = re.compile(r"Expired timestamp: given (\d+) and now (\d+)")
 _LOGINS = (
-    ("Invalid API key", "MAAS knows no such consumer: the key's first part is wrong"),
-    ("Invalid consumer", "MAAS knows no such consumer: the key's first part is wrong"),
-    ("Invalid access token", "MAAS knows no such token: the key was deleted or is another MAAS'"),
-    ("Invalid signature", "the key's secret (its third part) is wrong"),
-    ("Nonce already used", "the request was sent twice by something on the way"),
+    ("Invalid API key", "MAAS does not know the consumer key (the first part of the API key)"),
+    ("Invalid consumer", "MAAS does not know the consumer key (the first part of the API key)"),
+    (
+        "Invalid access token",
+        "MAAS does not know the token: the API key was deleted or belongs to another MAAS",
+    ),
+    ("Invalid signature", "the secret (the third part of the API key) is wrong"),
+    ("Nonce already used", "MAAS received the request twice, probably from a proxy"),
 )
 _TITLE = re.compile(r"<title>(.*?)</title>", re.IGNORECASE | re.DOTALL)
 
@@ -119,7 +122,7 @@ class MaasApi:
         try:
             return answer.json()
         except ValueError:  # such as a portal's page
-            raise Rejected(f"the answer is not the API's JSON: {_shortened(answer.text)}") from None
+            raise Rejected(f"MAAS did not respond with JSON: {_shortened(answer.text)}") from None
 
     def post(self, path: str, /, **query: Any) -> None:
         """``POST path`` without a body, never sent twice; raises as ``get`` does."""
@@ -134,10 +137,11 @@ class MaasApi:
         try:
             answer = self._api.ask(method, f"/{path}", bounds, query=query)
         except NoTls as error:
-            raise NoTls(f"{error}, or write {self._url.replace('https', 'http', 1)}") from None
-        except Unreachable as error:
-            if str(error).endswith(BROKE):
-                self._require_no_tls()
+            raise NoTls(
+                f"{error}, or set the URL to {self._url.replace('https', 'http', 1)}"
+            ) from None
+        except ConnectionBroken:
+            self._require_no_tls()
             raise
         if answer.status == HTTPStatus.BAD_REQUEST:
             self._require_no_tls()
@@ -155,7 +159,7 @@ class MaasApi:
             look = TlsLook().look(url.hostname or "", url.port or 80, None)
             if look.fingerprint_sha256.known:
                 right = self._url.replace("http", "https", 1)
-                raise Rejected(f"MAAS: this port answers with TLS only; write {right}")
+                raise Rejected(f"MAAS: this port accepts only TLS; set the URL to {right}")
 
 
 def refused(status: int, text: str) -> DriverError:
@@ -163,9 +167,12 @@ def refused(status: int, text: str) -> DriverError:
     if status == HTTPStatus.UNAUTHORIZED:
         return Rejected(f"401 {_login(text)}")
     if status in GATEWAY:
-        return Unreachable(f"MAAS answers {status}: {_shortened(text)}")
+        return Unreachable(f"MAAS responded with status {status}: {_shortened(text)}")
     if HTTPStatus.MULTIPLE_CHOICES <= status < HTTPStatus.BAD_REQUEST:
-        return Rejected(f"{status} it redirects, and the key is not sent there; correct `url:`")
+        return Rejected(
+            f"{status} the server redirects, and blackstart does not send the API key to a "
+            "redirect target; correct `url:`"
+        )
     return Rejected(f"{status} {_shortened(text)}")
 
 
@@ -175,11 +182,12 @@ def _login(text: str) -> str:
         ahead = int(expired[1]) - int(expired[2])
         side = "ahead of" if ahead > 0 else "behind"
         return (
-            f"the clocks differ: this machine's is {abs(ahead)} s {side} MAAS', which accepts 300 s"
+            f"this machine's clock is {abs(ahead)} s {side} that of MAAS, which accepts a "
+            "difference of at most 300 s"
         )
     return next(
         (meaning for words, meaning in _LOGINS if words in text),
-        "MAAS did not accept the key",
+        "MAAS did not accept the API key",
     )
 
 

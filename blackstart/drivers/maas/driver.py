@@ -39,13 +39,13 @@ IMPORT_BEGAN = "Started importing"
 """What MAAS logs as an event once an import has reached its sources."""
 WITHOUT_RESERVED_IPS = "3.5"
 NO_ADMINISTRATOR = (
-    "the key's owner is not an administrator, and MAAS leaves out what they may not see "
-    "without saying so (docs/maas.md)"
+    "the API key does not belong to an administrator, and MAAS silently omits what other users "
+    "may not see (docs/maas.md)"
 )
 FILTERS = Cause(
     "MAAS",
-    "MAAS shows the key's owner only a part: no administrator",
-    "take the key of one: maas apikey --username NAME",
+    "MAAS returns incomplete lists, because the API key does not belong to an administrator",
+    "use an administrator's API key: maas apikey --username NAME",
 )
 
 VERSION = "version/"
@@ -231,7 +231,8 @@ def _with_cause(administrator: Observed[bool]) -> Observed[bool]:
     if administrator.value is not None:
         return administrator
     said = (administrator.error or "no answer").removeprefix("MAAS: ")
-    cause = Cause("MAAS", f"MAAS shows nothing ({said})", f"{command_line('doctor')} asks it again")
+    fix = f"test the connection with: {command_line('doctor')}"
+    cause = Cause("MAAS", f"MAAS could not be read ({said})", fix)
     return administrator.model_copy(update={"because": cause})
 
 

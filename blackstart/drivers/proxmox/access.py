@@ -37,8 +37,8 @@ _FORBIDDEN = re.compile(r"403 Permission check failed \((/[^,]*), ([A-Za-z.|]+)\
 
 STATUS = "cluster/status"
 ONE_CLUSTER = (
-    "all nodes of an inventory with `api: proxmox` are one cluster, so give a node that stands "
-    "alone an inventory of its own"
+    "all nodes with `api: proxmox` in an inventory must form one cluster, so give a standalone "
+    "node its own inventory"
 )
 
 T = TypeVar("T")
@@ -55,7 +55,8 @@ def whole_cluster(api: Client) -> list[Json]:
     strangers = sorted(set(api.nodes) - members)
     if members and strangers:
         raise Rejected(
-            f"{', '.join(strangers)} in no cluster with {', '.join(sorted(members))} ({STATUS}); "
+            f"{', '.join(strangers)}: not in the same cluster as {', '.join(sorted(members))} "
+            f"({STATUS}); "
             f"{ONE_CLUSTER}"
         )
     return status
@@ -78,7 +79,7 @@ def must_see(api: Client, path: str, privilege: str) -> None:
     """Raises ``Rejected``, with the grant, when a list may be filtered for the token."""
     if api.who != ROOT and privilege not in rights_on(api, path, below=True):
         raise Rejected(
-            f"the token may not see it: it needs {privilege} on {path}: {remedy_at(api, path)}"
+            f"the API token lacks {privilege} on {path}; grant it with: {remedy_at(api, path)}"
         )
 
 
@@ -127,13 +128,15 @@ class Need:
         return f"{self.privileges[0]} on {self.path} ({self.shows})"
 
 
-_ENTRIES = Need(("Sys.Audit",), "/access", False, "what is hidden from the token")
+_ENTRIES = Need(
+    ("Sys.Audit",), "/access", False, "the access list, which shows what is hidden from the token"
+)
 _ALWAYS = (
     Need(("Sys.Audit",), "/", False, "membership, quorum, high availability, backup jobs"),
     Need(("Sys.Audit",), "/nodes", True, "state and tasks of nodes"),
     Need(("VM.Audit",), "/vms", True, "guests, their configuration, containers' addresses"),
-    Need(("Datastore.Audit",), "/storage", True, "stores"),
-    Need(("Pool.Audit",), "/pool", True, "pools, by which a backup job may cover guests"),
+    Need(("storage",), "/storage", True, "stores"),
+    Need(("Pool.Audit",), "/pool", True, "pools, which backup jobs may use to select guests"),
     _ENTRIES,
 )
 _SHOWS = "addresses inside QEMU guests, and whether they have booted"
@@ -141,7 +144,7 @@ _AGENT = Need(("VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted"), "/vms", Tru
 _MONITOR = Need(("VM.Monitor",), "/vms", True, _SHOWS)
 _MAPPINGS = Need(("Mapping.Audit",), "/mapping", True, "mapped devices")
 _VOLUMES = (
-    Need(("VM.Config.Disk",), "/vms", True, "verify: whether disks are there"),
+    Need(("VM.Config.Disk",), "/vms", True, "verify: whether guests' disks exist"),
     Need(("VM.Backup",), "/vms", True, "verify, rehearse: backups"),
     Need(("Datastore.AllocateSpace",), "/storage", True, "verify, rehearse: backups"),
 )
@@ -311,7 +314,7 @@ def hidden(api: Client) -> dict[str, str]:
         return {}
     rights, release = Rights.of(api), cache(partial(release_of, api))
     if missing(rights.granted, (_ENTRIES,)):
-        raise Rejected(f"the token lacks {_ENTRIES.words}: {granting(api)}")
+        raise Rejected(f"the API token lacks {_ENTRIES.words}; grant it with: {granting(api)}")
     return {path: rights.reveal(path, release) for path in rights.hidden()}
 
 
@@ -334,5 +337,5 @@ def remedy(who: str, error: str) -> str:
     """The remedy for a refusal in the API's own words; empty where they do not show one."""
     if error.startswith("401"):
         listed = f"pveum user token list {shlex.quote(with_user(who)[0])}"
-        return f"look whether the token is there and has not expired: {listed}"
+        return f"check that the API token exists and has not expired: {listed}"
     return grant(who, "/") if error.startswith("403") else ""

@@ -61,7 +61,7 @@ def understood(what: str) -> Iterator[None]:
     try:
         yield
     except (LookupError, TypeError, ValueError, AttributeError) as error:
-        raise Rejected(f"{what}: the answer is not understood: {error!r}") from error
+        raise Rejected(f"{what}: the API response could not be parsed: {error!r}") from error
 
 
 def node_states(resources: Iterable[Json]) -> dict[str, str]:
@@ -92,7 +92,9 @@ def vitals(status: Json, what: str) -> Vitals:
         uptime_s, memory = float(status["uptime"]), int(status["mem"])
     except (KeyError, TypeError, ValueError) as error:
         if running:
-            raise Rejected(f"{what}: a running guest without uptime or mem") from error
+            raise Rejected(
+                f"{what}: the API reports a running guest without `uptime` or `mem`"
+            ) from error
         uptime_s, memory = 0.0, 0
     return Vitals(running=running, uptime_s=uptime_s, memory=memory)
 
@@ -133,7 +135,7 @@ def container_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
     Raises ``Rejected`` for that: a stopped container has no address to judge.
     """
     if answer is None:
-        raise Rejected("the container is off")
+        raise Rejected("the container is stopped")
     return addresses_by_mac(records(answer, "interfaces"))
 
 
@@ -376,7 +378,7 @@ def memory(status: Json) -> NodeMemory:
     figures = status.get("memory")
     total = number(figures.get("total")) if isinstance(figures, dict) else None
     if not isinstance(figures, dict) or total is None:
-        raise Rejected("the node does not tell its memory")
+        raise Rejected("the node does not report its memory size")
     merged = status.get("ksm")
     shared = number(merged.get("shared")) if isinstance(merged, dict) else None
     return NodeMemory(total=total, used=number(figures.get("used")) or 0, merged=shared or 0)
@@ -390,7 +392,7 @@ def certificates(entries: Iterable[Json]) -> tuple[NodeCertificate, ...]:
         name = str(entry.get("filename", "?"))
         found.append(NodeCertificate(file=name, expires_at=None if end is None else float(end)))
     if not found:
-        raise Rejected("the node shows no certificate")
+        raise Rejected("the node lists no certificates")
     return tuple(found)
 
 
@@ -405,7 +407,7 @@ def services(entries: Iterable[Json]) -> tuple[NodeService, ...]:
         for entry in entries
     )
     if not found:
-        raise Rejected("the node shows no service")
+        raise Rejected("the node lists no services")
     return found
 
 
@@ -441,7 +443,7 @@ def machines(entries: Iterable[Json]) -> tuple[str, ...]:
     """``/nodes/NODE/capabilities/qemu/machines``. Raises ``Rejected`` for an empty list."""
     found = tuple(str(entry["id"]) for entry in entries)
     if not found:
-        raise Rejected("the node knows no machine")
+        raise Rejected("the node lists no QEMU machine types")
     return found
 
 

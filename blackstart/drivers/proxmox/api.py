@@ -26,7 +26,6 @@ from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ReadTime
 
 from blackstart.drivers.bounded import call_with_timeout, combine_errors, first
 from blackstart.drivers.https import (
-    CLOSED,
     TooLarge,
     Trust,
     header_word,
@@ -52,7 +51,9 @@ NAME = "the Proxmox VE API"
 """Its name in ``Reachability``; no host has it."""
 DECLARED = "`{}:` of proxmox"
 """Where ``ca`` and ``fingerprint`` stand in an inventory."""
-_DENIED = "; see whether /etc/default/pveproxy there admits this machine (ALLOW_FROM, DENY_FROM)"
+_DENIED = (
+    "; check that /etc/default/pveproxy on that node allows this machine (ALLOW_FROM, DENY_FROM)"
+)
 """pveproxy closes the connection of other machines without an answer (pveproxy(8))."""
 
 
@@ -307,13 +308,15 @@ def explain(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
         case ResourceException():
             kind, words = Rejected, f"{error.status_code} {_own_words(error)}"
         case requests.exceptions.SSLError():
-            kind = unanswered(root_cause(error))
+            cause = root_cause(error)
+            kind = unanswered(cause)
             words = f"{node}: {tls_failure(error, endpoint.declared)}"
-            words += _DENIED if words.endswith(CLOSED) else ""
+            words += _DENIED if cause.code == "closed" else ""
         case TooLarge():
             kind, words = Rejected, f"{node}: {error}"
         case requests.exceptions.TooManyRedirects():
-            kind, words = Rejected, f"{node}: it redirects, and the token is not sent there"
+            kind = Rejected
+            words = f"{node}: the server redirects; the API token is not sent to redirect targets"
         case requests.exceptions.ConnectTimeout():
             words = f"{node}: no connection within {CONNECT_S:.0f} s"
         case requests.exceptions.Timeout() | requests.ConnectionError(args=(ReadTimeoutError(),)):
@@ -321,7 +324,10 @@ def explain(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
         case requests.RequestException():
             words = f"{node}: {root_cause(error)}"
         case _:
-            kind, words = Rejected, f"{node}: the answer is not the API's JSON: {error!r}"
+            kind, words = (
+                Rejected,
+                (f"{node}: the response is not the JSON of the Proxmox VE API: {error!r}"),
+            )
     return kind(words)
 
 
@@ -331,7 +337,7 @@ def _not_running(asked: str, about: str) -> str:
     """
     units = "pvedaemon" if asked == about else "pveproxy or pvedaemon"
     names = units.replace(" or", "")
-    return f"{units} does not run on {about}: systemctl status {names}; systemctl start {names}"
+    return f"{units} is not running on {about}: systemctl status {names}; systemctl start {names}"
 
 
 def _own_words(error: ResourceException) -> str:

@@ -114,16 +114,16 @@ class ProxmoxCluster:
         online = answers.online_nodes(status)
         away = {str(it.get("name")) for it in status if it.get("type") == "node"} - set(online)
         if away:
-            raise Rejected(f"{', '.join(sorted(away))} is offline in {STATUS}")
+            raise Rejected(f"{STATUS} reports {', '.join(sorted(away))} as offline")
         if not online:
-            raise Rejected(f"{STATUS} names no node")
+            raise Rejected(f"{STATUS} lists no nodes")
         return online
 
     def _of_status(self, read: Callable[[list[Json]], T | None]) -> Observed[T]:
         def ask() -> T:
             value = read(whole_cluster(self._api))
             if value is None:
-                raise Rejected("the answer names no node")
+                raise Rejected("the API response lists no nodes")
             return value
 
         return observed(self._api, f"api GET {STATUS}", ask)
@@ -152,7 +152,7 @@ def stores_of(node: str, entries: Iterable[Json]) -> list[Store]:
         for entry in entries
     ]
     if not found:
-        raise Rejected(f"{node}: the list of its stores is empty")
+        raise Rejected(f"{node}: the API lists no storage for this node")
     return found
 
 
@@ -162,7 +162,7 @@ def high_availability(entries: Iterable[Json]) -> HighAvailability:
     for entry in entries:
         by_type.setdefault(str(entry.get("type")), []).append(entry)
     if "quorum" not in by_type:
-        raise Rejected(f"{HA}: not understood: it has no entry of type quorum")
+        raise Rejected(f"{HA}: the API response has no entry of type quorum")
     managed = tuple(
         Managed(
             sid=str(entry.get("sid")),
@@ -204,5 +204,5 @@ def memory_of(entries: Iterable[Json]) -> Memory:
         elif kind in _SID and "maxmem" in entry:
             guests[f"{_SID[kind]}:{entry['vmid']}"] = int(entry["maxmem"])
     if not nodes:
-        raise Rejected(f"{RESOURCES}: no node shows its memory (Sys.Audit on /nodes)")
+        raise Rejected(f"{RESOURCES}: no node reports its memory (this needs Sys.Audit on /nodes)")
     return Memory(nodes=nodes, guests=guests)

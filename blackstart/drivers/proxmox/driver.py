@@ -31,7 +31,7 @@ from blackstart.model.guest_ids import cluster_members, guests_under
 from blackstart.model.inventory import Inventory, ProxmoxAccess
 from blackstart.model.reach import Reach
 
-_NOT_READ_ONLY = "a token with the role below could also delete disks and backups"
+_NOT_READ_ONLY = "note that the role below also allows the token to delete disks and backups"
 
 
 class ProxmoxDriver(HypervisorDriver):
@@ -132,8 +132,8 @@ def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, .
         port = access.port if access is not None else 0
         return (failed(thing, error, compare_first(str(declared.address), port, str(error))),)
     if other not in (node, None):
-        fix = f"correct nodes.{node} in the inventory: its name or its address"
-        return (wrong(thing, f"the node that answers there is {other}", fix),)
+        fix = f"correct the name or the address of nodes.{node} in the inventory"
+        return (wrong(thing, f"the node that answers at this address is {other}", fix),)
     return (reached(thing, f"Proxmox VE {version}"),)
 
 
@@ -155,16 +155,16 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
     wanted = [path for path in unseen if path in declared]
     lacks = "; ".join(need.words for need in lacked)
     if needed or wanted:
-        said = [f"it may not see {', '.join(wanted)}"] if wanted else []
+        said = [f"the token has no access to {', '.join(wanted)}"] if wanted else []
         fixes = [rights.reveal(path, lambda: release) for path in wanted]
         if lacked:
-            said += [f"it lacks {lacks}", _NOT_READ_ONLY]
+            said += [f"the token lacks {lacks}", _NOT_READ_ONLY]
             fixes.append(rights.command(release))
         return (wrong(thing, "; ".join(said), "; ".join(fixes)),)
-    but = f"; hidden from it: {', '.join(unseen)}" if unseen else ""
+    but = f"; hidden from the token: {', '.join(unseen)}" if unseen else ""
     if lacked:
-        but = f", except for {lacks}{but}; to add that: {rights.command(release)}"
-    return (reached(thing, f"enough for verify, drill and rehearse{but}"),)
+        but = f", except for {lacks}{but}; to grant the rest: {rights.command(release)}"
+    return (reached(thing, f"has the privileges for verify, drill and rehearse{but}"),)
 
 
 def _is_needed(need: Need, inventory: Inventory) -> bool:

@@ -97,14 +97,15 @@ class GuestReader:
         state = cluster.nodes.get(node)
         if state == "offline":
             away = Unreachable(
-                f"{node} is offline; the cluster's data of its guests is out of date"
+                f"{node} is offline, so the cluster's data about its guests is out of date"
             )
             away.because = offline(node)
             raise away
         if state is None:
             raise Rejected(
-                f"{RESOURCES} names no node {node}: the token may not see it (Sys.Audit on "
-                f"/nodes/{node}), or it is in no cluster with those that answer; {ONE_CLUSTER}"
+                f"{RESOURCES} does not list the node {node}: either the API token lacks "
+                f"Sys.Audit on /nodes/{node}, or the node is not in the cluster that answered; "
+                f"{ONE_CLUSTER}"
             )
         return Place(node, f"nodes/{node}/{guest.kind}/{guest.vmid}", shown is not None)
 
@@ -181,15 +182,15 @@ class GuestReader:
             return Observed[str](source=status.source, value=place.node)
         return Observed[str](
             source=f"api GET {RESOURCES}",
-            error=f"{guest.kind} {guest.vmid} is not in the answer: "
-            "it does not exist, or the token may not see it",
+            error=f"the cluster does not list {guest.kind} {guest.vmid}: the guest does not exist, "
+            "or the API token may not see it",
         )
 
 
 def _status(answer: object) -> str:
     status = answers.record(answer, "status/current").get("status")
     if status not in ("running", "stopped"):
-        raise Rejected(f"status/current says {status!r}")
+        raise Rejected(f"status/current reports the unexpected status {status!r}")
     return str(status)
 
 
@@ -298,7 +299,7 @@ class ProxmoxGuests:
         try:
             return self._guests[name]
         except KeyError:
-            raise Rejected(f"{name}: no such guest in the inventory") from None
+            raise Rejected(f"{name}: the inventory has no guest with this name") from None
 
     def _current(self, name: str) -> answers.Json:
         reader = GuestReader(self._api)
@@ -316,7 +317,7 @@ class ProxmoxGuests:
             poll_s=TASK_POLL_S,
         )
         if exitstatus is None:
-            raise TimedOut(f"{name}: {act} had not ended after {timeout_s:.0f} s ({upid})")
+            raise TimedOut(f"{name}: the {act} task timed out after {timeout_s:.0f} s ({upid})")
         if not answers.succeeded(exitstatus):
             raise Rejected(f"{name}: {act} failed: {exitstatus}")
         return exitstatus
@@ -325,7 +326,7 @@ class ProxmoxGuests:
         """The task's exit status, or ``None`` while it runs or its node cannot be asked."""
         parts = upid.split(":")
         if len(parts) < 3 or parts[0] != "UPID":
-            raise Rejected(f"no task was started: the answer is {upid!r}")
+            raise Rejected(f"Proxmox VE started no task: its response was {upid!r}")
         try:
             task = answers.record(self._api.get(f"nodes/{parts[1]}/tasks/{upid}/status"), upid)
         except (Unreachable, TimedOut):

@@ -208,9 +208,15 @@ class ProxmoxLook:
 
 def _hypervisor(node: str, nodes: dict[str, Asked], late: Asked) -> HypervisorFacts:
     """Facts of a node; questions that were not necessary have an empty answer."""
-    no_names: Observed[tuple[str, ...]] = Observed(source="no store is named by a name", value=())
-    no_devices: Observed[dict[str, Any]] = Observed(source="no guest uses a mapping", value={})
-    no_pins: Observed[tuple[str, ...]] = Observed(source="no guest pins a machine", value=())
+    no_names: Observed[tuple[str, ...]] = Observed(
+        source="no storage server is given by host name", value=()
+    )
+    no_devices: Observed[dict[str, Any]] = Observed(
+        source="no guest uses a device mapping", value={}
+    )
+    no_pins: Observed[tuple[str, ...]] = Observed(
+        source="no guest pins a QEMU machine version", value=()
+    )
     return HypervisorFacts(
         **nodes[node],
         machines=late.get(f"{node} machines", no_pins),

@@ -227,7 +227,7 @@ def _unusable(host: str, message: str) -> Unreachable:
     error = Unreachable(f"{host}: pvesh: {message}")
     error.because = only_root(host)
     if "Connection refused" in message:
-        problem = f"pve-cluster does not run on {host}, so pvesh does not work"
+        problem = f"pve-cluster is not running on {host}, so pvesh does not work"
         error.because = Cause(f"pve-cluster on {host}", problem, "systemctl status pve-cluster")
     return error
 

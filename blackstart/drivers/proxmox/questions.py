@@ -176,7 +176,7 @@ class ProxmoxQuestions:
         before = self._clock.wall()
         there = answers.number(self._object(path).get("time"))
         if there is None:
-            raise Rejected(f"{path}: the answer has no time")
+            raise Rejected(f"{path}: the API response has no `time` field")
         after = self._clock.wall()
         # The answer was cut to a whole second at some moment between the two.
         if before - 1 <= there <= after:
@@ -191,7 +191,7 @@ def _online(status: list[Json]) -> dict[str, bool]:
         if entry.get("type") == "node" and "name" in entry
     }
     if not found:
-        raise Rejected(f"{STATUS} names no node")
+        raise Rejected(f"{STATUS} lists no nodes")
     return found
 
 

@@ -56,7 +56,7 @@ def survey(api: Client) -> Survey:
     if lacked:
         words = "; ".join(need.words for need in lacked)
         fix = granting(api)
-        raise Rejected(f"the token may not see all: it lacks {words}; run: {fix}")
+        raise Rejected(f"the API token cannot see the whole cluster: it lacks {words}; run: {fix}")
     status = answers.records(api.get(STATUS), STATUS)
     members = _nodes(status, answers.records(api.get("nodes"), "nodes"))
     entries = answers.records(api.get(RESOURCES), RESOURCES)
@@ -86,7 +86,7 @@ def list_guests(resources: Iterable[Json]) -> tuple[list[ListedGuest], tuple[int
 def _name(status: Iterable[Json], members: tuple[NodeSeen, ...]) -> str:
     cluster = next((str(it.get("name")) for it in status if it.get("type") == "cluster"), None)
     if cluster is None and not members:
-        raise Rejected(f"{STATUS} names neither a cluster nor a node")
+        raise Rejected(f"{STATUS} lists neither a cluster nor a node")
     return cluster or members[0].name
 
 
@@ -173,7 +173,7 @@ def _observed(api: Client, path: str, read: Callable[[Any], T]) -> Observed[T]:
 def _domain(answer: Json) -> str:
     domain = str(answer.get("search") or "").split()[:1]
     if not domain:
-        raise Rejected("it has no search domain")
+        raise Rejected("the node has no DNS search domain")
     return domain[0]
 
 
@@ -205,7 +205,7 @@ def _jobs(entries: Iterable[Json], rows: Iterable[GuestRow]) -> tuple[BackupJob,
             name=str(entry.get("id")),
             covers=_covers(entry),
             schedule=str(entry.get("schedule") or "no schedule"),
-            store=str(entry.get("storage") or "the default store"),
+            store=str(entry.get("storage") or "the default storage"),
             enabled=job.enabled,
             guests=tuple(row.vmid for row in rows if job.covers(row)),
         )
@@ -217,7 +217,7 @@ def _jobs(entries: Iterable[Json], rows: Iterable[GuestRow]) -> tuple[BackupJob,
 def _covers(entry: Json) -> str:
     if str(entry.get("all") or 0) == "1":
         without = entry.get("exclude")
-        return f"all guests but {without}" if without else "all guests"
+        return f"all guests except {without}" if without else "all guests"
     if entry.get("pool"):
         return f"pool {entry['pool']}"
     return f"guests {entry.get('vmid') or 'none'}"

@@ -93,6 +93,10 @@ class SshTarget:
         return name if self.port == 22 else f"[{name}]:{self.port}"
 
 
+class ConnectTimeout(Unreachable):
+    """The TCP connection got no reply: the host is off, or a firewall drops the packets."""
+
+
 class LoginRefused(Unreachable):
     """The host key or the login was refused: an early retry would only make sshd penalise us."""
 
@@ -208,9 +212,9 @@ def _notice_dead_peer(connection: Connection) -> None:
 def _how_to_know(target: SshTarget) -> str:
     port = f"-p {target.port} " if target.port != 22 else ""
     return (
-        f"read its key on its own console, then add it to {target.known_hosts} "
-        f"(`ssh-keyscan {port}{target.address}` prints what answers now, be it the host "
-        "or an impostor: compare before adding)"
+        f"read the host key on the host's own console, then add it to {target.known_hosts} "
+        f"(`ssh-keyscan {port}{target.address}` prints the key of whatever answers now, which "
+        "may be an impostor: compare before adding)"
     )
 
 
@@ -223,17 +227,21 @@ def explain(host: str, target: SshTarget, error: Exception) -> DriverError:
     match error:
         case BadHostKeyException():
             words = (
-                f"shows another host key than {target.known_hosts} has: reinstalled, or an impostor"
+                f"its host key differs from the one in {target.known_hosts}: the host was "
+                "reinstalled, or this is an impostor"
             )
             fix = f"{_how_to_know(target)} and remove the old line"
         case PasswordRequiredException():
-            words = f"the key {error} has a passphrase, and there is no prompt for it"
+            words = f"the key {error} has a passphrase, and blackstart cannot prompt for it"
             fix = f"load it into ssh-agent: ssh-add {shlex.quote(str(error))}"
         case AuthenticationException():
             kind = KeyRefused
-            words = f"refuses {target.user} with {target.key or 'the keys of the agent'}: {error}"
+            words = (
+                f"login as {target.user} with {target.key or 'the keys in ssh-agent'} was "
+                f"refused: {error}"
+            )
         case TimeoutError():
-            kind, words = Unreachable, "no answer there, not even a refusal"
+            kind, words = ConnectTimeout, "the connection attempt timed out"
         case OSError() if error.filename is not None:
             words = f"key {error.filename} cannot be read: {error.strerror}"
         case OSError():
@@ -242,7 +250,7 @@ def explain(host: str, target: SshTarget, error: Exception) -> DriverError:
             words = f"its host key is not in {target.known_hosts}"
             fix = _how_to_know(target)
         case SSHException() if _handshake_timed_out(error):
-            kind, words = TimedOut, "the port is open, but no ssh handshake within the bound"
+            kind, words = TimedOut, "the port is open, but the ssh handshake timed out"
         case _:
             kind, words = Unreachable, str(error) or type(error).__name__
     told = f"{host} ({target.address}:{target.port}): {words}"
@@ -256,7 +264,10 @@ def silent(host: str, words: str, fix: str = "", refused: bool = False) -> Cause
     what = "cannot be read" if refused else "does not answer"
     # The operating system's words begin with a capital: "Connection refused".
     said = f"{words[:1].lower()}{words[1:]}"
-    fix = fix or f"see whether {host} is on and reachable; {command_line('doctor')} asks it again"
+    fix = fix or (
+        f"check that {host} is on and reachable, then test the connection with: "
+        f"{command_line('doctor')}"
+    )
     return Cause(host, f"{host} {what} (ssh: {said})", fix)
 
 
@@ -269,7 +280,7 @@ def _usual(error: Exception, host: str, target: SshTarget) -> str:
                 f" in the inventory ({target.address}:{target.port})"
             )
         case AuthenticationException():
-            return f"put our public key into authorized_keys of {target.user} on {host}"
+            return f"add your public key to authorized_keys of {target.user} on {host}"
     return ""
 
 

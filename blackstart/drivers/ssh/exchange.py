@@ -48,8 +48,8 @@ class _Output:
     def _check_size(self) -> None:
         if len(self.stdout) + len(self.stderr) > MAX_OUTPUT_BYTES:
             raise DriverError(
-                f"the command prints more than {MAX_OUTPUT_BYTES // 1024 // 1024} MiB; "
-                "bound it, as with tail or head"
+                f"the command printed more than {MAX_OUTPUT_BYTES // 1024 // 1024} MiB; limit "
+                "its output, for example with tail or head"
             )
 
 
@@ -99,12 +99,12 @@ def exchange(channel: Channel, command: str, stdin: str | None, deadline: float)
                 break
         if now > deadline + GRACE_S:
             raise TimedOut(
-                "the command had not ended within the bound",
+                "the command timed out",
                 stdout=_text(output.stdout),
                 stderr=_text(output.stderr),
             )
     if channel.exit_status < 0:
-        raise Unreachable("the connection broke while the command ran")
+        raise Unreachable("the connection was lost while the command was running")
     return CommandResult(
         exit_code=channel.exit_status,
         stdout=_text(output.stdout),

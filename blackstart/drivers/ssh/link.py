@@ -56,7 +56,10 @@ class Link:
         A dead connection is replaced once: nothing has been sent yet.
         """
         if not self._sessions.acquire(timeout=self.left(deadline)):
-            raise TimedOut(f"{self.host}: {SESSIONS_PER_HOST} commands are running there already")
+            raise TimedOut(
+                f"{self.host}: timed out waiting for a free ssh session; {SESSIONS_PER_HOST} "
+                "commands are running there already"
+            )
         try:
             connection, fresh = self._connected(deadline)
             left = self.left(deadline)
@@ -107,7 +110,7 @@ class Link:
                     f"{self.host} does not forward connections to {address} port {port}; "
                     "allow that with AllowTcpForwarding and PermitOpen in its sshd_config"
                 ) from error
-            raise ConnectionError(f"{self.host} cannot connect to it") from error
+            raise ConnectionError(f"{self.host} cannot connect to {address} port {port}") from error
 
     def _open(self, connection: Connection, timeout_s: float) -> Channel:
         again = Retrying(
@@ -125,13 +128,18 @@ class Link:
             ) from error
         except (SSHException, EOFError, OSError) as error:
             if "Timeout opening channel" in str(error):
-                raise TimedOut(f"{self.host}: logged in, but no session in time") from error
-            raise Unreachable(f"{self.host}: the connection is dead: {error}") from error
+                raise TimedOut(
+                    f"{self.host}: the login succeeded, but opening an ssh session timed out"
+                ) from error
+            raise Unreachable(f"{self.host}: the ssh connection was lost: {error}") from error
         return channel
 
     def _connected(self, deadline: float) -> tuple[Connection, bool]:
         if not self._lock.acquire(timeout=self.left(deadline)):
-            raise TimedOut(f"{self.host}: still connecting for another command")
+            raise TimedOut(
+                f"{self.host}: timed out waiting for the ssh connection that another command is "
+                "opening"
+            )
         try:
             if self._connection is not None and self._connection.is_connected:
                 return self._connection, False
@@ -151,7 +159,7 @@ class Link:
         """Seconds until the deadline, or ``TimedOut``."""
         left = deadline - time.monotonic()
         if left <= 0:
-            raise TimedOut(f"{self.host}: no answer within the bound")
+            raise TimedOut(f"{self.host}: no answer within the timeout")
         return left
 
     def drop(self, connection: Connection | None = None) -> None:

@@ -122,7 +122,7 @@ class SshRunner:
             refused.because = closed(host)
             raise refused
         if link is None:
-            raise Unreachable(f"{host}: the inventory declares no ssh access to it")
+            raise Unreachable(f"{host}: the inventory declares no ssh access to this host")
         self._reachability.raise_if_down(host)
         return link
 
@@ -190,7 +190,7 @@ def _run(
         raise explain(link.host, link.target, error) from error
     if result.exit_code in TIMEOUT_EXITS and time.monotonic() - began >= bound_s - 0.1:
         raise TimedOut(
-            f"{link.host}: the command had not ended after {bound_s} s",
+            f"{link.host}: the command timed out after {bound_s} s",
             stdout=result.stdout,
             stderr=result.stderr,
         )
