@@ -1,0 +1,258 @@
+"""A node's power switch: a smart plug, a fence agent, your own commands, or a person."""
+
+# Annotations are not postponed: pydantic would compile each of them again on import.
+import re
+import shlex
+from collections.abc import Iterator
+from typing import Annotated, Literal
+
+from pydantic import AfterValidator, BeforeValidator, Field, model_validator
+
+from blackstart.model.document import (
+    Document,
+    Path,
+    Problem,
+    Rule,
+    did_you_mean,
+    entries,
+    section,
+    text,
+    texts,
+)
+from blackstart.model.families import canonical, in_url
+from blackstart.model.parts import Address, Part, Port, Reference, ShellLine
+
+KINDS = ("shelly", "tasmota", "fence", "commands", "by_hand")
+HTTP_PORT = 80
+PLUG_USER = "admin"
+"""The only user name of Tasmota and of Shelly from generation 2 on."""
+
+_IDENTIFIER = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_SECRET_OPTION = re.compile(r"(passw(or)?d|community|token|secret|secret_key|api_?key)$")
+_URL_HOST = re.compile(r"://(?:[^/@\s]*@)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+)")
+_HOST_OPTION = re.compile(r"--host[ =]['\"]?([A-Za-z0-9.:-]+)")
+_IPV4 = re.compile(r"(?<![\w.])\d{1,3}(?:\.\d{1,3}){3}(?![\w.])")
+
+
+def _check_identifier(name: str) -> str:
+    if not _IDENTIFIER.fullmatch(name):
+        raise ValueError(f"{name!r} is not a valid name; use letters, digits and underscores")
+    return name
+
+
+def _check_agent(name: str) -> str:
+    if not re.fullmatch(r"fence_[a-z0-9_]+", name):
+        raise ValueError(f"{name!r} is not the name of a fence agent; write it as fence_apc_snmp")
+    return name
+
+
+def _scalar_as_text(value: object) -> object:
+    return str(int(value)) if isinstance(value, int) else value
+
+
+Identifier = Annotated[str, AfterValidator(_check_identifier)]
+OptionValue = Annotated[ShellLine, BeforeValidator(_scalar_as_text)]
+
+
+def _shell_word_for(reference: str) -> str:
+    """Return a shell word that expands to the secret behind a reference."""
+    scheme, _, name = reference.partition(":")
+    if scheme == "env":
+        return f'"${name}"'
+    path = f"~/{shlex.quote(name[2:])}" if name.startswith("~/") else shlex.quote(name)
+    return f'"$(cat {path})"'
+
+
+class _Plug(Part):
+    """The keys that all smart plugs share."""
+
+    address: Address
+    port: Port = HTTP_PORT
+    password: Reference | None = None
+
+    @property
+    def url(self) -> str:
+        """The base URL of the plug's HTTP API."""
+        return f"http://{in_url(self.address)}{f':{self.port}' * (self.port != HTTP_PORT)}"
+
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """The addresses and host names that blackstart contacts to use this switch."""
+        return (str(self.address),)
+
+
+class Shelly(_Plug):
+    """A Shelly plug or relay of any generation. Its own timer restores the power.
+
+    ``channel`` is the output, counted from 0. Only generation 1 lets you choose the ``user``.
+    """
+
+    channel: Annotated[int, Field(ge=0, le=255)] = 0
+    user: Annotated[str, Field(pattern=r"^[!-9;-~]{1,50}$")] = PLUG_USER
+
+    def on_by_hand(self) -> str:
+        """Return a command that switches the plug on. It prompts for the password."""
+        login = ["--anyauth", "--user", self.user] if self.password else []
+        return shlex.join(["curl", *login, f"{self.url}/relay/{self.channel}?turn=on"])
+
+
+class Tasmota(_Plug):
+    """A plug that runs Tasmota. From version 13.4 on, its own timer restores the power.
+
+    ``relay`` is the output, counted from 1. ``password`` is the web admin password.
+    """
+
+    relay: Annotated[int, Field(ge=1, le=32)] = 1
+
+    def on_by_hand(self) -> str:
+        """Return a command that switches the plug on."""
+        url = f"{self.url}/cm?cmnd=Power{self.relay}%20On"
+        if self.password is None:
+            return shlex.join(["curl", url])
+        curl = ["curl", "--get", "--data-urlencode", "password@-", f"{url}&user={PLUG_USER}"]
+        return f"printf %s {_shell_word_for(self.password)} | {shlex.join(curl)}"
+
+
+class FenceAgent(Part):
+    """A PDU, Intel AMT or another device that one of the ``fence-agents`` programs can switch.
+
+    ``options`` and ``secrets`` are the agent's "STDIN parameters" from its manual page, such as
+    ``ip``, ``plug`` and ``password``. The values in ``secrets`` are references.
+    """
+
+    agent: Annotated[str, AfterValidator(_check_agent)]
+    options: dict[Identifier, OptionValue] = {}
+    secrets: dict[Identifier, Reference] = {}
+
+    @model_validator(mode="after")
+    def _check_option_names(self) -> "FenceAgent":
+        if "action" in self.options or "action" in self.secrets:
+            raise ValueError("blackstart chooses the fence agent's action; remove `action`")
+        for name in filter(_SECRET_OPTION.search, self.options):
+            raise ValueError(
+                f"the option `{name}` is a secret; move it to `secrets:`, as env:NAME or file:/path"
+            )
+        return self
+
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """The addresses and host names that blackstart contacts to use this switch."""
+        return tuple(self.options[key] for key in ("ip", "ipaddr") if key in self.options)
+
+    def on_by_hand(self) -> str:
+        """Return a command that switches the outlet on."""
+        lines = [shlex.quote(f"{name}={value}") for name, value in self.options.items()]
+        lines += [f"{name}={_shell_word_for(secret)}" for name, secret in self.secrets.items()]
+        run = f'PATH="$PATH:/usr/sbin" {self.agent}'
+        return f"printf '%s\\n' {' '.join(['action=on', *lines])} | {run}"
+
+
+class PowerCommands(Part):
+    """Your own shell commands that switch the power. They run on the machine that runs blackstart.
+
+    ``status`` prints ``on`` or ``off`` (or ``true`` or ``false``). ``on`` must do nothing if the
+    power is already on. Each entry of ``secrets`` becomes an environment variable of the commands.
+    """
+
+    off: ShellLine
+    on: ShellLine
+    status: ShellLine
+    secrets: dict[Identifier, Reference] = {}
+
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """The addresses and host names that can be recognised in the ``on`` command."""
+        found = (host for it in (_URL_HOST, _HOST_OPTION, _IPV4) for host in it.findall(self.on))
+        return tuple(dict.fromkeys(host.strip("[]") for host in found))
+
+    def on_by_hand(self) -> str:
+        """Return the ``on`` command, with its environment variables."""
+        variables = [f"{name}={_shell_word_for(secret)}" for name, secret in self.secrets.items()]
+        return " ".join([*variables, shlex.join(["sh", "-c", self.on])])
+
+
+class PowerSwitch(Part):
+    """What cuts a node's power in ``power-cut`` and ``cold-start``. Declare exactly one kind.
+
+    With ``by_hand: true``, blackstart asks you to pull the plug and to put it back.
+    ``reached_through`` lists the nodes and guests without which the switch cannot be operated, such
+    as the guest that runs Home Assistant. It is required with ``commands``, and may be ``[]``.
+    """
+
+    shelly: Shelly | None = None
+    tasmota: Tasmota | None = None
+    fence: FenceAgent | None = None
+    commands: PowerCommands | None = None
+    by_hand: Literal[True] | None = None
+    reached_through: tuple[str, ...] | None = None
+
+    @model_validator(mode="after")
+    def _check_kind(self) -> "PowerSwitch":
+        declared = [kind for kind in KINDS if getattr(self, kind) is not None]
+        if len(declared) != 1:
+            found = " and ".join(declared) or "no kind of switch"
+            raise ValueError(f"this declares {found}; write exactly one of {', '.join(KINDS)}")
+        if self.commands is not None and self.reached_through is None:
+            raise ValueError(
+                "blackstart cannot tell which of your machines these commands need; add "
+                "`reached_through: [NAME, ...]` beside `commands:`, or `reached_through: []`"
+            )
+        return self
+
+    @property
+    def kind(self) -> str:
+        """The key that is declared: one of ``KINDS``."""
+        return next(kind for kind in KINDS if getattr(self, kind) is not None)
+
+    @property
+    def device(self) -> Shelly | Tasmota | FenceAgent | PowerCommands | None:
+        """The declared device, or ``None`` if a person pulls the plug."""
+        return self.shelly or self.tasmota or self.fence or self.commands
+
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """The addresses and host names that blackstart contacts to use this switch."""
+        return self.device.hosts if self.device is not None else ()
+
+    def on_by_hand(self, node: str) -> str:
+        """Return the command or instruction with which a person restores the node's power."""
+        return self.device.on_by_hand() if self.device is not None else f"# plug {node} back in"
+
+
+def _outlet_key(switch: Document) -> object:
+    """Return a value that is equal for two declarations of one outlet, or ``None`` if unknown."""
+    for kind, output, first in (("shelly", "channel", 0), ("tasmota", "relay", 1)):
+        plug = section(switch, kind)
+        if address := text(plug, "address"):
+            return f"{canonical(address)} {plug.get('port', HTTP_PORT)} {plug.get(output, first)}"
+    if fence := section(switch, "fence"):
+        options = sorted(f"{name}={value}" for name, value in section(fence, "options").items())
+        return (text(fence, "agent"), *options)
+    commands = section(switch, "commands")
+    return (text(commands, "off"), repr(dict(section(commands, "secrets")))) if commands else None
+
+
+def _shared_outlets(document: Document) -> Iterator[Problem]:
+    first: dict[object, str] = {}
+    for name, node in entries(document, "nodes"):
+        key = _outlet_key(section(node, "power_switch"))
+        if key is not None and (other := first.setdefault(key, name)) != name:
+            yield Problem(
+                ("nodes", name, "power_switch"),
+                f"{name} and {other} have the same power switch, so a drill would cut both",
+                "give each node its own outlet",
+                also=("nodes", other, "power_switch"),
+            )
+
+
+def _unknown_dependencies(document: Document) -> Iterator[Problem]:
+    known = [*section(document, "nodes"), *section(document, "guests")]
+    for name, node in entries(document, "nodes"):
+        for index, other in texts(section(node, "power_switch"), "reached_through"):
+            if other not in known:
+                path: Path = ("nodes", name, "power_switch", "reached_through", index)
+                problem = f"'{other}' is not a node or guest of this inventory"
+                yield Problem(path, problem, did_you_mean(other, known))
+
+
+RULES: tuple[Rule, ...] = (_shared_outlets, _unknown_dependencies)
