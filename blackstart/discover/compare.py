@@ -20,15 +20,16 @@ def compared(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
     """
     same = _Names(found, declared)
     lacking = [line for kind, new in lacks(found, declared).items() for line in _section(kind, new)]
-    yield f"# {one_line(file)} lacks{':' if lacking else ' nothing of what was found.'}"
+    name = one_line(file)
+    yield f"# Missing from {name}:" if lacking else f"# {name} has everything that was discovered."
     yield from lacking
     other = [line for kind in _KINDS for line in _unseen(kind, found, declared, same)]
     if other:
-        yield "# It has, and none of the sources showed:"
+        yield "# In the inventory, but not discovered:"
         yield from other
     changed = [*_moved(found, declared)]
     if changed:
-        yield "# Different addresses; decide which is right:"
+        yield "# These addresses differ; decide which is right:"
         yield from changed
     if replugged := [*_replugged(found, declared, same)]:
         yield "# The hosts' UPS monitors differ from `power:`; decide which is right:"
@@ -165,12 +166,12 @@ def _replugged(found: Inventory, declared: Inventory, same: _Names) -> Iterator[
         obeying, listed = actual[key].get("secondaries", []), body.get("secondaries", [])
         for name in obeying:
             if name not in listed:
-                yield f"#   {label}: {name} is its secondary, and is not in `secondaries`"
+                yield f"#   {label}: {name} is a secondary of this UPS, but is not in `secondaries`"
             if name in declared.nodes and name not in body["feeds"]:
-                yield f"#   {label}: {name} shuts down for it, and is not in `feeds`"
+                yield f"#   {label}: {name} shuts down for this UPS, but is not in `feeds`"
         for name in listed:
             if name in read and name not in obeying:
-                yield f"#   {label}: {name} is in `secondaries`, and was not seen to be one"
+                yield f"#   {label}: {name} is in `secondaries`, but is not set up as one"
 
 
 def _plain(part: Any, *keys: str) -> dict[str, Any]:

@@ -34,8 +34,8 @@ _SID = {"vm": "qemu", "ct": "lxc"}
 def to_add() -> tuple[str, ...]:
     """What no API shows, and a person adds."""
     return (
-        "decide: what would you be called about? dns, services, mounts, compose, k3s, dhcp and",
-        f"never_down are declared as {example()} shows.",
+        "decide: which services must keep working? To declare dns, services, mounts, compose, k3s,",
+        f"dhcp and never_down, see {example()}.",
     )
 
 
@@ -58,8 +58,8 @@ def _lines(survey: Survey, names: Mapping[int, str], nodes: Mapping[str, str]) -
 
 
 def _stores(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]:
-    yield "Stores, as the API shows them. decide: a NAS is a node (role: nas), and what is mounted"
-    yield "from it stands in `mounts:`; both want `ssh:`."
+    yield "Storages that the API lists. decide: declare a NAS as a node (role: nas), and its shares"
+    yield "in `mounts:`; both need `ssh:`."
     if survey.stores.value is None:
         yield _unread(survey.stores)
     for store in survey.stores.value or ():
@@ -68,8 +68,9 @@ def _stores(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]:
         yield "  " + one_line(f"{store.name}: {store.kind} {store.place}{where}{off}")
     servers = {it: name for it, name in _servers(survey).items() if it not in nodes.values()}
     if servers:
-        yield f"decide: {'this is' if len(servers) == 1 else 'these are'} behind them; as written"
-        yield "here, below `nodes:`, it is asked by ssh, too."
+        which = "This server provides" if len(servers) == 1 else "These servers provide"
+        yield f"{which} those storages. decide: copy each line below `nodes:`, and blackstart"
+        yield "also checks the server over ssh."
     for address, name in servers.items():
         yield f"  {name}: {{address: {address}, role: nas}}"
 
@@ -89,7 +90,7 @@ def _servers(survey: Survey) -> dict[str, str]:
 
 
 def _backups(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
-    yield "Backup jobs. decide: with `backups: etc_pve`, your copies of /etc/pve are checked."
+    yield "Backup jobs. decide: add `backups: etc_pve` to have your copies of /etc/pve checked."
     jobs, uncovered = survey.backup_jobs, survey.uncovered
     if jobs.value is None:
         yield _unread(jobs)
@@ -149,7 +150,7 @@ def _folded(text: str) -> Iterator[str]:
 
 
 def _unread(seen: Observed[Any]) -> str:
-    return "  " + one_line(f"not known: {seen.source}: {seen.error}")
+    return "  " + one_line(f"could not be read: {seen.source}: {seen.error}")
 
 
 # --- Writes an inventory from a survey: strict, without any consent, with comments where a person
@@ -187,8 +188,8 @@ def inventory_text(
     """The whole file. Raises ``Unproven`` when no node can be declared."""
     found = nodes.members(survey.nodes, access)
     if not found.addresses:
-        gone = "; ".join(found.left_out) or "the API shows none"
-        raise Unproven(f"no node can be declared, so there is no inventory: {gone}")
+        gone = "; ".join(found.left_out) or "the API lists none"
+        raise Unproven(f"no usable node was found, so no inventory was written: {gone}")
     placement = guests.place(survey, found.addresses, maas.reserved if maas else {})
     homes = {item.known.address: item.name for item in placement.placed}
     guests_at = {name: address for address, name in homes.items()}
@@ -218,8 +219,8 @@ def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> st
     """The inventory of a site from MAAS alone. Raises ``Unproven`` without a usable machine."""
     found = machines.place(maas.machines)
     if not found.nodes and not hosts:
-        gone = "; ".join(found.left_out) or "it has no machine"
-        raise Unproven(f"MAAS shows no node that can be declared, so there is no inventory: {gone}")
+        gone = "; ".join(found.left_out) or "it lists no machines"
+        raise Unproven(f"MAAS lists no usable node, so no inventory was written: {gone}")
     domain = machines.domain_of(maas.machines)
     homes = {item.address: item.name for item in found.guests}
     known = {item.name: item.address for item in found.nodes}
@@ -255,7 +256,7 @@ def hosts_text(hosts: Hosts, taken_at: str) -> str:
     lines = [
         *_head(_counted(hosts), taken_at, domain.value or "site", domain, hosts),
         "",
-        "# decide: `out_of_band:` for each, the access when the machine itself is dead.",
+        nodes.DECIDE_BMC,
         "nodes:",
         *read.nodes(),
         "",
@@ -334,24 +335,24 @@ def _counted(hosts: Hosts) -> str:
 def _head(
     source: str, taken_at: str, name: str, searched: Observed[str], hosts: Hosts
 ) -> Iterator[str]:
-    yield f"# What {one_line(source)} showed on {taken_at}."
-    yield "# Nothing here may be broken. Comments that begin with `decide:` wait for a person."
+    yield f"# Discovered from {one_line(source)} on {taken_at}."
+    yield "# This file permits no faults. Comments that begin with `decide:` need your attention."
     yield ""
-    yield "# decide: the site's name; drills are armed by it."
+    yield "# decide: the site's name; you pass it to --arm to permit a drill."
     yield dumped({"site": label(name, "site")})
     domain = searched.value or ""
     try:
         yield dumped({"domain": _DOMAIN.validate_python(domain)})
     except ValidationError:
-        why = searched.error or f"the nodes search {domain!r}"
+        why = searched.error or f"the nodes' search domain is {domain!r}"
         yield f"# decide: the site's domain ({one_line(why)})."
         yield dumped({"domain": HOME_DOMAIN})
     yield ""
     if hosts:
         yield dumped({"ssh": ssh_section(hosts.access)})
         return
-    yield "# decide: `ssh:` with a user and a key shows what only the hosts themselves know, as"
-    yield "# mounts, units, kernel, the quorum's votes; until then that is unproven."
+    yield "# decide: set `ssh:` to a user and a key, so that blackstart can read mounts, units,"
+    yield "# kernels and quorum votes on the hosts. Until then, those checks are unproven."
     yield dumped({"ssh": "none"})
 
 
@@ -362,8 +363,8 @@ def _proxmox(access: Access) -> Iterator[str]:
     if access.entrance.port != PROXMOX_PORT:
         section["port"] = access.entrance.port
     if access.pinned:
-        yield "# decide: a pinned certificate is refused once it is renewed. `ca:` here, with the"
-        yield "# nodes' /etc/pve/pve-root-ca.pem, in place of every `fingerprint:`, outlives that."
+        yield "# decide: a pinned certificate is rejected once renewed. To avoid that, replace"
+        yield "# every `fingerprint:` with `ca:` here, a copy of /etc/pve/pve-root-ca.pem."
     yield dumped({"proxmox": section})
     yield ""
 
@@ -377,13 +378,13 @@ def _maas(maas: MaasFound, read: _Read, guests: Mapping[str, str]) -> Iterator[s
     inside = next((name for name, address in homes.items() if address == maas.host), None)
     if inside is None and (named := maas.host.partition(".")[0]) in homes:
         inside = named
-        yield f"# decide: `guest:` is {named} because the URL has that name."
+        yield f"# decide: `guest:` was set to {named} because that name is in the URL."
     for remark in maas.remarks:
         yield f"# decide: {one_line(remark)}"
     if inside is not None:
         section["guest"] = inside
     else:
-        yield "# decide: `guest:`, the guest or node that MAAS runs on, for the files of dhcpd;"
-        yield "# none above has the address of its URL. `--host` adds a machine of its own."
+        yield "# decide: set `guest:` to the guest or node that runs MAAS, to read dhcpd's files."
+        yield "# No machine above has the URL's address; `--host` adds another machine."
     yield dumped({"maas": section})
     yield ""

@@ -15,7 +15,7 @@ from blackstart.model.guest_network import cards
 from blackstart.model.guest_tools import Hypervisor
 from blackstart.model.host_survey import DomainSeen
 
-OUTSIDE = "its host knows it, no agent inside confirms it; does it stay, and do others reach it?"
+OUTSIDE = "only its host reports it, not a guest agent; is it fixed, and reachable from outside?"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +59,12 @@ def place(found: HostPlacement, others: Mapping[str, str], reserved: Reserved) -
         domains, row = carrier.host.domains, ssh_hypervisors(carrier.host.seen)[0]
         one = f"{'an' if row.id_key[0] in 'aeiou' else 'a'} {row.id_key}"
         if domains.value is None:
-            left_out.append(f"guests of {carrier.name}: not known: {domains.error}")
+            left_out.append(f"the guests of {carrier.name} could not be read: {domains.error}")
         for seen in domains.value or ():
             known = _address(seen, reserved)
             other = owners.get(known.address) if isinstance(known, Known) else None
             if isinstance(known, Unknown) or other is not None:
-                why = known.why if isinstance(known, Unknown) else f"its address is that of {other}"
+                why = known.why if isinstance(known, Unknown) else f"{other} has the same address"
                 left_out.append(f"{one_line(seen.name)} ({one} of {carrier.name}): {why}")
                 continue
             name = _read_itself(known.address, hosts) or _free(seen, carrier.name, taken)

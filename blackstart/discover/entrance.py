@@ -58,9 +58,9 @@ def proxmox_entrance(text: str) -> Entrance:
     """
     parts = _split(_whole(text.strip()), "--proxmox")
     if parts.scheme != "https":
-        raise UsageError("--proxmox: a token travels over https:// only; write https://HOST:8006")
+        raise UsageError("--proxmox: tokens are sent only over https://; write https://HOST:8006")
     if parts.path.strip("/") not in _OWN_PATHS:
-        raise UsageError(f"--proxmox: leave the path {parts.path!r} out; write https://HOST:8006")
+        raise UsageError(f"--proxmox: remove the path {parts.path!r}; write https://HOST:8006")
     return Entrance(str(parts.hostname), parts.port or PROXMOX_PORT)
 
 
@@ -75,10 +75,10 @@ def ssh_entrance(text: str, option: str = "--host") -> tuple[str, str, int | Non
     host, colon, port = place.rpartition(":") if ":" in place else (place, "", "")
     plain = host.strip("[]")
     if not (_HOST.fullmatch(host) or (host.startswith("[") and Entrance(plain, 0).ip)):
-        what = f"{option}: {text[:80]!r} names no host"
+        what = f"{option}: {text[:80]!r} is not a valid host"
         raise UsageError(f"{what}; write it as root@192.0.2.21 or root@[2001:db8::21]:2222")
     if colon and not (port.isdecimal() and 0 < int(port[:6]) < 65536):
-        raise UsageError(f"{option}: {text[:80]!r} has no port after the colon; write 1 to 65535")
+        raise UsageError(f"{option}: {text[:80]!r} has an invalid port; write 1 to 65535")
     return _user(user, option), plain, int(port) if colon else None
 
 
@@ -92,31 +92,33 @@ def libvirt_entrance(text: str) -> LibvirtEntrance:
         parts = urlsplit(text.strip())
         given = dict(parse_qsl(parts.query))
     except ValueError:
-        raise UsageError(f"--libvirt: the URL cannot be read; {example}") from None
+        raise UsageError(f"--libvirt: the URL is malformed; {example}") from None
     who, _, place = parts.netloc.rpartition("@")
     if ":" in who:
         raise UsageError("--libvirt: the URL contains a password; remove it")
     driver, _, transport = parts.scheme.partition("+")
     if driver not in _LIBVIRT_DRIVERS:
-        raise UsageError(
-            f"--libvirt: {parts.scheme or 'no scheme'}: is not a hypervisor; {example}"
-        )
+        raise UsageError(f"--libvirt: unsupported URL scheme ({parts.scheme or 'none'}); {example}")
     if not place:
-        raise UsageError(f"--libvirt: {text.strip()[:80]} names no host; {example}")
+        raise UsageError(f"--libvirt: {text.strip()[:80]} has no host; {example}")
     if transport not in _OVER_SSH:
         raise UsageError(f"--libvirt: hosts are read over ssh, not {transport or 'TLS'}; {example}")
     if parts.path != "/system":
-        what = "guests of a session start with no host" if parts.path == "/session" else "no path"
+        session = "guests of a /session connection do not start with their host"
+        what = session if parts.path == "/session" else "the URL must end with /system"
         raise UsageError(f"--libvirt: {what}; {example}")
     if given.get("no_verify", "0") != "0" or given.get("known_hosts_verify") == "ignore":
-        raise UsageError("--libvirt: host keys are always verified; take that out of the URL")
+        raise UsageError(
+            "--libvirt: host keys are always verified; remove no_verify and known_hosts_verify "
+            "from the URL"
+        )
     user, host, port = ssh_entrance(parts.netloc, "--libvirt")
     return LibvirtEntrance(user, host, port, given.get("keyfile"), given.get("known_hosts"))
 
 
 def _user(text: str, option: str) -> str:
     if text and not _USER.fullmatch(text):
-        raise UsageError(f"{option}: {text[:80]!r} is not a user; write it as root@192.0.2.21")
+        raise UsageError(f"{option}: {text[:80]!r} is not a user name; write it as root@192.0.2.21")
     return text
 
 
@@ -128,9 +130,9 @@ def maas_url(text: str) -> str:
     example = "write https://192.0.2.53:5443/MAAS"
     parts = _split(text.strip(), "--maas")
     if parts.scheme not in ("http", "https"):
-        raise UsageError(f"--maas: it must begin with https:// or http://; {example}")
+        raise UsageError(f"--maas: the URL must begin with https:// or http://; {example}")
     if parts.path.strip("/") not in ("", "MAAS"):
-        raise UsageError(f"--maas: leave the path {parts.path!r} out; {example}")
+        raise UsageError(f"--maas: remove the path {parts.path!r}; {example}")
     return f"{parts.scheme}://{parts.netloc}/MAAS"
 
 
@@ -148,9 +150,9 @@ def _split(url: str, option: str) -> SplitResult:
         parts = urlsplit(url)
         port = parts.port
     except ValueError:
-        raise UsageError(f"{option}: the URL cannot be read; write https://HOST:PORT") from None
+        raise UsageError(f"{option}: the URL is malformed; write https://HOST:PORT") from None
     if "@" in parts.netloc:
         raise UsageError(f"{option}: the URL contains credentials; remove them")
     if port == 0 or ("://" in url and not parts.hostname):
-        raise UsageError(f"{option}: the URL names no host or port; write https://HOST:PORT")
+        raise UsageError(f"{option}: the URL has no valid host or port; write https://HOST:PORT")
     return parts

@@ -48,7 +48,7 @@ def place(survey: Survey, nodes: Mapping[str, str], reserved: Reserved) -> Place
                 owners |= dict.fromkeys((known.address, known.mac), f"guest {name}")
                 placed.append(Placed(name, guest, known))
                 continue
-            known = Unknown(f"{known.address} ({known.mac}) is that of {other} too")
+            known = Unknown(f"{other} has the same address or MAC: {known.address} ({known.mac})")
         left_out.append(f"{name} ({guest.kind} {guest.vmid} on {guest.node}): {known.why}")
     return Placement(tuple(placed), tuple(left_out))
 
@@ -60,8 +60,8 @@ def written(
     more: Sequence[str] = (),
 ) -> Iterator[str]:
     """The guests' lines in the inventory; ``more`` are those of further guests."""
-    yield "# decide: which of them must come back, and in which time (`budget:`; without it 5"
-    yield "# minutes from the fault until it stays good)."
+    yield "# decide: which of these guests must recover, and how quickly? `budget:` is the time"
+    yield "# allowed from the fault until the guest is healthy again (default: 5 minutes)."
     yield "guests:" if found.placed or has_entries(more) else "guests: {}"
     for item in found.placed:
         yield from _guest(item, hosts.body(item.name))
@@ -69,7 +69,7 @@ def written(
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"
     if templates:
-        yield f"  # left out, as templates: {', '.join(map(str, templates))}"
+        yield f"  # left out because they are templates: {', '.join(map(str, templates))}"
 
 
 def has_entries(lines: Iterable[str]) -> bool:
@@ -80,16 +80,18 @@ def has_entries(lines: Iterable[str]) -> bool:
 def hidden(seen: Observed[dict[str, str]]) -> Iterator[str]:
     """What the token may not see: guests, and whatever else is missing below."""
     if seen.value is None:
-        yield f"  # decide: what is hidden from the token is not known: {one_line(str(seen.error))}"
+        error = one_line(str(seen.error))
+        yield f"  # decide: guests may be hidden from the token; its rights were not read: {error}"
     for path, fix in (seen.value or {}).items():
-        yield f"  # decide: the token may not see {one_line(path)}, so it is left out. To show it:"
+        yield f"  # decide: {one_line(path)} is hidden from the token, so left out. To show it:"
         yield f"  #   {one_line(fix)}"
 
 
 def _guest(item: Placed, more: Mapping[str, Any]) -> Iterator[str]:
     guest = item.guest
     if guest.name != item.name:
-        yield f"  # {item.name} is {one_line(guest.name) or 'without a name'} there."
+        original = f"is called {one_line(guest.name)}" if one_line(guest.name) else "has no name"
+        yield f"  # {item.name} {original} in Proxmox VE."
     if item.known.decide:
         yield f"  # decide: {item.name}'s address: {one_line(item.known.decide)}"
     body: dict[str, Any] = {
@@ -108,10 +110,11 @@ def entry(
     """Yield a guest's lines. One that is off although its node starts it may be broken."""
     off: dict[str, bool] = {}
     if facts.status.value is None:
-        yield f"  # decide: {name} may be on or off: {one_line(str(facts.status.error))}"
+        error = one_line(str(facts.status.error))
+        yield f"  # decide: could not read whether {name} is running: {error}"
     elif facts.status.value != "running" and facts.onboot.value:
-        yield f"  # decide: {name} is off, but starts at boot; if that is meant: `running: false`."
+        yield f"  # decide: {name} is off, but starts at boot; if intended, add `running: false`."
     elif facts.status.value != "running":
-        yield f"  # decide: {name} was off when looked at; is it meant to be?"
+        yield f"  # decide: {name} was off; if it should be running, remove `running: false`."
         off["running"] = False
     yield dumped({name: {**body, **off, **more}}, 2)

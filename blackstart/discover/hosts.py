@@ -17,7 +17,7 @@ from blackstart.model.inventory import SshAccess
 from blackstart.model.observed import Observed
 from blackstart.model.survey import Survey
 
-NOT_ASKED = Domains(source="ssh", error="not asked")
+NOT_ASKED = Domains(source="ssh", error="not queried")
 _CARRIERS: frozenset[Kind] = frozenset({*HYPERVISORS, "k3s-server", "k3s-agent"})
 
 
@@ -129,13 +129,13 @@ class Hosts:
             twin = next((it for it in placed if _same(it.host, host)), None)
             if twin is not None:
                 by_port = host.address == twin.host.address and host.name != twin.host.name
-                what = "its address is that of" if by_port else "it is"
+                what = "it has the same address as" if by_port else "it is the same machine as"
                 if by_port or host.called != twin.host.called:
                     left_out.append(f"{host.called} ({host.name}): {what} {twin.name}")
                 continue
             known = _known(host, nodes, guests)
             if known is not None and known.name in {it.name for it in placed}:
-                left_out.append(f"{host.called}: another host is {known.name} already")
+                left_out.append(f"{host.called}: another host is already declared as {known.name}")
                 continue
             if known is None:
                 name = _free(host, taken)
@@ -176,10 +176,11 @@ class HostPlacement:
                 continue
             own = host.seen.own_name.value
             if own is not None and own.name.partition(".")[0].lower() != item.name:
-                yield f"  # {item.name} calls itself {one_line(own.name) or 'nothing'}."
+                yield f"  # The host name of {item.name} is {one_line(own.name) or 'empty'}."
             others = sorted(_others(host))
             if others:
-                yield f"  # decide: {item.name} has {one_line(', '.join(others))} too; which stays?"
+                also = one_line(", ".join(others))
+                yield f"  # decide: {item.name} also has {also}; which address is the fixed one?"
             body: dict[str, Any] = {"address": host.address}
             rows = ssh_hypervisors(host.seen)
             if is_nas(host):
@@ -187,7 +188,7 @@ class HostPlacement:
             elif rows:
                 body["api"] = rows[0].api
                 for row in rows[1:]:
-                    yield f"  # decide: {item.name} runs {row.title} too; a node has one `api:`."
+                    yield f"  # decide: {item.name} also runs {row.title}; `api:` takes only one."
             elif host.seen.kinds.known and not host.runs("proxmox"):
                 body["role"] = "host"
             yield dumped({item.name: {**body, **_access(host, self.hosts)}}, 2)

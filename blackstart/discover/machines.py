@@ -9,6 +9,7 @@ from typing import Any
 
 from blackstart.discover.guests import has_entries
 from blackstart.discover.hosts import NO_HOSTS, HostPlacement
+from blackstart.discover.members import DECIDE_BMC
 from blackstart.discover.naming import dumped, label, one_line
 from blackstart.model.families import family
 from blackstart.model.maas_facts import MaasNode
@@ -52,20 +53,21 @@ def place(machines: Iterable[MaasNode]) -> Found:
         why = ""
         if item.kind == "device":
             where = f"at {address}" if address is not None else "without an address"
-            why = f"a device {where}; is it a guest, a node, or a name of dns?"
+            why = f"a MAAS device {where}; declare it as a guest, a node, or a name in `dns:`"
         elif address is None:
-            why = "MAAS knows no address of it yet"
+            why = "MAAS has no address for it yet"
         elif name in taken or address in taken:
-            why = f"another one has its name or its address {address}"
+            why = f"another machine has the same name or the address {address}"
         elif _is_virtual(item) and mac is None:
-            why = "its card has no MAC"
+            why = "its NIC has no MAC address"
         elif _is_virtual(item) and _host(item, nodes) is None:
-            why = f"a virtual machine at {address} ({mac}) of {item.pod or 'a host'} not known here"
+            host = item.pod or "its host"
+            why = f"a virtual machine at {address} ({mac}), but {host} is not a known node"
         if why or address is None:
             left_out.append(f"{name}: {why}")
             continue
         taken |= {name, address}
-        decide = f"it has {others} as well; which must it keep?" if others else ""
+        decide = f"it also has {others}; which address must stay the same?" if others else ""
         if _is_virtual(item):
             guests[name] = Machine(name, address, mac, str(_host(item, nodes)), decide)
         else:
@@ -78,7 +80,7 @@ def domain_of(machines: Iterable[MaasNode]) -> Observed[str]:
     domains = Counter(item.fqdn.partition(".")[2] for item in machines)
     domain = next((name for name, _ in domains.most_common(1)), "")
     if "." not in domain:
-        return Observed(source="maas", error=f"MAAS has its machines in {domain!r}")
+        return Observed(source="maas", error=f"the machines' domain in MAAS is {domain!r}")
     return Observed(source="maas", value=domain)
 
 
@@ -89,15 +91,15 @@ def written(
     more_guests: Sequence[str] = (),
 ) -> Iterator[str]:
     """The lines of the inventory; ``more`` are those of further nodes."""
-    yield "# decide: `role: nas` for a storage server, and `out_of_band:` for each node, the access"
-    yield "# when the machine itself is dead."
+    yield "# decide: add `role: nas` to each storage server."
+    yield DECIDE_BMC
     yield "nodes:"
     for node in found.nodes:
         yield from _remark(node)
         yield dumped({node.name: {"address": node.address, **hosts.closed(node.name)}}, 2)
     yield from more
     yield ""
-    yield "# `vmid` is the number of a guest in Proxmox VE; elsewhere any unique one from 100 on."
+    yield "# `vmid` is the guest's id in Proxmox VE; otherwise any unique number from 100 up."
     yield "guests:" if found.guests or has_entries(more_guests) else "guests: {}"
     for vmid, guest in enumerate(found.guests, LOWEST_VMID):
         yield from _remark(guest)

@@ -13,6 +13,8 @@ from blackstart.model.families import family
 from blackstart.model.parts import with_colons
 from blackstart.model.survey import NodeSeen
 
+DECIDE_BMC = "# decide: add `out_of_band:` to each node with a BMC, to reach it when it is down."
+
 
 @dataclass(frozen=True, slots=True)
 class Access:
@@ -60,11 +62,11 @@ def members(nodes: Iterable[NodeSeen], access: Access) -> Members:
         address = access.reached.get(node.name, address)
         why = ""
         if not is_hostname(node.name):
-            why = "an inventory has names in lower case"
+            why = "an inventory accepts only lower-case host names"
         elif address is None:
-            why = f"its address is {node.address or 'not known'}, which no inventory can have"
+            why = f"it has no usable IP address (the cluster lists {node.address or 'none'})"
         elif address in addresses.values():
-            why = f"another node has its address {address}"
+            why = f"another node has the same address, {address}"
         if why or address is None:
             left_out.append(one_line(f"{node.name}: {why}"))
         else:
@@ -76,7 +78,7 @@ def written(
     nodes: Iterable[NodeSeen], found: Members, access: Access, hosts: HostPlacement = NO_HOSTS
 ) -> Iterator[str]:
     """The nodes' lines in the inventory."""
-    yield "# decide: `out_of_band:` for each, the way in when the machine itself is dead."
+    yield DECIDE_BMC
     yield "nodes:"
     for node in nodes:
         if node.name in found.addresses:
@@ -87,15 +89,15 @@ def written(
 
 def _node(node: NodeSeen, address: str, access: Access, hosts: HostPlacement) -> Iterator[str]:
     if not node.online:
-        yield "  # decide: offline when looked at."
+        yield "  # decide: this node was offline during discovery."
     if node.address not in (None, address):
         other = one_line(str(node.address))
-        yield f"  # decide: reached as {address}; the cluster itself uses {other}."
+        yield f"  # decide: this node was reached at {address}, but the cluster uses {other}."
     body: dict[str, Any] = {"address": address, "api": "proxmox"}
     if access.pinned:
         presented = (access.fingerprint if node.local else None) or node.fingerprint
         if presented is None:
-            yield "  # decide: the API does not show its certificate; read `fingerprint:` on it."
+            yield "  # decide: the API lists no certificate for this node; add `fingerprint:`."
         else:
             body["fingerprint"] = with_colons(presented)
     yield dumped({node.name: {**body, **hosts.closed(node.name)}}, 2)

@@ -39,8 +39,8 @@ def _added(text: str, keys: tuple[str, ...], entries: Entries) -> str:
         if not isinstance(section, CommentedMap) or section.fa.flow_style() or not section:
             where = ".".join(keys[: depth + 1])
             raise UsageError(
-                f"line {at + 1}: `{where}:` has its entries in braces or none; write one a line "
-                "below it, or paste what --compare shows"
+                f"line {at + 1}: cannot add to `{where}:`, which is empty or written in braces; "
+                "write its entries one per line, or paste the output of --compare"
             )
         indent = section.lc.col
     return _inserted(lines, _end(lines, at, indent), dumped(entries, indent))

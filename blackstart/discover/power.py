@@ -45,11 +45,11 @@ def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
             label = name if name not in entries else f"{name}-{len(entries) + 1}"
             entries[label] = {key: value for key, value in body.items() if value}
         else:
-            remarks.append(f"the UPS {name} on {server}: no node monitors it, or its name is odd")
+            remarks.append(f"no node monitors the UPS {name} on {server}, or its name is invalid")
     if entries:
-        yield "# decide: `feeds` assumes that a machine hangs on the UPS that it monitors; look at"
-        yield "#   the cables. Name switches and routers in `network:`, and in `feeds` where a UPS"
-        yield "#   feeds them. `cycles_on_mains:` and `low_battery_lasts:` take a trial of yours."
+        yield "# decide: `feeds` assumes that each machine is plugged into the UPS it monitors;"
+        yield "#   check the cables. List switches and routers in `network:`, and in `feeds` if a"
+        yield "#   UPS powers them. Test the UPS to set `cycles_on_mains` and `low_battery_lasts`."
         yield dumped({"power": {"supplies": entries}})
     yield from (f"# left out of `power:`: {one_line(text)}" for text in remarks)
     if entries or remarks:

@@ -77,9 +77,9 @@ def mounts_of(
             node = _node(server.strip("[]"), found, nodes)
             why = ""
             if mount.fstype not in NFS:
-                why = f"{where} ({mount.fstype}); `mounts:` are of NFS"
+                why = f"{where} ({mount.fstype}); only NFS mounts are discovered"
             elif not (_fits(_PATH, mount.target) and _fits(_PATH, f"/{export}")):
-                why = f"{where}; `mounts:` takes no such path"
+                why = f"{where}; `mounts:` does not support this path"
             elif node is None:
                 address = Entrance(server.strip("[]"), 0).lasting
                 if address is None or address in guests.values():
@@ -121,8 +121,8 @@ def _is_sure(name: str, servers: Mapping[str, str], found: HostPlacement, *, who
 def stores(mounts: Mounts) -> Iterator[str]:
     """Lines below ``nodes:`` for servers that no source showed but their clients."""
     for name, address in mounts.stores.items():
-        yield f"  # decide: hosts mount from {name}, which is judged by that alone; `ssh:` in place"
-        yield "  #   of `none`, with a user and a key, shows its disks and units, too."
+        yield f"  # decide: {name} is checked only through its clients' mounts. Replace `ssh: none`"
+        yield "  #   with a user and a key to check its disks and services too."
         yield dumped({name: {"address": address, "role": "nas", "ssh": "none"}}, 2)
 
 
@@ -141,12 +141,12 @@ def written(found: HostPlacement, mounts: Mounts, nodes: Mapping[str, str]) -> I
 
 def _mounts(mounts: Mounts) -> Iterator[str]:
     if mounts.entries:
-        yield "# decide: in which time each must answer again (`budget:`; 2 minutes without it)."
+        yield "# decide: how quickly must each mount recover? Set `budget:` (default: 2 minutes)."
         yield "mounts:"
         yield from (dumped({name: dict(body)}, 2) for name, body in mounts.entries.items())
     if mounts.servers:
-        yield "# decide: hosts mount from these servers. One that is a machine of its own is a"
-        yield "#   node, judged by its mounts, and with `ssh:` also by what it shows."
+        yield "# decide: hosts mount from these servers. If one is a separate machine, declare"
+        yield "#   it as a node. It is checked through its mounts, and with `ssh:` also directly."
         yield "# nodes:"
         for name, address in mounts.servers.items():
             yield from _as_comment({name: {"address": address, "role": "nas", "ssh": "none"}})
@@ -170,10 +170,10 @@ def _names(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
         if all(other.get(name) == (address,) for other in told)
     }
     if not names:
-        yield f"# decide: {', '.join(servers)} answers DNS questions, and knows no host by its name"
-        yield "#   here. `dns:` declares its servers, and names that they must know."
+        yield f"# decide: DNS on {', '.join(servers)} resolves none of these hosts. In `dns:`,"
+        yield "#   declare your DNS servers and the names that they must resolve."
         return
-    yield "# decide: further names that every one of these servers must know."
+    yield "# decide: add any other names that all of these servers must resolve."
     bodies: dict[str, Any] = {}
     for name, item in servers.items():
         behind = {"guest": name} if item.section == "guests" else {}
@@ -205,8 +205,8 @@ def _projects(found: HostPlacement) -> Iterator[str]:
             taken[called] = body
             lines += _as_comment({called: body})
     if lines:
-        yield "# decide: `sentinel:` of each Compose project, a file in a mounted directory that"
-        yield "#   never changes by itself. A drill then sees whether its data survived."
+        yield "# decide: set `sentinel:` of each Compose project to a file in a bind mount that"
+        yield "#   never changes. A drill uses it to check that the project's data survived."
         yield "# compose:"
         yield from lines
 
@@ -226,7 +226,7 @@ def _services(found: HostPlacement) -> Iterator[str]:
         if len(ports) > MOST_PORTS:
             lines.append(f"#   {item.name} has {len(ports) - MOST_PORTS} more ports open.")
     if lines:
-        yield "# decide: which of these would you be called about? They accept connections now."
+        yield "# decide: these ports accept connections now. Uncomment the services that matter."
         yield "# services:"
         yield from lines
 
@@ -236,24 +236,24 @@ def _remarks(item: HostPlaced) -> Iterator[str]:
     seen, address = host.seen, in_url(host.address)
     if host.runs("proxmox") and item.section != "nodes":
         error = host.cluster.error if host.cluster is not None else None
-        why = error or "an inventory holds one cluster, under the names that its nodes have there"
-        yield f"{name} runs Proxmox VE, and its guests are left out: {why}"
+        why = error or "an inventory describes one cluster, using that cluster's node names"
+        yield f"{name} runs Proxmox VE, but its guests are left out: {why}"
     for row in ssh_hypervisors(seen) if item.section else ():
-        yield f"guests of {name} that must come back stand below `guests:` ({row.list_all})."
+        yield f"add the guests of {name} that must recover to `guests:` (see {row.list_all})."
     if host.runs("k3s-server"):
         entry = f"servers: ['{address}:{K3S_PORT}'], token: env:K3S_TOKEN, ca: file:/PATH"
-        yield f"{name} is a k3s server; `k3s: {{{entry}}}`."
+        yield f"{name} is a k3s server; add `k3s: {{{entry}}}`."
     if seen.exports.value and not is_nas(host):
         exports = ", ".join(seen.exports.value)
-        yield f"{name} serves {exports} by NFS, and more: is it a NAS above all (role: nas)?"
+        yield f"{name} exports {exports} over NFS; if it is mainly a NAS, set `role: nas`."
     facts: dict[str, Observed[Any]] = {
         "listening ports": seen.listeners,
         "mounts": seen.mounted,
-        "Docker": seen.docker,
+        "Docker containers": seen.docker,
     }
     for what, fact in facts.items():
         if fact.value is None:
-            yield f"{what} of {name} not known: {fact.error}"
+            yield f"could not read the {what} of {name}: {fact.error}"
 
 
 def is_dns_name(text: str) -> bool:
@@ -290,7 +290,7 @@ def _not_mounted(item: HostPlaced) -> Iterator[str]:
     targets = {it.target for it in item.host.seen.mounted.value or ()}
     for line in item.host.seen.fstab.value or ():
         if is_from_network(line) and line.path not in targets and item.host.seen.mounted.known:
-            yield f"{item.name} has {line.spec} in /etc/fstab, and it is not mounted now"
+            yield f"{item.name} has {line.spec} in /etc/fstab, but it is not mounted now"
 
 
 def _node(server: str, found: HostPlacement, nodes: Mapping[str, str]) -> str | None:

@@ -23,8 +23,10 @@ from blackstart.model.saved_text import fences, strays
 MOST_HOSTS = 256
 MOST_GROUPS = 1000
 ALL = "all"
-_REMEDY = "name an Ansible inventory, INI or YAML"
-_MADE = "write its result into a file and name that: ansible-inventory -i FILE --list --yaml"
+_REMEDY = "pass an Ansible inventory in INI or YAML format"
+_MADE = (
+    "save the output of this command and pass that file: ansible-inventory -i FILE --list --yaml"
+)
 _SECTION = re.compile(r"^\[([^:\]\s]+)(?::(\w+))?\]\s*(?:[#;].*)?$")
 _RANGE = re.compile(r"\[(\d+|[A-Za-z]):(\d+|[A-Za-z])(?::(\d+))?\]")
 _PORT = re.compile(r"^(\[[^\]]+\]|[^:]+):(\d{1,5})$")
@@ -72,14 +74,14 @@ class _Found:
 
     def group(self, name: str, line: int) -> _Group:
         if len(self.groups) >= MOST_GROUPS and name not in self.groups:
-            raise NotReadable(line, f"more than {MOST_GROUPS} groups; name a smaller inventory")
+            raise NotReadable(line, f"more than {MOST_GROUPS} groups; pass a smaller inventory")
         return self.groups.setdefault(name, _Group())
 
     def add(self, pattern: str, variables: Variables, group: _Group | None, line: int) -> None:
         """The hosts of a pattern. One that is named again keeps what was said before."""
         for name in _expanded(pattern, line):
             if name not in self.hosts and len(self.hosts) >= MOST_HOSTS:
-                raise NotReadable(line, f"more than {MOST_HOSTS} hosts; name a smaller inventory")
+                raise NotReadable(line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory")
             self.lines.setdefault(name, line)
             self.hosts.setdefault(name, {}).update(variables)
             if group is not None:
@@ -91,11 +93,11 @@ def read_ansible(path: Path) -> tuple[AnsibleHost, ...]:
     try:
         text = text_of(path, _REMEDY)
         if text.startswith("#!"):
-            raise NotReadable(1, f"this is a program, and none is run; {_MADE}")
+            raise NotReadable(1, f"the file is a script, which blackstart does not run; {_MADE}")
         found = _yaml(text) if _is_yaml(path, text) else _ini(text)
         hosts = tuple(_hosts(found))
         if not hosts:
-            raise NotReadable(1, f"it has no host; {_REMEDY}")
+            raise NotReadable(1, f"the file lists no hosts; {_REMEDY}")
     except NotReadable as error:
         raise DocumentError(told(str(path), [error.problem])) from None
     return hosts
@@ -124,11 +126,11 @@ def _ini(text: str) -> _Found:
         if section is not None:
             name, kind = section[1], section[2] or "hosts"
             if kind not in ("hosts", "children", "vars"):
-                what = f"[{name}:{kind}] is not a section of an inventory"
+                what = f"[{name}:{kind}] is not a valid section header"
                 raise NotReadable(number, f"{what}; write :children or :vars")
             found.group(name, number)
         elif line.startswith("[") and line.endswith("]"):
-            raise NotReadable(number, "this is not a section; write [NAME], without spaces")
+            raise NotReadable(number, "invalid section header; write [NAME], without spaces")
         elif kind == "vars":
             key, _, value = line.partition("=")
             found.group(name, number).variables |= _kept({key.strip(): _unquoted(value)})
@@ -147,11 +149,11 @@ def _host_line(line: str, number: int) -> tuple[str, Variables]:
         pattern, *words = shlex.split(line, comments=True)
     except ValueError as error:
         what = str(error).lower()
-        raise NotReadable(number, f"not readable: {what}; close the quotes") from None
+        raise NotReadable(number, f"cannot parse this line: {what}; close the quotes") from None
     for word in words:
         if "=" not in word:
-            what = f"'{word[:40]}' has no value"
-            raise NotReadable(number, f"{what}; write NAME=VALUE, and one host a line")
+            what = f"the variable '{word[:40]}' has no value"
+            raise NotReadable(number, f"{what}; write NAME=VALUE, and one host per line")
     said = dict(word.partition("=")[::2] for word in words)
     return pattern, _kept(said)
 
@@ -169,9 +171,9 @@ def _yaml(text: str) -> _Found:
             raise NotReadable(problem.line, problem.text)
     data = document.data
     if not isinstance(data, Mapping):
-        raise NotReadable(1, f"this is not a mapping of groups; {_REMEDY}")
+        raise NotReadable(1, f"the file is not a mapping of groups; {_REMEDY}")
     if "plugin" in data:
-        what = "this asks a plugin of Ansible, and none is run"
+        what = "the file uses an Ansible inventory plugin, which blackstart does not run"
         raise NotReadable(document.line_of(("plugin",)), f"{what}; {_MADE}")
     for name, body in data.items():
         _yaml_group(document, found, (name,), body)
@@ -222,7 +224,7 @@ def _expanded(pattern: str, line: int) -> Iterator[str]:
         choices = _range(match, line)
         many *= len(choices)
         if many > MOST_HOSTS:
-            raise NotReadable(line, f"more than {MOST_HOSTS} hosts; name a smaller inventory")
+            raise NotReadable(line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory")
         parts += [[pattern[at : match.start()]], choices]
         at = match.end()
     for words in product(*parts, [pattern[at:]]):
@@ -272,7 +274,7 @@ def _depths(found: _Found) -> dict[str, int]:
     name, line = next(
         (child, at) for it in found.groups.values() for child, at in it.children.items()
     )
-    raise NotReadable(line, f"groups contain each other, such as {name}; take one out of the other")
+    raise NotReadable(line, f"groups such as {name} contain each other; remove the cycle")
 
 
 def _host(name: str, line: int, said: Variables) -> AnsibleHost:
@@ -282,11 +284,11 @@ def _host(name: str, line: int, said: Variables) -> AnsibleHost:
     template = next((key for key, value in used.items() if "{{" in value), None)
     apart = ""
     if connection == "local":
-        apart = "it is this machine (ansible_connection)"
+        apart = "it is the local machine (ansible_connection is local)"
     elif connection not in _BY_SSH:
         apart = f"it is not reached by ssh (ansible_connection is {connection})"
     elif template is not None:
-        apart = f"its {_VARIABLES[template][0]} is a template, and none is filled in"
+        apart = f"its {_VARIABLES[template][0]} is a Jinja template, which is not evaluated"
     elif port and not (port.isdigit() and 0 < int(port[:6]) < 65536):
         raise NotReadable(line, f"the ansible_port of {name} is not a port; write 1 to 65535")
     return AnsibleHost(

@@ -32,7 +32,8 @@ def import_own(inventory: Path) -> None:
         try:
             entry.load()
         except Exception as error:
-            wrong.append(f"entry point {entry.name} = {entry.value}: {_said(error)}; mend it")
+            problem = f"cannot load the entry point {entry.name} = {entry.value}"
+            wrong.append(f"{problem}: {_said(error)}; fix or uninstall its package")
     for file in _files(inventory):
         parent = str(file.parent.parent)
         if parent not in sys.path:
@@ -40,10 +41,11 @@ def import_own(inventory: Path) -> None:
         try:
             module = import_module(f"{FOLDER}.{file.stem}")
         except Exception as error:
-            wrong.append(f"{file}:{_line(error, file)}: {_said(error)}; mend it")
+            wrong.append(f"{file}:{_line(error, file)}: {_said(error)}; fix this custom fault")
             continue
         if module.__file__ is None or Path(module.__file__).resolve() != file:
-            wrong.append(f"{file}:1: {module.__file__} has the same name; rename one of them")
+            problem = f"{module.__file__} has the same module name"
+            wrong.append(f"{file}:1: {problem}; rename one of the two files")
     if wrong:
         raise InventoryError(wrong)
 

@@ -36,6 +36,7 @@ from blackstart.model.saved_text import INVISIBLE, ODD_SPACE, STRAY, fences, str
 MAX_DEPTH = 24
 MAX_VALUES = 50_000
 
+_TOO_DEEP = f"the data is nested deeper than {MAX_DEPTH} levels; flatten it"
 _TAG = "tag:yaml.org,2002:"
 _WHOLE = re.compile(r"-?(0|[1-9][0-9]{0,17})")
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]{0,17})\.[0-9]{1,18}")
@@ -108,13 +109,14 @@ class NodeReader:
         self._values += 1
         line = node.start_mark.line + 1
         if self._values > MAX_VALUES:
-            raise NotReadable(line, f"more than {MAX_VALUES} values with its aliases; write less")
+            problem = f"the file has more than {MAX_VALUES} values once its aliases are expanded"
+            raise NotReadable(line, f"{problem}; shorten it")
         if len(path) > MAX_DEPTH:
-            raise NotReadable(line, f"nested deeper than {MAX_DEPTH} levels; flatten it")
+            raise NotReadable(line, _TOO_DEEP)
         if isinstance(node, ScalarNode):
             return self._scalar(node, path)
         if id(node) in self._open:
-            raise NotReadable(line, "an alias that contains itself; write the value out")
+            raise NotReadable(line, "an alias refers to itself; replace the alias with its value")
         self._open.add(id(node))
         try:
             return self._collection(node, path)
@@ -158,18 +160,19 @@ class NodeReader:
             self._note(place, node, "a list or mapping is used as a key; write a name")
             return None
         if node.tag == f"{_TAG}merge":
-            self._note(place, node, "'<<' merges are not in YAML 1.2; write the keys out")
+            self._note(place, node, "merge keys ('<<') are not supported; write the keys out")
             return None
         if node.tag not in {f"{_TAG}str", f"{_TAG}value"} or _SURROGATE.search(node.value):
             quoted = shown(node.value, ())
-            self._note(place, node, f"the key {quoted} is read as no text; write it in quotes")
+            self._note(place, node, f"YAML does not read the key {quoted} as text; quote it")
             return None
         return str(node.value)
 
     def _scalar(self, node: ScalarNode, path: Path) -> object:
         text, tag = str(node.value), str(node.tag).removeprefix(_TAG)
         if _SURROGATE.search(text):
-            self._note(path, node, "half a surrogate pair is not a character; write the character")
+            problem = "the text contains an unpaired Unicode surrogate"
+            self._note(path, node, f"{problem}; write the character itself")
             return ""
         if tag == "null":
             return None
@@ -181,10 +184,10 @@ class NodeReader:
             return float(text)
         if tag in {"int", "float"} and not _is_private(path):
             quoted = shown(text, path)
-            advice = "write text in quotes and numbers as plain decimals"
-            self._note(path, node, f"{quoted} is a number to some readers only; {advice}")
+            advice = "quote it if it is text, or write it as a plain decimal number"
+            self._note(path, node, f"{quoted} is ambiguous in YAML; {advice}")
         elif tag not in {"str", "timestamp", "value", "int", "float"}:
-            self._note(path, node, "there is a tag (!) before the value; remove the tag")
+            self._note(path, node, "YAML tags (!) are not supported; remove the tag")
         return text
 
 
@@ -224,7 +227,7 @@ def _read(text: str) -> YamlDocument:
         raise NotReadable(line, f"{what}; {remedy}") from None
     except (OverflowError, ValueError) as error:
         # The scanner hands the number of an escape such as \U99999999 to chr() unchecked.
-        raise NotReadable(1, f"not YAML: {error}; correct the \\U escape") from None
+        raise NotReadable(1, f"invalid YAML: {error}; correct the \\U escape") from None
     document = YamlDocument()
     if root is not None:
         document.lines[()] = root.start_mark.line + 1
@@ -263,7 +266,7 @@ def _check_unquoted(event: Any) -> None:
     start = event.start_mark
     if _CURLY_QUOTED.fullmatch(event.value):
         what = f"U+{ord(event.value[0]):04X} is a typographic quotation mark"
-        raise NotReadable(start.line + 1, f'{what}; write " or none')
+        raise NotReadable(start.line + 1, f'{what}; replace it with " or remove it')
     if _MISPLACED.match(event.value) and (stray := STRAY.search(start.buffer, start.pointer)):
         below = start.buffer.count("\n", start.pointer, stray.start())
         raise NotReadable(start.line + below + 1, stray_problem(stray[0]))
@@ -278,10 +281,10 @@ def _syntax(error: MarkedYAMLError) -> tuple[int, str]:
     line = mark.line + 1 if mark is not None else 1
     what = _one_line(error.problem or error.context or "no reason given")
     if "'\\t'" in what:
-        return line, "there is a tab here; YAML is indented by spaces: replace the tab"
+        return line, "YAML does not allow a tab here; replace the tab with spaces"
     if "single document" in (error.context or ""):
-        return line, "a second document begins here (---); keep one site per file"
-    return line, f"not YAML: {what}; correct this line or the one before"
+        return line, "a second YAML document begins here (---); keep one site per file"
+    return line, f"invalid YAML: {what}; correct this line or the one before"
 
 
 class _Scanner(Scanner):
@@ -335,11 +338,11 @@ class _CheckedParser(Parser):
             self._anchors.add(anchor)
         if isinstance(event, DocumentStartEvent) and event.version not in {None, (1, 2)}:
             line = event.start_mark.line + 1
-            raise NotReadable(line, "the file asks for an older YAML; remove the %YAML line")
+            raise NotReadable(line, "only YAML 1.2 is supported; remove the %YAML line")
         if isinstance(event, MappingStartEvent | SequenceStartEvent):
             self._depth += 1
         elif isinstance(event, MappingEndEvent | SequenceEndEvent):
             self._depth -= 1
         if self._depth > MAX_DEPTH:
             line = event.start_mark.line + 1
-            raise NotReadable(line, f"nested deeper than {MAX_DEPTH} levels; flatten it")
+            raise NotReadable(line, _TOO_DEEP)

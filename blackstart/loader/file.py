@@ -24,28 +24,30 @@ _NO_KEYS = frozenset({"[key]", "[access]", "[none]"})
 M = TypeVar("M", bound=BaseModel)
 
 
-def text_of(path: Path, remedy: str) -> str:
+def text_of(path: Path, remedy: str, *, too_large: str = "") -> str:
     """The text of a regular file. Raises ``NotReadable``; ``remedy`` says which file to name."""
     try:
         mode = path.stat().st_mode
         if stat.S_ISDIR(mode):
-            raise NotReadable(1, f"this is a directory; {remedy}")
+            raise NotReadable(1, f"this path is a directory; {remedy}")
         if not stat.S_ISREG(mode):
-            raise NotReadable(1, f"this is not a regular file; {remedy}")
+            raise NotReadable(1, f"this path is not a regular file; {remedy}")
         with path.open("rb") as file:
             content = file.read(MAX_BYTES + 1)
     except FileNotFoundError:
         raise NotReadable(1, f"there is no such file; {remedy}") from None
     except OSError as error:
-        text = f"it cannot be read ({error.strerror}); check path and permissions"
+        text = f"the file cannot be read ({error.strerror}); check its path and permissions"
         raise NotReadable(1, text) from None
     if len(content) > MAX_BYTES:
-        raise NotReadable(1, f"larger than {MAX_BYTES} bytes; {remedy}")
+        limit = f"{MAX_BYTES // 1024} KiB ({MAX_BYTES} bytes)"
+        raise NotReadable(1, f"the file exceeds the size limit of {limit}; {too_large or remedy}")
     try:
         return decode(content)
     except UnicodeDecodeError as error:
         line = decode(content[: error.start], "replace").count("\n") + 1
-        text = f"byte {error.start} is not {encoding_of(content).upper()}; save the file as UTF-8"
+        encoding = encoding_of(content).upper()
+        text = f"byte {error.start} is not valid {encoding}; save the file as UTF-8"
         raise NotReadable(line, text) from None
 
 

@@ -18,6 +18,11 @@ from blackstart.model.document import Problem
 from blackstart.model.inventory import Inventory
 from blackstart.shipped import example
 
+_TOO_LARGE = (
+    "if it is an inventory, leave out guests that need no settings (blackstart finds them by "
+    "itself), or split the site into several inventories"
+)
+
 
 def load(path: Path, *, own_faults: bool = True) -> Inventory:
     """The inventory in a file. Raises ``InventoryError``, as ``parse`` does.
@@ -26,7 +31,8 @@ def load(path: Path, *, own_faults: bool = True) -> Inventory:
     accepted: neither may keep ``recover`` from its work.
     """
     try:
-        text = text_of(path, f"name an inventory, {example()} shows one")
+        remedy = f"pass an inventory file (for an example, see {example()})"
+        text = text_of(path, remedy, too_large=_TOO_LARGE)
     except NotReadable as error:
         raise InventoryError(told(str(path), [error.problem])) from None
     if own_faults:
@@ -45,10 +51,11 @@ def parse(text: str, name: str, *, any_fault: bool = False) -> Inventory:
         document = read_yaml(text)
         data = document.data
         if data is None:
-            raise NotReadable(1, f"the file is empty; write an inventory, {example()} shows one")
+            remedy = f"write an inventory (for an example, see {example()})"
+            raise NotReadable(1, f"the file is empty; {remedy}")
         if not isinstance(data, dict):
-            what = "this is not a mapping; begin with `site: NAME`"
-            raise NotReadable(1, f"{what}, {example()} shows one")
+            what = "the file is not a YAML mapping; begin with `site: NAME`"
+            raise NotReadable(1, f"{what} (for an example, see {example()})")
     except NotReadable as error:
         raise InventoryError(told(name, [error.problem])) from None
     if any_fault:

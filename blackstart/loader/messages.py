@@ -84,7 +84,7 @@ def _below(kind: object, step: str | int) -> Iterator[object]:
 def _missing(finding: _Finding) -> str:
     if isinstance(finding.path[-1], int):
         named = next((step for step in reversed(finding.path) if isinstance(step, str)), "a list")
-        return f"'{named}' lacks a value after {finding.path[-1]}; add it"
+        return f"'{named}' needs more than {finding.path[-1]} values; add the missing one"
     where = f" in {'.'.join(map(str, finding.path[:-1]))}" if len(finding.path) > 1 else ""
     return f"'{finding.key}' is missing{where}; add it"
 
@@ -92,7 +92,7 @@ def _missing(finding: _Finding) -> str:
 def _own_words(finding: _Finding) -> str:
     error = finding.context.get("error")
     if isinstance(error, NoAddress):
-        return f"{finding.quoted} is not an address; write it as 192.0.2.10 or 2001:db8::10"
+        return f"{finding.quoted} is not an IP address; write it as 192.0.2.10 or 2001:db8::10"
     if isinstance(error, AddressValueError):
         return f"{finding.quoted} is not an IPv4 address; write it as 192.0.2.10"
     return str(error)
@@ -103,12 +103,12 @@ def _no_text(finding: _Finding) -> str:
         return _empty(finding)
     if finding.secret:
         return (
-            f"'{finding.key}' is not a reference; secrets are references, never values: "
+            f"'{finding.key}' must refer to a secret, not contain it; "
             "write env:NAME, file:/path or rack:NAME"
         )
     if isinstance(finding.value, bool | int | float):
-        return f"{finding.quoted} is not read as text; write '{finding.key}' in quotes"
-    return f"'{finding.key}' must be text; write one value"
+        return f"YAML does not read {finding.quoted} as text; quote the value of '{finding.key}'"
+    return f"'{finding.key}' must be text; write a single value"
 
 
 def _empty(finding: _Finding) -> str:
@@ -122,8 +122,7 @@ def _expects(kind: str, example: str, unquoted: str = "") -> Callable[[_Finding]
         if finding.value is None:
             return _empty(finding)
         if unquoted and isinstance(finding.value, str) and re.fullmatch(unquoted, finding.value):
-            cause = "the quotation marks make it text"
-            return f"'{finding.key}' must be {kind}, and {cause}; write {example}"
+            return f"'{finding.key}' must be {kind}, but quotes make it text; write {example}"
         return f"'{finding.key}' must be {kind}; write {example}"
 
     return write
@@ -132,7 +131,7 @@ def _expects(kind: str, example: str, unquoted: str = "") -> Callable[[_Finding]
 def _choice(finding: _Finding) -> str:
     options = re.findall(r"'([^']*)'", str(finding.context.get("expected", "")))
     near = did_you_mean(str(finding.value), options)
-    return f"{finding.quoted} is none of {', '.join(options)}; {near}"
+    return f"{finding.quoted} is not one of {', '.join(options)}; {near}"
 
 
 def _range(finding: _Finding) -> str:
@@ -148,7 +147,8 @@ def _too_short(finding: _Finding) -> str:
 
 def _too_long(finding: _Finding) -> str:
     most = finding.context.get("max_length")
-    return f"'{finding.key}' has {finding.context.get('actual_length')} entries; write {most}"
+    count = finding.context.get("actual_length")
+    return f"'{finding.key}' has {count} entries; write at most {most}"
 
 
 def _date(finding: _Finding) -> str:
@@ -156,7 +156,7 @@ def _date(finding: _Finding) -> str:
 
 
 def _other(finding: _Finding) -> str:
-    return f"'{finding.key}' is wrong: {finding.message}; correct it"
+    return f"'{finding.key}' is invalid: {finding.message}; correct it"
 
 
 _MAPPING = _expects("a mapping", "keys below it, indented")

@@ -75,4 +75,4 @@ def parse_act(text: str, inventory: Inventory) -> Act:
         )
     if text in (COLD_START, UPGRADE):
         return Act(kind=kind)
-    raise ValueError(f"{text!r} is not an act; write {ACTS}")
+    raise ValueError(f"{text!r} is not a known operation; write {ACTS}")

@@ -76,7 +76,7 @@ def findings(book: Book) -> Judged:
     for row in book.rows:
         found += [*_disagreements(row), *_moves(book, row), *_in_a_range(book, row)]
     if not book.rows:
-        text = "the inventory declares no guest that is meant to run"
+        text = "the inventory declares no guest that should be running"
         found.append(Gap(kind="disagrees", subject=book.site, text=text))
     found += [*_others_in_a_range(book), *_orphans(book), *_alone(book)]
     return Judged(
@@ -92,13 +92,13 @@ def _said(cell: Cell) -> str:
 
 
 def _gap(kind: FindingKind, row: Row, cell: Cell) -> Gap:
-    text = f"{row.guest}: {_said(cell)} not known: {cell.error} ({cell.source})"
+    text = f"{row.guest}: '{_said(cell)}' could not be read: {cell.error} ({cell.source})"
     return Gap(kind=kind, subject=row.guest, text=text, because=cell.because)
 
 
 def _disagreements(row: Row) -> Iterator[Finding | Gap]:
     if not row.cells:
-        text = f"{row.guest}: nothing but the inventory says that it is at {row.declared}"
+        text = f"{row.guest}: no source confirms the inventory's address {row.declared}"
         yield Gap(kind="disagrees", subject=row.guest, text=text)
     for cell in row.cells:
         if cell.error is not None:
@@ -106,8 +106,8 @@ def _disagreements(row: Row) -> Iterator[Finding | Gap]:
         elif cell.agrees is False:
             says = ", ".join(cell.says) or "nothing"
             text = (
-                f"{row.guest} is declared at {row.declared} for {row.mac} (inventory); "
-                f"{_said(cell)} says {says} ({cell.source})"
+                f"{row.guest} is declared at {row.declared} for {row.mac} (inventory), "
+                f"but '{_said(cell)}' shows {says} ({cell.source})"
             )
             yield Finding(kind="disagrees", subject=row.guest, text=text)
 
@@ -137,8 +137,8 @@ def _moves(book: Book, row: Row) -> Iterator[Finding | Gap]:
     if lasting:
         yield _unknown(
             row,
-            f"{lasting[0].source} has a host entry and MAAS no reservation: it comes from a DHCP "
-            "snippet of yours, or disappears at the next change",
+            f"{lasting[0].source} has a host entry, but MAAS has no reservation; unless the entry "
+            "comes from one of your DHCP snippets, MAAS removes it at the next change",
         )
         return
     keepers = (*row.of("reserved"), *row.of("host entry"))
@@ -148,12 +148,14 @@ def _moves(book: Book, row: Row) -> Iterator[Finding | Gap]:
     if mode == "inside" and not weak and row.guest in book.servers:
         return  # a DHCP server starts only on an interface that has an address: not one of its own
     if leases:
-        why = f"it is a lease ({leases[0].source}), which another client may get once it has ended"
-        gaps.append(_unknown(row, f"{why}; reserve {row.declared} for {row.mac} there"))
+        why = f"it is only a lease ({leases[0].source}), which another client may get later"
+        fix = f"reserve {row.declared} for {row.mac} on that DHCP server"
+        gaps.append(_unknown(row, f"{why}; {fix}"))
     elif not book.maas:
         gaps.append(_unknown(row, f"{_unreserved(book)}; {_SAY}"))
     elif mode == "inside" and not weak:
-        gaps.append(_unknown(row, f"its address is set inside the guest, or nowhere; {_SAY}"))
+        why = "the address is set inside the guest, or not at all"
+        gaps.append(_unknown(row, f"{why}; {_SAY}"))
     if gaps:
         yield from gaps
         return
@@ -164,8 +166,8 @@ def _moves(book: Book, row: Row) -> Iterator[Finding | Gap]:
 
 
 _SAY = (
-    "where the guest sets it itself or a router reserves it, say so: not_applicable: "
-    "[{check: address_outlives_a_dhcp_restart, targets: [GUEST], reason: ...}]"
+    "if the guest sets a static address or a router reserves it, add this to the inventory: "
+    "not_applicable: [{check: address_outlives_a_dhcp_restart, targets: [GUEST], reason: ...}]"
 )
 
 
@@ -176,13 +178,16 @@ def _unreserved(book: Book) -> str:
     if book.servers:
         where = " and ".join(dict.fromkeys(book.servers))
         programs = "ISC dhcpd, Kea, dnsmasq, Pi-hole and AdGuard Home"
-        return f"the DHCP server on {where} was not read; with ssh: true there, {programs} are"
-    return "the inventory declares no MAAS that could be asked"
+        return (
+            f"the DHCP server on {where} was not read; set ssh: true for it to let blackstart "
+            f"read {programs}"
+        )
+    return "the inventory declares neither MAAS nor a DHCP server that could be read"
 
 
 def _unknown(row: Row, why: str) -> Gap:
     why = why.replace("GUEST", row.guest)
-    text = f"{row.guest}: what keeps it at {row.declared} is not known: {why}"
+    text = f"{row.guest}: cannot confirm that the address {row.declared} is fixed: {why}"
     return Gap(kind="moves", subject=row.guest, text=text)
 
 
@@ -193,7 +198,7 @@ def _another_by_dhcp(row: Row) -> Iterator[Gap]:
     for cell in row.of("host entry"):
         if cell.note == "dhcpd.conf" and any(family(says) == 4 for says in cell.says):
             given = ", ".join(cell.says)
-            yield _unknown(row, f"DHCP gives its card {given} ({cell.source}); {_SAY}")
+            yield _unknown(row, f"DHCP assigns {given} to its NIC ({cell.source}); {_SAY}")
 
 
 def _not_served(book: Book, row: Row, reserved: list[Cell]) -> Iterator[Finding | Gap]:
@@ -202,29 +207,29 @@ def _not_served(book: Book, row: Row, reserved: list[Cell]) -> Iterator[Finding 
         return
     network = book.network_of(row.declared)
     if network is not None and not (book.networks or {})[network]:
-        yield _unknown(row, f"MAAS reserves it, and serves no DHCP in {network}; {_SAY}")
+        yield _unknown(row, f"MAAS reserves it, but serves no DHCP in {network}; {_SAY}")
         return
     text = (
-        f"{row.guest} is reserved at {row.declared} in MAAS ({reserved[0].source}); "
-        f"the DHCP server's configuration has no host entry for it"
+        f"{row.guest} is reserved at {row.declared} in MAAS ({reserved[0].source}), "
+        f"but the DHCP server's configuration has no host entry for it"
     )
-    fix = "look at the rack controller's log: MAAS writes dhcpd.conf at each change"
+    fix = "check the rack controller's log: MAAS should rewrite dhcpd.conf after each change"
     yield Finding(kind="disagrees", subject=row.guest, text=text, fix=fix)
 
 
 def _will_move(book: Book, row: Row, weak: list[Cell]) -> Finding:
     if not weak:
-        why = f"nothing keeps {row.declared} for {row.mac}"
+        why = f"nothing reserves {row.declared} for {row.mac}"
     else:
         what = "a lease" if weak[0].column == "leased" else "a dynamic host entry"
-        why = f"{row.declared} rests on {what} ({weak[0].source})"
+        why = f"{row.declared} is held only by {what} ({weak[0].source})"
     ranges = ", ".join(sorted({str(item.range) for item in book.ranges}))
-    into = f", and it then gets one of {ranges}" if ranges else ""
+    into = f", so the guest will get an address from {ranges}" if ranges else ""
     return Finding(
         kind="moves",
         subject=row.guest,
-        text=f"{row.guest} will move at the next dhcpd start: {why}{into}",
-        fix=f"{_reserving(book, row)}, or make it static in the guest",
+        text=f"{row.guest} will change its address when dhcpd next starts: {why}{into}",
+        fix=f"{_reserving(book, row)}, or configure a static address in the guest",
     )
 
 
@@ -234,7 +239,7 @@ def _reserving(book: Book, row: Row) -> str:
     if book.networks is not None and book.network_of(row.declared) is None:
         steps.append("add its subnet to MAAS")
     ranges = {str(item.range) for item in book.ranges if row.declared in item.range}
-    steps += [f"shrink the dynamic range {item}, which it lies in" for item in sorted(ranges)]
+    steps += [f"shrink the dynamic range {item} to exclude it" for item in sorted(ranges)]
     for cell in row.of("reserved"):
         if cell.error is not None or cell.agrees:
             continue
@@ -279,18 +284,18 @@ def _others_in_a_range(book: Book) -> Iterator[Finding | Gap]:
         if inside:
             text = f"{what} is declared at {address} (inventory), inside {inside}"
             yield Finding(kind="in a range", subject=book.site, text=text)
-    yield from _site_gaps(book, "ranges", "in a range", "dynamic ranges")
+    yield from _site_gaps(book, "ranges", "in a range", "the dynamic ranges")
 
 
 def _orphans(book: Book) -> Iterator[Finding | Gap]:
     for item in book.holders:
         text = (
-            f"{item.address} has a {item.kind} for {item.who} ({item.source}); "
-            "the inventory knows neither"
+            f"{item.address} has a {item.kind} for {item.who} ({item.source}), "
+            "but neither is in the inventory"
         )
-        fix = "declare it under dns.names; have MAAS release it only if nothing uses the address"
+        fix = "declare the address under dns.names, or release it in MAAS if nothing uses it"
         yield Finding(kind="orphan", subject=book.site, text=text, fix=fix)
-    yield from _site_gaps(book, "holders", "orphan", "who has which address")
+    yield from _site_gaps(book, "holders", "orphan", "the owners of addresses")
 
 
 def _alone(book: Book) -> Iterator[Finding | Gap | Waived]:
@@ -299,8 +304,8 @@ def _alone(book: Book) -> Iterator[Finding | Gap | Waived]:
     alone.sort(key=lambda item: ":" in item.network)
     for item in alone[:1]:
         servers = ", ".join(item.servers) or "an unknown server"
-        text = f"DHCP of {item.network} comes from {servers} alone ({item.source})"
-        fix = "add a second rack controller, or keep every lease longer than its repair takes"
+        text = f"{servers} is the only DHCP server of {item.network} ({item.source})"
+        fix = "add a second rack controller, or make leases last longer than a repair would take"
         if item.away:
             text += f"; its failover partner {'; '.join(item.away)}"
             fix = "start dhcpd on the partner, and let the two reach each other (TCP port 647)"
@@ -316,12 +321,12 @@ def _alone(book: Book) -> Iterator[Finding | Gap | Waived]:
             )
             continue
         if leave is not None:
-            text += f", which was accepted until {leave.until} ({leave.reason})"
+            text += f"; this was accepted only until {leave.until} ({leave.reason})"
         yield Finding(kind="one server", subject=book.site, text=text, fix=fix)
-    yield from _site_gaps(book, "served", "one server", "who serves DHCP")
+    yield from _site_gaps(book, "served", "one server", "the DHCP servers")
 
 
 def _site_gaps(book: Book, topic: Topic, kind: FindingKind, what: str) -> Iterator[Gap]:
     for why in book.unread.get(topic, ()):
-        text, because = f"{what} not known: {why}", book.causes.get(why)
+        text, because = f"{what} could not be read: {why}", book.causes.get(why)
         yield Gap(kind=kind, subject=book.site, text=text, because=because)

@@ -33,7 +33,7 @@ from blackstart.model.observed import Observed, missing_because, remembered, unr
 # --- Who reserves an address for a guest, as cells of its row: MAAS and the DHCP server's files.
 
 NOT_READ = "not read"
-NO_HOME = "the inventory names no guest of MAAS; write the guest or node it runs on as maas.guest"
+NO_HOME = "the inventory does not say where MAAS runs; set maas.guest to its guest or node"
 
 
 def addresses_of(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...] | None:
@@ -199,7 +199,7 @@ def _leases(
         elif ours and own is None and where and not agrees:
             agrees = None  # it may be from before the guest had its own address
         elif ours and own is None and agrees is False and _gets_its_address(server, guest):
-            agrees, note = None, "runs out, as a host entry has its address"
+            agrees, note = None, "will expire; a host entry has the declared address"
         yield Cell(
             column="leased", says=(lease.address,), agrees=agrees, note=note, source=seen.source
         )
@@ -367,7 +367,7 @@ def _certificates(
             column="certificate",
             says=seen.addresses.value,
             agrees=str(guest.address) in seen.addresses.value and verifies,
-            note=key if verifies else f"{key}, which does not verify",
+            note=key if verifies else f"{key}, which fails verification",
             source=seen.addresses.source,
         )
 
@@ -477,7 +477,7 @@ def _others(inventory: Inventory) -> Iterator[tuple[str, str]]:
         yield str(virtual.address), f"virtual address {name}"
     for name, node in inventory.nodes.items():
         hosts = {access.host for access in node.controllers.values()}
-        yield from ((host, f"controller of {name}") for host in sorted(hosts))
+        yield from ((host, f"BMC of {name}") for host in sorted(hosts))
         yield str(node.address), f"node {name}"
 
 
@@ -583,12 +583,12 @@ def _served(sources: _Sources) -> Iterator[Served]:
     for partner in partners:
         state = (states.value or {}).get(partner)
         if state is None or state.partner_serves is None:
-            why = state or "it has not written down any"
+            why = state or "no failover state is recorded"
             sources.missed("served", f"{states.source}: failover with {partner}: {why}")
             return
         if state.partner_serves:
             serving.append(partner)
         else:
-            away.append(f"{partner} is set up and not there: {state} ({states.source})")
+            away.append(f"{partner} is configured but unavailable: {state} ({states.source})")
     network = f"dhcpd of {guest}"
     yield Served(network=network, servers=tuple(serving), source=seen.source, away=tuple(away))

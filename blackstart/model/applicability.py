@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import replace
 
+from blackstart.model.cause import SSH_FAILED
 from blackstart.model.closed import BY_CLIENTS, closed, is_seen_by_clients, without_login
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.inventory import Inventory
@@ -76,7 +77,7 @@ def _with_a_way_out(finding: Finding, inventory: Inventory) -> Finding:
     """The finding; where a NAS without a login is behind it, with what to declare of it."""
     cause = finding.because
     node = inventory.nodes.get(cause.name) if cause is not None else None
-    if cause is None or node is None or node.role != "nas" or "(ssh: " not in cause.problem:
+    if cause is None or node is None or node.role != "nas" or cause.kind != SSH_FAILED:
         return finding
     fix = "; ".join(filter(None, (cause.fix, without_login(cause.name))))
     return finding.model_copy(update={"because": replace(cause, fix=fix)})
@@ -98,8 +99,8 @@ def _needless(check: str, target: str) -> Finding:
         verdict=Verdict.FAIL,
         severity=Severity.WARNING,
         breaks=Breaks.VISIBILITY,
-        claim="What is declared not applicable would otherwise be a finding.",
-        problem=f"{check} is declared not applicable, and it holds there or is not asked",
+        claim="Every `not_applicable` entry in the inventory is still needed.",
+        problem=f"{check} is declared not applicable, but it passes or does not run on {target}",
         evidence=(DECLARED,),
-        fix="take the entry out of not_applicable, or correct its check and targets",
+        fix="remove the entry from not_applicable, or correct its check and targets",
     )

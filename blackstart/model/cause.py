@@ -17,6 +17,11 @@ class Cause:
     name: str
     problem: str
     fix: str = ""
+    kind: str = ""
+
+
+SSH_FAILED = "ssh-failed"
+"""The ``kind`` of a cause that is a failed ssh connection or login."""
 
 
 def common(causes: Iterable[Cause | None]) -> Cause | None:
@@ -31,23 +36,23 @@ def common(causes: Iterable[Cause | None]) -> Cause | None:
 def inactive(store: str) -> Cause:
     """A store that is enabled, and that no node can use as it is."""
     return Cause(
-        f"store {store}",
-        f"store {store} is not active",
-        "pvesm status on its node; then mount or import what it is on",
+        f"storage {store}",
+        f"storage {store} is not active",
+        "run pvesm status on the node, then mount or import the device behind the storage",
     )
 
 
 def offline(node: str) -> Cause:
     """A node that the others of its cluster do not see."""
-    return Cause(node, f"{node} is offline, say the others of its cluster", f"switch {node} on")
+    return Cause(node, f"the other cluster nodes report {node} as offline", f"switch {node} on")
 
 
 def only_root(host: str) -> Cause:
     """What a login without root's rights does not see."""
-    problem = f"{host} shows some of it only to root"
+    problem = f"some facts on {host} can be read only by root"
     fix = (
-        "let the user run sudo (a password goes into `sudo_password:` in `ssh:`), or "
-        "log in there as root: `ssh: {user: root}`"
+        "let the user run sudo (for a password, set `sudo_password:` in `ssh:`), or "
+        "log in as root: `ssh: {user: root}`"
     )
     return Cause(f"root on {host}", problem, fix)
 
@@ -59,6 +64,6 @@ def not_booted(host: str, container: str = "") -> Cause:
         what = (
             f"{host} is a container ({container}) and does not boot by itself: its host starts it"
         )
-        return Cause(name, what, "ask that host: blackstart verify root@HOST")
-    what = f"{host} does not run systemd, so what it starts at a boot is not seen"
-    return Cause(name, what, "if it is a container, ask its host: blackstart verify root@HOST")
+        return Cause(name, what, "verify that host instead: blackstart verify root@HOST")
+    what = f"{host} does not run systemd, so blackstart cannot tell what it starts at boot"
+    return Cause(name, what, "if it is a container, verify its host: blackstart verify root@HOST")

@@ -151,7 +151,7 @@ class Here(Record):
         """
         holding = [mount for mount in self.mounts if path.is_relative_to(mount.path)]
         if not holding:
-            raise LookupError(f"no mount of this machine holds {path}")
+            raise LookupError(f"no mount on this machine contains {path}")
         # Of two mounts at one place the later one is on top (mount(8)); max() keeps the first.
         return max(reversed(holding), key=lambda mount: len(PurePath(mount.path).parts)).server
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from blackstart.model.cause import Cause
 from blackstart.model.inventory import Inventory
 
-GRANT = "declare `ssh:` with a user and a key that may log in there"
+GRANT = "declare `ssh:` with a user and a key that can log in to the host"
 WITHOUT_SSH = (
-    "`ssh: none` in the inventory, so what only the host shows is not seen; to see it, " + GRANT
+    "the inventory has `ssh: none`, so the host's own state cannot be read; to read it, " + GRANT
 )
 LOGIN = (
-    "in place of it write `ssh: {user: root, key: file:~/.ssh/id_ed25519}`, with a user and a key "
-    "that may log in there; a NAS without a login needs `role: nas`"
+    "replace `ssh: none` with `ssh: {user: root, key: file:~/.ssh/id_ed25519}`, using a user and "
+    "a key that can log in; for a NAS without a login, set `role: nas`"
 )
-BY_CLIENTS = "`ssh: none`: a NAS is then judged by what its clients mount"
+BY_CLIENTS = "a NAS with `ssh: none` is checked only through its clients' mounts"
 
 
 def closed(host: str) -> Cause:
@@ -39,6 +39,6 @@ def names_of(inventory: Inventory, host: str) -> frozenset[str]:
 def without_login(host: str) -> str:
     """What to declare of a NAS without a login."""
     return (
-        f"where it has no ssh login, write `ssh: none` below nodes.{host}: it is then judged by "
-        "what its clients mount"
+        f"if {host} has no ssh login, write `ssh: none` below nodes.{host}, so that it is checked "
+        "through its clients' mounts"
     )

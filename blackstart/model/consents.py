@@ -31,9 +31,9 @@ def _of_another_kind(document: Document) -> Iterator[Problem]:
         fitting = known[fault].applies_to
         if kind in fitting:
             continue
-        what = f"{fault} is done to a {_ONE[fitting[0]]}, and '{name}' is a {_ONE[kind]}"
+        what = f"{fault} applies to a {_ONE[fitting[0]]}, but '{name}' is a {_ONE[kind]}"
         others = [other for other, row in known.items() if kind in row.applies_to]
-        remedy = f"remove it, or write one of {', '.join(others)}"
+        remedy = f"remove the consent, or write one of {', '.join(others)}"
         yield Problem((kind, name, "may_break", fault), what, remedy)
 
 
@@ -66,28 +66,28 @@ def _runs_compose(document: Document, name: str, _: Document) -> bool:
 _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]] = {
     "out-of-band": (
         lambda _, __, body: "out_of_band" in body or "ipmi" in body,
-        "{fault} needs a management controller, and node '{name}' declares none",
-        "add `out_of_band:` or `ipmi:` to it, or remove this",
+        "{fault} needs a BMC, but node '{name}' declares none",
+        "add `out_of_band:` or `ipmi:` to the node, or remove this consent",
     ),
     "mounts": (
         _serves_a_mount,
-        "{fault} is seen by those who mount from '{name}', and no mount is declared",
-        "declare one in `mounts:` with server: {name}, or remove it",
+        "{fault} is measured on the NFS clients of '{name}', but no such mount is declared",
+        "declare one in `mounts:` with server: {name}, or remove this consent",
     ),
     "shares": (
         _mounts_a_share,
-        "{fault} is done to a client of a NAS, and '{name}' is the host of no declared mount",
-        "declare one in `mounts:` with host: {name}, or remove it",
+        "{fault} applies to a client of a NAS, but '{name}' has no declared mount",
+        "declare one in `mounts:` with host: {name}, or remove this consent",
     ),
     "compose": (
         _runs_compose,
-        "{fault} is done to a Compose project, and '{name}' declares none",
-        "declare one in `compose:` with guest: {name}, or remove it",
+        "{fault} applies to a Compose project, but '{name}' has none",
+        "declare one in `compose:` with guest: {name}, or remove this consent",
     ),
     "ssh": (
         lambda _, __, body: body.get("ssh") is True,
-        "{fault} is done by ssh, and guest '{name}' has no `ssh: true`",
-        "add it to the guest, or remove this",
+        "{fault} is injected over ssh, but guest '{name}' has no `ssh: true`",
+        "add that to the guest, or remove this consent",
     ),
 }
 """What must be declared: how it is recognised, the problem without it, and the remedy."""

@@ -14,6 +14,8 @@ from blackstart.model.document import Document, Path, Problem, Rule, entries, se
 from blackstart.model.guest_tools import hypervisor
 from blackstart.model.undo import COMPOSE_PATH, SERVICE_NAME
 
+_NO_UNDO = "no fault could be undone"
+
 
 def _sentinels(document: Document) -> Iterator[Problem]:
     for name, project in entries(document, "compose"):
@@ -22,7 +24,7 @@ def _sentinels(document: Document) -> Iterator[Problem]:
             continue
         root, file = posixpath.normpath(directory), posixpath.normpath(sentinel)
         if not re.fullmatch(COMPOSE_PATH, directory) or root.strip("/") == "":
-            what = f"directory '{directory}' is not an absolute path of a project"
+            what = f"directory '{directory}' is not the absolute path of a Compose project"
             yield Problem(("compose", name, "directory"), what, "write it as /opt/project")
         elif not file.startswith(f"{root}/"):
             what = f"sentinel '{sentinel}' is not below '{root}'"
@@ -47,15 +49,15 @@ def _readable_projects(document: Document) -> Iterator[Problem]:
         if guest is None or guest not in guests:
             continue
         if section(guests, guest).get("ssh") is not True:
-            what = f"containers are read over ssh, and guest '{guest}' has no `ssh: true`"
-            remedy = f"add it to guest '{guest}'"
+            what = f"containers are read over ssh, but guest '{guest}' has no `ssh: true`"
+            remedy = f"add that to guest '{guest}'"
             yield Problem(("compose", name, "guest"), what, remedy, also=("guests", guest))
 
 
 def _services(document: Document) -> Iterator[Problem]:
     for name, service in entries(document, "services"):
         if ("http" in service) == ("tcp" in service):
-            what = f"service '{name}' must be asked in one way"
+            what = f"service '{name}' needs exactly one probe"
             yield Problem(("services", name), what, "give it either `http` or `tcp`")
 
 
@@ -66,8 +68,8 @@ def _secure_shells(document: Document) -> Iterator[Problem]:
     for name, service in entries(document, "services"):
         port = (text(service, "tcp") or "").rpartition(":")[2]
         if port.isdecimal() and int(port) in {22, *ports}:
-            what = f"port {port} is that of ssh, and sshd locks out who connects without logging in"
-            yield Problem(("services", name, "tcp"), what, "name another port of this service")
+            what = f"port {port} is an ssh port, and sshd blocks clients that never log in"
+            yield Problem(("services", name, "tcp"), what, "probe another port of this service")
 
 
 def _urls(document: Document) -> Iterator[Problem]:
@@ -92,10 +94,8 @@ def _maas_url(url: str, maas: Document) -> Iterator[Problem]:
         yield Problem(("maas", "url"), what, "write it as https://192.0.2.53:5443/MAAS")
     for key in ("ca", "fingerprint"):
         if url.startswith("http:") and key in maas:
-            what = (
-                f"`{key}` verifies nothing on an http:// URL, over which the key travels readable"
-            )
-            remedy = "write https://, or remove it"
+            what = f"`{key}` has no effect on an http:// URL, which sends the API key unencrypted"
+            remedy = f"use https://, or remove `{key}`"
             yield Problem(("maas", key), what, remedy, also=("maas", "url"))
 
 
@@ -104,10 +104,11 @@ def _url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[Problem]:
         parts = urlsplit(url)
         sound = parts.scheme in schemes and bool(parts.hostname) and parts.port != 0
     except ValueError:
-        yield Problem(path, "the URL cannot be read", f"write it as {schemes[-1]}://192.0.2.10")
+        yield Problem(path, "the URL is malformed", f"write it as {schemes[-1]}://192.0.2.10")
         return
     if "@" in parts.netloc:
-        yield Problem(path, "the URL contains credentials", "remove them; secrets are references")
+        remedy = "remove them; an inventory may only refer to secrets"
+        yield Problem(path, "the URL contains credentials", remedy)
     elif not sound:
         what = f"the URL must begin with {' or '.join(f'{scheme}://' for scheme in schemes)}"
         yield Problem(path, what, f"write it as {schemes[-1]}://192.0.2.10")
@@ -126,10 +127,10 @@ def _trust(document: Document) -> Iterator[Problem]:
         if "fingerprint" not in node:
             continue
         if node.get("api") != "proxmox":
-            what = f"`fingerprint` is of a node's API, and node '{name}' has none"
-            yield Problem(path, what, "add `api: proxmox`, or remove it")
+            what = f"`fingerprint` pins the Proxmox VE API, but node '{name}' has no such API"
+            yield Problem(path, what, "add `api: proxmox`, or remove `fingerprint`")
         elif "ca" in section(document, "proxmox"):
-            what = f"node '{name}' has a `fingerprint`, and proxmox has `ca`"
+            what = f"node '{name}' has a `fingerprint`, but proxmox already has `ca`"
             yield Problem(path, what, one, also=("proxmox", "ca"))
 
 
@@ -143,38 +144,46 @@ def _closed(document: Document) -> Iterator[Problem]:
     }
     for name, guest in entries(document, "guests"):
         if guest.get("ssh") is True and everywhere:
-            what = f"guest '{name}' has `ssh: true`, and `ssh: none` forbids every login"
-            yield Problem(("guests", name, "ssh"), what, "declare `ssh:`, or remove it")
+            what = f"guest '{name}' has `ssh: true`, but the site has `ssh: none`"
+            remedy = "declare `ssh:` for the site, or remove `ssh: true`"
+            yield Problem(("guests", name, "ssh"), what, remedy)
         if section(guest, "may_break") and text(guest, "node") in closed:
-            what = f"'{name}' may be broken, and its node has `ssh: none`: no fault could be undone"
-            yield Problem(("guests", name, "may_break"), what, "declare `ssh:`, or remove it")
+            what = f"'{name}' has `may_break`, but its node has `ssh: none`, so {_NO_UNDO}"
+            remedy = "declare `ssh:` for the node, or remove `may_break`"
+            yield Problem(("guests", name, "may_break"), what, remedy)
     for name in closed:
         api = text(section(document, "nodes", name), "api")
         if hypervisor(api).over_ssh:
-            what = f"`api: {api}` is asked over ssh, and node '{name}' has `ssh: none`"
-            yield Problem(("nodes", name, "api"), what, "declare `ssh:` for it, or remove this")
+            what = f"`api: {api}` works over ssh, but node '{name}' has `ssh: none`"
+            remedy = "declare `ssh:` for the node, or remove `api`"
+            yield Problem(("nodes", name, "api"), what, remedy)
         if section(document, "nodes", name, "may_break"):
-            what = f"'{name}' may be broken and has `ssh: none`: no fault could be undone"
-            yield Problem(("nodes", name, "may_break"), what, "declare `ssh:`, or remove it")
+            what = f"'{name}' has `may_break` but `ssh: none`, so {_NO_UNDO}"
+            remedy = "declare `ssh:` for the node, or remove `may_break`"
+            yield Problem(("nodes", name, "may_break"), what, remedy)
     places: list[Path] = [("mounts", name) for name, _ in entries(document, "mounts")]
     for place in (*places, ("backups", "etc_pve"), ("ups",)):
         host = text(section(document, *map(str, place)), "host")
         if host in closed:
-            what = f"this is read over ssh, and node '{host}' has `ssh: none`"
-            yield Problem((*place, "host"), what, "declare `ssh:` for it, or remove this")
+            what = (
+                f"{'.'.join(map(str, place))} is read over ssh, but node '{host}' has `ssh: none`"
+            )
+            remedy = "declare `ssh:` for the node, or remove this entry"
+            yield Problem((*place, "host"), what, remedy)
 
 
 def _connections_of_libvirt(document: Document) -> Iterator[Problem]:
     for name, node in entries(document, "nodes"):
         if "libvirt_uri" in node and node.get("api") != "libvirt":
-            what = f"`libvirt_uri` is of libvirt, and node '{name}' has no `api: libvirt`"
-            yield Problem(("nodes", name, "libvirt_uri"), what, "add that, or remove this")
+            what = f"node '{name}' has `libvirt_uri`, but no `api: libvirt`"
+            remedy = "add `api: libvirt`, or remove `libvirt_uri`"
+            yield Problem(("nodes", name, "libvirt_uri"), what, remedy)
 
 
 def _hosts_without_guests(document: Document) -> Iterator[Problem]:
     for name, node in entries(document, "nodes"):
         if node.get("role") == "host" and "api" in node:
-            what = f"node '{name}' has `role: host`, so no guests, and an `api` that controls them"
+            what = f"node '{name}' has an `api` for guests, but `role: host` means it has none"
             yield Problem(("nodes", name, "role"), what, "remove one of the two")
 
 
@@ -188,7 +197,7 @@ def _proxmox_login(document: Document) -> Iterator[Problem]:
     logins = (node.get("ssh", document.get("ssh")) for node in members.values())
     if members and not access and all(login == "none" for login in logins):
         name = next(iter(members))
-        what = f"node '{name}' has the Proxmox API and nothing says how to log in"
+        what = f"node '{name}' has `api: proxmox`, but no login is declared for it"
         yield Problem(("nodes", name, "api"), what, "add `proxmox:` with its `token`, or `ssh:`")
 
 
@@ -196,7 +205,7 @@ def _needed_sections(document: Document) -> Iterator[Problem]:
     yield from _proxmox_login(document)
     if "rack" not in document:
         for path in _rack_references(document, ()):
-            what = "rack: references exist in the embedded rack only"
+            what = "rack: references work only in the inventory of the practice rack"
             yield Problem(path, what, "write env:NAME or file:/path")
 
 
@@ -215,7 +224,7 @@ def _power_network(document: Document) -> Iterator[Problem]:
         path: Path = ("power", "network", index)
         if name in machines:
             what = f"device '{name}' has the name of a node or guest"
-            yield Problem(path, what, "list only switches and routers that are neither")
+            yield Problem(path, what, "list only switches and routers that are not nodes or guests")
         elif name in named:
             yield Problem(path, f"device '{name}' is listed twice", "remove one")
         named.add(name)
@@ -230,19 +239,19 @@ def _power_supplies(document: Document) -> Iterator[Problem]:
         host, name = text(supply, "host"), text(supply, "name")
         if (other := first.setdefault(("ups", f"{name}@{host}"), path)) != path and host and name:
             what = f"supplies {other[2]} and {label} are the same UPS, {name} on {host}"
-            yield Problem(path, what, "make one entry of them", also=other)
+            yield Problem(path, what, "merge them into one entry", also=other)
         if label == text(ups, "name") and (host, name) != (text(ups, "host"), label):
-            what = f"supply {label} has the name of `ups`, and is another UPS"
+            what = f"supply {label} has the same name as `ups`, but describes another UPS"
             yield Problem(path, what, "give it another label, or remove `ups`", also=("ups",))
         for key, verb in (("feeds", "fed by"), ("secondaries", "a secondary of")):
             for index, machine in texts(supply, key):
                 place = (*path, key, index)
                 if key == "secondaries" and machine == host:
-                    what = f"'{machine}' is the primary of {label}, and one of its secondaries"
+                    what = f"'{machine}' is both the primary of {label} and one of its secondaries"
                     yield Problem(place, what, "remove it from the secondaries")
                 elif (other := first.setdefault((key, machine), place)) != place:
-                    what = f"'{machine}' is {verb} {other[2]} already"
-                    yield Problem(place, what, "list it once, with one UPS", also=other)
+                    what = f"'{machine}' is already {verb} {other[2]}"
+                    yield Problem(place, what, "list it only once, under one UPS", also=other)
 
 
 RULES: tuple[Rule, ...] = (

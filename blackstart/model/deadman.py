@@ -30,7 +30,8 @@ class DeadMan:
     def __post_init__(self) -> None:
         if not _ID.fullmatch(self.id):
             raise ValueError(
-                f"{self.id!r} is not a valid id for a dead-man: lower-case letters, digits, hyphens"
+                f"{self.id!r} is not a valid id for a dead-man timer; use lower-case letters, "
+                "digits and hyphens"
             )
 
     @property

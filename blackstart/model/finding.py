@@ -228,10 +228,10 @@ def expired(inventory: Inventory, today: date) -> tuple[Finding, ...]:
             verdict=Verdict.FAIL,
             severity=Severity.WARNING,
             breaks=Breaks.VISIBILITY,
-            claim="What the owner lives with is looked at again by its date.",
-            problem=f"{item.check} was accepted until {item.until} ({item.reason})",
+            claim="Accepted findings are reviewed before their acceptance expires.",
+            problem=f"the acceptance of {item.check} expired after {item.until} ({item.reason})",
             evidence=("inventory: accept",),
-            fix="mend it, or give the entry a new date",
+            fix="fix the finding, or give its entry in `accept:` a new date",
         )
         for item in inventory.accept
         if item.until < today

@@ -67,10 +67,10 @@ def address_of(guest: Shown, reserved: Reserved) -> Known | Unknown:
 def _address_of(guest: Shown, reserved: Reserved, version: int) -> Known | Unknown:
     config = guest.facts.config
     if config.value is None:
-        return Unknown(f"its configuration is not known: {config.error}")
+        return Unknown(f"its configuration could not be read: {config.error}")
     macs = cards(config.value)
     if not macs:
-        return Unknown("it has no network card")
+        return Unknown("it has no NIC")
     seen = guest.facts.interfaces.value or {}
     for mac in macs:
         found = sorted(_usable(seen.get(mac, ()), version), key=int)
@@ -79,11 +79,13 @@ def _address_of(guest: Shown, reserved: Reserved, version: int) -> Known | Unkno
     for mac in macs:
         static = configured(guest.kind, config.value, mac, version)
         for address in _usable([static.address or ""], version):
-            return Known(str(address), mac, f"configured ({static.key}), and not seen in the guest")
+            return Known(
+                str(address), mac, f"configured in {static.key}, but the guest did not report it"
+            )
     for mac in macs:
         given = list(_usable(reserved.get(mac, ()), version))
         if len(given) == 1:
-            return Known(str(given[0]), mac, "reserved by MAAS, and not seen in the guest")
+            return Known(str(given[0]), mac, "reserved by MAAS, but the guest did not report it")
     return Unknown(_nowhere(guest))
 
 
@@ -94,7 +96,8 @@ def _seen(guest: Shown, mac: str, found: list[Ip], reserved: tuple[str, ...]) ->
     kept = [address for address in found if str(address) in (static, *reserved)]
     chosen = (kept or found)[0]
     others = ", ".join(str(address) for address in found if address != chosen)
-    return Known(str(chosen), mac, f"it has {others} as well; which must it keep?" * bool(others))
+    question = f"it also has {others}; which address must stay the same?"
+    return Known(str(chosen), mac, question if others else "")
 
 
 def _usable(texts: Iterable[str], version: int) -> Iterator[Ip]:
@@ -113,7 +116,7 @@ def _nowhere(guest: Shown) -> str:
     """Why the address is unknown."""
     facts = guest.facts
     if facts.status.value == "stopped":
-        return "it is off, and its address stands in no configuration and no reservation"
+        return "it is off, and has neither a configured nor a reserved address"
     if facts.interfaces.value is None:
-        return f"its addresses are not known: {facts.interfaces.error}"
-    return "it shows no address"
+        return f"its addresses could not be read: {facts.interfaces.error}"
+    return "it reports no address"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Literal
 
 from blackstart.model.guest_volumes import Opened
 from blackstart.model.proxmox_facts import StoreDefinition, StoreState
@@ -10,13 +11,33 @@ from blackstart.model.proxmox_facts import StoreDefinition, StoreState
 FULL = 0.99
 """From this share on a thin image cannot grow: its guest stops at the next write."""
 
+ProblemKind = Literal["missing", "disabled", "other-nodes", "content", "inactive", "full"]
+
+
+class StorageProblem(str):
+    """A message about an unusable storage, with a reason code.
+
+    It is a ``str`` because checks join and print it. ``content`` is the content type that the
+    storage does not accept.
+    """
+
+    kind: ProblemKind
+    content: str
+
+    @classmethod
+    def of(cls, kind: ProblemKind, message: str, content: str = "") -> StorageProblem:
+        """Attach a reason code to a message."""
+        problem = cls(message)
+        problem.kind, problem.content = kind, content
+        return problem
+
 
 def trouble(
     item: Opened,
     node: str,
     definitions: Iterable[StoreDefinition],
     states: Iterable[StoreState],
-) -> str | None:
+) -> StorageProblem | None:
     """Why the start could not open this volume; ``None`` when it could.
 
     Same order as the vendor (PVE::Storage): exists, enabled, this node, content, active.
@@ -24,7 +45,7 @@ def trouble(
     name = item.store
     declared = next((store for store in definitions if store.name == name), None)
     if declared is None:
-        return f"store {name} does not exist"
+        return StorageProblem.of("missing", f"storage {name} does not exist")
     state = next((store for store in states if store.name == name), None)
     return _forbidden(item, node, declared) or _unusable(item, node, declared, state)
 
@@ -42,39 +63,44 @@ def is_inactive(
     return allowed and (state is None or not state.active)
 
 
-def _forbidden(item: Opened, node: str, declared: StoreDefinition) -> str | None:
+def _forbidden(item: Opened, node: str, declared: StoreDefinition) -> StorageProblem | None:
     if declared.disabled:
-        return f"store {declared.name} is disabled"
+        return StorageProblem.of("disabled", f"storage {declared.name} is disabled")
     if declared.nodes and node not in declared.nodes:
-        return f"store {declared.name} is for {', '.join(declared.nodes)} only"
+        message = f"storage {declared.name} is restricted to {', '.join(declared.nodes)}"
+        return StorageProblem.of("other-nodes", message)
     # Only images and discs are asked for (check_volume_storage_type, mountpoint_mount).
     asked = not item.is_subvolume and item.content != "snippets"
     if declared.content and asked and item.content not in declared.content:
-        return f"store {declared.name} is not for {item.content}"
+        message = f"storage {declared.name} does not allow the content type {item.content}"
+        return StorageProblem.of("content", message, item.content)
     return None
 
 
 def _unusable(
     item: Opened, node: str, declared: StoreDefinition, state: StoreState | None
-) -> str | None:
+) -> StorageProblem | None:
     if state is None or not state.active:
-        return f"store {declared.name} is not active on {node}"
+        return StorageProblem.of("inactive", f"storage {declared.name} is not active on {node}")
     grows = (declared.grows or item.is_subvolume) and not item.is_read
     if grows and state.share_used >= FULL:
-        return f"store {declared.name} is full on {node} ({state.share_used:.0%})"
+        message = f"storage {declared.name} is full on {node} ({state.share_used:.0%})"
+        return StorageProblem.of("full", message)
     return None
 
 
 def remedy(problem: str, store: str | None, node: str) -> str:
-    """The fix, as a command where there is one."""
-    if problem.endswith("is disabled"):
-        return f"pvesm set {store} --disable 0"
-    if problem.endswith("only"):
-        return f"pvesm set {store} --nodes NODES-AND-{node}"
-    if " is not for " in problem:
-        return f"pvesm set {store} --content CONTENT-AND-{problem.rpartition(' ')[2]}"
-    if "does not exist" in problem:
-        return f"declare it again: pvesm add TYPE {store} ..., or move the guest's entry to another"
-    if "is full" in problem:
-        return f"make room on {store}: its largest are in pvesm list {store}"
-    return f"on {node}: pvesm status; mount or import what {store} is on"
+    """Return the fix for a ``StorageProblem``, as a command where there is one."""
+    if not isinstance(problem, StorageProblem):
+        problem = StorageProblem.of("inactive", problem)
+    return {
+        "disabled": f"pvesm set {store} --disable 0",
+        "other-nodes": f"pvesm set {store} --nodes NODES-AND-{node}",
+        "content": f"pvesm set {store} --content CONTENT-AND-{problem.content}",
+        "missing": (
+            f"add the storage again (pvesm add TYPE {store} ...), or point the guest's entry at "
+            "another storage"
+        ),
+        "full": f"free up space on {store}; to see its largest volumes: pvesm list {store}",
+        "inactive": f"on {node}, run pvesm status, then mount or import the device behind {store}",
+    }[problem.kind]

@@ -165,7 +165,8 @@ class UpsSoftware(Record):
             return ""
         if self.cuts_without_a_flag:
             return f"{self.directory}/nut.conf has MODE=none while ups.conf names {cabled[0]}"
-        return f"the flag {self.flag} of a power failure is still there" if self.flag_set else ""
+        stale = f"the power-failure flag {self.flag} still exists"
+        return stale if self.flag_set else ""
 
 
 class Waker(Record):

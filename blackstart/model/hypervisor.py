@@ -25,7 +25,7 @@ _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.I)
 def _domain(text: str) -> str:
     if not _DOMAIN.fullmatch(text):
         raise ValueError(
-            f"{text!r} is not a plain name of a domain; write its UUID (virsh domuuid)"
+            f"{text!r} is not a supported libvirt domain name; write its UUID (virsh domuuid)"
         )
     return text.lower() if _UUID.fullmatch(text) else text
 
@@ -93,7 +93,7 @@ class GuestTool:
         """
         if mac is None:
             return command
-        gone = f"no guest {guest} with the card {mac} is on this node any more"
+        gone = f"this node no longer has a guest {guest} with the MAC {mac}"
         return (
             f"if {self.has_card.format(id=guest, mac=mac)}; then {command}; "
             f"else echo '{gone}' >&2; false; fi"
@@ -109,7 +109,7 @@ class GuestTool:
         return (
             f"if {self.has_card.format(id=guest, mac=mac)}; then {command}; "
             f"elif {self.card_is_known.format(id=guest, mac=mac)}; then "
-            f"echo 'the guest with the card {mac} is not guest {guest} of this node' >&2; "
+            f"echo 'the guest with the MAC {mac} is not guest {guest} of this node' >&2; "
             f"false; else {self.knows_cards.format(id=guest, mac=mac)}; fi"
         )
 

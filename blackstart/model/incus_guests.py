@@ -23,8 +23,8 @@ DAEMON, STARTUP, SOCKET = "incus.service", "incus-startup.service", "incus.socke
 AUTOSTART, PRIORITY, DELAY = "boot.autostart", "boot.autostart.priority", "boot.autostart.delay"
 LAST_STATE = "volatile.last_state.power"
 NOT_RUNNING = "Incus is not running, and a request would start it and its instances"
-NO_ACCESS = "this user may not administer Incus"
-CLUSTERED = "clusters of Incus are not supported"
+NO_ACCESS = "this user is not allowed to administer Incus"
+CLUSTERED = "Incus clusters are not supported"
 # For a member of the group `incus` alone, a request creates a project and shows only that one.
 MAY_ASK = f"""\
 systemctl is-active --quiet {DAEMON} || {{ echo "{NOT_RUNNING}" >&2; exit 1; }}
@@ -41,7 +41,7 @@ def is_instance_id(text: str) -> bool:
 
 def _instance_id(text: str) -> str:
     if not is_instance_id(text):
-        raise ValueError(f"{text!r} is not a valid instance; write NAME, or PROJECT_NAME")
+        raise ValueError(f"{text!r} is not a valid Incus instance; write NAME or PROJECT_NAME")
     return text.removeprefix(f"{DEFAULT_PROJECT}_")
 
 
@@ -94,8 +94,8 @@ def _tool(kind: Kind) -> GuestTool:
         knows_cards=_Line(f'all=$({_LIST} json) && ! echo "$all" | grep -qi \'hwaddr":"{{mac}}\''),
         console=_Line("incus console {id}"),
         setting=(AUTOSTART, "false", "true"),
-        agent="on Incus, incus-agent in its place",
-        make_persistent="keep it (incus config set NAME --property ephemeral=false)",
+        agent="on Incus, incus-agent instead",
+        make_persistent="make it persistent (incus config set NAME --property ephemeral=false)",
     )
 
 
@@ -118,7 +118,7 @@ INCUS = Hypervisor(
     title="Incus",
     tools=(_tool("lxc"), _tool("qemu")),
     id_key="instance",
-    numeric_name=("is a number, and not the name of an instance", "add `instance:` with its name"),
+    numeric_name=("is a number, not an instance name", "add `instance:` with its name"),
     units=(DAEMON,),
     # A card's own `hwaddr` overrides the generated one, so it is listed first.
     running=rf"""{MAY_ASK}

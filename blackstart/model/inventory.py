@@ -70,7 +70,7 @@ def _server(text: str) -> str:
 
 def _any_server(servers: tuple[str, ...]) -> tuple[str, ...]:
     if not servers:
-        raise ValueError("a cluster has at least one server; write them as [k3s-1, k3s-2]")
+        raise ValueError("a k3s cluster needs at least one server; write them as [k3s-1, k3s-2]")
     return servers
 
 
@@ -124,19 +124,25 @@ class K3s(Part):
 
 def _any_day(days: tuple[str, ...]) -> tuple[str, ...]:
     if not days:
-        raise ValueError("a window opens on at least one day; write them as [sat, sun]")
+        raise ValueError("a window needs at least one day; write them as [sat, sun]")
     return days
 
 
 def _for_the_collector(text: str) -> str:
     if not text.startswith(("/", "~/")) or not text.endswith(".prom"):
-        raise ValueError("write it from / or ~/ on, and let it end with .prom: no other is read")
+        raise ValueError(
+            "Prometheus reads only .prom files; write a path that begins with / or ~/ and ends "
+            "with .prom"
+        )
     return text
 
 
 def _for_a_browser(text: str) -> str:
     if not text.startswith(("/", "~/")) or not text.endswith(".html"):
-        raise ValueError("write it from / or ~/ on, and let it end with .html")
+        raise ValueError(
+            "invalid path for the status page; write one that begins with / or ~/ and ends "
+            "with .html"
+        )
     return text
 
 
@@ -468,7 +474,7 @@ class Tolerance(Part):
 
 def _in_words(text: str) -> str:
     if not text.strip():
-        raise ValueError("a reason is words that another person understands; write them")
+        raise ValueError("the reason is empty; explain why you accept this finding")
     return text
 
 

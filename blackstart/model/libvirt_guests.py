@@ -9,6 +9,8 @@ from typing import Literal
 from blackstart.model.hypervisor import GuestTool, Hypervisor
 
 LibvirtUri = Literal["qemu:///system", "lxc:///system"]
+NOT_STARTED = "libvirt has not started its guests yet"
+"""Begins the error of a script that stops because a query would start libvirt."""
 TREES = """\
 trees() {
     while IFS="'" read -r tag value _; do
@@ -64,7 +66,7 @@ info() {{
         return f"""\
 systemctl is-active --quiet libvirtd.service virt{self.driver}d.service ||
     [ -e /run/libvirt/{self.driver}/autostarted ] || {{
-    echo "libvirt has not started its guests yet, and a question would make it do so" >&2
+    echo "{NOT_STARTED}, and a query would make it start them" >&2
     exit 1
 }}"""
 
@@ -114,7 +116,7 @@ def _libvirt(connection: Connection, tool: GuestTool) -> Hypervisor:
         tools=(tool,),
         id_key="domain",
         numeric_name=(
-            "is a number to virsh, and not the name of a domain",
+            "is a number, which virsh does not accept as a domain name",
             "add `domain:` with its UUID (virsh domuuid)",
         ),
         units=("libvirtd.service",),

@@ -73,5 +73,6 @@ def understand(
         return MountAnswer(state, said or f"stat exited with {exit_code}")
     kind = stdout.strip()
     if kind not in NETWORKED:
-        return MountAnswer(MountState.NOT_MOUNTED, f"{path} is on {kind or 'nothing known'}")
+        found = f"a file system of type {kind}" if kind else "an unknown file system"
+        return MountAnswer(MountState.NOT_MOUNTED, f"{path} is on {found}")
     return MountAnswer(MountState.ANSWERS)

@@ -212,12 +212,12 @@ def remedy(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
     if facts.container.value:
         if any(line.fstype not in NFS for line in lines):
             return (
-                "mount it on this container's node, and hand it in; with Proxmox VE and a free "
-                "number N: pct set VMID -mpN DIR,mp=DIR"
+                "mount it on this container's node and bind-mount it into the container; on "
+                "Proxmox VE, with a free number N: pct set VMID -mpN DIR,mp=DIR"
             )
         wanted = "bg"
         if any(option.startswith(BOUND) for line in lines for option in line.options):
-            besides = f", take {BOUND[:-1]} out"
+            besides = f", remove {BOUND[:-1]}"
     return (
         f"add _netdev,nofail,{wanted} to its options in /etc/fstab{besides}, then: "
         "systemctl daemon-reload"

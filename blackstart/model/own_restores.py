@@ -44,7 +44,7 @@ class OwnRestore(Part):
     def _proves_something(self) -> "OwnRestore":
         if self.sentinel is None and self.proof is None:
             raise ValueError(
-                "nothing proves what it restores; add `sentinel: /FILE` that must be the same as "
-                "now, or `proof:` with a command"
+                "the restore has nothing to verify it; add `sentinel: /FILE`, a file that must "
+                "match its restored copy, or `proof:` with a command"
             )
         return self

@@ -46,7 +46,8 @@ def _reference(text: str) -> str:
     if not _REFERENCE.fullmatch(text):
         raise ValueError(
             _misspelt(text)
-            or "secrets are references, never values; write env:NAME, file:/path or rack:NAME"
+            or "an inventory may only refer to a secret, not contain it; "
+            "write env:NAME, file:/path or rack:NAME"
         )
     return text
 
@@ -54,17 +55,19 @@ def _reference(text: str) -> str:
 def _misspelt(text: str) -> str:
     """What is wrong with a reference of a known kind. Never quoted: it may contain a secret."""
     if text.startswith("file:"):
-        return "a file is named by its whole path; write file:/path or file:~/path"
+        return "file: needs an absolute path; write file:/path or file:~/path"
     if text.startswith("env:"):
-        return "env: takes letters, digits and underscores; write env:NAME"
+        return "env: needs a name of letters, digits and underscores; write env:NAME"
     return ""
 
 
 def _file_reference(text: str) -> str:
     if _REFERENCE.fullmatch(text) and text.startswith("env:"):
-        raise ValueError(f"{text!r} is not a file, and a file is needed; write file:/path")
+        raise ValueError(f"this key needs a file, but {text!r} is a variable; write file:/path")
     if not _REFERENCE.fullmatch(text):
-        raise ValueError(_misspelt(text) or "this names no file; write file:/path or file:~/path")
+        raise ValueError(
+            _misspelt(text) or "this key needs a file; write file:/path or file:~/path"
+        )
     return text
 
 
@@ -103,7 +106,9 @@ def _path_problem(text: str) -> str:
 
 def _fqdn(text: str) -> str:
     if not _FQDN.fullmatch(text.rstrip(".").lower()):
-        raise ValueError(f"{text!r} is not a full DNS name; write it as host.example.net")
+        raise ValueError(
+            f"{text!r} is not a fully qualified DNS name; write it as host.example.net"
+        )
     return text.rstrip(".").lower()
 
 
@@ -154,7 +159,7 @@ def _of_one_machine(address: Ip) -> Ip:
     unusable = unusable or (address.is_reserved and not address.is_loopback)
     if unusable or (address.version == 6 and address.is_link_local):
         example = "192.0.2.10" if address.version == 4 else "2001:db8::10"
-        raise ValueError(f"'{address}' is not an address of a machine; write it as {example}")
+        raise ValueError(f"'{address}' is not a usable host address; write it as {example}")
     return address
 
 

@@ -31,7 +31,7 @@ class PowerStep(Record):
     @model_validator(mode="after")
     def _waits_for_one_thing(self) -> Self:
         if self.while_stopping is not None and self.once_dark:
-            raise ValueError("a step waits for a machine or for the outlets; leave one out")
+            raise ValueError("a step cannot have both while_stopping and once_dark; remove one")
         return self
 
     def __str__(self) -> str:
@@ -80,10 +80,10 @@ def check_history(history: tuple[PowerStep, ...]) -> None:
     for number, step in enumerate(history, start=1):
         if mains != (step.what == "mains-fail"):
             state = "on" if mains else "off"
-            raise ValueError(f"step {number} ({step}) cannot happen while the mains are {state}")
+            raise ValueError(f"step {number} ({step}) cannot happen while mains power is {state}")
         mains = step.what == "mains-return"
     if not history or not mains:
-        raise ValueError("a history begins with mains_fail() and ends with mains_return()")
+        raise ValueError("a power history must begin with mains_fail() and end with mains_return()")
 
 
 State = Literal["running", "stopping", "waiting", "off", "dark", "booting"]

@@ -77,7 +77,7 @@ machines=$(qm list) && containers=$(pct list) || exit 1
 done""",
     asked="qm list, pct list",
     list_all="qm list; pct list",
-    elsewhere="another node (qm migrate, pct migrate), another store (qm disk move, pct "
+    elsewhere="another node (qm migrate, pct migrate), another storage (qm disk move, pct "
     "move-volume)",
     # Every node of a cluster has the configuration files of all guests (pmxcfs(8)).
     configuration=f"""\

@@ -28,7 +28,7 @@ def parse_duration(text: object) -> float:
         )
     seconds = float(match[1]) * _UNIT_S[match[2]]
     if seconds > LONGEST_S:
-        raise ValueError(f"{text!r} is longer than a year; write what a person would wait")
+        raise ValueError(f"{text!r} is longer than a year; write a shorter duration")
     return seconds
 
 
@@ -59,7 +59,7 @@ def within(least: str, most: str) -> BeforeValidator:
     def read(text: object) -> float:
         seconds = parse_duration(text)
         if not shortest_s <= seconds <= longest_s:
-            raise ValueError(f"{text!r} is not from {least} to {most}; write one that is")
+            raise ValueError(f"{text!r} is out of range; write a duration from {least} to {most}")
         return seconds
 
     return BeforeValidator(read, json_schema_input_type=Written)

@@ -22,7 +22,7 @@ class Reason(StrEnum):
     NO_EFFECT = (
         "fault-bit",
         "unproven",
-        "The fault showed no effect, or a follow-up fault was not tried.",
+        "The fault had no visible effect, or a follow-up fault was not injected.",
     )
     DID_NOT_LAST = (
         "fault-lasted",
@@ -32,7 +32,7 @@ class Reason(StrEnum):
     DEAD_MAN = (
         "dead-man",
         "unproven",
-        "The target did not hear from the harness in time, and undid the fault itself.",
+        "The target lost contact with blackstart, and its dead-man timer undid the fault.",
     )
     HALTED = ("halted", "unproven", "Someone halted the drills of this site (`halt`).")
     NOT_RECORDED = (
@@ -40,11 +40,11 @@ class Reason(StrEnum):
         "unproven",
         "A part of the journal or of the output could not be written.",
     )
-    NO_INVARIANTS = ("invariants", "unproven", "The scenario declares nothing that must recover.")
+    NO_INVARIANTS = ("invariants", "unproven", "The scenario declares no invariants to check.")
     NOT_RECOVERED = (
         "recovered",
         "unproven",
-        "Something that no invariant judges was not back when the wait ended.",
+        "Something that no invariant covers had not recovered when the wait ended.",
     )
     OUTSIDE_RADIUS = (
         "blast-radius",
@@ -54,22 +54,24 @@ class Reason(StrEnum):
     SCENARIO = (
         "scenario",
         "unproven or fail",
-        "A command or the scenario raised an error, or was interrupted; a failed `assert` fails.",
+        "A command or the scenario raised an error or was interrupted (unproven), or an `assert` "
+        "failed (fail).",
     )
     STOP_CONDITION = (
         "stop-condition",
         "unproven or fail",
-        "No member of a `never_down` group answered; it fails if each was asked all that time.",
+        "No member of a `never_down` group answered. The drill fails if all members were probed "
+        "throughout; otherwise it is unproven.",
     )
     BOOT_STOPPED = (
         "boot",
         "fail",
-        "The console shows an emergency shell, a boot loader's prompt or a panic.",
+        "The console shows an emergency shell, a boot loader prompt or a kernel panic.",
     )
-    NOT_OFF = ("shutdown", "fail", "A node that was shut down was not off in time.")
-    NOT_HEALED = ("healed", "fail", "What the fault killed did not come back by itself in time.")
+    NOT_OFF = ("shutdown", "fail", "A node did not power off in time after its shutdown.")
+    NOT_HEALED = ("healed", "fail", "The process that the fault killed did not restart in time.")
     NOT_REVERTED = (
         "reverted",
         "fail",
-        "The undo is not proven, so the fault stays open until `recover` closes it.",
+        "The undo could not be confirmed, so the fault stays open until `recover` closes it.",
     )

@@ -34,7 +34,9 @@ def _dangling_nodes(document: Document) -> Iterator[Problem]:
             remedy = did_you_mean(node, nodes)
             yield Problem(("guests", name, "node"), f"there is no node '{node}'", remedy)
         elif section(nodes, node).get("role") in ("nas", "host"):
-            what = f"node '{node}' has `role: {section(nodes, node)['role']}` and carries no guests"
+            what = (
+                f"node '{node}' has `role: {section(nodes, node)['role']}` and can have no guests"
+            )
             yield Problem(("guests", name, "node"), what, "name a hypervisor")
 
 
@@ -74,8 +76,8 @@ def _taken(
         if value in first:
             other_path, other = first[value]
             named = f"{noun} {value}" if quoted else noun
-            what = f"{named} of {owner} is that of {other} too"
-            yield Problem(path, what, "give each its own", also=other_path)
+            what = f"{owner} and {other} have the same {named}"
+            yield Problem(path, what, "make it unique", also=other_path)
         else:
             first[value] = (path, owner)
 
@@ -125,11 +127,11 @@ def _ids(document: Document) -> Iterator[Problem]:
             continue
         kinds = [tool.kind for tool in row.tools]
         if "kind" in guest and guest["kind"] not in kinds:
-            what = f"only guests of kind {', '.join(kinds)} are known on a node with"
-            yield Problem((*path, "kind"), f"{what} `api: {row.api}`", "remove it")
+            what = f"a node with `api: {row.api}` supports only guests of kind {', '.join(kinds)}"
+            yield Problem((*path, "kind"), what, "remove `kind`")
         if row.numeric_name and name.isdigit() and row.id_key not in guest:
             why, remedy = row.numeric_name
-            yield Problem(path, f"'{name}' alone {why}", remedy)
+            yield Problem(path, f"'{name}' {why}", remedy)
 
 
 def _ids_of_others(path: Path, guest: Document, node: str, row: Hypervisor) -> Iterator[Problem]:
@@ -138,14 +140,14 @@ def _ids_of_others(path: Path, guest: Document, node: str, row: Hypervisor) -> I
         if other.id_key == row.id_key or other.id_key not in guest:
             continue
         what, place = (
-            f"`{other.id_key}` is of {other.title}, and node '{node}'",
+            f"`{other.id_key}` applies to {other.title}, but node '{node}'",
             (*path, other.id_key),
         )
         if row.numbered:
-            remedy = f"add that, or name the guest by `{row.id_key}`"
+            remedy = f"add that to the node, or identify the guest by `{row.id_key}`"
             yield Problem(place, f"{what} has no `api: {other.api}`", remedy)
         else:
-            yield Problem(place, f"{what} has `api: {row.api}`", "remove it")
+            yield Problem(place, f"{what} has `api: {row.api}`", f"remove `{other.id_key}`")
 
 
 def _duplicate_macs(document: Document) -> Iterator[Problem]:
@@ -171,9 +173,9 @@ def _shared_names(document: Document) -> Iterator[Problem]:
     """Faults, consents and logins look a target up by its bare name."""
     for name in section(document, "guests"):
         if name in section(document, "nodes"):
-            what = f"guest '{name}' has the name of a node"
+            what = f"guest '{name}' has the same name as a node"
             also: Path = ("nodes", name)
-            yield Problem(("guests", name), what, "give each its own", also=also)
+            yield Problem(("guests", name), what, "rename one of them", also=also)
 
 
 def _duplicate_mounts(document: Document) -> Iterator[Problem]:
@@ -199,7 +201,7 @@ def _duplicate_controllers(document: Document) -> Iterator[Problem]:
             whole = f"{canonical(address)} {port}" if address else None
             yield ("nodes", name, "ipmi"), name, whole
 
-    yield from _taken(places(), "the management controller", quoted=False)
+    yield from _taken(places(), "BMC", quoted=False)
 
 
 def _duplicate_names(document: Document) -> Iterator[Problem]:
@@ -231,7 +233,9 @@ def _names_of_guests(document: Document) -> Iterator[Problem]:
             # A name may have addresses of the guest's other family only.
             comparable = not given or family(own) is None or bool(alike(given, own))
             if isinstance(addresses, list) and comparable and own not in given:
-                what = f"dns.names gives '{name}' other addresses than guest {guest} has"
+                what = (
+                    f"the addresses of '{name}' in dns.names do not include that of guest {guest}"
+                )
                 also: Path = ("dns", "names", name)
                 yield Problem(path, what, "correct one of the two", also=also)
 
@@ -250,7 +254,7 @@ def _dangling_mounts(document: Document) -> Iterator[Problem]:
                 )
         host = text(mount, "host")
         if host in closed:
-            what = f"mount {name} is on guest '{host}', which allows no login"
+            what = f"mount {name} is on guest '{host}', which does not allow an ssh login"
             yield Problem(("mounts", name, "host"), what, f"add ssh: true to guests.{host}")
 
 
@@ -285,9 +289,10 @@ def _login_of_k3s(document: Document) -> Iterator[Problem]:
         if "kubeconfig" not in k3s and key not in k3s:
             yield Problem(("k3s",), f"'{key}' is missing in k3s", "add it, or `kubeconfig:`")
         elif "kubeconfig" in k3s and key in k3s:
-            yield Problem(("k3s", key), f"the kubeconfig of k3s has '{key}' too", "remove one")
+            what = f"k3s has both `kubeconfig` and `{key}`"
+            yield Problem(("k3s", key), what, "remove one of them")
     if "context" in k3s and "kubeconfig" not in k3s:
-        what = "'context' names an entry of a kubeconfig, and k3s has none"
+        what = "'context' selects an entry of a kubeconfig, but k3s has no `kubeconfig`"
         yield Problem(("k3s", "context"), what, "add `kubeconfig:`")
 
 
@@ -315,7 +320,9 @@ def _unwatched(document: Document) -> Iterator[Problem]:
         members = group.get("any_of")
         for index, member in enumerate(members if isinstance(members, list) else []):
             if isinstance(member, str) and member not in watched:
-                what = f"never_down {name} names '{member}', which nothing probes"
+                what = (
+                    f"never_down {name} names '{member}', which is not declared and so not probed"
+                )
                 remedy = "write it as KIND/NAME; kinds: node, guest, dns, dhcp, service, mount"
                 yield Problem(("never_down", name, "any_of", index), what, remedy)
 

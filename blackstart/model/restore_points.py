@@ -13,6 +13,9 @@ KNOWN = "backups.known"
 """The step of a drill's journal that has the ``KnownBackup`` of each guest."""
 UPGRADE_JUDGEMENT = "copies-upgraded"
 """The invariant in a drill's journal whose evidence describes a rehearsed upgrade."""
+SERVING_AFTER = "serving after at most"
+"""Precedes a restored copy's recovery time in the judgement ``copies-well``. Forecasts read that
+time from stored journals, so these words are part of the journal format."""
 _NOTHING = 1
 """Bytes: what Proxmox VE lists for a snapshot whose server knows no size (PVE::Storage::PBSPlugin),
 as it has no manifest: it was never finished."""

@@ -190,11 +190,11 @@ def distrust(series: Series, began_at: float, ended_at: float) -> str | None:
     Reasons: a broken probe, lost answers, no samples, or less than ``MIN_COVERAGE`` of them.
     """
     if series.broken is not None:
-        return f"probe {series.probe} broke: {series.broken}"
+        return f"probe {series.probe} could not run: {series.broken}"
     if series.asked is not None and len(series.samples) < series.asked:
         lost = series.asked - len(series.samples)
-        return f"probe {series.probe} has lost {lost} of its {series.asked} answers"
+        return f"probe {series.probe} lost {lost} of its {series.asked} samples"
     covered = coverage(series, began_at, ended_at)
     if covered < MIN_COVERAGE:
-        return f"probe {series.probe} asked only {covered:.0%} of what its rate promised"
+        return f"probe {series.probe} took only {covered:.0%} of the expected samples"
     return None

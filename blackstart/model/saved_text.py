@@ -48,7 +48,7 @@ def fences(text: str) -> Iterator[tuple[int, str]]:
     """Line number and ``what is wrong; remedy`` of each code fence of Markdown."""
     for number, line in enumerate(text.split("\n"), 1):
         if fence := _FENCE.fullmatch(line):
-            yield number, f"{fence[1][:3]} is a code fence of Markdown; remove the lines with it"
+            yield number, f"{fence[1][:3]} is a Markdown code fence; remove the lines that have one"
 
 
 def strays(text: str) -> Iterator[tuple[int, str]]:

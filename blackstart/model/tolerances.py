@@ -46,11 +46,12 @@ def _tolerances(document: Document) -> Iterator[Problem]:
         at: Path = ("tolerate", index, "path")
         part, _, below = path.partition("/")
         if part not in sections:
-            what = f"'{path}' begins with no section of the facts"
+            what = f"the tolerated path '{path}' does not begin with a known section"
             remedy = f"begin with one of {', '.join(sections)}, as in hosts/*/failed_units"
             yield Problem(at, what, remedy)
         elif part in _NAMED_IN and below and not _known(below, _declared(document, part)):
-            what = f"'{path}' covers nothing: {'.'.join(_NAMED_IN[part])} does not have that name"
+            declared_in = ".".join(_NAMED_IN[part])
+            what = f"the tolerated path '{path}' matches no name in {declared_in}"
             name = below.partition("/")[0]
             yield Problem(at, what, did_you_mean(name, _declared(document, part)))
 

@@ -44,12 +44,13 @@ def differences(
     if card is None:
         return
     if card.kind == "vlan" and stanza.vlan_id is not None and card.vlan_id != stanza.vlan_id:
-        yield f"{card.name} is VLAN {card.vlan_id}, written as {stanza.vlan_id}"
+        yield f"{card.name} is VLAN {card.vlan_id} now, but configured as {stanza.vlan_id}"
     if card.kind != "bridge":
         return
     if card.vlan_aware != stanza.vlan_aware:
         words = {True: "VLAN-aware", False: "not VLAN-aware"}
-        yield f"{card.name} is {words[card.vlan_aware]}, written as {words[stanza.vlan_aware]}"
+        now, configured = words[card.vlan_aware], words[stanza.vlan_aware]
+        yield f"{card.name} is {now} now, but configured as {configured}"
     elif stanza.vlan_aware:
         own = {item.name: item for item in declared if item.by == stanza.by}
         for port in stanza.ports:
@@ -69,17 +70,17 @@ def _on_port(
     may_pass: Iterable[int],
 ) -> Iterator[str]:
     if passes is None:
-        yield f"{port} passes no VLAN"
+        yield f"{port} carries no VLAN"
         return
     if passes.untagged != untagged:
         now, written = passes.untagged or "none", untagged or "none"
-        yield f"{port} has untagged VLAN {now}, written as {written}"
+        yield f"{port} has untagged VLAN {now} now, but is configured with {written}"
     for what, vlans in (
-        ("passes, and is not written:", {*passes.vlans} - wanted),
-        ("is written, and does not pass:", wanted - {*passes.vlans}),
+        ("carries VLAN {}, which is not configured", {*passes.vlans} - wanted),
+        ("does not carry the configured VLAN {}", wanted - {*passes.vlans}),
     ):
         if vlans := vlans - {*may_pass}:
-            yield f"{port} {what} VLAN {spans(vlans)}"
+            yield f"{port} {what.format(spans(vlans))}"
 
 
 def set_by_hand(passes: Bridging, written: GuestCard, default: int) -> frozenset[int]:

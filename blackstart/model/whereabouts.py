@@ -35,7 +35,7 @@ def meanings(
     """
     own = address(name)
     if own is not None:
-        return {own: "as it is written"}
+        return {own: "a literal address"}
     wanted = _short(name, inventory)
     found: dict[Address, str] = {}
     for text, source in _said(wanted, inventory, facts, boots):

@@ -15,9 +15,10 @@ from rich.text import Text
 from blackstart.model.address_book import COLUMNS, Book, Cell, Row
 from blackstart.model.address_findings import Judged
 from blackstart.model.verdict import Verdict
+from blackstart.ui.terminal import count, print_line, print_text
 
 SAME, NOTHING, UNKNOWN, WRONG = "same", "-", "?", "!"
-LEGEND = f"{SAME}: as declared   {WRONG} other   {UNKNOWN} not known   {NOTHING} none"
+LEGEND = f"{SAME}: as declared   {WRONG} differs   {UNKNOWN} could not be read   {NOTHING} no entry"
 WIDE = 220
 """Columns of text when the output is a file or a pipe: no line is folded there."""
 
@@ -40,20 +41,20 @@ def document(book: Book, judged: Judged) -> Mapping[str, Any]:
 
 def show(console: Console, book: Book, judged: Judged) -> None:
     """Print it."""
-    counted = f"{len(judged.findings)} wrong, {len(judged.gaps)} not known"
+    counted = f"{count(len(judged.findings), 'problem')}, {len(judged.gaps)} unproven"
     counted += f", {len(judged.waived)} accepted" if judged.waived else ""
     headline = Text(judged.verdict.upper(), style=_STYLES[judged.verdict])
     console.print(Text.assemble(headline, f"  addresses of {book.site}: {counted}"))
     console.print(table(book))
     console.print(LEGEND)
     for item in judged.findings:
-        console.print(Text(f"{item.kind}: {item.text}"), soft_wrap=True)
+        print_text(console, f"{item.kind}: {item.text}")
         if item.fix:
-            console.print(Text(f"    fix: {item.fix}"), soft_wrap=True)
+            print_line(console, "    fix:", item.fix)
     for waived in judged.waived:
-        console.print(Text(f"accepted ({waived.kind}): {waived}"), soft_wrap=True)
+        print_text(console, f"accepted ({waived.kind}): {waived}")
     for gap in judged.gaps:
-        console.print(Text(f"not known ({gap.kind}): {gap.text}"), soft_wrap=True)
+        print_text(console, f"unproven ({gap.kind}): {gap.text}")
 
 
 def table(book: Book) -> Table:

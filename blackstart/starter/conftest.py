@@ -1,1 +1,1 @@
-"""Makes this folder the root: scenarios and checks find `faults` from here."""
+"""Marks this folder as pytest's root, so that scenarios and checks can import `faults`."""

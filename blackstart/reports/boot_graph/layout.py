@@ -14,7 +14,10 @@ from blackstart.graph.outlook import Outlook
 from blackstart.model.boot_graph import BootGraph, Link, LinkKind, Part, PartKind, reached
 
 WIDTHS = (0.75, 1.05, 1.95, 2.0, 2.35, 1.9, 1.75)
-HEADS = ("power", "machine", "mounts", "boot, stores", "guests in turn", "what they serve", "names")
+HEADS = (
+    *("power", "machine", "mounts", "boot, storage"),
+    *("guests in start order", "services", "DNS names"),
+)
 GAP, MARGIN, TOP, BOTTOM = 0.58, 0.3, 1.0, 0.95
 ROW, BOX, LANE_HEAD, CYCLE_HEAD = 0.3, 0.235, 0.3, 0.62
 SERVED = frozenset({PartKind.DNS, PartKind.DHCP, PartKind.COMPOSE, PartKind.SERVICE})

@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from rich.console import Console
-from rich.text import Text
 
 from blackstart.forecast import report as forecast
 from blackstart.forecast.expectation import Expectation
@@ -22,8 +21,9 @@ from blackstart.invocation import program
 from blackstart.model.boot_graph import LinkKind, PartKind
 from blackstart.model.quantities import format_duration
 from blackstart.model.verdict import Verdict
-from blackstart.reports.boot_graph.words import by_when, kind_of, title
-from blackstart.ui.terminal import LABEL_WIDTH, MOST
+from blackstart.reports.boot_graph.words import by_when, count_problems, kind_of, title
+from blackstart.reports.text import join_first
+from blackstart.ui.terminal import MOST, print_lines
 
 _WORDS = {
     Verdict.PASS: ("GO", "bold green"),
@@ -46,9 +46,7 @@ def show(
 
     ``inventory`` is the site's file, for the next command; ``expected`` times the returns.
     """
-    for label, text, style in lines(told, None if everything else MOST, inventory, expected):
-        begin = Text(f"{label:<{LABEL_WIDTH}}", style=style)
-        console.print(Text.assemble(begin, text), soft_wrap=True)
+    print_lines(console, lines(told, None if everything else MOST, inventory, expected))
 
 
 def lines(
@@ -60,15 +58,16 @@ def lines(
     for cycle in told.cycles:
         yield from _cycle(told, cycle)
     yield from _never(told, most)
-    for gap in _first("unseen", [str(gap) for gap in told.graph.unknown], most):
+    for gap in _first("unproven", [str(gap) for gap in told.graph.unknown], most):
         yield (*gap, "bold yellow")
     for label, text in (*_order(told), *_turns(told), *_path(told)):
         yield label, text, ""
     taken = [_takes(told, item.part, item.takes, item.groups) for item in told.failures]
-    for label, text in _first("single", taken, most):
+    for label, text in _first("impact", taken, most):
         yield label, text, ""
     for pair in told.pairs:
-        yield "pairs", _pair(told, pair), "" if pair.starts and not pair.domains else "bold yellow"
+        style = "" if pair.starts and not pair.domains else "bold yellow"
+        yield "group", _pair(told, pair), style
     yield "times", _times(told), ""
     if expected is not None:
         for label, text in forecast.lines(expected, everything=most is None):
@@ -77,20 +76,14 @@ def lines(
 
 
 def _headline(told: Outlook) -> str:
-    parts = len(told.graph.parts)
-    counted = [
-        f"{len(told.cycles)} cycle{'s' * (len(told.cycles) > 1)}" * bool(told.cycles),
-        f"{len(told.never)} would not start" * bool(told.never),
-        f"{len(told.graph.unknown)} not seen" * bool(told.graph.unknown),
-        f"{parts} parts, {len(told.graph.links)} links",
-    ]
-    return f"cold start of {told.graph.site}: {', '.join(filter(None, counted))}"
+    size = f"{len(told.graph.parts)} components, {len(told.graph.links)} dependencies"
+    return f"cold start of {told.graph.site}: {', '.join([*count_problems(told), size])}"
 
 
 def _cycle(told: Outlook, cycle: Cycle) -> Iterator[Line]:
     first, *others = [_title(told, part) for part in cycle.parts]
-    chain = ", that for ".join([*reversed(others), first])
-    yield "cycle", f"{first} {kind_of(cycle)}: for {chain}", "bold red"
+    chain = ", which waits for ".join([*reversed(others), first])
+    yield "cycle", f"{first} {kind_of(cycle)}: it waits for {chain}", "bold red"
     for line in cycle.evidence:
         yield "", f"  because {line}", ""
     yield "", f"  fix: {cycle.fix}", ""
@@ -102,9 +95,8 @@ def _never(told: Outlook, most: int | None) -> Iterator[Line]:
             said = f"{title(part)}: {part.never} ({'; '.join(part.evidence)})"
             yield "off", said, "bold red"
     if told.never:
-        shown = told.never[:most]
-        more = f" and {len(told.never) - len(shown)} more" * (len(told.never) > len(shown))
-        yield "never", f"{', '.join(_title(told, part) for part in shown)}{more}", "bold red"
+        names = join_first([_title(told, part) for part in told.never], most)
+        yield "never", f"would not start: {names}", "bold red"
 
 
 def _order(told: Outlook) -> Iterator[tuple[str, str]]:
@@ -130,7 +122,7 @@ def _turns(told: Outlook) -> Iterator[tuple[str, str]]:
             pause = f" +{format_duration(link.delay_s)}" if link.delay_s else ""
             turn = link.after
             words.append(f"{pause} > {told.graph.by_id[turn].label}")
-        yield "turns", f"{part.host}: {''.join(words)}"
+        yield "guests", f"start order on {part.host}: {''.join(words)}"
 
 
 def _path(told: Outlook) -> Iterator[tuple[str, str]]:
@@ -142,49 +134,49 @@ def _path(told: Outlook) -> Iterator[tuple[str, str]]:
         steps.append(f"{_title(told, item.part)}{when}")
         reached_s = item.at_s
     if steps:
-        yield "path", f"last of all: {' > '.join(steps)}"
+        yield "path", f"longest chain: {' > '.join(steps)}"
 
 
 def _takes(told: Outlook, part: str, takes: Sequence[str], groups: Sequence[str]) -> str:
-    names = ", ".join(_title(told, other) for other in takes[:MOST])
-    more = f" and {len(takes) - MOST} more" if len(takes) > MOST else ""
-    lost = f"; leaves too few of {', '.join(groups)}" if groups else ""
-    return f"{_title(told, part)} also takes down {len(takes)}: {names}{more}{lost}"
+    names = join_first([_title(told, other) for other in takes], MOST)
+    lost = f"; too few members remain in {', '.join(groups)}" if groups else ""
+    return f"losing {_title(told, part)} also takes down {names}{lost}"
 
 
 def _pair(told: Outlook, pair: Shared) -> str:
-    who = f"{pair.name} (any {pair.needed} of {', '.join(pair.members)})"
+    who = f"{pair.name} (needs {pair.needed} of {', '.join(pair.members)})"
     if not pair.starts:
         return f"{who} would not start at all"
     if not pair.domains:
-        return f"{who} have nothing in common while they run"
+        return f"{who} has no shared point of failure once it is running"
     domains = "; ".join(
-        f"{_title(told, item.part)} takes {', '.join(item.takes)}" for item in pair.domains
+        f"losing {_title(told, item.part)} takes down {', '.join(item.takes)}"
+        for item in pair.domains
     )
-    return f"{who} have in common while they run: {domains}"
+    return f"{who} has shared points of failure: {domains}"
 
 
 def _times(told: Outlook) -> str:
     drills = sorted({own.drill for own in told.prediction.own.values()})
     if not drills:
-        return "from declared delays alone: no drill that booted a machine is on record here"
-    return f"since power is back, as measured by {', '.join(drills)}"
+        return "based only on configured delays, because no drill has booted a machine here yet"
+    return f"counted from the return of power, as measured in {', '.join(drills)}"
 
 
 def _next(told: Outlook, inventory: str) -> str:
     """A command that works in a checkout and where the package is installed without one."""
     file = shlex.quote(inventory)
     if told.verdict is Verdict.FAIL:
-        return "mend it, then look again; --svg OUT draws it"
+        return "fix the problems above and run this command again; --svg OUT draws the graph"
     if told.verdict is Verdict.UNPROVEN:
-        return f"{program()} verify --inventory {file} says what shows it; then look again"
+        return f"to find out what could not be read, run: {program()} verify --inventory {file}"
     return f"{program()} drill scenarios/test_cold_start.py --inventory {file} --plan"
 
 
 def _first(label: str, texts: Sequence[str], most: int | None) -> Iterator[tuple[str, str]]:
     yield from ((label, text) for text in texts[:most])
     if most is not None and len(texts) > most:
-        yield "more", f"{len(texts) - most} more of these: --all"
+        yield "more", f"{len(texts) - most} more of these; --all shows them"
 
 
 def _title(told: Outlook, part: str) -> str:

@@ -39,7 +39,7 @@ from blackstart.reports.boot_graph.layout import (
     left_of,
     lines,
 )
-from blackstart.reports.boot_graph.words import by_when, kind_of, title
+from blackstart.reports.boot_graph.words import by_when, count_problems, kind_of, title
 from blackstart.ui import style
 
 # --- The text in the boxes of the boot graph's picture.
@@ -75,7 +75,7 @@ def _boxes(graph: BootGraph, parts: Iterable[str]) -> frozenset[str]:
 
 def _left(part: Part) -> str:
     if part.kind in SERVED or part.kind is PartKind.STORE:
-        return f"{part.kind} {part.label}"
+        return f"{'storage' if part.kind is PartKind.STORE else part.kind} {part.label}"
     return part.label
 
 
@@ -146,10 +146,10 @@ def _frame(axes: Axes, told: Outlook, found: Layout) -> None:
     axes.legend(
         handles=[
             Line2D([], [], color=style.INK, linewidth=1, label="needs"),
-            Line2D([], [], color=style.FAINT, linewidth=1, linestyle=":", label="goes on without"),
+            Line2D([], [], color=style.FAINT, linewidth=1, linestyle=":", label="optional"),
             Line2D([], [], color=style.DOWN, linewidth=2.6, label="waits for itself"),
             Patch(facecolor="white", edgecolor=style.DOWN, hatch="////", label="never starts"),
-            Patch(facecolor="white", edgecolor=style.INK, linestyle="--", label="? not all seen"),
+            Patch(facecolor="white", edgecolor=style.INK, linestyle="--", label="? partly unknown"),
         ],
         loc="lower left",
         bbox_to_anchor=(MARGIN / found.width, 0.38 / found.height),
@@ -158,22 +158,14 @@ def _frame(axes: Axes, told: Outlook, found: Layout) -> None:
         fontsize=SIZE,
         borderaxespad=0,
     )
-    times = (
-        "≤ is when it would be there at the latest drill's pace, ≥ what declared delays alone make"
-    )
-    note = f"{times}; a lease and the cluster's quorum are written in and not drawn"
+    times = "≤ is the time measured in the latest drill, ≥ the sum of the configured delays"
+    note = f"{times}; DHCP leases and quorum are noted in the boxes instead of drawn as lines"
     axes.text(MARGIN, found.height - 0.2, note, fontsize=SMALL, color=style.FAINT, va="center")
 
 
 def _summary(told: Outlook) -> str:
-    stages = len(told.prediction.stages())
-    counted = [
-        f"{len(told.cycles)} cycle{'s' * (len(told.cycles) > 1)}" * bool(told.cycles),
-        f"{len(told.never)} would not start" * bool(told.never),
-        f"{len(told.graph.unknown)} not seen" * bool(told.graph.unknown),
-        f"{stages} stages" * (not told.never),
-    ]
-    return ", ".join(filter(None, counted))
+    stages = [] if told.never else [f"{len(told.prediction.stages())} stages"]
+    return ", ".join([*count_problems(told), *stages])
 
 
 def _lane(axes: Axes, told: Outlook, found: Layout, number: int) -> None:

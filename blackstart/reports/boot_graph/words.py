@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from blackstart.graph.cycles import Cycle
+from blackstart.graph.outlook import Outlook
 from blackstart.model.boot_graph import Part, PartKind
 from blackstart.model.boot_schedule import Expected
 from blackstart.model.quantities import format_duration
+from blackstart.ui.terminal import count
 
 _TITLES = {
     PartKind.POWER: "power",
@@ -13,7 +15,7 @@ _TITLES = {
     PartKind.MOUNT: "{label} on {on}",
     PartKind.QUORUM: "{label}",
     PartKind.BOOT: "{on} {label}",
-    PartKind.STORE: "store {label} on {on}",
+    PartKind.STORE: "storage {label} on {on}",
     PartKind.START: "start of {label}",
     PartKind.NAME: "name {label}",
     PartKind.LEASE: "{label}",
@@ -38,3 +40,13 @@ def by_when(item: Expected) -> str:
 def kind_of(cycle: Cycle) -> str:
     """The effect of a cycle, in a few words."""
     return "waits for itself" if cycle.deadlock else "starts too early"
+
+
+def count_problems(outlook: Outlook) -> list[str]:
+    """Return a phrase with a count for each kind of problem that the boot graph has."""
+    counts = (
+        (outlook.cycles, count(len(outlook.cycles), "cycle")),
+        (outlook.never, f"{len(outlook.never)} would not start"),
+        (outlook.graph.unknown, f"{len(outlook.graph.unknown)} could not be read"),
+    )
+    return [text for problems, text in counts if problems]

@@ -68,11 +68,11 @@ def adapt(page: Path, *, single_file: bool) -> None:
     loaded = _Loaded()
     loaded.feed(text)
     if not changed:
-        raise _unknown("it does not begin as expected")
+        raise _unknown("it has no charset declaration")
     if loaded.elsewhere:
-        raise _unknown(f"it loads {loaded.elsewhere[0]}")
+        raise _unknown(f"it would load {loaded.elsewhere[0]} from another server")
     if single_file and not (READY in "".join(loaded.inline) and READY in loaded.program):
-        raise _unknown("its data is in another place, and it would stay empty")
+        raise _unknown("its data is not where expected, so it would stay empty")
     page.write_text(text, "utf-8")
 
 
@@ -82,7 +82,7 @@ def _tracks(script: str) -> bool:
 
 
 def _unknown(why: str) -> NoReport:
-    return NoReport(f"the page of Allure {ALLURE_VERSION} is not usable here: {why}")
+    return NoReport(f"the page that Allure {ALLURE_VERSION} generated cannot be used: {why}")
 
 
 class _Loaded(HTMLParser):
@@ -121,7 +121,7 @@ HISTORY_LIMIT = 100
 LIBRARIES = ("blackstart", "pytest", "allure-pytest")
 REPORTS = (MARK, "window.allureReportOptions")
 """One of these is in the ``index.html`` of every report; the second one in earlier versions."""
-UNFINISHED = f"it was not finished; run: {command_line('report')}"
+UNFINISHED = f"generating it was interrupted; run: {command_line('report')}"
 
 
 def render(  # noqa: PLR0913 - a keyword each
@@ -150,7 +150,9 @@ def render(  # noqa: PLR0913 - a keyword each
     if not found.every and not found.results:
         raise NoReport(f"nothing to show: no results in {results}, no drills in {drills}")
     if not _may_replace(out):
-        raise UsageError(f"{out} holds other files than a report; name a new folder with --out")
+        raise UsageError(
+            f"{out} contains files that are not a report; choose a new folder with --out"
+        )
     with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:
         plain, full = Path(aside) / "plain", Path(aside) / "full"
         _write_drills(found, plain / DRILLS)
@@ -164,7 +166,7 @@ def render(  # noqa: PLR0913 - a keyword each
             allure = Allure(PAGE, _places(sources, full), served=not single_file)
         except NoReport as error:
             if not after_drill:
-                say(f"without Allure's page: {error}")
+                say(f"the Allure report was not generated: {error}")
             _put(plain, out, found, Allure(missing=str(error)))
         else:
             (plain / DRILLS).rename(full / DRILLS)
@@ -181,7 +183,7 @@ def render_at_once(drills: Path, since: float, out: Path, later: str) -> Path:
     if not found.every:
         raise NoReport(f"nothing to show: no drills in {drills}")
     if not _may_replace(out):
-        raise UsageError(f"{out} holds other files than a report; move it away")
+        raise UsageError(f"{out} contains files that are not a report; move it elsewhere")
     with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:
         _write_drills(found, Path(aside) / DRILLS)
         _put(Path(aside), out, found, Allure(missing=later))
@@ -219,7 +221,7 @@ def _sources(found: Contents, results: Path, aside: Path) -> list[Path]:
             write_result(drill.directory, made_up)
     sources = [path for path in (results.resolve(), made_up) if results_in(path)]
     if not sources:
-        raise NoReport("no drill can be read")
+        raise NoReport("none of the drills could be read")
     write_metadata(sources[0], summaries, versions())
     return sources
 

@@ -77,7 +77,7 @@ class AllureObserver:
                 _tell(step)
             differences = story.differences(summary)
             if differences is not None:
-                allure.attach(differences, "What differed after", allure.attachment_type.CSV)
+                allure.attach(differences, story.DIFFERENCES, allure.attachment_type.CSV)
         for item in story.exhibits(directory):
             suffix = item.path.suffix.removeprefix(".")
             allure.attach.file(str(item.path), item.name, item.mime, suffix)

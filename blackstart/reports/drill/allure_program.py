@@ -70,7 +70,7 @@ def run(command: Sequence[str], timeout_s: float, cwd: Path | None = None) -> st
             env=_environment(),
         )
     except subprocess.TimeoutExpired as error:
-        raise NoReport(f"{_shown(command)}: no end within {timeout_s:.0f} s") from error
+        raise NoReport(f"{_shown(command)} timed out after {timeout_s:.0f} s") from error
     except OSError as error:
         raise NoReport(f"{_shown(command)}: {error}") from error
     if done.returncode != 0:
@@ -109,7 +109,7 @@ def find_node(*, with_npm: bool = True) -> Node:
             major = re.match(r"v(\d+)\.", version)
             if major is None or int(major[1]) < OLDEST_NODE:
                 tried.append(
-                    f"{candidate.node} is {version}, {OLDEST_NODE} is the oldest that does"
+                    f"{candidate.node} is {version}, but {OLDEST_NODE} or later is required"
                 )
                 continue
             if with_npm:
@@ -152,9 +152,9 @@ def _trouble(error: NoReport) -> str:
     code = found[1] if found else ""
     if NO_ANSWER.match(code):
         again = command_line("report")
-        return f"npm's registry does not answer ({code}); with a network, run: {again}"
+        return f"the npm registry does not answer ({code}); once you are online, run: {again}"
     if "CERT" in code or "SSL" in code:
-        return f"npm does not trust its registry ({code}); set NODE_EXTRA_CA_CERTS to its CA"
+        return f"npm does not trust the registry's certificate ({code}); set NODE_EXTRA_CA_CERTS"
     return f"npm cannot install it: {shorten(error.output.splitlines()[0], LONGEST)}"
 
 

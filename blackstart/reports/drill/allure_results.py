@@ -40,16 +40,16 @@ STATUS = {
 }
 CATEGORIES = [
     {
-        "name": "Refused: a guard said no, nothing was touched",
+        "name": "Refused: a guard stopped the drill before any change",
         "matchedStatuses": ["broken"],
         "messageRegex": r"[\s\S]*[Rr]efus[\s\S]*",
     },
     {
-        "name": "Unproven: nothing may be concluded",
+        "name": "Unproven: not enough evidence for a verdict",
         "matchedStatuses": ["broken"],
     },
     {
-        "name": "Failed: something did not come back as promised",
+        "name": "Failed: something did not recover as required",
         "matchedStatuses": ["failed"],
     },
 ]
@@ -66,7 +66,7 @@ def _result(path: Path) -> dict[str, Any]:
         return dict(json.loads(path.read_bytes()))
     except (ValueError, TypeError):
         began = round(path.stat().st_mtime * 1000)
-        why = {"message": "its result is damaged: the disk was full, or pytest was killed"}
+        why = {"message": "the result file is damaged: the disk was full, or pytest was killed"}
         return {"uuid": path.name, "name": path.stem, "start": began, "statusDetails": why}
 
 
@@ -119,7 +119,9 @@ def _combined(shown: list[Summary]) -> dict[str, str]:
             gathered.setdefault(name, []).append(value)
     simulated = sum(summary.simulated for summary in shown)
     if simulated:
-        gathered["SIMULATED"] = [f"{simulated} of {len(shown)} drills: nothing real is proven"]
+        gathered["SIMULATED"] = [
+            f"{simulated} of {len(shown)} drills; the real site was not tested"
+        ]
     joined = {name: ", ".join(dict.fromkeys(values)) for name, values in gathered.items()}
     return {name: value for name, value in joined.items() if value}
 
@@ -206,7 +208,7 @@ def _attach(
     if differences is not None:
         name = f"{uuid.uuid4()}-attachment.csv"
         logger.report_attached_data(differences, name)
-        held = Attachment(name="What differed after", source=name, type="text/csv")
+        held = Attachment(name=story.DIFFERENCES, source=name, type="text/csv")
         result.attachments.append(held)
     for item in story.exhibits(directory):
         name = f"{uuid.uuid4()}-attachment{item.path.suffix}"

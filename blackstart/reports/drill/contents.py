@@ -18,6 +18,7 @@ from blackstart.model.verdict import Verdict, worst
 from blackstart.power.page import saved_files
 from blackstart.reports.drill.allure_results import drill_of, results_in
 from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.earlier import hold_note
 from blackstart.reports.drill.gist import Gist, gist_of, recovery_s
 from blackstart.reports.drill.summary import Summary, summary_of
 from blackstart.reports.drill.track import Timeline, timeline_of
@@ -38,6 +39,7 @@ class Details:
     took_s: float | None
     marks: tuple[str, ...]
     timeline: Timeline | None
+    hold_note: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,19 +143,20 @@ def _drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
         gist = gist_of(recorded, summary)
     except (JournalError, OSError, ValueError, LookupError) as error:
         verdict = worst([Verdict.UNPROVEN, *([test.verdict] if test else [])])
-        return Drill(directory, verdict, f"its records cannot be read: {error}")
+        return Drill(directory, verdict, f"the drill's files cannot be read: {error}")
     reason = summary.reason if summary.verdict is Verdict.PASS else gist.cause
     if summary.open_faults:
         reason = f"{gist.cause}: {summary.reason}"
     verdict = worst([summary.verdict, *([test.verdict] if test else [])])
     if test is not None and verdict is not summary.verdict:
-        reason = f"its test ended with: {test.reason}"
+        reason = f"the scenario ended with: {test.reason}"
     details = Details(
         summary=summary,
         gist=gist,
         took_s=recovery_s(recorded, summary),
         marks=recorded.marks,
         timeline=timeline_of(recorded, summary),
+        hold_note=hold_note(recorded, summary),
     )
     return Drill(directory, verdict, reason, details)
 

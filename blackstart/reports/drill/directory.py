@@ -121,7 +121,7 @@ def read_directory(directory: Path) -> Recorded:
     """
     journal = read(directory / FILE_NAME)
     if not journal.entries or journal.entries[0].step != "drill.begin":
-        raise JournalError(f"{directory / FILE_NAME}: does not begin with drill.begin")
+        raise JournalError(f"{directory / FILE_NAME}: the journal does not begin with drill.begin")
     unreadable: list[str] = []
     return Recorded(
         directory=directory,

@@ -15,8 +15,10 @@ from blackstart.errors import JournalError
 from blackstart.forecast.model import SETTINGS, STEP, Forecast, Measured, Occasion, PastDrill, Seen
 from blackstart.model.act import COLD_START
 from blackstart.model.observed import Observed, Record
+from blackstart.model.quantities import format_duration
 from blackstart.model.reasons import Reason
-from blackstart.reports.drill.directory import FACTS_BEFORE
+from blackstart.model.restore_points import SERVING_AFTER
+from blackstart.reports.drill.directory import FACTS_BEFORE, Recorded
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, Summary
 from blackstart.safety import journal
@@ -26,7 +28,7 @@ LAST_STOPS = 3
 """How many of a node's latest shutdowns count for its stop time."""
 LAST_DRILLS, LAST_OF_A_KIND = 100, 20
 """How many drills a forecast rests on at most: in all, and of one scenario and target."""
-COPY_SERVED = re.compile(r"serving after at most (?:(\d+)h)?(?:(\d+)m)?(?:([\d.]+)s)?")
+COPY_SERVED = re.compile(rf"{SERVING_AFTER} (?:(\d+)h)?(?:(\d+)m)?(?:([\d.]+)s)?")
 """How the judgement ``copies-well`` gives a copy's time."""
 
 
@@ -66,6 +68,20 @@ def comeback_of(summary: Summary, directory: Path) -> Comeback | None:
             since_s = round(max(0.0, probe.recovered_at - counted_from), 3)
             back_s[probe.subject] = max(since_s, back_s.get(probe.subject, 0.0))
     return Comeback(drill=summary.id, back_s=back_s) if back_s else None
+
+
+def hold_note(recorded: Recorded, summary: Summary) -> str:
+    """Explain why the recovery time is shorter than the outages; empty if nothing is excluded."""
+    if not _took_effect(summary) or summary.marks.recovered_at is None:
+        return ""
+    held_s = recorded.first("fault.held").get("withheld_s", 0.0)
+    delays = recorded.first("fault.planned").get("plan", {}).get("later_s", {})
+    excluded = [f"the {format_duration(held_s)} for which the fault was held"] if held_s else []
+    if any(delays.values()):
+        excluded.append("the planned delays in restoring power")
+    if not excluded:
+        return ""
+    return f"The recovery time excludes {' and '.join(excluded)}; the outages include that time."
 
 
 def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[PastDrill, ...]:

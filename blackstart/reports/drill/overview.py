@@ -7,7 +7,7 @@ and has every step, attachment and trend.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from textwrap import shorten
@@ -22,6 +22,7 @@ from blackstart.power.page import add_forecasts
 from blackstart.reports.drill import track
 from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import Contents, Details, Drill
+from blackstart.reports.text import join_first
 from blackstart.reports.titles import drill_title
 from blackstart.ui.web import bar, headline, new_page, paragraph, points, table, written
 
@@ -93,18 +94,19 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     _tests(body, contents)
     add_forecasts(body, contents.forecasts)
     if contents.older:
-        line = f"{contents.older} older drills are not shown here: {command_line('history')}"
+        line = (
+            f"{contents.older} older drills are not shown; to list them: {command_line('history')}"
+        )
         paragraph(body, line, "faint")
     if contents.earlier:
         held = SubElement(body, "details")
-        SubElement(
-            held, "summary"
-        ).text = f"Drills that were done again since ({len(contents.earlier)})"
+        label = f"Earlier runs of these drills ({len(contents.earlier)})"
+        SubElement(held, "summary").text = label
         for drill in reversed(contents.earlier):
             _drill(held, drill, allure, brief=True)
     by_site = environments(summaries)
     for site, parts in by_site.items():
-        title = "What was real, and what a stand-in" + f": {site}" * (len(by_site) > 1)
+        title = "Real and stand-in components" + f": {site}" * (len(by_site) > 1)
         table(body, title, (), parts.items())
     return written(root)
 
@@ -119,7 +121,7 @@ def _counted(contents: Contents) -> str:
             ended = ", ".join(f"{counts[it]} {WORDS[it]}" for it in ORDER if counts[it])
             parts.append(f"{len(items)} {noun}{'s' * (len(items) > 1)}: {ended}")
     left = sum(drill.is_open for drill in contents.every)
-    return "; ".join([*parts, *([f"NOT PUT BACK: {left}"] if left else [])])
+    return "; ".join([*parts, *([f"FAULTS NOT REVERTED: {left}"] if left else [])])
 
 
 def _worst_first(drills: Iterable[Drill]) -> list[Drill]:
@@ -131,10 +133,10 @@ def _worst_first(drills: Iterable[Drill]) -> list[Drill]:
 def _allure(body: Element, allure: Allure) -> None:
     line = SubElement(body, "p")
     if allure.missing:
-        line.text = f"Without Allure's part (every step, attachments, trends): {allure.missing}"
+        line.text = f"The Allure report (steps, attachments, trends) is missing: {allure.missing}"
         if allure.page:
             link = SubElement(SubElement(body, "p"), "a", href=allure.page)
-            link.text = "Allure's page of an earlier report"
+            link.text = "Allure report from an earlier run"
         return
     SubElement(line, "a", href=allure.page).text = "Every step, attachment and trend"
     line[0].tail = " (Allure; opens from a web server only)" if allure.served else " (Allure)"
@@ -169,7 +171,7 @@ def _drill(body: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
         track.draw(right, details.timeline, brief=brief and drill.verdict is Verdict.PASS)
     unmeasured = [it.distrusted for it in summary.probes if it.distrusted is not None]
     if unmeasured:
-        paragraph(card, f"Not measured: {_listed(unmeasured)}", "faint")
+        paragraph(card, f"Not measured: {join_first(unmeasured, MOST, '; ')}", "faint")
     to_do = [shorten(it, LONGEST, placeholder=" ...") for it in details.gist.to_do]
     to_do = [item for item in to_do if item.removesuffix(" ...") not in drill.reason]
     if to_do:
@@ -188,26 +190,23 @@ def _recovery(body: Element, details: Details) -> None:
         return
     late = took_s > budget_s
     line = SubElement(body, "p", {"class": "took"})
-    line.text = "Back in "
+    line.text = "Recovered in "
     shown = SubElement(line, "b", {"class": "fail"} if late else {})
     shown.text = format_duration(took_s)
     shown.tail = f", {'TOO LATE: ' * late}{format_duration(budget_s)} allowed"
     bar(body, took_s / budget_s, f"{took_s / budget_s:.0%} of the objective")
+    if details.hold_note:
+        paragraph(body, details.hold_note, "faint")
 
 
 def _links(body: Element, drill: Drill, allure: Allure) -> None:
     """The drill's own page, and its place in Allure's."""
     name = drill.directory.name
     line = SubElement(body, "p", {"class": "faint"})
-    SubElement(line, "a", href=f"{DRILLS}/{quote(name)}.html").text = "All that was judged"
+    SubElement(line, "a", href=f"{DRILLS}/{quote(name)}.html").text = "Full results"
     if name in allure.places:
         line[0].tail = " · "
         SubElement(line, "a", href=allure.places[name]).text = "Steps and files"
-
-
-def _listed(items: Sequence[str]) -> str:
-    more = len(items) - MOST
-    return "; ".join([*items[:MOST], *([f"and {more} more"] if more > 0 else [])])
 
 
 def _tests(body: Element, contents: Contents) -> None:

@@ -43,7 +43,7 @@ def figure_of(summary: Summary) -> Figure:
         _bar(axes, index, guest)
     axes.set_yticks(range(len(found)), [_name(guest) for guest in found])
     axes.tick_params(axis="y", length=0)
-    axes.set_xlabel("seconds from injection")
+    axes.set_xlabel("seconds from the injection, excluding the time for which the fault was held")
     axes.grid(axis="x", color="#E3E6EA", linewidth=0.6)
     axes.set_axisbelow(True)
     for side in ("top", "right", "left"):
@@ -101,7 +101,7 @@ def _figures(recovery: Bounds | None, guest: GuestRecovery) -> str:
     if recovery is None:
         return guest.note
     if recovery.upper_s is None:
-        return f"> {format_duration(recovery.lower_s)} of {budget}: not back"
+        return f"> {format_duration(recovery.lower_s)} of {budget}: not recovered"
     mark = {True: "✓", False: "✗", None: "?"}[guest.within]
     return f"{mark} ≤ {format_duration(recovery.upper_s)} of {budget}"
 
@@ -118,9 +118,9 @@ def _frame(figure: Figure, summary: Summary, height_in: float) -> None:
     )
     figure.legend(
         handles=[
-            Patch(color=style.GOOD, label="in budget"),
-            Patch(color=style.DOWN, label="over, or not proven"),
-            Patch(facecolor="white", edgecolor=style.INK, hatch="////", label="between bounds"),
+            Patch(color=style.GOOD, label="within budget"),
+            Patch(color=style.DOWN, label="over budget, or unproven"),
+            Patch(facecolor="white", edgecolor=style.INK, hatch="////", label="between samples"),
             Line2D([], [], color=style.INK, linewidth=2, label="budget"),
         ],
         loc="lower center",

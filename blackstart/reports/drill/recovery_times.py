@@ -174,7 +174,7 @@ def _guest(
             default=0.0,
         )
         if not note and recovery is None and silent_s > subject.budget_s:
-            note = f"not asked for {format_duration(silent_s)}"
+            note = f"not probed for {format_duration(silent_s)}"
         if not note:
             within, note = _compare(recovery, subject.budget_s)
     return GuestRecovery(
@@ -221,9 +221,9 @@ def _compare(recovery: Bounds | None, budget_s: float) -> tuple[bool | None, str
     if recovery is None:
         return True, "stayed up"
     if recovery.lower_s > budget_s:
-        return False, "over budget" if recovery.upper_s is not None else "not back"
+        return False, "over budget" if recovery.upper_s is not None else "did not recover"
     if recovery.upper_s is None:
-        return None, "not back when the probes stopped"
+        return None, "had not recovered when the probes stopped"
     if recovery.upper_s > budget_s:
-        return None, "the budget lies between the bounds"
-    return True, "back in budget"
+        return None, "too close to its budget to tell"
+    return True, "recovered in time"

@@ -16,6 +16,7 @@ from pathlib import Path
 from blackstart.forecast.report import result
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.reports.drill.directory import RECOVERY, TIMELINE, Recorded, read_directory
+from blackstart.reports.drill.earlier import hold_note
 from blackstart.reports.drill.gist import gist_of
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import Summary
@@ -23,7 +24,8 @@ from blackstart.safety.journal import FILE_NAME as JOURNAL
 from blackstart.safety.journal import Entry
 
 EPIC = "blackstart"
-NOT_REAL = "SIMULATED, nothing real is proven"
+NOT_REAL = "SIMULATED, the real site was not tested"
+DIFFERENCES = "Differences after the drill"
 WORLD = "world"
 """The parameter of a simulated drill. It comes after those of pytest, as Allure sorts them."""
 DRILL_LABEL = "drill"
@@ -69,9 +71,9 @@ def _promise(name: str, found: list[Judgement]) -> Step:
     verdict = worst(item.verdict for item in found)
     wrong = [item.target for item in found if item.verdict is not Verdict.PASS]
     return Step(
-        title=f"{name}: {len(found) - len(wrong)} of {len(found)} hold",
+        title=f"{name}: {len(found) - len(wrong)} of {len(found)} passed",
         verdict=verdict,
-        message=f"not held: {', '.join(wrong)}",
+        message=f"did not pass: {', '.join(wrong)}",
         steps=[_judged(item) for item in found],
     )
 
@@ -92,7 +94,7 @@ def phases(recorded: Recorded) -> list[Step]:
     for entry in recorded.own:
         if entry.step == "phase.begin":
             found.append(Step(entry.data["phase"], Verdict.UNPROVEN, began=entry.wall))
-            found[-1].message = "the journal does not show its end"
+            found[-1].message = "the journal does not record the end of this phase"
         elif entry.step == "phase.end" and found:
             found[-1].ended = entry.wall
             done = entry.data.get("ended", "done") == "done"
@@ -113,7 +115,7 @@ def _roll_back(entries: tuple[Entry, ...]) -> list[Step]:
     held = all(entry.data["holds"] for entry in entries if entry.step == "recover.ended")
     return [
         Step(
-            "put back later, by blackstart recover",
+            "reverted later by blackstart recover",
             Verdict.PASS if held and entries[-1].step == "recover.ended" else Verdict.UNPROVEN,
             began=entries[0].wall,
             ended=entries[-1].wall,
@@ -131,10 +133,10 @@ def _line(entry: Entry) -> str:
 def exhibits(directory: Path) -> list[Exhibit]:
     """The files to attach, the most useful first."""
     candidates = (
-        ("Timeline: who was down when", f"{TIMELINE}.png", "image/png"),
+        ("Timeline of outages", f"{TIMELINE}.png", "image/png"),
         ("Recovery time against budget", f"{RECOVERY}.png", "image/png"),
-        ("Timeline, to zoom in", f"{TIMELINE}.svg", "image/svg+xml"),
-        ("Recovery time, to zoom in", f"{RECOVERY}.svg", "image/svg+xml"),
+        ("Timeline (SVG)", f"{TIMELINE}.svg", "image/svg+xml"),
+        ("Recovery time (SVG)", f"{RECOVERY}.svg", "image/svg+xml"),
         ("Summary", SUMMARY, "application/json"),
         ("Journal", JOURNAL, "text/plain"),
         *(
@@ -163,20 +165,23 @@ def differences(summary: Summary) -> str | None:
 
 def description(summary: Summary, directory: Path) -> str:
     """The drill on one page, as HTML with embedded pictures."""
-    gist = gist_of(read_directory(directory), summary)
+    recorded = read_directory(directory)
+    gist = gist_of(recorded, summary)
     held = f"; {summary.reason}" if summary.verdict is Verdict.PASS else ""
     simulated = f" {NOT_REAL}" if summary.simulated else ""
     text = [
         f"<p><b>{summary.verdict.upper()}{simulated}</b>: {escape(gist.cause + held)}</p>",
         f"<p><b>Recovery (RTO)</b>: {escape(gist.recovery)}</p>",
     ]
+    if note := hold_note(recorded, summary):
+        text.append(f"<p>{note}</p>")
     if gist.to_do:
         items = "".join(f"<li>{escape(item)}</li>" for item in gist.to_do)
         text.append(f"<p><b>What to do</b></p><ul>{items}</ul>")
     if summary.score is not None and summary.score.returns:
         text.append(f"<p><b>Forecast</b>: {escape(result(summary.score))}</p>")
     if summary.proof:
-        text.append(f"<p>Did the fault have an effect? {escape(summary.proof)}</p>")
+        text.append(f"<p><b>Effect of the fault</b>: {escape(summary.proof)}</p>")
     for name in (TIMELINE, RECOVERY):
         picture = directory / f"{name}.png"
         if picture.exists():

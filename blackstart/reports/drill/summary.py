@@ -283,15 +283,15 @@ def _reason(recorded: Recorded) -> str:
         return _where_it_stopped(recorded)
     refused = _refused(recorded)
     if refused:
-        return f"refused, nothing was touched: {'; '.join(refused)}"
+        return f"refused, nothing was changed: {'; '.join(refused)}"
     if _plan_only(recorded):
-        return "a plan only, nothing was touched"
+        return "only planned, nothing was changed"
     verdict = _verdict(recorded)
     wrong = [item for item in recorded.judgements if item.verdict is verdict]
     if verdict is Verdict.PASS:
-        return f"all {len(wrong)} judgements hold"
+        return f"all {len(wrong)} results passed"
     if not wrong:
-        return "nothing was judged"
+        return "no invariant was evaluated"
     more = f" (and {len(wrong) - 1} more)" if len(wrong) > 1 else ""
     return f"{wrong[0].name} [{wrong[0].target}]: {wrong[0].reason}{more}"
 
@@ -299,15 +299,15 @@ def _reason(recorded: Recorded) -> str:
 def _where_it_stopped(recorded: Recorded) -> str:
     unfinished = [span.phase for span in _phases(recorded) if span.ended_at is None]
     where = f"in phase {unfinished[-1]}, " if unfinished else ""
-    text = f"the journal has no end: it stops {where}after step {recorded.last.step}"
+    text = f"the drill did not finish: its journal stops {where}after step {recorded.last.step}"
     if recorded.journal.torn:
-        text += ", its last line torn"
+        text += ", in an incomplete line"
     if open_in(recorded.journal):
-        text += "; the fault is not proven reverted"
+        text += "; the fault may not have been reverted"
     elif recorded.roll_back:
-        text += "; it was put back later by blackstart recover"
+        text += "; blackstart recover reverted the fault later"
     failed = worst(item.verdict for item in recorded.judgements) is Verdict.FAIL
-    return text + ("; a promise had failed by then" if failed else "")
+    return text + ("; an invariant had already failed" if failed else "")
 
 
 def _recovered_at(outcomes: tuple[ProbeOutcome, ...]) -> float | None:

@@ -143,8 +143,8 @@ def _figures(outcome: ProbeOutcome) -> str:
     if outcome.outage is None:
         return "up"
     if outcome.outage.upper_s is None:
-        return f"> {format_duration(outcome.outage.lower_s)}, not back"
-    times = f" in {len(outcome.outages)}" if len(outcome.outages) > 1 else ""
+        return f"> {format_duration(outcome.outage.lower_s)}, still down"
+    times = f" ({len(outcome.outages)} times)" if len(outcome.outages) > 1 else ""
     return f"≤ {format_duration(outcome.outage.upper_s)}{times}"
 
 
@@ -171,8 +171,8 @@ def _marks(axes: Axes, summary: Summary, zero: float) -> None:
     marks = summary.marks
     shown = (
         (marks.injected_at, "injected", "-"),
-        (marks.active_at, "proven active", "--"),
-        (marks.recovered_at, "all back", "-."),
+        (marks.active_at, "fault confirmed", "--"),
+        (marks.recovered_at, "all recovered", "-."),
     )
     low, high = axes.get_xlim()
     lanes: list[float] = []
@@ -197,7 +197,7 @@ def _marks(axes: Axes, summary: Summary, zero: float) -> None:
 
 
 def _frame(figure: Figure, axes: Axes, summary: Summary, height_in: float) -> None:
-    began = "injection" if summary.marks.injected_at is not None else "the drill's begin"
+    began = "injection" if summary.marks.injected_at is not None else "the start of the drill"
     axes.set_xlabel(f"seconds from {began}", labelpad=24)
     for side in ("top", "right", "left"):
         axes.spines[side].set_visible(False)
@@ -214,8 +214,8 @@ def _frame(figure: Figure, axes: Axes, summary: Summary, height_in: float) -> No
     figure.text(
         0.012,
         1 - 0.52 / height_in,
-        f"site {summary.site}, begun {summary.begun}; "
-        "at the right: the outage after the injection, upper bound",
+        f"site {summary.site}, started {summary.begun}; "
+        "on the right: the total outage after the injection (upper bound)",
         fontsize=8.5,
         color=style.FAINT,
         va="center",
@@ -223,14 +223,14 @@ def _frame(figure: Figure, axes: Axes, summary: Summary, height_in: float) -> No
     figure.legend(
         handles=[
             Line2D([], [], color=style.UP, linewidth=1.6, label="up"),
-            Patch(color=style.DOWN, label="down for certain"),
+            Patch(color=style.DOWN, label="certainly down"),
             Patch(
                 facecolor=style.MAYBE_DOWN,
                 edgecolor=style.DOWN,
                 hatch="////",
                 label="may have been down",
             ),
-            Line2D([], [], color=style.FAINT, linestyle=":", label="not asked"),
+            Line2D([], [], color=style.FAINT, linestyle=":", label="not probed"),
         ],
         loc="lower right",
         bbox_to_anchor=(0.99, 0.0),

@@ -167,9 +167,9 @@ def timeline_of(recorded: Recorded, summary: Summary) -> Timeline | None:
 def draw(body: Element, given: Timeline, *, brief: bool = False) -> None:
     """Add the table; ``brief`` shows all targets in one row, and each of them on a click."""
     if brief and len(given.lanes) > 1:
-        shown, more, counted = [_together(given.lanes)], given.lanes, "each of them"
+        shown, more, counted = [_together(given.lanes)], given.lanes, "show each target"
     else:
-        shown, more, counted = list(given.lanes[:MOST]), given.lanes[MOST:], "more"
+        shown, more, counted = list(given.lanes[:MOST]), given.lanes[MOST:], "more targets"
     _table(body, given, shown or [Lane("" if given.steady else "no samples", "", (), "")])
     if more:
         held = SubElement(body, "details")
@@ -195,10 +195,10 @@ def _lane(row: Row, outcome: ProbeOutcome, *, late: bool) -> Lane:
     elif outcome.outage is None:
         figure = ""
     elif outcome.recovered_at is None:
-        figure, verdict = "not back", "fail"
+        figure, verdict = "still down", "fail"
     else:
         upper_s = outcome.outage.upper_s
-        figure = "no bound" if upper_s is None else f"≤ {format_duration(upper_s)}"
+        figure = "unknown" if upper_s is None else f"≤ {format_duration(upper_s)}"
         verdict = "fail" if late else ""
     name = series.subject.partition("/")[2] or series.subject
     return Lane(name, series.kind, tuple(_bars(series, outcome, verdict)), figure, verdict)

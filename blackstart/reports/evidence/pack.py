@@ -33,8 +33,9 @@ from blackstart.reports.history.record import Missed, missed_runs
 from blackstart.safety import journal
 from blackstart.safety.chain import chain
 
-FORMAT = 2
-"""2: the journal may end with who was told, and ``missed`` is there. Packs of format 1 are read."""
+FORMAT = 3
+"""The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
+Since format 3, the generated sentences in ``summary.json`` may differ between versions."""
 MANIFEST, SIGNATURE, PAGE, DRILL = "manifest.json", "manifest.json.sig", "report.html", "drill/"
 FINDINGS = "findings.json"
 _FINDINGS = TypeAdapter(tuple[Deficiency, ...])
@@ -86,8 +87,8 @@ def pack(
     summary = summary_of(recorded)
     if summary.simulated:
         raise UsageError(
-            f"{directory.name} is simulated, so it is not evidence of a real site; pack a drill "
-            "that was made without --simulated"
+            f"{directory.name} is a simulated drill, so it is not evidence of a real site; "
+            "choose a drill that ran without --simulated"
         )
     files = {
         f"{DRILL}{path.relative_to(directory)}": path.read_bytes()
@@ -117,6 +118,28 @@ def _summary(summary: Summary) -> bytes:
     """As format 2 has it. The forecast is in the journal alone: it proves nothing of the site."""
     proven = summary.model_copy(update={"forecast": None, "score": None})
     return f"{proven.model_dump_json(indent=1, by_alias=True)}\n".encode()
+
+
+def _summary_matches(stored: bytes | None, summary: Summary) -> bool:
+    """Return whether a pack's ``summary.json`` has the same results as its journal.
+
+    The sentences that blackstart generates depend on its version. Like ``report.html``, they are
+    protected only by the checksums and the signature.
+    """
+    try:
+        return _without_wording(stored or b"") == _without_wording(_summary(summary))
+    except (ValueError, LookupError, TypeError):
+        return False
+
+
+def _without_wording(content: bytes) -> dict[str, Any]:
+    document: dict[str, Any] = json.loads(content)
+    del document["reason"]
+    for guest in document["guests"]:
+        del guest["note"]
+    for probe in document["probes"]:
+        probe["distrusted"] = probe["distrusted"] is not None
+    return document
 
 
 def _sum(content: bytes) -> str:
@@ -158,23 +181,23 @@ def unzip(file: Path) -> Mapping[str, bytes]:
     """The files of a pack. Raises ``UsageError`` without one, ``Unproven`` for a changed one."""
     try:
         if file.stat().st_size > LARGEST:
-            raise UsageError(f"{file} is larger than {LARGEST >> 20} MiB, so it is not a pack")
+            raise UsageError(f"{file} is larger than {LARGEST >> 20} MiB, the limit for a pack")
         content = file.read_bytes()
     except OSError as error:
         raise UsageError(
-            f"{file}: {error.strerror}; name a file that blackstart evidence wrote"
+            f"{file}: {error.strerror}; pass a file that blackstart evidence wrote"
         ) from error
     try:
         with zipfile.ZipFile(io.BytesIO(content)) as source:
             held = source.infolist()
             whole = sum(item.file_size for item in held) <= len(content)
             if not whole or any(item.compress_type != zipfile.ZIP_STORED for item in held):
-                raise zipfile.BadZipFile("it would unpack to more than it is")
+                raise zipfile.BadZipFile("it is compressed, which evidence packs never are")
             files = {item.filename: source.read(item) for item in held}
     except (zipfile.BadZipFile, NotImplementedError, RuntimeError, ValueError, EOFError) as error:
-        raise Unproven(f"{file}: damaged: {error}") from error
+        raise Unproven(f"{file}: the pack is damaged: {error}") from error
     if as_zip(files) != content:
-        raise Unproven(f"{file}: changed after it was made, or made by another program")
+        raise Unproven(f"{file}: the pack was changed after it was made, or is not blackstart's")
     return files
 
 
@@ -183,12 +206,11 @@ def check(files: Mapping[str, bytes]) -> Manifest:
     manifest = _manifest(files)
     held = {name: _sum(it) for name, it in files.items() if name not in {MANIFEST, SIGNATURE}}
     if wrong := sorted(set(held.items()) ^ set(manifest.files.items())):
-        raise Unproven(
-            f"changed, added or missing: {', '.join(dict.fromkeys(name for name, _ in wrong))}"
-        )
+        names = ", ".join(dict.fromkeys(name for name, _ in wrong))
+        raise Unproven(f"files in the pack were changed, added or removed: {names}")
     _check_chain(manifest)
     if outside := [name for name in (manifest.drill, *files) if not _stays_inside(name)]:
-        raise Unproven(f"it would write outside of its directory: {outside[0]!r}")
+        raise Unproven(f"the pack has a path that leads outside its directory: {outside[0]!r}")
     with TemporaryDirectory() as scratch:
         directory = Path(scratch) / manifest.drill
         for name, content in files.items():
@@ -200,14 +222,14 @@ def check(files: Mapping[str, bytes]) -> Manifest:
             recorded = read_directory(directory)
             told = summary_of(recorded)
         except (JournalError, ValueError, LookupError) as error:
-            raise Unproven(f"its journal proves nothing: {error}") from error
+            raise Unproven(f"the pack's journal is invalid: {error}") from error
     if told.simulated:
-        raise Unproven("its drill was simulated: nothing real is proven")
-    if _summary(told) != files.get(f"{DRILL}{SUMMARY}") or told.site != manifest.site:
-        raise Unproven(f"{DRILL}{SUMMARY} does not say what its journal says")
+        raise Unproven("the pack's drill was simulated, so it is not evidence of a real site")
+    if not _summary_matches(files.get(f"{DRILL}{SUMMARY}"), told) or told.site != manifest.site:
+        raise Unproven(f"{DRILL}{SUMMARY} does not match the pack's journal")
     own = [place for place in manifest.chain if place.drill == manifest.drill]
     if own and own[0].head != recorded.journal.entries[-1].hash:
-        raise Unproven(f"its journal is not the one of drill {own[0].number} in the chain")
+        raise Unproven(f"the pack's journal does not match drill {own[0].number} in the chain")
     return manifest
 
 
@@ -222,7 +244,7 @@ def _manifest(files: Mapping[str, bytes]) -> Manifest:
         document: Any = json.loads(files[MANIFEST])
         if isinstance(document, dict) and document.get("format", 0) > FORMAT:
             raise UsageError(
-                "this pack is of a later version of blackstart; check it with that one"
+                "this pack was made by a later version of blackstart; verify it with that version"
             )
         return Manifest.model_validate(document)
     except (KeyError, TypeError, ValueError, ValidationError) as error:
@@ -238,12 +260,12 @@ def _check_chain(manifest: Manifest) -> None:
             )
         if place.after != before.then:
             raise Unproven(
-                f"drill {place.number} did not follow the drill {before.number} in the chain"
+                f"drill {place.number} does not follow drill {before.number} in the chain"
             )
     if manifest.chain and manifest.chain[0].number != 1:
         raise Unproven(f"the drills before number {manifest.chain[0].number} are missing")
     if manifest.chain and manifest.chain[0].after:
-        raise Unproven(f"the first drill of {manifest.site} in the chain followed another one")
+        raise Unproven(f"the chain's first drill of {manifest.site} refers to an earlier drill")
 
 
 # --- Signatures with ssh keys, made and checked by ssh-keygen(1) itself: any reviewer has it.
@@ -258,7 +280,7 @@ def sign(content: bytes, key: Path) -> bytes:
     """The signature. Raises ``UsageError`` with the words of ssh-keygen."""
     done = _run(["sign", "-n", NAMESPACE, "-f", str(key)], content, SIGN_S)
     if done.returncode != 0 or not done.stdout:
-        raise UsageError(f"{key}: cannot sign: {_last_line(done.stderr)}")
+        raise UsageError(f"cannot sign with {key}: {_last_line(done.stderr)}")
     return done.stdout
 
 
@@ -282,7 +304,7 @@ def signer(content: bytes, signature: bytes, signers: Path, at: datetime | None 
             # The lines before the last say which key has expired.
             stderr = found.stderr.decode(errors="replace").replace(str(allowed), str(signers))
             reason = "; ".join(stderr.strip().splitlines()[-2:]) or "no reason given"
-            raise Unproven(f"signed by nobody whom {signers} names{when}: {reason}")
+            raise Unproven(f"the pack was not signed by anyone in {signers}{when}: {reason}")
         valid = _run(["verify", *given, "-I", names[0], "-n", NAMESPACE], content, CHECK_S)
     if valid.returncode != 0:
         reason = _last_line(valid.stderr or valid.stdout).replace(str(allowed), str(signers))
@@ -308,7 +330,7 @@ def _run(words: list[str], content: bytes, timeout_s: float) -> subprocess.Compl
             check=False,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise UsageError(f"ssh-keygen: {error}; install the client of OpenSSH") from error
+        raise UsageError(f"ssh-keygen: {error}; install the OpenSSH client") from error
 
 
 def _last_line(said: bytes) -> str:

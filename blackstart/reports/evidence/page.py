@@ -13,6 +13,7 @@ from blackstart.model.quantities import format_duration
 from blackstart.model.restore_points import KNOWN, UPGRADE_JUDGEMENT, KnownBackup
 from blackstart.reports.drill import track
 from blackstart.reports.drill.directory import Recorded
+from blackstart.reports.drill.earlier import hold_note
 from blackstart.reports.drill.gist import gist_of
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import Summary
@@ -49,7 +50,7 @@ def page(
     table(
         body,
         "Recovery against its objective (RTO)",
-        ("guest", "back after", "objective", "result"),
+        ("guest", "recovered after", "objective", "result"),
         [
             (item.guest, _took(item), format_duration(item.budget_s), item.note)
             for item in summary.guests
@@ -58,7 +59,7 @@ def page(
     table(
         body,
         f"Forecast: {summary.score}",
-        ("subject", "forecast", "back after", "result", "source"),
+        ("subject", "forecast", "recovered after", "result", "source"),
         forecast.rows(summary.forecast, summary.score),
     )
     timeline = track.timeline_of(recorded, summary)
@@ -67,8 +68,8 @@ def page(
         track.draw(body, timeline)
     table(
         body,
-        "What was judged",
-        ("", "promise", "target", "evidence"),
+        "Results",
+        ("", "invariant", "target", "evidence"),
         [(item.verdict.value, item.name, item.target, item.reason) for item in summary.invariants],
     )
     for item in summary.invariants:
@@ -82,14 +83,14 @@ def page(
     )
     table(
         body,
-        "Findings of the site, and who mends them",
-        ("finding", "what is wrong", "since", "owner", "due"),
+        "Findings and their owners",
+        ("finding", "problem", "since", "owner", "due"),
         [_finding(item) for item in findings],
     )
     table(
         body,
-        "Who was told",
-        ("when", "message", "kind of service", "arrived"),
+        "Notifications",
+        ("sent", "message", "service", "delivered"),
         _told(recorded),
     )
     table(
@@ -100,7 +101,7 @@ def page(
     )
     table(
         body,
-        "Scheduled runs that never began",
+        "Missed scheduled runs",
         ("schedule", "noticed", "why"),
         [(it.schedule, f"{it.seen:%Y-%m-%d %H:%M} UTC", it.why) for it in missed],
     )
@@ -118,14 +119,16 @@ def _first_screen(body: Element, recorded: Recorded, summary: Summary) -> None:
     paragraph(body, f"Recovery (RTO): {gist.recovery}.")
     if gist.share is not None:
         bar(body, gist.share, f"{gist.share:.0%} of the objective")
+    if note := hold_note(recorded, summary):
+        paragraph(body, note, "faint")
     if gist.to_do:
         SubElement(body, "h2").text = "What to do"
         points(body, gist.to_do)
 
 
 def _scope(recorded: Recorded, summary: Summary, standing: str) -> Iterable[Row]:
-    yield "what was done", f"{summary.fault} of {', '.join(summary.targets)}"
-    yield "begun", f"{summary.begun}, for {format_duration(summary.duration_s)}"
+    yield "fault", f"{summary.fault} of {', '.join(summary.targets)}"
+    yield "started", f"{summary.begun}, ran for {format_duration(summary.duration_s)}"
     begin = recorded.begin.data
     yield (
         "armed by",
@@ -133,10 +136,10 @@ def _scope(recorded: Recorded, summary: Summary, standing: str) -> Iterable[Row]
     )
     yield "drill", f"{summary.id}{f', {standing}' if standing else ''}"
     yield "result", summary.reason
-    yield "proof that it took effect", summary.proof or "none"
+    yield "evidence that the fault took effect", summary.proof or "none"
     if summary.open_faults:
-        yield "NOT PUT BACK", ", ".join(summary.open_faults)
-    yield "objective", f"everything back and steady within {format_duration(summary.budget_s)}"
+        yield "NOT REVERTED", ", ".join(summary.open_faults)
+    yield "objective", f"everything recovered and stable within {format_duration(summary.budget_s)}"
 
 
 def _took(item: GuestRecovery) -> str:
@@ -148,7 +151,7 @@ def _took(item: GuestRecovery) -> str:
 
 
 def _finding(item: Deficiency) -> Row:
-    state = "mended, as this drill shows" if item.closed is not None else item.problem
+    state = "fixed, as this drill shows" if item.closed is not None else item.problem
     due = f"{item.due}" if item.due else "no date"
     return item.name, state, f"{item.since:%Y-%m-%d}", item.owner or "no owner", due
 
@@ -166,7 +169,7 @@ def _guards(recorded: Recorded) -> Iterable[Row]:
 def _told(recorded: Recorded) -> Iterable[Row]:
     found = recorded.journal.of(TOLD)
     if not any(entry.data["to"] for entry in found):
-        yield "-", "no message is on record", "-", "-"
+        yield "-", "no notification was recorded", "-", "-"
     for entry in found:
         for item in entry.data["to"]:
             arrived = "yes" if item["arrived"] else f"NO: {item['why']}"
@@ -182,7 +185,7 @@ def _backups(recorded: Recorded) -> Iterable[Row]:
     if not found:
         yield "-", "not recorded", "-", "-"
     elif not found[-1].data["backups"]:
-        yield "-", "the inventory names none, and there is no Proxmox VE to ask", "-", "-"
+        yield "-", "the inventory declares no backups and no Proxmox VE", "-", "-"
     for document in found[-1].data["backups"] if found else ():
         item = KnownBackup.model_validate(document)
         known = " ".join(filter(None, [item.name, item.note]))

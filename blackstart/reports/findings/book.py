@@ -48,13 +48,16 @@ def read(file: Path) -> Book:
     try:
         document = json.loads(file.read_bytes())
         if isinstance(document, dict) and document.get("format", 0) > FORMAT:
-            raise UsageError(f"{file} is of a later version of blackstart; use that one")
+            raise UsageError(
+                f"{file} was written by a later version of blackstart; use that version"
+            )
         return Book.model_validate_json(json.dumps(document))
     except FileNotFoundError:
         return Book(site=file.stem)
     except (ValueError, TypeError, ValidationError) as error:
         raise UsageError(
-            f"{file}: damaged; put back a copy, or move it away: owners and dates are lost then"
+            f"{file} is damaged; restore it from a backup, or move it away, which loses the "
+            "findings' owners and due dates"
         ) from error
 
 
@@ -104,7 +107,7 @@ def _alone(lock: Path) -> Iterator[None]:
                 break
             except BlockingIOError:
                 if time.monotonic() > until:
-                    said = "another process has been writing it for too long; end that one"
+                    said = "another process has locked this file for too long; stop that process"
                     raise UsageError(f"{lock.with_suffix('.json')}: {said}") from None
                 time.sleep(LOOK_S)
         yield

@@ -23,6 +23,6 @@ def kept(
         file = file_of(drills, inventory.site)
         book = change(file, lambda before: counted(before, drills, verified))
     except (BlackstartError, OSError) as error:
-        return (), f"findings are not kept: {error}"
+        return (), f"the findings could not be saved: {error}"
     late = overdue(book, inventory, datetime.now(UTC).date())
     return tuple(map(in_words, late)), ""

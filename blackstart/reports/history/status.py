@@ -41,6 +41,7 @@ class Status:
         drills: The directory of the drills.
         power_problem: What the latest power forecast predicts to fail, if anything.
         inventory_file: The inventory for printed commands, if it is not that of this run.
+        notices: Problems that the caller knows of, such as a missed run of the nightly watch.
     """
 
     inventory: Inventory
@@ -52,6 +53,7 @@ class Status:
     today: date
     power_problem: str = ""
     inventory_file: str | None = None
+    notices: Sequence[Headline] = ()
 
     @cached_property
     def hosts(self) -> tuple[Host, ...]:
@@ -67,6 +69,7 @@ class Status:
             *self._failed_drills(),
             *self._findings(),
             *self._failed_power_forecast(),
+            *self.notices,
             *self._gaps(),
         )
         return tuple(sorted(found, key=lambda item: WORST_FIRST.index(item.verdict)))

@@ -21,6 +21,7 @@ from blackstart.reports.drill.terminal import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
 from blackstart.reports.history.record import RECENT, History, Line, Period, periods
 from blackstart.reports.history.status import Status
+from blackstart.ui.terminal import print_text
 
 COLUMNS = ("drill", "last", "result", "recovery", "earlier", "runs", "last passed")
 MOST = 5
@@ -89,14 +90,14 @@ def show(console: Console, history: History, now: datetime, *, everything: bool)
     for label, items in _remarks(history).items():
         shown = items if everything else items[:MOST]
         for item in shown:
-            console.print(Text(f"{label}: {item}"), soft_wrap=True)
+            print_text(console, f"{label}: {item}")
         if len(items) > len(shown):
             more = len(items) - len(shown)
-            console.print(Text(f"{label}: {more} more; --all shows them"), soft_wrap=True)
+            print_text(console, f"{label}: {more} more; --all shows them")
     for when, how in forecast_accuracy(history, each=everything):
-        console.print(Text(f"forecast: {when}: {how}"), soft_wrap=True)
+        print_text(console, f"forecast: {when}: {how}")
     for warning in forecast_warnings(history):
-        console.print(Text(f"warning: {warning}", style=COLOURS[Verdict.UNPROVEN]), soft_wrap=True)
+        print_text(console, f"warning: {warning}", COLOURS[Verdict.UNPROVEN])
 
 
 def forecast_accuracy(history: History, *, each: bool = False) -> Iterator[tuple[str, str]]:

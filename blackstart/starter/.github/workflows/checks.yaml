@@ -1,14 +1,14 @@
-# Every night: would it all come back? Asks blackstart's checks, and yours in checks/.
-# The runner must reach the site, and hold its secrets.
+# Runs blackstart's checks and your own (in checks/) every night.
+# The runner must be able to reach the site, and must have its secrets.
 name: checks
 on:
   schedule: [{cron: "30 3 * * *"}]
   workflow_dispatch:
 env:
-  # Where the runner gets blackstart from, for instance:
+  # Where the runner installs blackstart from, for example:
   #   blackstart[report] @ git+https://git.example.org/ops/blackstart@COMMIT
-  # or a wheel that lies in this repository: ./wheels/blackstart-0.1.0-py3-none-any.whl[report]
-  # Never its name alone: a package registry may have other people's code under it.
+  # or a wheel in this repository: ./wheels/blackstart-0.1.0-py3-none-any.whl[report]
+  # Do not use the bare name: on a package registry it may belong to someone else's code.
   BLACKSTART: ""
 jobs:
   verify:
@@ -17,6 +17,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: |
-          : "${BLACKSTART:?write into .github/workflows/checks.yaml where blackstart comes from}"
+          : "${BLACKSTART:?set BLACKSTART in .github/workflows/checks.yaml to a URL or a wheel}"
           python3 -m venv .venv && .venv/bin/pip install --quiet "$BLACKSTART"
       - run: .venv/bin/blackstart verify --inventory inventory/site.yaml
