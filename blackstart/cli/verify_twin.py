@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -56,6 +57,7 @@ class Twins:
     lines: tuple[str, ...] = ()
     document: dict[str, Any] = field(default_factory=dict)
     booted: bool = False
+    screenshots: dict[str, Path] = field(default_factory=dict)
 
 
 def twin_options(command: F) -> F:
@@ -95,10 +97,10 @@ def take_twin_options(given: dict[str, Any]) -> TwinOptions | None:
     )
     if size is None:
         raise UsageError(f"--twin-limit {values['twin_limit']!r}: write a size such as 800M or 8G")
-    cache = Path(values["twin_cache"]).expanduser() if values["twin_cache"] else None
-    if cache is not None and cache.exists() and not cache.is_dir():
-        raise UsageError(f"--twin-cache {cache}: this is a file; name a directory")
-    return TwinOptions(values["shell"], int(size[1]) << (20 if size[2] in "Mm" else 30), cache)
+    kept = Path(values["twin_cache"]).expanduser() if values["twin_cache"] else None
+    if kept is not None and kept.exists() and not kept.is_dir():
+        raise UsageError(f"--twin-cache {kept}: this is a file; name a directory")
+    return TwinOptions(values["shell"], int(size[1]) << (20 if size[2] in "Mm" else 30), kept)
 
 
 def boot_twins(
@@ -117,7 +119,7 @@ def boot_twins(
     if options is None:
         return Twins()
     from blackstart.access import ssh_runner, ssh_targets
-    from blackstart.twin import emulator, findings
+    from blackstart.twin import findings
     from blackstart.twin.trial import Trial
 
     names = [act.node] if act is not None and act.node else list(inventory.nodes)
@@ -137,13 +139,11 @@ def boot_twins(
     display = _Progress(trials)
     try:
         if len(skipped) < len(names):
-            qemu = emulator.find(display.echo)
             with ssh_runner(inventory, None, here) as runner:
-                settings = _settings(options, inventory, qemu, display)
+                settings = _settings(options, inventory, display)
                 trials += (
                     Trial(it, targets[it], runner, settings) for it in names if it in targets
                 )
-                display.echo(f"twin      {qemu}; the host's disks are only read")
                 display.run()
     except Unproven as error:
         skipped = dict.fromkeys(names, str(error))
@@ -157,21 +157,26 @@ def boot_twins(
         ),
         lines=(*map(findings.summary, trials), *(f"no twin of {it} was booted" for it in skipped)),
         booted=any(trial.boots for trial in trials),
+        screenshots={it.name: it.screenshot for it in trials if it.screenshot},
         document={
             "twins": {
                 **{name: {"boots": []} for name in skipped},
-                **{trial.name: _document(trial, str(qemu)) for trial in trials},
+                **{trial.name: _document(trial) for trial in trials},
             }
         },
     )
 
 
-def _settings(
-    options: TwinOptions, inventory: Inventory, qemu: Emulator, display: _Progress
-) -> Settings:
+def _settings(options: TwinOptions, inventory: Inventory, display: _Progress) -> Settings:
     from blackstart.secrets import resolve_path
-    from blackstart.twin import shell
+    from blackstart.twin import emulator, shell
     from blackstart.twin.trial import Settings
+
+    @cache
+    def find_emulator(architecture: str) -> Emulator:
+        qemu = emulator.find(display.echo, architecture)
+        display.echo(f"twin      {qemu}; the host's disks are only read")
+        return qemu
 
     def visit(trial: Trial) -> None:
         with display.suspended():
@@ -179,7 +184,7 @@ def _settings(
 
     return Settings(
         inventory=inventory,
-        emulator=qemu,
+        find_emulator=find_emulator,
         records=RECORDS,
         authorities={
             label: resolve_path(service.ca, None, private=False)
@@ -205,10 +210,11 @@ def _no_twin(name: str, reason: str) -> Finding:
     )
 
 
-def _document(trial: Trial, emulator: str) -> dict[str, Any]:
+def _document(trial: Trial) -> dict[str, Any]:
     return {
         "boots": trial.boots,
-        "emulator": emulator,
+        "emulator": str(trial.emulator or ""),
+        "generic_kernel": trial.kernel is not None,
         "seconds": round(trial.seconds, 1),
         "bytes_read": trial.cache.fetched if trial.cache else 0,
         "screenshot": str(trial.screenshot) if trial.screenshot else None,

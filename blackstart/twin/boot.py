@@ -9,14 +9,14 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
+from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused, SshTarget
 from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError
 from blackstart.pace import paced
 from blackstart.twin import comparison, overlay, probes, snapshot
-from blackstart.twin.causes import EVIDENCE_LINES, SLOW, Examiner, best_line, clean
+from blackstart.twin.causes import EVIDENCE_LINES, OTHER_KERNEL, SLOW, Examiner, best_line, clean
 from blackstart.twin.console import LOGIN_PROMPT, Console
 from blackstart.twin.loss import (
     BOOTS,
@@ -261,6 +261,8 @@ class Boot:
         console, now = self._console, time.monotonic()
         dead_end = console.dead_end()
         if dead_end is not None and console.silent_s > DEAD_END_S:
+            if self._machine.plan.kernel is not None and dead_end.before_init:
+                raise self._stuck(BOOTS, dead_end.text, OTHER_KERNEL)
             disks = self._machine.plan.devices.other_controllers
             drivers = sorted({disk.driver or disk.name for disk in disks})
             lack = Lack(f"QEMU lacks the disk controller ({', '.join(drivers)})")
@@ -271,6 +273,7 @@ class Boot:
             plan = self._machine.plan
             # OVMF is silent until it starts a boot entry.
             started = plan.firmware is None or b"BdsDxe" in self._machine.serial_output()
+            started = started and plan.kernel is None
             if started and console.silent_s > (LOADER_SILENCE_S if plan.emulator.kvm else IDLE_S):
                 raise self._stuck(BOOTS, "the boot loader hangs")
             if now > self._deadline:
@@ -296,7 +299,7 @@ class Boot:
             lack = lack or Lack("we reach the host itself by a way that the twin lacks")
         if machine.network.resolve(expected.address, CONNECT_S):
             reason = re.sub(r"^\S+( \(\S+\))?: ", "", str(self._refusal or "no answer"))
-            if reason.startswith("no answer there"):
+            if isinstance(self._refusal, ConnectTimeout):
                 reason = "no answer, as when a firewall drops the packets"
             text = f"ssh to {expected.address} port {expected.port} fails: {reason}"
             return self._stuck(LOGIN, clean(text), lack)
@@ -304,6 +307,8 @@ class Boot:
             return self._stuck(BOOTS, "the boot stops before the network is up", lack)
         if renamed := ", ".join(nic.name for nic in machine.plan.devices.other_names):
             lack = lack or Lack(f"the twin cannot give a NIC the name {renamed}")
+        if drivers := ", ".join(nic.driver for nic in machine.plan.devices.other_drivers):
+            lack = lack or Lack(f"the host selects NICs by driver, and the twin lacks {drivers}")
         interface = next(
             segment.interface
             for segment in machine.plan.host.segments

@@ -24,6 +24,7 @@ TORN = Lack("the host changed blocks while the twin read them", transient=True)
 SLOW = Lack("this computer may be too slow for the twin", transient=True)
 NO_NETWORK = Lack("the twin has no internet and no other machine")
 NO_HARDWARE = Lack("the twin lacks the host's hardware")
+OTHER_KERNEL = Lack("the twin runs a generic kernel, not the host's")
 
 _KERNEL_TROUBLE = (
     "EXT4-fs error|XFS .*([Cc]orrupt|Metadata)|BTRFS.*(error|critical)|JBD2: .*(Invalid|error)"
@@ -51,6 +52,11 @@ _NEEDS_HARDWARE = re.compile(
     r"(bluetooth|net-devices-wl)|No such device(?! or)|no (\w+ ){0,2}(devices?|sensors|adapters?) "
     r"(found|detected|available)|NVIDIA|NVML|KVM|\bTPM|\bUSB\b|\bIPMI|Driver not connected"
 )
+_NEEDS_KERNEL = re.compile(
+    r"Failed to (find|insert) module|[Mm]odule \S+ (is )?not found|unknown filesystem type"
+    r"|Unknown device type|(Operation|Protocol|Address family) not supported"
+    r"|/(proc/device-tree|sys/(firmware|class|devices))|/dev/(vcio|vchiq|spi)|vcgencmd"
+)
 _OTHER_DISK_NAME = re.compile(r"by(-|\\x2d)(id|path)\b")
 _NEEDS_MEMORY = re.compile(r"Out of memory|oom-kill|OOMKilled=true|Cannot allocate memory")
 _NEEDS_PROCESSOR = re.compile(r"Illegal instruction|status=4/ILL|\bAVX|x86-64-v\d|invalid opcode")
@@ -60,6 +66,7 @@ _HARDWARE_HELPERS = re.compile(
     r"|ipmievd|openipmi"
     r"|watchdog(-mux)?|wd_keepalive|qemu-guest-agent|open-vm-tools|vgauth|hv-\w+-daemon"
     r"|microcode|rngd|rng-tools\S*|kdump(-tools)?|ksm(tuned)?|qemu-kvm|nvidia-persistenced|alsa-\w+"
+    r"|rpi-[\w@-]+|hciuart|bthelper@\w+|raspi-config|armbian-[\w-]+|serial-getty@\w+"
     r"|systemd-(backlight@.*|rfkill|pcr\w+|tpm2\S*|boot-random-seed))\.(service|socket)"
 )
 _ERROR = re.compile(
@@ -153,6 +160,7 @@ class Examiner:
             (remote and re.search(rf"({'|'.join(remote)})(?![\w.-])", text), NO_NAS),
             (_NEEDS_NETWORK.search("\n".join(log)), NO_NETWORK),
             (skipped or _NEEDS_HARDWARE.search(errors), NO_HARDWARE),
+            (self.machine.plan.kernel and _NEEDS_KERNEL.search("\n".join(log)), OTHER_KERNEL),
             (_OTHER_DISK_NAME.search(errors), Lack("the twin lacks this name of a disk")),
             (_DAMAGED_DATA.search(errors) and self.machine.cache.changed(), TORN),
             (timed_out and not self.machine.plan.emulator.kvm, SLOW),

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from blackstart.twin.emulator import ARM
 from blackstart.twin.host import Host
 from blackstart.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS, Lack, Loss
 from blackstart.twin.snapshot import NETWORK_FILE_SYSTEMS, Interface, Snapshot
@@ -36,6 +37,8 @@ def losses(host: Host, before: Snapshot, after: Snapshot) -> list[Loss]:
         *_mounts(before, after),
         *_network(host, before, after),
     ]
+    if host.architecture == ARM:  # the twin's kernel is not the host's
+        found = [loss for loss in found if loss.check != MODULES]
     units = after.state.units.value
     if units is not None and units.booting:
         found = [loss if loss.final else replace(loss, pending=True) for loss in found]

@@ -24,15 +24,17 @@ class DeadEnd:
     """A state from which a boot does not go on by itself.
 
     ``finds_no_disk``: a twin with another disk controller may get there, too.
+    ``before_init``: the kernel or its initrd stops, not the host's services.
     """
 
     pattern: str
     text: str
     finds_no_disk: bool = False
+    before_init: bool = False
 
 
 DEAD_ENDS = (
-    DeadEnd(r"Kernel panic|Kernel Offset: ", "the kernel panics"),
+    DeadEnd(r"Kernel panic|Kernel Offset: ", "the kernel panics", before_init=True),
     DeadEnd(r"grub rescue>", "GRUB stops in its rescue shell"),
     DeadEnd(r"^grub>", "GRUB stops at its prompt"),
     DeadEnd(r"Failed to boot both default and fallback", "GRUB cannot load the kernel"),
@@ -40,7 +42,7 @@ DEAD_ENDS = (
         r"No bootable (device|option)|^Shell>|UEFI Interactive Shell",
         "the firmware finds nothing to boot",
     ),
-    DeadEnd(r"\(initramfs\)|^dracut:/#|rdsosreport", "the initrd stops in its shell", True),
+    DeadEnd(r"\(initramfs\)|^dracut:/#|rdsosreport", "the initrd stops in its shell", True, True),
     DeadEnd(
         r"in (emergency|rescue) mode|root password for (system )?maintenance|root account is locked"
         r"|Press Enter for (system )?maintenance",
@@ -93,6 +95,7 @@ class Console:
             )
         if (
             (thoroughly or self.silent_s > 8)
+            and image
             and not self._searched
             and not _is_text(self._on_screen)
         ):
@@ -100,7 +103,7 @@ class Console:
         self.screenshot, self._read_at = image, time.monotonic()
         self._on_serial = screen.serial_lines(self._machine.serial_output())
         lines = [it for it in (*self._on_serial[-80:], *self._on_screen) if not _TRACE.search(it)]
-        if lines != self.lines and self._searched is not image:
+        if lines != self.lines and not (image and self._searched is image):
             self._changed_at = self._read_at
         if self.silent_s < 1:
             self._searched = b""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import platform
 import re
@@ -14,17 +13,14 @@ from pathlib import Path
 
 from blackstart.errors import Unproven
 from blackstart.pace import paced
+from blackstart.twin import debian
 
-PROGRAM = "qemu-system-x86_64"
-SUITE = "trixie"
-PACKAGES = ("qemu-system-x86", "ovmf")
-FETCH_TIMEOUT_S = paced(900.0)
+X86, ARM = "x86_64", "aarch64"
+PACKAGES = {X86: ("qemu", ("qemu-system-x86", "ovmf")), ARM: ("qemu-arm", ("qemu-system-arm",))}
+"""For each architecture of a host: the name in the cache, and Debian's packages."""
 OLDEST = (6, 2)
 FAST_EMULATION = (8, 0)
 """QEMU 7.2 starts a process in an emulated machine five times as slowly as 10.0."""
-INSTALL = (
-    "install it (Debian, Ubuntu: apt install qemu-system-x86 ovmf; Fedora: dnf install qemu-kvm)"
-)
 FIRMWARE = (
     ("OVMF/OVMF_CODE_4M.fd", "OVMF/OVMF_VARS_4M.fd"),
     ("edk2/ovmf/OVMF_CODE.fd", "edk2/ovmf/OVMF_VARS.fd"),
@@ -47,26 +43,24 @@ class Emulator:
         return f"QEMU {self.version[0]}.{self.version[1]}, {'KVM' if self.kvm else 'emulated'}"
 
 
-def cache_directory() -> Path:
-    """Return the directory for a fetched QEMU. It holds nothing of any host."""
-    base = os.environ.get("XDG_CACHE_HOME")
-    return (Path(base) if base else Path.home() / ".cache") / "blackstart" / "twin"
-
-
-def find(report: Callable[[str], None]) -> Emulator:
+def find(report: Callable[[str], None], architecture: str = X86) -> Emulator:
     """Return the QEMU on the PATH, or else Debian's, which is fetched on first use.
 
     Without KVM an old QEMU is too slow, so a newer one is fetched if that is possible.
 
     Raises:
-        Unproven: There is no QEMU, and none can be fetched.
+        Unproven: The architecture is not supported, or there is no QEMU and none can be fetched.
     """
-    path = shutil.which(PROGRAM) or shutil.which("qemu-kvm", path="/usr/libexec")
-    installed = _examine((path,)) if path else None
+    if architecture not in PACKAGES:
+        raise Unproven(f"only x86-64 and arm64 hosts can have a twin, and it is {architecture}")
+    path = shutil.which(f"qemu-system-{architecture}")
+    if architecture == platform.machine():
+        path = path or shutil.which("qemu-kvm", path="/usr/libexec")
+    installed = _examine((path,), architecture) if path else None
     if installed and (installed.kvm or installed.version >= FAST_EMULATION):
         return installed
     try:
-        fetched = _examine(_command_in(_fetch(report)))
+        fetched = _examine(_command_in(_fetch(report, architecture), architecture), architecture)
     except Unproven as error:
         if installed is None:
             raise
@@ -74,14 +68,14 @@ def find(report: Callable[[str], None]) -> Emulator:
         return installed
     if found := fetched or installed:
         return found
-    raise Unproven(f"the QEMU in {cache_directory()} does not run; delete that directory")
+    raise Unproven(f"the QEMU in {debian.cache_directory()} does not run; delete that directory")
 
 
 def uefi_firmware(report: Callable[[str], None]) -> tuple[Path, Path]:
     """Return OVMF's code and its variable template. Raises ``Unproven`` without them."""
     found = _firmware_in(Path("/")) or _firmware_in(_fetch(report))
     if found is None:
-        raise Unproven(f"a UEFI host needs the OVMF firmware; {INSTALL}")
+        raise Unproven("a UEFI host needs the OVMF firmware; install the package ovmf")
     return found
 
 
@@ -90,12 +84,12 @@ def _firmware_in(root: Path) -> tuple[Path, Path] | None:
     return next((pair for pair in pairs if all(path.is_file() for path in pair)), None)
 
 
-def _examine(command: tuple[str, ...]) -> Emulator | None:
+def _examine(command: tuple[str, ...], architecture: str) -> Emulator | None:
     """Return ``None`` for a QEMU that does not run or is too old."""
     match = re.search(r"version (\d+)\.(\d+)", _output([*command, "--version"]))
     if match is None or (version := (int(match[1]), int(match[2]))) < OLDEST:
         return None
-    return Emulator(command, version, kvm_works(command))
+    return Emulator(command, version, architecture == X86 and kvm_works(command))
 
 
 def _output(arguments: list[str]) -> str:
@@ -151,60 +145,25 @@ def kvm_works(command: tuple[str, ...]) -> bool:
 # --- Debian's QEMU, unpacked into the cache and run from there.
 
 
-def _command_in(tree: Path) -> tuple[str, ...]:
+def _command_in(tree: Path, architecture: str) -> tuple[str, ...]:
     """Use the release's own loader, because this computer's C library may be older."""
     libraries = tree / "usr/lib/x86_64-linux-gnu"
     return (
         *("env", f"QEMU_MODULE_DIR={libraries}/qemu"),
         str(tree / "usr/lib64/ld-linux-x86-64.so.2"),
         *("--library-path", f"{libraries}:{libraries}/pulseaudio"),
-        str(tree / "usr/bin" / PROGRAM),
+        str(tree / f"usr/bin/qemu-system-{architecture}"),
         *("-L", str(tree / "usr/share/qemu"), "-L", str(tree / "usr/share/seabios")),
     )
 
 
-def _fetch(report: Callable[[str], None]) -> Path:
-    """Return the directory with Debian's packages, unpacking them first if it is missing."""
-    tree = cache_directory() / f"qemu-{SUITE}"
-    if tree.is_dir():
-        return tree
-    if platform.machine() != "x86_64" or shutil.which("mmdebstrap") is None:
-        raise Unproven(f"a twin needs QEMU, and only mmdebstrap can fetch it; {INSTALL}")
-    report(f"fetching QEMU from Debian into {tree} (once)")
-    partial = tree.with_suffix(".partial")
+def _fetch(report: Callable[[str], None], architecture: str = X86) -> Path:
+    """Return the directory with Debian's QEMU for guests of this architecture."""
+    name, packages = PACKAGES[architecture]
+    remedy = f"install it (Debian, Ubuntu: apt install {' '.join(packages)})"
+    if platform.machine() != X86:
+        raise Unproven(f"a twin needs qemu-system-{architecture}; {remedy}")
     try:
-        tree.parent.mkdir(parents=True, exist_ok=True)
-        with (tree.parent / "lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            if not tree.is_dir():
-                shutil.rmtree(partial, ignore_errors=True)
-                _extract(partial)
-                partial.rename(tree)
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise Unproven(f"QEMU could not be fetched ({error}); {INSTALL}") from None
-    return tree
-
-
-def _extract(directory: Path) -> None:
-    # The extract variant runs no maintainer script, so it needs no chroot and no root.
-    mode = "root" if os.geteuid() == 0 else "chrootless"
-    arguments = ["mmdebstrap", f"--mode={mode}", "--format=directory", "--variant=extract"]
-    arguments += [f"--include={','.join(PACKAGES)}", '--aptopt=Acquire::Retries "3"']
-    done = subprocess.run(
-        [*arguments, SUITE, str(directory), *debian_mirror()],
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=FETCH_TIMEOUT_S,
-        check=False,
-    )
-    if done.returncode:
-        errors = [line for line in done.stderr.splitlines() if line.startswith("E: ")]
-        raise OSError(f"mmdebstrap: {errors[0] if errors else done.stderr[-200:]}")
-
-
-def debian_mirror() -> list[str]:
-    """Return the Debian mirror that this computer's apt uses, as zero or one argument."""
-    fields = "$(ORIGIN)|$(LABEL)|$(REPO_URI)"
-    listing = _output(["apt-get", "indextargets", "--format", fields, "Created-By: Packages"])
-    return re.findall(r"^Debian\|Debian\|(http\S+?)/?$", listing, re.MULTILINE)[:1]
+        return debian.unpack(name, packages, report)
+    except debian.NotFetched as error:
+        raise Unproven(f"a twin needs qemu-system-{architecture}, and {error}; {remedy}") from None

@@ -68,7 +68,8 @@ def summary(trial: Trial) -> str:
         return f"no twin of {trial.name} was booted"
     minutes, seconds = divmod(round(trial.seconds), 60)
     times = {1: "once", 2: "twice"}.get(len(trial.boots), f"{len(trial.boots)} times")
+    kernel = " with a generic kernel, not its own" if trial.kernel else ""
     return (
-        f"a twin of {trial.name} was booted {times} ({', '.join(trial.boots)}): "
+        f"a twin of {trial.name} was booted {times} ({', '.join(trial.boots)}){kernel}: "
         f"{trial.cache.fetched >> 20} MiB read in {minutes}:{seconds:02}"
     )

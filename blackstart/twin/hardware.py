@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
-from blackstart.twin.emulator import Emulator
+from blackstart.twin.emulator import ARM, Emulator
 from blackstart.twin.host import Disk, Host, Nic
 
 Address = tuple[int, int, int]
@@ -40,11 +40,13 @@ class Devices:
     Attributes:
         other_controllers: Disks whose controller QEMU does not have.
         other_names: NICs that get another name in the twin.
+        other_drivers: NICs that the host's configuration may select by a driver that QEMU lacks.
     """
 
     arguments: list[str] = field(default_factory=list)
     other_controllers: list[Disk] = field(default_factory=list)
     other_names: list[Nic] = field(default_factory=list)
+    other_drivers: list[Nic] = field(default_factory=list)
 
 
 def escape(value: str) -> str:
@@ -52,18 +54,32 @@ def escape(value: str) -> str:
     return re.sub(r"[^ -~]", "_", value).replace(",", ",,")
 
 
-def processor(host: Host, emulator: Emulator, cpus: int) -> list[str]:
-    """Return the arguments for the processor. The twin's own guests do not get KVM."""
+def board(host: Host, emulator: Emulator, cpus: int) -> list[str]:
+    """Return the arguments for the chipset and the processor. The twin's guests get no KVM."""
+    if host.architecture == ARM:
+        machine = "virt,dump-guest-core=off"
+        return ["-machine", machine, "-accel", "tcg,tb-size=256", "-cpu", "cortex-a72", "-smp", "1"]
+    chipset = ["-machine", "q35,sata=off,smbus=off,vmport=off,dump-guest-core=off"]
     if emulator.kvm:
-        return ["-accel", "kvm", "-cpu", "host,-vmx,-svm", "-smp", str(min(host.cpus, cpus))]
+        return [
+            *chipset,
+            "-accel",
+            "kvm",
+            "-cpu",
+            "host,-vmx,-svm",
+            "-smp",
+            str(min(host.cpus, cpus)),
+        ]
     # docs/pitfalls.md has the reasons for one processor and for masking cx16. Enterprise Linux
     # refuses a processor without it.
     model = "max,-vmx,-svm" if "rhel" in host.distributions else _EMULATED_CPU
-    return ["-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]
+    return [*chipset, "-accel", "tcg,tb-size=256", "-cpu", model, "-smp", "1"]
 
 
 def devices(host: Host, boot_order: Sequence[int]) -> Devices:
-    """Lay out the host's NICs and disks on a q35 machine."""
+    """Lay out the host's NICs and disks on a q35 machine, or for arm64 as virtio devices."""
+    if host.architecture == ARM:
+        return _virtio_devices(host)
     layout = _Layout()
     layout.add_nics(host.nics)
     layout.device(f"VGA,{layout.free_slot()}")
@@ -73,7 +89,27 @@ def devices(host: Host, boot_order: Sequence[int]) -> Devices:
         boot = f",bootindex={boot_order.index(index)}" if host.efi is None else ""
         layout.add_disk(disk, f"drive=disk{index}{boot}")
     layout.result.arguments += _smbios(host)
+    if host.selects_nics_by_driver:
+        imitated = (*_NIC_MODELS, "virtio_net")
+        layout.result.other_drivers += (it for it in host.nics if it.driver not in imitated)
     return layout.result
+
+
+def _virtio_devices(host: Host) -> Devices:
+    """List the devices in the host's order, by which the generic initramfs renames them."""
+    options = [
+        *(_nic(replace(nic, driver=""), index) for index, nic in enumerate(host.nics)),
+        *(
+            f"virtio-blk-pci,drive=disk{index},logical_block_size={disk.logical},"
+            f"physical_block_size={disk.physical}"
+            for index, disk in enumerate(host.disks)
+        ),
+        "virtio-rng-pci",
+    ]
+    return Devices(
+        arguments=[word for device in options for word in ("-device", device)],
+        other_drivers=list(host.nics) if host.selects_nics_by_driver else [],
+    )
 
 
 def _smbios(host: Host) -> Iterator[str]:

@@ -77,6 +77,15 @@ class Login:
 
 
 @dataclass(frozen=True, slots=True)
+class Root:
+    """The root file system; ``subvolume`` is its directory within the device."""
+
+    device: str = ""
+    type: str = ""
+    subvolume: str = "/"
+
+
+@dataclass(frozen=True, slots=True)
 class Host:
     """A running host.
 
@@ -85,6 +94,7 @@ class Host:
         unlocks_itself: Whether a TPM, a token or a script may unlock its disks.
         virtual_machines: How many QEMU guests it runs.
         block_devices: Every path of a block device, such as those in /dev/disk/by-uuid.
+        selects_nics_by_driver: Whether its network configuration matches NICs by their driver.
     """
 
     architecture: str
@@ -102,6 +112,9 @@ class Host:
     unlocks_itself: bool = False
     virtual_machines: int = 0
     block_devices: frozenset[str] = frozenset()
+    root: Root = Root()
+    kernel_parameters: tuple[str, ...] = ()
+    selects_nics_by_driver: bool = False
 
 
 def describe(runner: CommandRunner, name: str) -> Host:
@@ -156,6 +169,9 @@ def _parse(answers: Mapping[str, sections.Answer]) -> Host:
         name_servers=tuple(dict.fromkeys(machine.get("nameserver", []))),
         unlocks_itself="unlocks" in machine,
         block_devices=frozenset(machine.get("device", [])),
+        root=Root(*_first(machine, "root").split()[:3]),
+        kernel_parameters=tuple(_first(machine, "cmdline").split()),
+        selects_nics_by_driver="by_driver" in machine,
         virtual_machines=len(machine.get("vm", [])),
     )
 

@@ -22,7 +22,7 @@ from typing import IO, Any, Self
 
 from blackstart.errors import Unproven
 from blackstart.pace import paced
-from blackstart.twin import hardware, nbd, nvram, overlay
+from blackstart.twin import generic_kernel, hardware, nbd, nvram, overlay
 from blackstart.twin.blocks import BlockCache, anonymous_file
 from blackstart.twin.emulator import Emulator
 from blackstart.twin.host import Host
@@ -40,7 +40,12 @@ _KEY_NAMES = (
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What to run. ``firmware`` is OVMF's code and variable template, for a UEFI host."""
+    """What to run.
+
+    Attributes:
+        firmware: OVMF's code and variable template, for a UEFI host.
+        kernel: What boots in place of the host's firmware and kernel, for an arm64 host.
+    """
 
     host: Host
     emulator: Emulator
@@ -48,6 +53,7 @@ class Plan:
     memory_mib: int
     cpus: int = 1
     firmware: tuple[Path, Path] | None = None
+    kernel: generic_kernel.GenericKernel | None = None
 
 
 class Machine:
@@ -122,8 +128,7 @@ class Machine:
             *plan.emulator.command,
             *("-name", "blackstart-twin", "-nodefaults", "-no-user-config", "-display", "none"),
             *("-sandbox", _SANDBOX, "-S", "-no-reboot", "-no-shutdown", "-rtc", "base=utc"),
-            *("-machine", "q35,sata=off,smbus=off,vmport=off,dump-guest-core=off"),
-            *hardware.processor(plan.host, plan.emulator, plan.cpus),
+            *hardware.board(plan.host, plan.emulator, plan.cpus),
             *("-m", str(plan.memory_mib)),
             *("-chardev", f"socket,id=monitor,fd={self._inherit(monitor)}"),
             *("-mon", "chardev=monitor,mode=control"),
@@ -153,6 +158,12 @@ class Machine:
             flash = "if=pflash,format=raw,file.locking=off,file.filename="
             arguments += ["-drive", f"{flash}{hardware.escape(str(code))},readonly=on"]
             arguments += ["-drive", f"{flash}{_path(self._inherit(variables))}"]
+        if plan.kernel is not None:
+            initramfs = self._stack.enter_context(anonymous_file())
+            generic_kernel.write_initramfs(plan.kernel, plan.host, initramfs)
+            arguments += ["-kernel", str(plan.kernel.image)]
+            arguments += ["-initrd", _path(self._inherit(initramfs))]
+            arguments += ["-append", generic_kernel.command_line(plan.host)]
         return [*arguments, *plan.devices.arguments]
 
     def execute(self, command: str, **arguments: Any) -> Any:
@@ -217,7 +228,9 @@ class Machine:
     # --- The console.
 
     def screen(self) -> bytes:
-        """Return the screen as a PPM image."""
+        """Return the screen as a PPM image; empty for a twin that has only a serial port."""
+        if self.plan.kernel is not None:
+            return b""
         self.execute("screendump", filename=_path(self._screen.fileno()))
         return _content(self._screen)
 

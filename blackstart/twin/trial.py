@@ -17,14 +17,25 @@ from blackstart.errors import DriverError, Unproven
 from blackstart.model.inventory import Inventory
 from blackstart.pace import paced
 from blackstart.safety.private import private_directory, write_private
-from blackstart.twin import comparison, emulator, hardware, probes, screen, snapshot, stored
+from blackstart.twin import (
+    comparison,
+    emulator,
+    generic_kernel,
+    hardware,
+    probes,
+    screen,
+    snapshot,
+    stored,
+)
 from blackstart.twin.blocks import BlockCache
 from blackstart.twin.boot import Boot, Expected, Outcome
+from blackstart.twin.emulator import ARM, Emulator
 from blackstart.twin.host import Host, describe
 from blackstart.twin.loss import (
     BOOTS,
     CLAIMS,
     CONTAINERS,
+    MODULES,
     REBOOTS,
     RESEMBLES,
     SERVICES,
@@ -53,6 +64,7 @@ class Settings:
     """What the twins of one run share.
 
     Attributes:
+        find_emulator: Takes a host's architecture, and returns the QEMU for it.
         records: The directory for screenshots and for the lists of chunks to prefetch.
         authorities: The CA file of each service that declares one.
         limit: The most bytes that a twin may read from its host, and write.
@@ -62,7 +74,7 @@ class Settings:
     """
 
     inventory: Inventory
-    emulator: emulator.Emulator
+    find_emulator: Callable[[str], Emulator]
     records: Path
     resources: Resources = field(default_factory=Resources)
     authorities: Mapping[str, Path] = field(default_factory=dict)
@@ -81,6 +93,7 @@ class Trial:
         losses: What is lost or unproven, after ``run``.
         compared: The checks that were carried out.
         screenshot: The screen of a twin that got stuck.
+        kernel: The generic kernel of an arm64 twin.
     """
 
     def __init__(self, name: str, target: SshTarget, runner: SshRunner, settings: Settings) -> None:
@@ -90,6 +103,8 @@ class Trial:
         self.losses: list[Loss] = []
         self.compared: set[str] = set()
         self.screenshot: Path | None = None
+        self.emulator: Emulator | None = None
+        self.kernel: generic_kernel.GenericKernel | None = None
         self.cache: BlockCache | None = None
         self.last = Outcome(logged_in=False)
         self._began: float | None = None
@@ -118,10 +133,13 @@ class Trial:
     def _run(self) -> None:
         settings = self._settings
         host = describe(self._runner, self.name)
-        if host.architecture != "x86_64":
-            raise Unproven(f"only x86-64 hosts can have a twin, and it is {host.architecture}")
         if not host.segments:
             raise Unproven("it has no address on a wired NIC, and a twin has no Wi-Fi")
+        qemu = self.emulator = settings.find_emulator(host.architecture)
+        if host.architecture == ARM:
+            generic_kernel.root_device(host)
+            self.kernel = generic_kernel.find(self._report)
+        uefi = host.efi is not None and self.kernel is None
         memory_mib = settings.resources.memory_for(host)
         with settings.resources.reserve(memory_mib), ExitStack() as stack:
             self._began, self.stage = time.monotonic(), "reading the host"
@@ -130,11 +148,12 @@ class Trial:
             stack.enter_context(self._running)
             self._plan = Plan(
                 host=host,
-                emulator=settings.emulator,
+                emulator=qemu,
                 devices=hardware.devices(host, boot_order(cache)),
                 memory_mib=memory_mib,
                 cpus=settings.resources.cpus,
-                firmware=None if host.efi is None else emulator.uefi_firmware(self._report),
+                firmware=emulator.uefi_firmware(self._report) if uefi else None,
+                kernel=self.kernel,
             )
             self._try()
             self.losses += self._differences()
@@ -164,6 +183,7 @@ class Trial:
         direct = self._target.jump is None and self._target.address == address
         node = inventory.nodes.get(self.name)
         budget_s = max(LEAST_BOOT_S, 2 * node.boot_budget if node else 0)
+        kvm = self.emulator is not None and self.emulator.kvm
         return Expected(
             name=self.name,
             target=self._target,
@@ -176,7 +196,7 @@ class Trial:
                 *probes.declared(inventory, addresses, self._settings.authorities),
             ],
             hold_s=inventory.hold,
-            timeout_s=paced(budget_s) * (1 if self._settings.emulator.kvm else EMULATION_FACTOR),
+            timeout_s=paced(budget_s) * (1 if kvm else EMULATION_FACTOR),
         )
 
     def _sync(self) -> None:
@@ -206,6 +226,8 @@ class Trial:
             self.compared = {BOOTS} if all(it.check != BOOTS for it in self.losses) else set()
             return
         self.compared = {*CLAIMS} - {REBOOTS}
+        if self.kernel is not None:
+            self.compared.remove(MODULES)
         if not any(probe.check == SERVICES for probe in self.expected.probes):
             self.compared.remove(SERVICES)
         if not comparison.has_systemd(self.expected.snapshot):
@@ -276,6 +298,8 @@ class Trial:
         """Yield what this twin could not show about its host."""
         host = self._plan.host
         gaps = {}
+        if self.kernel is not None:
+            gaps["the host's boot loader, kernel or initrd"] = "an arm64 twin has a generic kernel"
         if disks := self._plan.devices.other_controllers:
             drivers = ", ".join(sorted({disk.driver or disk.name for disk in disks}))
             gaps[f"the initrd's driver for the disk controller ({drivers})"] = (

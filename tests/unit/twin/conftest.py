@@ -8,7 +8,7 @@ from blackstart.twin import emulator
 @pytest.fixture(scope="session")
 def qemu():
     """The QEMU on the PATH, emulating. Nothing is fetched."""
-    path = shutil.which(emulator.PROGRAM)
+    path = shutil.which("qemu-system-x86_64")
     if path is None:
-        pytest.skip(f"needs {emulator.PROGRAM}")
+        pytest.skip("needs qemu-system-x86_64")
     return emulator.Emulator((path,), emulator.OLDEST)

@@ -131,8 +131,10 @@ class Twin:
         return CommandResult(done.returncode, done.stdout, done.stderr)
 
 
-def explain(tmp_path, journals, *, kvm=True, changed=(), **more):
-    plan = SimpleNamespace(emulator=SimpleNamespace(kvm=kvm), memory_mib=32, host=parts.host())
+def explain(tmp_path, journals, *, kvm=True, changed=(), kernel_image=None, **more):
+    plan = SimpleNamespace(
+        kernel=kernel_image, emulator=SimpleNamespace(kvm=kvm), memory_mib=32, host=parts.host()
+    )
     machine = SimpleNamespace(plan=plan, cache=SimpleNamespace(changed=lambda: changed))
     before = snapshot(units=dict.fromkeys(journals, RUNNING), listeners={}, mounts=NFS)
     found = losses(before, units=dict.fromkeys(journals, FAILED), mounts=NFS)
@@ -165,6 +167,8 @@ def test_the_cause_is_the_programs_own_error(tmp_path):
         ("Error: database disk image is malformed", {"changed": [1]}, "changed blocks"),
         ("Error: database disk image is malformed", {}, None),
         ("failed", {"changed": [1], "kernel": "EXT4-fs error (device vda1)"}, "changed blocks"),
+        ("Failed to find module 'i2c-dev'", {"kernel_image": "generic"}, "generic kernel"),
+        ("Failed to find module 'i2c-dev'", {}, None),
         ("cannot open /mnt/media2/db: No such file or directory", {}, None),
         ("bind() to 0.0.0.0:80 failed (98: Address already in use)", {"changed": [1]}, None),
     ],
@@ -180,7 +184,9 @@ def test_the_twins_own_lacks_are_told_from_the_hosts_faults(tmp_path, line, opti
 )
 def test_a_timeout_for_a_device_that_the_host_has_may_be_slowness(device, kvm, lack):
     described = parts.host(block_devices=frozenset({"/dev/vdb1"}))
-    plan = SimpleNamespace(emulator=SimpleNamespace(kvm=kvm), memory_mib=64, host=described)
+    plan = SimpleNamespace(
+        kernel=None, emulator=SimpleNamespace(kvm=kvm), memory_mib=64, host=described
+    )
     console = f"[ TIME ] Timed out waiting for device dev-{device}.device - /dev/{device}.\n"
     examiner = causes.Examiner(SimpleNamespace(plan=plan), snapshot())
     assert examiner.lack_of_machine(console) == lack

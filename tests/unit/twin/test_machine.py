@@ -124,7 +124,7 @@ import sys, time
 from pathlib import Path
 from blackstart.twin.emulator import Emulator
 from blackstart.twin.machine import Machine
-from tests.twin import parts, test_machine
+from tests.unit.twin import parts, test_machine
 
 def reach(stage, *pids):
     if stage == sys.argv[1]:

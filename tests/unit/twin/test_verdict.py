@@ -49,7 +49,7 @@ def test_a_failure_needs_two_boots(boots, failures, unproven):
     assert next(outcomes, None) is None
 
 
-def findings_of(*losses, logged_in=True):
+def findings_of(*losses, logged_in=True, kernel=None):
     trial = SimpleNamespace(
         name="nas",
         losses=losses,
@@ -58,6 +58,7 @@ def findings_of(*losses, logged_in=True):
         screenshot=Path("nas.png"),
         boots=["power cut"],
         seconds=61,
+        kernel=kernel,
         cache=SimpleNamespace(fetched=300 << 20),
     )
     return list(findings(trial, "blackstart verify nas --twin"))
@@ -104,6 +105,11 @@ def test_a_stuck_boot_has_its_console_and_screenshot():
     finding = findings_of(panic, logged_in=False)[0]
     assert finding.evidence == ("console: Kernel panic", "screenshot: nas.png")
     assert "--shell" not in finding.fix
+
+
+def test_a_pass_says_when_the_kernel_was_not_the_hosts():
+    assert "generic kernel" in findings_of(kernel=object())[0].evidence[0]
+    assert "generic kernel" not in findings_of()[0].evidence[0]
 
 
 def test_a_host_without_a_login_is_unproven():

@@ -1,0 +1,88 @@
+"""An arm64 twin: its initramfs, its devices, and what its verdict may claim."""
+
+import lzma
+from dataclasses import replace
+
+import pytest
+
+from blackstart.errors import Unproven
+from blackstart.twin import emulator, generic_kernel, hardware
+from blackstart.twin.host import Disk, Nic, Root
+from tests.unit.twin import parts
+
+PI = parts.host(
+    architecture="aarch64",
+    disks=(Disk("sda", 1 << 20, "uas"), Disk("mmcblk0", 1 << 20, "sdhci-iproc")),
+    nics=(Nic("end0", parts.MAC, "bcmgenet"),),
+    root=Root("/dev/mmcblk0p2", "btrfs", "/@ $(reboot)"),
+    kernel_parameters=("console=serial0,115200", "root=PARTUUID=1-02", "systemd.mask=a.service"),
+)
+
+
+@pytest.fixture
+def archive(tmp_path):
+    kernel = generic_kernel.GenericKernel(tmp_path)
+    files = {
+        "boot/vmlinuz-6": b"",
+        "usr/bin/busybox": b"busybox",
+        "usr/lib/modules/6/modules.dep": b"btrfs.ko.xz: xor.ko.xz neon.ko.xz\nxfs.ko.xz:\n",
+    }
+    for name in ("btrfs", "xor", "neon", "xfs"):
+        files[f"usr/lib/modules/6/{name}.ko.xz"] = lzma.compress(name.encode())
+    for name, content in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_bytes(content)
+    with (tmp_path / "initramfs").open("wb") as file:
+        generic_kernel.write_initramfs(kernel, PI, file)
+    return dict(read_cpio((tmp_path / "initramfs").read_bytes()))
+
+
+def read_cpio(data):
+    """Parse the "newc" format of cpio(5)."""
+    while data:
+        assert data[:6] == b"070701"
+        size, name_size = int(data[54:62], 16), int(data[94:102], 16)
+        start = (110 + name_size + 3) & ~3
+        yield data[110 : 109 + name_size].decode(), data[start : start + size]
+        data = data[(start + size + 3) & ~3 :]
+
+
+def test_the_root_file_system_gets_its_modules_in_order(archive):
+    assert [archive[it] for it in archive if it.startswith("early/")] == [b"neon", b"xor", b"btrfs"]
+    assert lzma.decompress(archive["modules/6/xfs.ko.xz"]) == b"xfs"
+    assert list(archive)[-1] == "TRAILER!!!"
+
+
+def test_disks_and_nics_keep_their_names_and_the_hosts_text_stays_text(archive):
+    assert archive["settings"].decode().splitlines() == [
+        "device=/dev/vdb2",
+        "type=btrfs",
+        "options='ro,subvol=/@ $(reboot)'",
+        "nics=end0",
+    ]
+    assert b'"vda[0-9]*", SYMLINK+="sda%n"' in archive["disks.rules"]
+    assert b'"vdb[0-9]*", SYMLINK+="mmcblk0p%n"' in archive["disks.rules"]
+
+
+def test_only_parameters_for_systemd_are_kept():
+    words = generic_kernel.command_line(PI).split()
+    assert set(words) & set(PI.kernel_parameters) == {"systemd.mask=a.service"}
+
+
+@pytest.mark.parametrize("device", ["/dev/mapper/vg-root", "/dev/md0", "/dev/sdaa1", "overlay", ""])
+def test_a_root_that_needs_the_hosts_initrd_is_unproven(device):
+    with pytest.raises(Unproven, match="plain partition"):
+        generic_kernel.root_device(replace(PI, root=Root(device, "ext4")))
+
+
+@pytest.mark.parametrize("architecture", ["aarch64", "x86_64"])
+def test_a_nic_that_is_selected_by_its_driver_is_a_known_difference(architecture):
+    host = replace(PI, architecture=architecture)
+    assert hardware.devices(host, [0, 1]).other_drivers == []
+    by_driver = replace(host, selects_nics_by_driver=True)
+    assert hardware.devices(by_driver, [0, 1]).other_drivers == list(PI.nics)
+
+
+def test_another_architecture_is_unproven():
+    with pytest.raises(Unproven, match="riscv64"):
+        emulator.find(print, "riscv64")
