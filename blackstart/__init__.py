@@ -7,6 +7,8 @@ from importlib import import_module
 
 from . import _moved
 
+__version__ = "0.2.0"
+
 _moved.install()
 
 # Not from typing: ``python -m blackstart`` imports this with the working directory on sys.path.
@@ -15,11 +17,11 @@ if TYPE_CHECKING:
     from blackstart.face import *  # noqa: F403
 
 _ASKED_BY_PYTEST = ("pytest", "setUp", "setup_", "tearDown", "teardown_")
-"""It looks for such names in every package above the checks that it runs."""
+"""Prefixes of the names that pytest looks up in every package above a test."""
 
 
 def __getattr__(name: str) -> object:
-    """A name of ``blackstart.face``, imported on first use.
+    """Import a name of ``blackstart.face`` on first use.
 
     Every run of pytest imports this package, even in projects without a site.
     """

@@ -8,6 +8,7 @@ import sys
 import tomllib
 from collections.abc import Iterator
 from functools import cache
+from graphlib import TopologicalSorter
 from importlib.metadata import packages_distributions
 from itertools import chain
 from pathlib import Path
@@ -160,3 +161,33 @@ def _modules(path: Path) -> set[str]:
         elif not node.level:
             found.add((node.module or "").partition(".")[0])
     return found
+
+
+def module_imports(path: Path, modules: set[str]) -> set[str]:
+    """Return our modules that a file imports, also inside functions and for types only."""
+    found = set()
+    for node in statements(path):
+        if isinstance(node, ast.ImportFrom) and not node.level:
+            names = (f"{node.module}.{alias.name}" for alias in node.names)
+            found |= {name if name in modules else node.module for name in names}
+        elif isinstance(node, ast.Import):
+            found |= {alias.name for alias in node.names}
+    return found & modules
+
+
+def test_no_module_is_part_of_an_import_cycle() -> None:
+    paths = {
+        ".".join(path.relative_to(ROOT.parent).with_suffix("").parts).removesuffix(
+            ".__init__"
+        ): path
+        for path in FILES
+    }
+    graph = {name: module_imports(path, set(paths)) - {name} for name, path in paths.items()}
+    assert "blackstart.model.inventory" in graph["blackstart.wiring"]
+    TopologicalSorter(graph).prepare()  # raises CycleError with the cycle
+
+
+def test_the_architecture_page_names_every_package() -> None:
+    page = (ROOT.parent / "docs/architecture.md").read_text()
+    packages = [path.parent.name for path in ROOT.glob("*/__init__.py")]
+    assert [name for name in packages if f"{name}/" not in page] == []

@@ -8,7 +8,7 @@ from types import FunctionType
 
 import pytest
 
-from blackstart import face
+from blackstart import __version__, face
 from blackstart._moved import moved_modules
 from blackstart.drill.source import MAKERS
 
@@ -44,3 +44,8 @@ def test_the_scenario_lint_knows_every_public_factory() -> None:
     ]
     assert len(functions) > 30
     assert [it for it in functions if not it.__module__.startswith(MAKERS)] == []
+
+
+def test_the_changelog_begins_with_this_version() -> None:
+    changelog = (Path(__file__).parents[2] / "CHANGELOG.md").read_text()
+    assert changelog.split("\n## ")[1].split()[0] == __version__
