@@ -92,7 +92,7 @@ def _chain(item: Return, calculation: Calculation) -> Chain:
             steps[because, True] = part, delay_s
             what, seconds = f"while other guests start before {guest}", seconds - delay_s
         elif reached.by is None and (later_s := min(seconds, reached.fixed_s)):
-            steps[f"while {name_of(part)} is kept off", True] = part, later_s
+            steps[f"while {name_of(part)} is kept switched off", True] = part, later_s
             seconds -= later_s
         steps[what, False] = part, steps.get((what, False), (part, 0.0))[1] + seconds
     fixed_s = sum(seconds for (_, fixed), (_, seconds) in steps.items() if fixed)
@@ -111,14 +111,14 @@ def _doing(calculation: Calculation, name: str) -> str:
         return f"while {name_of(name.removeprefix(STOP))} shuts down"
     part, by = calculation.scene.down[name], calculation.likely[name].by or ""
     if part.kind is PartKind.GUEST and by.startswith(f"{PartKind.LEASE}/"):
-        return f"until {part.label} has its lease"
+        return f"until {part.label} has its DHCP lease"
     return {
         PartKind.NODE: f"while {part.label} boots",
         PartKind.GUEST: f"while {part.label} boots",
         PartKind.BOOT: f"until {part.host} begins to start guests",
         PartKind.START: f"until {part.host} starts {part.label}",
         PartKind.MOUNT: f"until {part.guest or part.host} has mounted {part.label}",
-    }.get(part.kind, f"until {name} answers")
+    }.get(part.kind, f"until {name} responds")
 
 
 # --- Changes that would shorten it.
@@ -273,9 +273,9 @@ class _Advisor:
         return self._with_settings(
             "start-delay",
             {guest: self._set(guest, up=delay_s)},
-            f"wait {whole_duration(delay_s)} after starting {guest}, not "
-            f"{whole_duration(order[guest].delay_s)}: it answers by then",
-            f"keep the delay if later guests need something of {guest} that is not declared",
+            f"wait {whole_duration(delay_s)} instead of {whole_duration(order[guest].delay_s)} "
+            f"after starting {guest}, which responds by then",
+            f"keep the delay if later guests have an undeclared dependency on {guest}",
         )
 
     def _earlier_turn(self, guest: str) -> _Change | None:
@@ -304,7 +304,7 @@ class _Advisor:
                     "start-order",
                     settings,
                     f"start {guest} before {first}",
-                    f"keep the order if {guest} needs something that is not declared",
+                    f"keep the current order if {guest} has an undeclared dependency",
                 )
         return None
 
@@ -386,10 +386,10 @@ class _Advisor:
         return self._with_settings(
             "stop-timeout",
             {guest: self._set(guest, down=SHORT_TIMEOUT_S) for guest in killed},
-            f"wait {SHORT_TIMEOUT_S}s for {names} to shut down: {node} waits in vain until the "
-            "timeout",
-            f"{names} is still killed, only sooner; a guest agent or acpid would shut it down "
-            "cleanly, and one that is only slow needs a longer timeout instead",
+            f"wait only {SHORT_TIMEOUT_S}s for {names} to shut down; {node} currently waits for "
+            "the whole shutdown timeout",
+            f"{names} will still be killed, only sooner; a guest agent or acpid allows a clean "
+            "shutdown, and a guest that is merely slow needs a longer timeout instead",
             {f"{STOP}node/{node}": sum(saved_s.values())},
         )
 
@@ -419,12 +419,12 @@ class _Advisor:
         return _Change(
             kind="slow-unit",
             host=node,
-            text=f"let {unit} on {node} wait only for {address}: it holds up the guests for "
-            f"{whole_duration(idle_s)}",
+            text=f"make {unit} on {node} wait only for {address}; the unit now delays the guests "
+            f"by {whole_duration(idle_s)}",
             command=f"mkdir -p {folder} && printf '%s\\n' {shlex.join(lines)} "
             f"> {folder}/own-address.conf && systemctl daemon-reload",
             undo=f"rm {folder}/own-address.conf && systemctl daemon-reload",
-            caution=f"keep the wait if something on {node} needs another link at its start",
+            caution=f"keep the wait if a service on {node} needs another interface when it starts",
             saved_s=dict.fromkeys((f"boot/{node}", *(it.id for it in mounts)), idle_s - NETWORK_S),
         )
 

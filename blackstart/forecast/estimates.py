@@ -258,7 +258,7 @@ class Sources:
         }
         for stop in scene.stops.values():
             measured = self._from_drills(stop, wanted) or self.from_journal(stop)
-            estimates[stop] = measured or _usual("shutdown", "a usual shutdown")
+            estimates[stop] = measured or _usual("shutdown", "a typical shutdown time")
         return estimates
 
     def _estimate(self, part: Part, wanted: Wanted, *, booting: bool) -> Estimate:
@@ -278,7 +278,7 @@ class Sources:
         if logged is None:
             return drilled
         if part.kind is PartKind.NODE:
-            gap = self.from_journal(GAP + part.id) or _usual("firmware", "usual firmware")
+            gap = self.from_journal(GAP + part.id) or _usual("firmware", "a typical firmware time")
             return _one_after_the_other(logged, gap)
         if part.kind is PartKind.MOUNT and not booting:
             return None  # a client's boot says nothing of its server's
@@ -321,7 +321,7 @@ class Sources:
             seconds = between(0.0, seconds.likely_s, seconds.upper_s)
         lag_s = median(it.own[part].lag_s for it in replays)
         lag = Interval(lower_s=min(lag_s, 0), likely_s=lag_s, upper_s=lag_s + LAG.upper_s)
-        source = "drills of other acts" if least else "drills of this act"
+        source = "drills of other operations" if least else "drills of this operation"
         return Estimate(
             seconds, Basis.OTHER_DRILLS, (source,), lag if part in self.budgets else NOTHING
         )
@@ -354,7 +354,7 @@ class Sources:
                 continue
             if estimate := self._measured(part, Wanted(), booting=True):
                 known.setdefault(self._likeness(part), []).append(estimate.seconds)
-        plural = {"qemu": "virtual machines", "lxc": "containers", "dns": "name servers"}
+        plural = {"qemu": "virtual machines", "lxc": "containers", "dns": "DNS servers"}
         plural |= {"dhcp": "DHCP servers"}
         return {
             kind: Estimate(
@@ -366,7 +366,7 @@ class Sources:
     def _assumed(self, part: Part) -> Estimate:
         """A guest without a login, whose node is known to start guests."""
         if part.kind is PartKind.GUEST and f"{PartKind.BOOT}/{part.host}" in self.logged:
-            return _usual(self._likeness(part), "a usual boot of a guest")._replace(lag=LAG)
+            return _usual(self._likeness(part), "a typical guest boot time")._replace(lag=LAG)
         return UNMEASURED
 
 

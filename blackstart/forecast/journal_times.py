@@ -54,7 +54,7 @@ class Logged:
 
     def __str__(self) -> str:
         if self.only_present:
-            return f"the present boot of {self.host}"
+            return f"the current boot of {self.host}"
         count = len(self.samples)
         return f"{count} {self.what}{'s' if count > 1 else ''} of {self.host}"
 

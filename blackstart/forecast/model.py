@@ -243,13 +243,13 @@ class Score(Record):
 
     def __str__(self) -> str:
         if not self.counted:
-            text = "no return to compare with a forecast"
+            text = "no recovery time could be compared with a forecast"
         elif self.counted == 1:
-            text = f"{self.hits} of 1 return within its forecast"
+            text = f"{self.hits} of 1 recovery time was within the forecast range"
         else:
-            text = f"{self.hits} of {self.counted} returns within their forecast"
+            text = f"{self.hits} of {self.counted} recovery times were within the forecast range"
         left_out = (
-            (len(self.of(Outcome.NO_FORECAST)), "without a forecast"),
+            (len(self.of(Outcome.NO_FORECAST)), "had no forecast"),
             (len(self.of(Outcome.NOT_MEASURED)), "not measured"),
         )
         rest = ", ".join(f"{count} {what}" for count, what in left_out if count)
@@ -301,8 +301,8 @@ class Chain(Record):
 
     def __str__(self) -> str:
         away, most = format_duration(self.away_s), format_duration(self.longest.seconds)
-        share = f", of which {most}" if len(self.steps) > 1 else ""
-        return f"{self.subject} is away for {away}{share} {self.longest.what}"
+        share = f", including {most}" if len(self.steps) > 1 else ""
+        return f"{self.subject} is down for {away}{share} {self.longest.what}"
 
 
 ProposalKind = Literal["start-delay", "start-order", "stop-timeout", "slow-unit"]

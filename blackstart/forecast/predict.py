@@ -142,7 +142,7 @@ class Calculation:
         return Return(
             subject=item.subject,
             basis=Basis.UNKNOWN,
-            source=self._last_time(item) or f"from {item.source}",
+            source=self._last_time(item) or f"based on {item.source}",
             counted_from=item.counted_from,
             too_wide=True,
         )
@@ -151,7 +151,7 @@ class Calculation:
         """Describe the subject's last return in a drill, or else the last boot of its host."""
         for replay in reversed(self.replays):
             if sample := replay.back.get(item.subject):
-                return f"in the last drill it took {format_duration(sample.seconds)}"
+                return f"recovery took {format_duration(sample.seconds)} in the last drill"
         part = self.scene.down.get(item.subject)
         for host in (part.guest, part.host) if part is not None else ():
             past = self.sources.boots.get(host or "")
@@ -205,7 +205,8 @@ class Calculation:
         if subject in self.scene.down and subject not in self.scene.returning and not proven:
             return self._without_interval(subject, Basis.NEVER, self._why_never[subject])
         if last is not None and not is_back:
-            return self._without_interval(subject, Basis.UNKNOWN, f"not back in {last.drill.id}")
+            why = f"it did not recover in drill {last.drill.id}"
+            return self._without_interval(subject, Basis.UNKNOWN, why)
         if last is not None:
             return self._from_own_drills(subject, last)
         if unread := self._unread(subject):
@@ -242,7 +243,7 @@ class Calculation:
         departures = [it.gone[subject] for it in self.replays if subject in it.gone]
         spread = sources.departure_spread
         abrupt = self.occasion.fault in ABRUPT
-        corrected = ", corrected for the present configuration" if changed else ""
+        corrected = ", adjusted for the current configuration" if changed else ""
         return Return(
             subject=subject,
             basis=Basis.DRILLS,
@@ -261,12 +262,14 @@ class Calculation:
             sources.inventory.restore_budget_of(name) if is_copy else sources.budgets[subject]
         )
         if budget_s is None:
-            return self._without_interval(subject, Basis.UNKNOWN, "never measured, and no budget")
+            return self._without_interval(
+                subject, Basis.UNKNOWN, "never measured, and no budget set"
+            )
         earliest = None if self.occasion.followed else self._lower.get(subject)
         return Return(
             subject=subject,
             basis=Basis.BUDGET,
-            source="never measured; its budget is a limit, not a forecast",
+            source="never measured; the upper limit is its budget, not a forecast",
             counted_from=_origin(self.occasion),
             gone=self._gone(subject),
             budget_s=budget_s + self.occasion.later_s.get(subject, 0.0),
@@ -299,7 +302,7 @@ class Calculation:
         facts = self.sources.facts.guests.get(part.guest)
         if facts is not None and facts.onboot.value is not None:
             return None
-        return f"whether {part.host} starts {part.guest} could not be read"
+        return f"could not read whether {part.host} starts {part.guest} at boot"
 
     @cached_property
     def _why_never(self) -> Mapping[str, str]:
@@ -313,4 +316,5 @@ class Calculation:
                 if part.id in stuck and part.id not in why:
                     why[part.id] = why[cause]
                     queue.append(part.id)
-        return dict.fromkeys(stuck, "it waits for itself, or for something that is off") | why
+        default = "it is in a dependency cycle, or depends on something that is off"
+        return dict.fromkeys(stuck, default) | why

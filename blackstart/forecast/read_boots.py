@@ -140,7 +140,7 @@ def _read(runner: CommandRunner, inventory: Inventory, host: str) -> Observed[Pa
         return Observed(source=_source(host), value=read_past_boots(answers, names))
     except (ValueError, LookupError, OverflowError) as error:
         reason = str(error).partition("\n")[0][:80]
-        return lost(_source(host), f"its answer is not understood ({reason}); please report this")
+        return lost(_source(host), f"could not parse the journal ({reason}); please report this")
 
 
 def read_past_boots(answers: Mapping[str, Answer], names: Mapping[str, str]) -> PastBoots:

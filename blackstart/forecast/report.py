@@ -20,8 +20,8 @@ FEW = 3
 """Returns that are shown unless all are asked for."""
 NOTE = "forecast: "
 """Begins the note in which a drill gives the whole of it."""
-NOT_KNOWN = "for how long is not known"
-TOO_WIDE = "past times are too few or too different"
+NOT_KNOWN = "downtime unknown"
+TOO_WIDE = "the past measurements are too few or vary too much"
 Line = tuple[str, str]
 """The label to search for, and the text."""
 
@@ -45,7 +45,7 @@ def headline(expectation: Expectation) -> str:
         return f"{NOT_KNOWN}: no forecast could be made ({expectation.error})"
     returns = forecast.returns
     if not returns:
-        return "nothing that is probed is known to go down"
+        return "no probed host or service is expected to go down"
     timed = [item for item in returns if item.back is not None]
     never = sum(item.basis is Basis.NEVER for item in returns)
     lost = f"; {never} would not come back" * bool(never)
@@ -54,15 +54,16 @@ def headline(expectation: Expectation) -> str:
             return lost.removeprefix("; ")
         if wide := next((item for item in returns if item.too_wide), None):
             return f"{NOT_KNOWN}: {TOO_WIDE}; {wide.source}{lost}"
-        return f"{NOT_KNOWN}: nothing on record has measured it{lost}"
+        return f"{NOT_KNOWN}: no past boot or drill has measured it{lost}"
     last = _longest_first(forecast, timed)[0]
     unknown = len(returns) - len(timed) - never
-    who = f"{len(timed)} of {len(returns)}" if len(timed) < len(returns) else f"all {len(timed)}"
+    count = f"{len(timed)} of {len(returns)}" if len(timed) < len(returns) else f"all {len(timed)}"
+    who = f"{count} affected hosts and services"
     who = last.subject if len(returns) == 1 else who
     used = {item.basis for item in timed}
     bases = ", ".join(_BASES.get(basis, basis) for basis in Basis if basis in used)
-    rest = f"; {unknown} not known" * bool(unknown)
-    return f"{who} {_back(last)} (from {bases}){rest}{lost}"
+    rest = f"; no forecast for {unknown}" * bool(unknown)
+    return f"{who} {_back(last)} (based on {bases}){rest}{lost}"
 
 
 def _longest_first(forecast: Forecast, returns: Iterable[Return]) -> list[Return]:
@@ -78,7 +79,7 @@ def _longest_first(forecast: Forecast, returns: Iterable[Return]) -> list[Return
 
 
 def _back(item: Return) -> str:
-    verb = "serving" if item.subject.startswith("copy/") else "back"
+    verb = "expected to serve" if item.subject.startswith("copy/") else "expected back"
     if item.during is not None:
         return f"{verb} {item.back} into the reboot of {item.during}"
     return f"{verb} {_ORIGINS[item.counted_from].format(item.back)}"
@@ -91,16 +92,16 @@ def in_words(item: Return) -> str:
     elif item.basis is Basis.NEVER:
         when = "would not come back"
     elif item.too_wide:
-        when = f"return not known: {TOO_WIDE}"
+        when = f"recovery time unknown: {TOO_WIDE}"
     else:
-        limits = (("not before {}", item.not_before_s), ("may take {}", item.budget_s))
+        limits = (("at least {}", item.not_before_s), ("up to {} allowed", item.budget_s))
         known = [text.format(whole_duration(limit)) for text, limit in limits if limit]
-        when = ", ".join(["return not known", *known])
+        when = ", ".join(["recovery time unknown", *known])
     return f"{item.subject}: {_gone(item)}{when} ({item.source})"
 
 
 def _gone(item: Return) -> str:
-    return f"gone after {item.gone}, " if item.gone and item.gone.upper_s >= 1 else ""
+    return f"goes down after {item.gone}, " if item.gone and item.gone.upper_s >= 1 else ""
 
 
 def returns(expectation: Expectation, most: int | None) -> list[Line]:
@@ -110,12 +111,12 @@ def returns(expectation: Expectation, most: int | None) -> list[Line]:
         return []
     shown: Sequence[Return] = forecast.returns
     if len(shown) == 1 and shown[0].back is not None:  # the headline has its interval
-        return [("", f"  {shown[0].subject}: {_gone(shown[0])}from {shown[0].source}")]
+        return [("", f"  {shown[0].subject}: {_gone(shown[0])}forecast based on {shown[0].source}")]
     if most is not None and len(shown) > most:
         shown = [it for it in _longest_first(forecast, shown)[:most] if it.back][::-1]
     lines = [("", f"  {in_words(item)}") for item in shown]
     rest = len(forecast.returns) - len(shown)
-    return [*lines, *([("", f"  {rest} more: --all")] if shown and rest else [])]
+    return [*lines, *([("", f"  {rest} more; use --all to list them")] if shown and rest else [])]
 
 
 def chain(expectation: Expectation, *, steps: bool) -> list[Line]:
@@ -132,15 +133,18 @@ def shorter(expectation: Expectation, most: int | None) -> list[Line]:
     shown = expectation.proposals[:most]
     lines = [line for item in shown for line in _proposal(item, undo=most is None)]
     rest = len(expectation.proposals) - len(shown)
-    return [*lines, *([("shorter", f"{rest} more: --all")] if rest else [])]
+    return [*lines, *([("shorter", f"{rest} more suggested; use --all to list")] if rest else [])]
 
 
 def _proposal(item: Proposal, *, undo: bool) -> Iterator[Line]:
-    yield "shorter", f"{item.subject} by {format_duration(item.gain_s)}: {item.text}"
+    yield (
+        "shorter",
+        f"{item.subject} would be back {format_duration(item.gain_s)} sooner: {item.text}",
+    )
     yield "", f"  on {item.host}: {item.command}"
     if item.delays:
         later = (f"{name} by {format_duration(by_s)}" for name, by_s in item.delays.items())
-        yield "", f"  it delays {', '.join(later)}"
+        yield "", f"  this change delays {', '.join(later)}"
     if item.caution:
         yield "", f"  caution: {item.caution}"
     if undo:
@@ -149,14 +153,17 @@ def _proposal(item: Proposal, *, undo: bool) -> Iterator[Line]:
 
 def details(expectation: Expectation, *, everything: bool) -> list[list[Line]]:
     """What follows the headline, in blocks that are shown whole or not at all."""
-    gaps = [f"  past boots of {host} not read: {why}" for host, why in expectation.unread.items()]
+    gaps = [
+        f"  could not read the past boots of {host}: {why}"
+        for host, why in expectation.unread.items()
+    ]
     if not everything:
         first = (
             returns(expectation, FEW) if is_timed(expectation) else [("", it) for it in gaps[:1]]
         )
         return [first, chain(expectation, steps=False), shorter(expectation, 1)]
     if expectation.forecast is not None and expectation.error:
-        gaps.append(f"  not all was calculated: {expectation.error}")
+        gaps.append(f"  the calculation is incomplete: {expectation.error}")
     return [
         [*returns(expectation, None), *(("", text) for text in gaps)],
         chain(expectation, steps=True),
@@ -188,9 +195,10 @@ def result(score: Score) -> str:
 
 def _miss(item: Scored) -> str:
     if item.back_s is None:
-        return f"{item.subject} not back ({item.expected})"
+        return f"{item.subject} did not recover (forecast: {item.expected})"
     word = "early" if item.outcome is Outcome.EARLY else "late"
-    return f"{item.subject} {word} at {format_duration(max(item.back_s, 0.0))} ({item.expected})"
+    took = format_duration(max(item.back_s, 0.0))
+    return f"{item.subject} was {word} at {took} (forecast: {item.expected})"
 
 
 def rows(forecast: Forecast | None, score: Score | None) -> Iterator[tuple[str, ...]]:

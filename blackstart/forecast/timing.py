@@ -199,7 +199,7 @@ class Scene:
         if part.host not in self.nodes:
             return None
         if part.kind is PartKind.START and part.id in self.layout.graph.too_early:
-            return f"{part.label} is started before what it needs"
+            return f"{part.label} is started before a guest that it depends on"
         return part.never and f"{part.label}: {part.never}"
 
     @cached_property

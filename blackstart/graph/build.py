@@ -70,7 +70,7 @@ def _served(grow: Growing, kind: PartKind, name: str, carried: _Carried) -> None
     elif on == PartKind.GUEST:
         guest, host = carrier, node_of(grow, carrier)
     part = grow.part(Part(id=part_id(kind, name), kind=kind, label=name, host=host, guest=guest))
-    grow.needs(part, carried.part, "runs there", *carried.evidence)
+    grow.needs(part, carried.part, "runs on it", *carried.evidence)
 
 
 def _where(grow: Growing, guest: str) -> tuple[str, ...]:

@@ -166,7 +166,7 @@ class Growing:
                         label=name,
                         host=self.given.inventory.guests[name].node,
                         guest=name,
-                        never="it is meant to be off",
+                        never="the inventory declares this guest as not running",
                         evidence=(f"inventory: guests.{name}.running",),
                     )
                 )

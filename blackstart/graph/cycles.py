@@ -48,15 +48,17 @@ class Cycle(Record):
         if by_name:
             name = by_name[0].before.partition("/")[2].split()[0]
             if _kind(by_name[0].after) == PartKind.STORE:
-                return f"define {by_name[0].after} by the address of {name}, not by the name"
+                return (
+                    f"define {by_name[0].after} with the IP address of {name} instead of its name"
+                )
             where = by_name[0].evidence[0].partition(": ")[0]
-            mend = f"in {where} write the address of {name} instead of the name"
-            return mend + (", and add nofail" if waited else "")
+            fix = f"in {where}, replace the name {name} with its IP address"
+            return fix + (", and add nofail" if waited else "")
         if not self.deadlock:
-            return "give what is needed an earlier order: qm set VMID --startup order=N"
+            return "start the required guest earlier: qm set VMID --startup order=N"
         if waited and _kind(waited[0].before) == PartKind.MOUNT:
-            return "add nofail to that mount, or take its server from elsewhere"
-        return "let one of these depend on something that starts without it"
+            return "add nofail to that mount, or mount it from a server outside this cycle"
+        return "make one of these parts depend on something outside the cycle"
 
 
 def _kind(part: str) -> str:
@@ -164,7 +166,7 @@ def _shortest(before: _Before, begin: str) -> tuple[Link, ...]:
     last = [begin]
     while begin not in onward:
         if not last:
-            raise ValueError(f"{begin} is in no cycle")
+            raise ValueError(f"{begin} is not part of a cycle")
         fresh: dict[str, Link] = {}
         for part in sorted(last):
             for other, link in before[part].items():

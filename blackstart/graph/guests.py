@@ -29,11 +29,11 @@ def need_volumes(
         said = f"{source}: {item.key}: {config.get(item.key, item.volid)}"
         if item.store is not None:
             store = _store(grow, node, item.store, said)
-            grow.needs(start, store, f"has {item.key} there", said)
+            grow.needs(start, store, f"has its volume {item.key} on it", said)
             continue
         mount = mount_on(grow, node, item.volid)
         if mount is not None:
-            grow.needs(start, mount, f"has {item.key} there", said)
+            grow.needs(start, mount, f"has its volume {item.key} on it", said)
 
 
 def _store(grow: Growing, node: str, name: str, said: str) -> str:
@@ -44,12 +44,12 @@ def _store(grow: Growing, node: str, name: str, said: str) -> str:
     grow.needs(store, subject("node", node), f"is on {node}", said)
     defined = grow.given.stores
     if defined.value is None:
-        what = f"what it lies on ({defined.error or 'no answer'})"
+        what = f"could not read the storage definition ({defined.error or 'no answer'})"
         grow.unknown(store, what, defined.source, defined.because)
         return store
     found = next((item for item in defined.value if item.name == name), None)
     if found is None:
-        grow.unknown(store, f"there is no store {name}", defined.source)
+        grow.unknown(store, f"no storage named {name} is defined", defined.source)
         return store
     _lies_on(grow, store, node, found)
     return store
@@ -64,7 +64,7 @@ def _lies_on(grow: Growing, store: str, node: str, found: StoreDefinition) -> No
     elif found.path is not None:
         mount = mount_on(grow, node, found.path)
         if mount is not None:
-            grow.needs(store, mount, f"lies on {found.path}", f"{said}, path {found.path}")
+            grow.needs(store, mount, f"is located at {found.path}", f"{said}, path {found.path}")
 
 
 # --- Guests in the boot graph: their start order, and what they need to start and to answer.
@@ -95,11 +95,13 @@ def _guest(grow: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | Non
     if config is None or config.value is None or facts is None or facts.onboot.value is None:
         why = (config.error if config else NOT_READ) or "no answer"
         because = config.because if config else None
-        grow.unknown(start, f"whether and from where it starts ({why})", source, because)
+        grow.unknown(
+            start, f"could not read its autostart setting and disks ({why})", source, because
+        )
     elif facts.node.value is None:
         why = facts.node.error or "no answer"
         away = facts.node.because
-        grow.unknown(start, f"which node starts it ({why})", facts.node.source, away)
+        grow.unknown(start, f"could not read which node starts it ({why})", facts.node.source, away)
     starts_off = facts is not None and facts.onboot.value is False
     managing = grow.given.high_availability
     own = identity(grow.given.inventory, name)
@@ -107,7 +109,7 @@ def _guest(grow: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | Non
     setting, off, _ = own.tool.setting
     never, why = None, f"{source}: {setting}: {off}"
     if managed is not None and managing is not None and managed.stays_off:
-        never, why = f"high availability has it as {managed.stays_off}", managing.source
+        never, why = f"its high availability state is {managed.stays_off}", managing.source
     elif starts_off and in_turn:
         never = f"{setting} is {off}, so its node does not start it"
     begin = Part(
@@ -123,7 +125,7 @@ def _guest(grow: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | Non
     grow.part(Part(id=whole, kind=PartKind.GUEST, label=name, host=node, guest=name))
     boot = part_id(PartKind.BOOT, node)
     if not grow.has(boot):
-        grow.unknown(start, f"when {node} boots: the inventory declares no such hypervisor", placed)
+        grow.unknown(start, f"its node {node} is not declared as a hypervisor", placed)
         boot = grow.outside(node)
     grow.needs(start, boot, f"is started by {node}", placed)
     grow.needs(whole, start, "boots", source)
@@ -145,7 +147,9 @@ def _managed(grow: Growing, start: str, own: Identity) -> tuple[Managed | None, 
     if managing is None or own.tool.managed_as is None:
         return None, True
     if managing.value is None:
-        what = f"whether high availability starts it ({managing.error or 'no answer'})"
+        what = (
+            f"could not read whether high availability starts it ({managing.error or 'no answer'})"
+        )
         grow.unknown(start, what, managing.source, managing.because)
         return None, False
     sid = own.tool.managed_as.format(id=own.id)
@@ -161,7 +165,7 @@ def _in_turn(grow: Growing, turns: Mapping[str, StartTurn]) -> None:
                 before=part_id(PartKind.START, one),
                 after=part_id(PartKind.START, other),
                 kind=LinkKind.AFTER,
-                why=f"its turn is after {one}",
+                why=f"is started after {one}",
                 evidence=(turns[one].written, turns[other].written),
                 delay_s=turns[one].delay_s,
             )
@@ -180,13 +184,13 @@ def _leases(grow: Growing) -> None:
         key = by_dhcp(facts.config.value)
         if key is None:
             continue
-        label = f"a lease (any of {len(servers)})" if len(servers) > 1 else "a lease"
+        label = f"a DHCP lease (any of {len(servers)})" if len(servers) > 1 else "a DHCP lease"
         grow.part(Part(id=lease, kind=PartKind.LEASE, label=label, at_least=1))
         said = f"{facts.config.source}: {key}: {facts.config.value[key]}"
-        grow.needs(subject("guest", name), lease, "has its address by DHCP", said)
+        grow.needs(subject("guest", name), lease, "gets its address by DHCP", said)
     for server, evidence in servers.items():
         if grow.has(lease):
-            grow.needs(lease, server, "gives addresses", evidence)
+            grow.needs(lease, server, "comes from this DHCP server", evidence)
 
 
 def dhcp_servers(grow: Growing) -> dict[str, str]:

@@ -35,10 +35,10 @@ class Asked:
 def need_server(grow: Growing, host: str, asker: str, server: str, *evidence: str) -> None:
     """``asker``, on ``host``, needs the machine behind ``server``, and the name if it is one."""
     part, known = behind(grow, server)
-    grow.needs(asker, part, f"asks {server}", *evidence, *([known] if known else []))
+    grow.needs(asker, part, f"connects to {server}", *evidence, *([known] if known else []))
     if not mounting.is_address(server) and _in_table(grow, host, server) is None:
         name = _name(grow, host, full_name(grow.given.inventory, server))
-        grow.needs(asker, name, f"names its server {server}", *evidence)
+        grow.needs(asker, name, f"must resolve the server name {server}", *evidence)
 
 
 def full_name(inventory: Inventory, name: str) -> str:
@@ -97,13 +97,15 @@ def _resolvers(grow: Growing, host: str, fqdn: str, name: str) -> Iterator[Asked
     if names is None or not names.table.known:
         source = names.table.source if names else f"ssh {host}: {TABLE}"
         because = names.table.because if names else None
-        grow.unknown(name, f"whether {host} knows it without DNS", source, because)
+        grow.unknown(
+            name, f"could not read whether {host} resolves it without DNS", source, because
+        )
     own = names.resolvers if names else None
     if own is None or own.value is None or all(_is_stub(item) for item in own.value):
         source = own.source if own else f"ssh {host}: {RESOLVERS}"
-        why = (own.error if own else NOT_READ) or "only a resolver of its own is named there"
+        why = (own.error if own else NOT_READ) or "only a local stub resolver is listed"
         because = own.because if own else None
-        grow.unknown(name, f"whom {host} asks is not known ({why})", source, because)
+        grow.unknown(name, f"the DNS servers of {host} are unknown ({why})", source, because)
         yield from _declared(grow, fqdn, None)
         return
     for resolver in own.value:
@@ -111,7 +113,7 @@ def _resolvers(grow: Growing, host: str, fqdn: str, name: str) -> Iterator[Asked
         known = list(_declared(grow, fqdn, resolver, said))
         yield from known
         if not known and not _is_declared(given.inventory, resolver):
-            what = f"whether {resolver} knows {fqdn}: the inventory does not declare it"
+            what = f"{resolver} is not a declared DNS server, so it was not queried for {fqdn}"
             grow.unknown(name, what, own.source)
             yield Asked(grow.outside(resolver), (said,))
 
@@ -194,7 +196,7 @@ def fstab_of(grow: Growing, host: str) -> tuple[FstabLine, ...]:
         boot = part_id(PartKind.BOOT, host)
         whole = boot if grow.has(boot) else subject("node", host)
         because = read.because if read else None
-        grow.unknown(whole, f"what its boot mounts ({why})", source, because)
+        grow.unknown(whole, f"could not read what it mounts at boot ({why})", source, because)
         return ()
     return tuple(line for line in read.value if is_mounted_at_boot(line))
 
@@ -222,7 +224,7 @@ def _mount(grow: Growing, host: str, line: FstabLine, entries: dict[str, FstabLi
     tops = (lies_on(path, others) for path in (*[line.spec] * is_file, line.path))
     for top in dict.fromkeys(filter(None, tops)):
         under = _mount(grow, host, entries[top], entries)
-        grow.needs(mount, under, f"lies on {top}", said)
+        grow.needs(mount, under, f"is located below {top}", said)
     _waited_for(grow, host, mount, line, said)
     return mount
 
@@ -234,7 +236,7 @@ def _waited_for(grow: Growing, host: str, mount: str, line: FstabLine, said: str
     if mounting.is_required(line):
         grow.needs(boot, mount, f"waits for {line.path}, which is not nofail", said)
     else:
-        wants, why = LinkKind.WANTS, f"goes on without {line.path}"
+        wants, why = LinkKind.WANTS, f"continues without {line.path}"
         grow.link(Link(before=mount, after=boot, kind=wants, why=why, evidence=(said,)))
 
 
@@ -266,7 +268,7 @@ def _declared_elsewhere(grow: Growing) -> None:
         )
         carrier = subject("guest", guest) if guest else subject("node", mount.host)
         grow.needs(declared, carrier, f"is mounted by {mount.host}", f"{evidence}.host")
-        grow.needs(declared, subject("node", mount.server), "asks it", f"{evidence}.server")
+        grow.needs(declared, subject("node", mount.server), "is served by it", f"{evidence}.server")
         if guest is None:
             _nobody_mounts(grow, declared, mount)
 
@@ -280,7 +282,7 @@ def _nobody_mounts(grow: Growing, declared: str, mount: NfsMount) -> None:
         for store in grow.given.stores.value or ()
     )
     if read is not None and read.known and not by_store:
-        what = f"who mounts {mount.path} at boot: no entry of fstab and no store does"
+        what = f"neither fstab nor a storage definition mounts {mount.path} at boot"
         grow.unknown(declared, what, read.source)
 
 
@@ -295,11 +297,11 @@ def _quorum(grow: Growing) -> None:
         (cluster.votes, cluster.quorum, cluster.online) if cluster else (None, None, None)
     )
     if votes is None or needed is None or online is None:
-        grow.unknown(quorum, f"how many votes it needs ({NOT_READ})", "api GET cluster/status")
+        grow.unknown(quorum, "the number of required votes was not read", "api GET cluster/status")
         return
     for fact in (votes, needed, online):
         if fact.value is None:
-            what = f"how many votes it needs ({fact.error})"
+            what = f"could not read the number of required votes ({fact.error})"
             grow.unknown(quorum, what, fact.source, fact.because)
             return
     assert votes.value is not None
@@ -310,5 +312,5 @@ def _quorum(grow: Growing) -> None:
     label = f"quorum ({enough} of {len(members)} nodes)"
     grow.part(Part(id=quorum, kind=PartKind.QUORUM, label=label, at_least=enough, evidence=(said,)))
     for name in members:
-        grow.needs(quorum, subject("node", name), "votes", said)
+        grow.needs(quorum, subject("node", name), "counts its vote", said)
         grow.needs(part_id(PartKind.BOOT, name), quorum, "starts guests once quorate", said)

@@ -26,8 +26,8 @@ from blackstart.power.setup import setup_of
 from blackstart.power.topology import PowerSetup
 
 NOT_THE_RACK = (
-    "power-history needs the rack's UPS: no order ever goes to yours. `power` foretells the "
-    "histories of your site, and the fault ups-shutdown rehearses one node's part"
+    "power-history only runs on the rack, because blackstart never sends commands to your UPS. "
+    "Use `blackstart power` to simulate outages of your site, or the fault ups-shutdown on a node"
 )
 NOTICE_S = paced(15.0)
 """What a busy machine may need beyond its timers to begin its shutdown."""
@@ -50,9 +50,11 @@ class PowerHistory:
         """Read the hosts' NUT, and foretell the end. Raises ``DriverError``."""
         inventory, machines = site.inventory, in_order(site.inventory)
         if (phase := _ups(site).course().phase) != "idle":
-            raise Rejected(f"the rack's UPS is still {phase} after an earlier history; wait for it")
+            raise Rejected(
+                f"the rack's UPS is still {phase} after an earlier drill; try again later"
+            )
         policies = {
-            host: observe(f"controller of {host}", partial(site.power.restore_policy, host))
+            host: observe(f"BMC of {host}", partial(site.power.restore_policy, host))
             for host in machines
         }
         setup = setup_of(inventory, (site.host_power or site.host_boots)(), policies)
@@ -86,7 +88,7 @@ class PowerHistory:
                 "order": order.model_dump(mode="json"),
                 "lost": sorted(foretold.lost),
                 "unproven": sorted(foretold.unproven),
-                "foretold": [f"history: {in_words(self.history)}", *_told(foretold)],
+                "foretold": [f"outage sequence: {in_words(self.history)}", *_told(foretold)],
                 "boot_budget_s": boot_s,
                 "back_on_by": dict.fromkeys(machines, "timer"),
                 "unwitnessed": {},
@@ -108,21 +110,23 @@ class PowerHistory:
             if course.phase == "playing":
                 return Proof(False, _story(course))
             if course.unplayed:
-                return Final(False, f"it never came to: {course.unplayed[0]}; {_story(course)}")
+                missed = f"the step '{course.unplayed[0]}' never happened"
+                return Final(False, f"{missed}; {_story(course)}")
             if not course.ended:
-                return Final(False, "the UPS knows of no history")
+                return Final(False, "the UPS has no record of the outage sequence")
             story = "; ".join(filter(None, [_story(course), course.trouble]))
             if course.unwarned and not course.lost:
                 silent = ", ".join(course.unwarned)
-                return Final(False, f"no shutdown began on {silent} before the cut; {story}")
+                return Final(False, f"{silent} lost power before any shutdown began; {story}")
             return Final(bool(course.lost) or not course.trouble, story)
 
         bound_s = plan.parameters["order"]["bound_s"] + ANSWER_S
-        return until(site, over, bound_s=bound_s, otherwise=f"not over after {bound_s:.0f} s")
+        late = f"the outage sequence did not finish within {bound_s:.0f} s"
+        return until(site, over, bound_s=bound_s, otherwise=late)
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """A history that is over cannot be undone early."""
-        return Proof(True, "it was played to its end")
+        return Proof(True, "the outage sequence ran to its end")
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
         """Every machine ran when the history was over; also says whether that was foretold."""
@@ -130,14 +134,14 @@ class PowerHistory:
         lost = course.lost
         foretold, unproven = plan.parameters["lost"], plan.parameters["unproven"]
         surprises = sorted(set(lost).symmetric_difference(foretold).difference(unproven))
-        score = f"foretold wrongly: {', '.join(surprises)}" if surprises else "as foretold"
+        score = f"wrong prediction for {', '.join(surprises)}" if surprises else "as predicted"
         if not surprises and unproven:
-            score = f"not foretold: {', '.join(unproven)}"
+            score = f"no prediction for {', '.join(unproven)}"
         if course.hard_cut:
-            score += f"; cut before it was off: {', '.join(course.hard_cut)}"
+            score += f"; lost power before shutting down: {', '.join(course.hard_cut)}"
         if lost:
             return Proof(False, f"{', '.join(sorted(lost))} stayed off ({score})")
-        return Proof(True, f"every machine runs without anybody's help ({score})")
+        return Proof(True, f"every machine came back by itself ({score})")
 
     def revert(self, site: Site, plan: Plan) -> None:
         """End the history; the UPS clears a forced shutdown and switches on what is off."""
@@ -161,17 +165,18 @@ class PowerHistory:
                 if "OL" not in flags or "FSD" in flags:
                     return Proof(False, f"{status.source}: {status.value or status.error}")
             helped = ", ".join(course.switched_on)
-            by_hand = f"; switched on afterwards, not by themselves: {helped}" if helped else ""
-            return Proof(True, f"the UPS is on mains, and every machine has booted{by_hand}")
+            by_hand = f"; had to be switched on afterwards: {helped}" if helped else ""
+            return Proof(True, f"the UPS is on mains power, and every machine has booted{by_hand}")
 
         bound_s = 2 * plan.parameters["boot_budget_s"]
-        return until(site, restored, bound_s=bound_s, otherwise=f"not back after {bound_s:.0f} s")
+        late = f"the machines did not recover within {bound_s:.0f} s"
+        return until(site, restored, bound_s=bound_s, otherwise=late)
 
 
 def _boot_of(site: Site, host: str) -> Proof:
     def settled() -> Proof:
         seen = look_at(site, host)
-        return Proof(seen.settled, f"{host}: systemd says {seen.state}")
+        return Proof(seen.settled, f"{host}: systemd state is {seen.state}")
 
     return until(site, settled, bound_s=ANSWER_S, host=host)
 
@@ -189,7 +194,7 @@ def _traits(setup: PowerSetup) -> Traits:
     (supply,) = setup.supplies.values()
     facts = {name: getattr(supply, name) for name in Traits.model_fields}
     if unknown := [f"{it.source}: {it.error}" for it in facts.values() if not it.known]:
-        raise Rejected(f"the UPS {supply.name} cannot be played: {'; '.join(unknown)}")
+        raise Rejected(f"cannot simulate the UPS {supply.name}: {'; '.join(unknown)}")
     return Traits(**{name: it.value for name, it in facts.items()})
 
 
@@ -205,11 +210,11 @@ def _longest_delay_s(setup: PowerSetup) -> float:
 
 def _told(foretold: Outcome) -> Iterator[str]:
     for name, loss in sorted(foretold.lost.items()):
-        yield f"foretold to stay off: {name}: {loss.why}"
+        yield f"predicted to stay off: {name}: {loss.why}"
     yield from dict.fromkeys(f"fix: {loss.fix}" for loss in foretold.lost.values())
-    yield from (f"not foretold: {name}: {why}" for name, why in foretold.unproven.items())
+    yield from (f"no prediction for {name}: {why}" for name, why in foretold.unproven.items())
     if not foretold.lost and not foretold.unproven:
-        yield "foretold: nothing stays off"
+        yield "prediction: no machine stays off"
 
 
 def _story(course: Course) -> str:
@@ -220,9 +225,7 @@ def power_history(site: str, *history: PowerStep) -> PowerHistory:
     """What the mains do to the rack, step by step: ``mains_fail``, ``battery_low``,
     ``mains_return``. Raises ``ScenarioError`` for steps that cannot follow each other."""
     if not all(isinstance(step, PowerStep) for step in history):
-        raise scenario_error(
-            "power_history takes steps such as mains_fail(), one for each argument"
-        )
+        raise scenario_error("power_history takes one step per argument, such as mains_fail()")
     try:
         check_history(history)
     except ValueError as error:

@@ -17,7 +17,7 @@ from blackstart.model.power_history import Loss, in_words
 from blackstart.model.quantities import whole_duration
 from blackstart.model.readiness import Readiness
 from blackstart.model.verdict import Verdict
-from blackstart.power.model import Number, PowerOutlook, Race
+from blackstart.power.model import Number, PowerOutlook, Race, and_list
 from blackstart.power.outlook import outlook
 from blackstart.power.setup import setup_of
 from blackstart.power.topology import PowerSetup
@@ -142,7 +142,7 @@ def _remedies(*harms: Mapping[str, Loss]) -> tuple[Remedy, ...]:
     remedies = []
     for (_, first), *others in (losses.items() for losses in alike.values()):
         names = ", ".join(name for name, loss in others if loss.why != first.why)
-        remedies.append(Remedy(first.why + f" (likewise {names})" * bool(names), first.fix))
+        remedies.append(Remedy(first.why + f" (the same for {names})" * bool(names), first.fix))
     return tuple(remedies)
 
 
@@ -154,19 +154,19 @@ def _problems(told: PowerOutlook) -> Iterator[Problem]:
             yield Problem("window", str(window), machines, _remedies(window.lost, cut))
     for need in told.needs:
         if need.short:
-            fix = need.fix or f"let {need.machine} begin to stop earlier, or stop faster"
+            fix = need.fix or f"make {need.machine} start its shutdown earlier, or shut down faster"
             yield Problem("battery", str(need), (need.machine,), (Remedy("", fix),))
     for kind, race in _races(told):
         if not race.unproven:
             margin = f" ({whole_duration(race.late_s)} too early)" if race.late_s else ""
             text = re.sub(r"^the ", "The ", f"{race.why}{margin}.")
-            fix = race.fix or f"let {race.machine} begin to stop earlier, or stop faster"
+            fix = race.fix or f"make {race.machine} start its shutdown earlier, or shut down faster"
             machines = (race.machine, race.other) if kind == "nas" else (race.machine,)
             yield Problem(kind, text, machines, (Remedy("", fix),))
     if told.shortest is not None:
         lost = told.shortest.outcome.lost
         steps = in_words(told.shortest.history)
-        text = f"The shortest history that leaves something off: {steps}. Off: {', '.join(lost)}."
+        text = f"The shortest outage sequence that leaves {and_list([*lost])} off: {steps}."
         yield Problem("history", text, tuple(lost), _remedies(lost))
 
 
@@ -174,7 +174,7 @@ def _gaps(told: PowerOutlook) -> Iterator[Gap]:
     for window in told.windows:
         yield from (Gap("window", name, why) for name, why in window.unproven.items())
         for name in () if window.alarming else window.close_calls:
-            why = f"with the mains back {window.when}, it depends on when the monitors poll"
+            why = f"if mains power returns {window.when}, the outcome depends on polling times"
             yield Gap("window", name, f"{why}; leave more time between the steps of the shutdown")
     yield from (Gap("battery", it.machine, it.unproven) for it in told.needs if it.unproven)
     yield from (Gap(kind, it.machine, it.unproven) for kind, it in _races(told) if it.unproven)

@@ -46,24 +46,25 @@ class Window(Record):
         """``between 2m10s and 3m40s after they fail``."""
         start = whole_duration(self.start.at_s)
         if self.end is None:
-            return f"{start} or more after they fail" if self.start.at_s else "at any time"
+            return f"{start} or more after it fails" if self.start.at_s else "at any time"
         if not self.start.at_s:
-            return f"within {whole_duration(self.end.at_s)} after they fail"
-        return f"between {start} and {whole_duration(self.end.at_s)} after they fail"
+            return f"within {whole_duration(self.end.at_s)} after it fails"
+        return f"between {start} and {whole_duration(self.end.at_s)} after it fails"
 
     def __str__(self) -> str:
-        off, cut = "off until somebody presses a button", "power without a clean shutdown"
+        off, cut = "off until switched on by hand", "power without a clean shutdown"
         kinds = (
             (self.lost, f"stays {off}", f"stay {off}"),
             (self.hard_cut, f"loses {cut}", f"lose {cut}"),
-            (self.unproven, "is unproven", "are unproven"),
+            (self.unproven, "may or may not come back", "may or may not come back"),
         )
         parts = [
             f"{and_list(sorted(names))} {one if len(names) == 1 else several}"
             for names, one, several in kinds
             if names
         ]
-        return f"Mains back {self.when}: {'; '.join(parts) or 'everything runs again by itself'}."
+        outcome = "; ".join(parts) or "every machine comes back by itself"
+        return f"If mains power returns {self.when}: {outcome}."
 
 
 class Need(Record):
@@ -88,7 +89,7 @@ class Need(Record):
     def __str__(self) -> str:
         needs = "an unknown time" if self.needs_s is None else whole_duration(self.needs_s)
         gives = "an unknown time" if self.gives_s is None else whole_duration(self.gives_s)
-        return f"{self.machine} needs {needs} to stop, the battery gives {gives}."
+        return f"{self.machine} needs {needs} to shut down, and the battery lasts {gives} for that."
 
 
 class Race(Record):

@@ -75,7 +75,8 @@ def _section(body: Element, saved: Saved) -> None:
     forecast = saved.forecast
     web.headline(body, "h2", forecast.verdict, text.headline(forecast)[1])
     when = f"{saved.taken_at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
-    web.paragraph(body, f"Calculated from the site as it was on {when}; not drilled.", "faint")
+    note = f"Calculated from the site's configuration on {when}; not tested by a drill."
+    web.paragraph(body, note, "faint")
     if (drawn := picture(forecast)) is not None:
         body.append(drawn)
     web.points(body, text.sentences(forecast))
@@ -89,5 +90,5 @@ def _section(body: Element, saved: Saved) -> None:
         line[0].tail = f" {fix}"
         SubElement(line, "span", {"class": "faint"}).text = f" ({why.removesuffix('.')})"
     numbers = SubElement(body, "details")
-    SubElement(numbers, "summary").text = "Where each number comes from"
+    SubElement(numbers, "summary").text = "Inputs and their sources"
     web.points(numbers, map(cited, forecast.outlook.numbers))

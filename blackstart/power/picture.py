@@ -39,9 +39,9 @@ SHAPES = {
 }
 HEIGHTS = {"up": 3, "stopping": 12, "off": 10, "dead": 22, "doubt": 22}
 LEGEND = (
-    ("up", "runs; on battery"),
-    ("stopping", "stops; battery low"),
-    ("off", "is off; told to cut"),
+    ("up", "running; UPS is on"),
+    ("stopping", "stopping; battery low"),
+    ("off", "off; UPS cut ordered"),
     ("dark", "no power"),
     ("dead", "dead window"),
     ("doubt", "unproven window"),
@@ -80,7 +80,8 @@ def _lanes(forecast: Forecast) -> Iterator[Lane]:
     notes = {name: "has no UPS" for name, its in forecast.machines.items() if its is None}
     for need in told.needs:
         if need.needs_s is not None and need.gives_s is not None:
-            times = f"needs {whole_duration(need.needs_s)} of {whole_duration(need.gives_s)}"
+            needs, gives = whole_duration(need.needs_s), whole_duration(need.gives_s)
+            times = f"shutdown {needs}, battery {gives}"
             notes[need.machine] = times + ", TOO LONG" * need.short
     for name in forecast.machines:
         windows = [
@@ -130,7 +131,7 @@ def picture(forecast: Forecast) -> Element | None:
         return None
     axis = Axis(moments)
     svg = Element("svg", {"class": "power", "width": "100%", "role": "img"})
-    SubElement(svg, "title").text = "An outage that outlasts the battery, and its dead windows"
+    SubElement(svg, "title").text = "Timeline of an outage that outlasts the battery"
     size = {"width": "6", "height": "6", "patternUnits": "userSpaceOnUse"}
     hatch = SubElement(svg, "pattern", size, id="dead-window", patternTransform="rotate(45)")
     SubElement(hatch, "line", {"class": "hatch"}, x1="3", x2="3", y1="0", y2="6")
@@ -201,7 +202,7 @@ def _axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int:
     for x in axis.breaks:
         _text(svg, "//", f"{x:.2f}%", top + 5, "name").set("text-anchor", "middle")
     top += LINE * (3 if lines[1] else 2)
-    caption = "time after the mains fail" + "; // not to scale" * bool(axis.breaks)
+    caption = "time since mains power failed" + "; // not to scale" * bool(axis.breaks)
     _text(svg, caption, "0", top, "faint")
     return top + 8
 

@@ -27,7 +27,7 @@ def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL
     """
     check_history(history)
     if not 0 <= phase <= 1:
-        raise ValueError(f"the phase is {phase}; give one from 0 to 1")
+        raise ValueError(f"the phase must be between 0 and 1, not {phase}")
     if not setup.supplies:
         raise ValueError("this site has no UPS; declare one in the inventory")
     for number, step in enumerate(history, start=1):
@@ -45,7 +45,7 @@ def outcome(
     others = [(it, run(it.plan, history, phase)) for it in variants]
     if usual.stalled and all(other.stalled for _, other in others):
         step = history[usual.stalled - 1]
-        never = f"{step.while_stopping} never begins to stop"
+        never = f"{step.while_stopping} never starts to shut down"
         raise ValueError(
             f"step {usual.stalled} ({step}) never happens: "
             f"{'the outlets never go off' if step.once_dark else never} after the step before it"

@@ -72,10 +72,11 @@ class Readings:
             return Observed(source=source, value=value * scale)
         if text is None:
             return Observed(
-                source=source, error="the UPS does not tell it" if self.values else "no answer"
+                source=source, error="the UPS does not report it" if self.values else "no answer"
             )
         return Observed(
-            source=source, error=f"the UPS says {text or 'nothing'}, which is no reading"
+            source=source,
+            error=f"the UPS reports {text or 'nothing'}, which is not a valid reading",
         )
 
     def runtime(self) -> Seconds:
@@ -90,7 +91,7 @@ class Readings:
             return runtime
         low = self._low_of_apcupsd(runtime.value) if self.apcupsd else self._low(runtime.value)
         if low.value is not None and low.value >= runtime.value:
-            error = f"{low.value:g} s is not below the whole runtime, {runtime.value:g} s"
+            error = f"{low.value:g} s is not less than the full runtime, {runtime.value:g} s"
             return Observed(source=low.source, error=error)
         return low
 
@@ -115,19 +116,19 @@ class Readings:
     def _low_of_apcupsd(self, runtime_s: float) -> Seconds:
         """Whichever of MINUTES and BATTERYLEVEL is reached first (apcupsd.conf(5))."""
         if not self.file:
-            return Observed(source=self.asked, error="apcupsd.conf of its server was not read")
+            return Observed(source=self.asked, error="the server's apcupsd.conf could not be read")
         minutes, level = (number(self.options.get(key)) or 0 for key in ("MINUTES", "BATTERYLEVEL"))
         charge = self.positive("BCHARGE", most=100).value
         low_s = max(minutes * 60, runtime_s * level / charge if charge else 0)
         source = f"{self.file}: MINUTES, BATTERYLEVEL"
         if not low_s:
-            return Observed(source=source, error="neither sets a limit")
+            return Observed(source=source, error="neither setting defines a limit")
         return Observed(source=source, value=low_s)
 
     def poll(self) -> Seconds:
         """Between two readings of its driver."""
         if self.apcupsd:
-            return Observed(source="apcupsd is told of a change at once", value=0.0)
+            return Observed(source="apcupsd is notified of changes immediately", value=0.0)
         if seconds := number(self.options.get("pollinterval")):
             return Observed(source=f"{self.file}: pollinterval", value=seconds)
         said = self.positive("driver.parameter.pollinterval")
@@ -143,7 +144,7 @@ class Readings:
         if option in self.options and not self.driver.startswith("blazer"):
             source, seconds = f"{self.file}: {option}", number(self.options[option])
             if seconds is None:
-                return Observed(source=source, error=f"{self.options[option]} is not a delay")
+                return Observed(source=source, error=f"{self.options[option]} is not a valid delay")
             return Observed(source=source, value=seconds)
         return self.positive(_DELAYS[option])
 

@@ -16,36 +16,36 @@ from blackstart.power.unknowns import Possible
 
 CAUSES: Mapping[str, str] = {
     "no-ups": "{name} is not on a UPS",
-    "no-monitor": "nothing on {name} watches its UPS, so it runs until the outlets go off",
-    "other-ups": "{name} watches UPS {other}, which does not feed it",
+    "no-monitor": "{name} has no UPS monitor, so it runs until the outlets go off",
+    "other-ups": "{name} monitors UPS {other}, but is not plugged into it",
     "firmware-stays-off": "the firmware of {name} leaves it off when power returns",
     "firmware-remembers-off": (
-        "{name} was shut down before its power went, and its firmware restores that last state"
+        "{name} was already off when it lost power, and its firmware restores the last power state"
     ),
     "ignores-cut-on-mains": (
-        "the shutdown cannot be called off, and with the mains back the UPS ignores the order to "
-        "cut its outlets, so nothing starts {name} again"
+        "the shutdown cannot be cancelled, and once mains power is back the UPS ignores the "
+        "command to cycle its outlets, so nothing starts {name} again"
     ),
-    "no-cut-order": "{other} shuts down without ordering the UPS to cut and restore its outlets",
-    "shutdown-does-nothing": "the shutdown command on {other} does not stop it",
+    "no-cut-order": "{other} shuts down without telling the UPS to switch its outlets off and on",
+    "shutdown-does-nothing": "the shutdown command on {other} does not power it off",
     "ignores-ups": "upsmon on {other} has MINSUPPLIES 0, so a low battery does not shut it down",
     "timer-stops-alone": (
-        "a timer stops {other} without a forced shutdown of the whole UPS, so the outlets never "
-        "cycle"
+        "a timer shuts {other} down without a forced shutdown (FSD) of the UPS, so the outlets "
+        "are never cycled"
     ),
-    "stops-alone": "{name} shuts down, but {other} never has the outlets cycled afterwards",
-    "fsd-stays": "the forced shutdown (FSD) stands until upsd on {other} restarts",
+    "stops-alone": "{name} shuts down, but {other} never tells the UPS to cycle its outlets",
+    "fsd-stays": "the forced shutdown flag (FSD) stays set until upsd on {other} restarts",
     "wait-too-long": (
         "systemd powers {name} off after {hook_timeout_s:g}s in its shutdown hooks, before "
-        "POWEROFF_WAIT is over"
+        "POWEROFF_WAIT has elapsed"
     ),
-    "network-not-on-ups": "the network loses its power while {name} still needs it",
-    "server-gone": "{other} is gone before it can tell {name} that the UPS is on battery",
-    "server-hangs": "{other} hangs in an unmount, and never orders the UPS to cycle its outlets",
-    "nas-goes-first": "{other} goes before {name} has unmounted its shares, and the unmount hangs",
-    "cut-before-down": "the UPS cuts its outlets on the order of {other} before {name} is down",
-    "battery-too-short": "the battery is empty before {name} is down",
-    "flat-battery": "{name} starts again on a battery that is too flat for another shutdown",
+    "network-not-on-ups": "the network loses power while {name} still needs it",
+    "server-gone": "{other} goes down before it can tell {name} that the UPS is on battery",
+    "server-hangs": "{other} hangs in an unmount, and never tells the UPS to cycle its outlets",
+    "nas-goes-first": "{other} stops before {name} has unmounted its shares, so the unmount hangs",
+    "cut-before-down": "{other} makes the UPS switch its outlets off before {name} has shut down",
+    "battery-too-short": "the battery runs out before {name} has shut down",
+    "flat-battery": "{name} boots again while the battery is too low for another shutdown",
     "reboots-too-early": "POWEROFF_WAIT reboots {name} before the outlets go off",
 }
 """Every ``Loss.cause``, with its ``why``."""
@@ -214,8 +214,8 @@ class _Advice:
             return
         if monitor.primary and any(it.action == "stop" for it in monitor.timers):
             text = (
-                f"on {name} let the CMDSCRIPT of /etc/nut/upssched.conf run upsmon -c fsd in place "
-                "of its own shutdown"
+                f"on {name} make the CMDSCRIPT in /etc/nut/upssched.conf run upsmon -c fsd instead "
+                "of its own shutdown command"
             )
             yield _step(text, "monitor", name, "timers", "force")
         elif not monitor.primary and not only_alone:
@@ -228,14 +228,14 @@ class _Advice:
         if (monitor := self.monitor(name)) and not monitor.stops:
             text = f'on {name} set SHUTDOWNCMD "/sbin/shutdown -h +0" in /etc/nut/upsmon.conf'
             if monitor.apcupsd:
-                text = f"on {name} let /etc/apcupsd/doshutdown end with exit 0, or remove it"
+                text = f"on {name} make /etc/apcupsd/doshutdown end with exit 0, or remove it"
             yield _step(text, "monitor", name, "stops", True)
 
     def hook(self, name: str) -> Iterator[_Step]:
         if (monitor := self.monitor(name)) and not monitor.runs_hook:
             text = (
-                f"on {name} set POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf, and see that "
-                "/lib/systemd/system-shutdown/nutshutdown (package nut-server) is there"
+                f"on {name} set POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf, and check "
+                "that /lib/systemd/system-shutdown/nutshutdown (package nut-server) exists"
             )
             if monitor.apcupsd:
                 text = (
@@ -258,7 +258,7 @@ class _Advice:
         yield from self.timers(host, only_alone=True)
         monitor = self.monitor(host)
         if monitor and monitor.supply == self.supply and not monitor.primary:
-            text = f"on {host} end the MONITOR line of /etc/nut/upsmon.conf with primary"
+            text = f"on {host} set the role in the MONITOR line of /etc/nut/upsmon.conf to primary"
             yield _step(text, "monitor", host, "primary", True)
 
     def network(self) -> Iterator[_Step]:
@@ -277,7 +277,7 @@ class _Advice:
         mutual = self.name in self.plan.machines[nas].mounts_from
         if monitor and monitor.supply == self.supply and not mutual:
             yield from self.delay(nas, short_s)
-        text = f"on {self.name} take the shares of {nas} out of /etc/fstab and of its storages"
+        text = f"on {self.name} remove the shares of {nas} from /etc/fstab and from its storages"
         yield _step(text, "machine", self.name, "mounts_from", nas)._replace(key=text)
 
     def delay(self, name: str, short_s: float) -> Iterator[_Step]:
@@ -285,7 +285,7 @@ class _Advice:
             seconds = _up(monitor.final_delay_s + short_s + SPARE_S)
             text = f"on {name} set FINALDELAY {seconds:.0f} in /etc/nut/upsmon.conf"
             if monitor.apcupsd:
-                text = f"on {name} let /etc/apcupsd/doshutdown run sleep {seconds:.0f}"
+                text = f"on {name} make /etc/apcupsd/doshutdown run sleep {seconds:.0f}"
             yield _step(text, "monitor", name, "final_delay_s", seconds)
 
     def off_delay(self, seconds: float) -> Iterator[_Step]:
@@ -310,8 +310,8 @@ class _Advice:
         if seconds >= self.ups.runtime_s:
             more = Edit(part="supply", name=self.supply, field="runtime_s", value=seconds + 60)
             text = (
-                f"give UPS {self.supply} a battery that lasts {seconds / 60 + 1:.0f} minutes, or "
-                f"less load, and {text}"
+                f"fit UPS {self.supply} with a battery that lasts {seconds / 60 + 1:.0f} minutes, "
+                f"or reduce its load, and {text}"
             )
             step = step._replace(text=text, edits=(*step.edits, more))
         yield step
@@ -367,7 +367,7 @@ class _Advice:
             text += (
                 f" (this is the longest wait that systemd allows, so in a long outage "
                 f"{and_list(early)} will be booting when the outlets go off; only a UPS that "
-                "cycles on mains avoids both)"
+                "cycles its outlets on mains power avoids both problems)"
             )
         edits = (
             Edit(part="monitor", name=name, field=field, value=value)
@@ -443,7 +443,7 @@ class Remedies:
         return Loss(
             cause=harm.cause,
             why=CAUSES[harm.cause].format(name=name, other=harm.other, hook_timeout_s=timeout_s),
-            fix=fix or "no change of settings was found that prevents it",
+            fix=fix or "blackstart found no configuration change that prevents this",
             edits=tuple(edit for it in enough for edit in it.edits),
         )
 

@@ -19,7 +19,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.power.forecast import Forecast, Kind, Problem, by_reason, cited
 from blackstart.ui.terminal import LABEL_WIDTH, Line
 
-STOP_TIME = "stop time"
+STOP_TIME = "shutdown time"
 RED, YELLOW = "bold red", "bold yellow"
 DECISIONS = {
     Verdict.PASS: ("GO", "bold green"),
@@ -35,13 +35,13 @@ def headline(forecast: Forecast) -> tuple[str, str]:
     late |= {name for it in windows for name, loss in it.hard_cut.items() if not loss.expected}
     counts = (
         (sum(bool(it.lost) for it in windows), "dead window", "dead windows"),
-        (len(late), "machine does not stop in time", "machines do not stop in time"),
+        (len(late), "machine does not shut down in time", "machines do not shut down in time"),
         (len({gap.machine for gap in forecast.gaps()}), "machine unproven", "machines unproven"),
     )
     parts = [f"{count} {one if count == 1 else many}" for count, one, many in counts if count]
     if forecast.problems("history") and not any(it.lost for it in windows):
-        parts.insert(0, "a history leaves something off")
-    reasons = ", ".join(parts) or "everything comes back, whenever the mains return"
+        parts.insert(0, "a sequence of outages leaves a machine off")
+    reasons = ", ".join(parts) or "everything comes back, whenever mains power returns"
     return DECISIONS[forecast.verdict][0], f"power failure on {forecast.site}: {reasons}"
 
 
@@ -71,7 +71,7 @@ def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
             yield from _problem(label, next(problems), explained)
             if window.close_calls:
                 names = ", ".join(window.close_calls)
-                yield "", f"  a close call for {names}: it depends on when the monitors poll", ""
+                yield "", f"  the outcome for {names} depends on when the UPS monitors poll", ""
         elif window.unproven or window.close_calls:
             yield "unknown", str(window), YELLOW
         else:
@@ -83,20 +83,20 @@ def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
         "battery": "too short",
         "cut": "outlets",
         "nas": "nas",
-        "history": "history",
+        "history": "sequence",
     }
     for kind, label in labels.items():
         for problem in forecast.problems(kind):
             yield from _problem(label, problem, explained)
     if told.shortest is None:
-        yield "history", _no_history(forecast), ""
+        yield "sequence", _no_history(forecast), ""
     yield from (("unproven", text, YELLOW) for text in by_reason(forecast.gaps()))
     shown = [
         it for it in told.numbers if everything or it.of.startswith("ups/") or it.what == STOP_TIME
     ]
-    yield from (("number", cited(it), "") for it in shown)
+    yield from (("input", cited(it), "") for it in shown)
     if len(shown) < len(told.numbers):
-        yield "more", f"{len(told.numbers) - len(shown)} timers and settings of hosts: --all", ""
+        yield "more", f"{len(told.numbers) - len(shown)} more inputs; use --all to list them", ""
     yield "next", _next(forecast), ""
 
 
@@ -112,13 +112,16 @@ def _problem(label: str, problem: Problem, explained: set[str]) -> Iterator[Line
 
 def _no_history(forecast: Forecast) -> str:
     verb = "is known to leave" if forecast.gaps() else "leaves"
-    return f"None of {forecast.outlook.searched} histories {verb} anything off."
+    count = forecast.outlook.searched
+    return f"None of the {count} simulated outage sequences {verb} a machine off."
 
 
 def _next(forecast: Forecast) -> str:
     if forecast.verdict is Verdict.PASS:
         return command_line("verify --before cold-start")
-    first = "apply a fix" if forecast.verdict is Verdict.FAIL else "supply what is missing"
+    first = (
+        "apply a fix" if forecast.verdict is Verdict.FAIL else "resolve the unproven items above"
+    )
     return f"{first}, then: {command_line('power')}"
 
 

@@ -151,7 +151,7 @@ class PowerSite:
             return Observed(
                 source=f"{readings.file}: sdcommands = {readings.first_order}", value=False
             )
-        return Observed(source=source, error=f"only a trial shows it; declare the result: {key}")
+        return Observed(source=source, error=f"only a test can show it; declare {key}")
 
 
 def monitor_of(facts: HostBootFacts | None) -> UpsSoftware | None:
@@ -203,7 +203,7 @@ def _supply(site: PowerSite, label: str) -> Supply:
             runtime = Observed(source=runtime.source, error=error)
     if not declared.feeds:
         fed = ", ".join(node for node in site.inventory.nodes if site.feed(node) == label)
-        assumed = f"assumed to feed {fed or 'no node'}: a host hangs on the UPS that it monitors"
+        assumed = f"assumed to feed {fed or 'no node'}, as `feeds` is not declared"
         runtime = runtime.model_copy(update={"source": f"{runtime.source} ({assumed})"})
     return Supply(
         host=site.server_of(label),
@@ -232,7 +232,7 @@ def _machine(
             fix = cause.fix
             unread = cause.problem if cause.name == facts.power.source else unread
     elif len(obeyed) > 1:
-        unread = f"{name} monitors several UPS ({', '.join(obeyed)}), which is not calculated"
+        unread = f"{name} monitors more than one UPS ({', '.join(obeyed)}), which is unsupported"
     elif obeyed:
         monitor = _monitor(name, facts, *next(iter(obeyed.items())))
     else:
@@ -256,7 +256,7 @@ def _policy(inventory: Inventory, name: str, policy: Observed[str] | None) -> Ob
     attested = inventory.nodes[name].power_returns
     if attested is not None and attested.until >= datetime.now(UTC).date():
         return Observed(source=f"inventory: {key}", value="AlwaysOn")
-    return policy or Observed(source=f"inventory: {key}", error="no controller says it")
+    return policy or Observed(source=f"inventory: {key}", error="no BMC reports it")
 
 
 def stop_time(site: PowerSite, name: str, drilled: Seconds | None = None) -> Seconds:
@@ -273,11 +273,11 @@ def stop_time(site: PowerSite, name: str, drilled: Seconds | None = None) -> Sec
     elif (budget_s := site.inventory.nodes[name].stop_budget) is not None:
         seconds, source = budget_s, f"inventory: {key}"
     else:
-        error = f"no shutdown of {name} was measured; declare {key}"
+        error = f"no shutdown of {name} has been measured; declare {key}"
         return Observed(source="journals, drills", error=error)
     software = monitor_of(facts)
     if software and software.program == "nut" and (delay_s := software.shutdown_delay_s):
-        seconds, source = seconds + delay_s, f"{source}, and {delay_s:g} s that SHUTDOWNCMD waits"
+        seconds, source = seconds + delay_s, f"{source}, plus a {delay_s:g} s delay in SHUTDOWNCMD"
     return Observed(source=source, value=seconds)
 
 
@@ -314,7 +314,7 @@ def _monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -
                 after_s=Observed(
                     source=f"ssh {host}: {timer.file}: {timer.name}",
                     value=timer.after_s,
-                    error=None if timer.after_s is not None else "its time is not known",
+                    error=None if timer.after_s is not None else "the timer's duration is unknown",
                 ),
                 action=timer.action,
                 cancelled=timer.cancelled,
@@ -340,7 +340,7 @@ def _times(software: UpsSoftware, file: str, *, primary: bool) -> dict[str, Any]
         return dict(zip(fields, times, strict=True))
     at_once: Seconds = Observed(source="apcupsd does not wait", value=0.0)
     poll = at_once if primary else setting("POLLTIME", APCUPSD_POLL_S, "apcupsd's")
-    no_limit: Seconds = Observed(source=file, error="apcupsd has no limit for a lost server")
+    no_limit: Seconds = Observed(source=file, error="apcupsd has no timeout for a lost server")
     pause: Seconds = Observed(source=f"{file}: doshutdown", value=software.shutdown_delay_s)
     return dict(zip(fields, (poll, poll, at_once, pause, no_limit), strict=True))
 
@@ -350,7 +350,7 @@ def _stops(software: UpsSoftware, file: str) -> Observed[bool]:
     source = f"{file}: " + (f'SHUTDOWNCMD "{command}"' if software.program == "nut" else command)
     if software.shutdown_action in ("stop", "nothing"):
         return Observed(source=source, value=software.shutdown_action == "stop")
-    return Observed(source=source, error="it is not clear whether this powers the machine off")
+    return Observed(source=source, error="unclear whether this command powers the machine off")
 
 
 def _runs_hook(
@@ -360,20 +360,20 @@ def _runs_hook(
     if why := hook_obstacle(facts, software):
         return Observed(source=f"{source}: {why}", value=False)
     if software.hooks is None:
-        return Observed(source=source, error="without systemd its shutdown scripts are not read")
+        return Observed(source=source, error="shutdown hooks can only be read under systemd")
     if software.drivers.get(watched.name, {}).get("sdorder") == "-1":
         return Observed(source=f"ssh {host}: ups.conf has sdorder = -1", value=False)
     if software.drivers and not any(hook.cuts for hook in software.hooks):
-        return Observed(source=f"{source}: no shutdown hook orders a cut", value=False)
+        return Observed(source=f"{source}: no shutdown hook switches the UPS off", value=False)
     return Observed(source=f"{source}: {software.flag}, {software.hooks[0].path}", value=True)
 
 
 def hook_obstacle(facts: HostBootFacts, software: UpsSoftware) -> str:
     """What keeps a hook from acting at the end of a shutdown for a power failure; may be empty."""
     if facts.container.value:
-        return f"it runs in a container ({facts.container.value})"
+        return f"the UPS monitor runs in a container ({facts.container.value})"
     if not software.flag:
-        return "it has no POWERDOWNFLAG"
+        return "POWERDOWNFLAG is not set"
     if software.hooks == ():
         return "there is no shutdown hook"
     if mount := unmounted_before_hooks(facts, software):
@@ -415,9 +415,9 @@ def _hook_wait_s(software: UpsSoftware, hook: ShutdownHook) -> float | None:
 def unread_monitor(host: str, facts: HostBootFacts) -> str:
     """Names a UPS monitor of the host whose course of a shutdown is not read; empty without one."""
     if facts.power.value is not None and (appliance := facts.power.value.appliance):
-        return f"{appliance.system} shuts {host} down by scripts of its own, which are not read"
+        return f"{appliance.system} shuts {host} down with its own scripts, which are not analysed"
     if containers := nut_containers(facts):
-        return f"NUT runs in the container {containers[0]} of {host}, which is not read"
+        return f"NUT runs in the container {containers[0]} on {host}, which is not inspected"
     return ""
 
 

@@ -46,28 +46,32 @@ def _time(what: str, usual_s: float, hint: str, least_s: float = 0.0) -> _Kind:
 
 _IN_UPSMON = "make /etc/nut/upsmon.conf on {host} readable for the inventory's user"
 _OF_SUPPLY = {
-    "runtime_s": _time("runtime", 1800.0, "calibrate the UPS, or set runtimecal for its driver"),
+    "runtime_s": _time(
+        "battery runtime", 1800.0, "calibrate the UPS, or set runtimecal for its driver"
+    ),
     "low_s": _time(
         "time from battery low to empty", 300.0, "measure it, and declare {key}.low_battery_lasts"
     ),
-    "poll_s": _time("driver's polling period", 2.0, "set pollinterval in ups.conf on {host}"),
+    "poll_s": _time("driver polling interval", 2.0, "set pollinterval in ups.conf on {host}"),
     "off_delay_s": _time("off delay", 20.0, "set offdelay in ups.conf on {host}"),
     "on_delay_s": _time("on delay", 30.0, "set ondelay in ups.conf on {host}"),
     "cycles_on_mains": _Kind(
-        "cycling of the outlets on mains",
+        "ability to cycle the outlets on mains power",
         (True, False),
-        "try it with a lamp as the only load, and declare {key}.cycles_on_mains",
+        "test it with a lamp as the only load, and declare {key}.cycles_on_mains",
     ),
 }
 _OF_MACHINE = {
     "stop_s": _time(
-        "stop time", 60.0, "measure it with the drill ups-shutdown, or declare {key}.stop_budget"
+        "shutdown time",
+        60.0,
+        "measure it with the ups-shutdown drill, or declare {key}.stop_budget",
     ),
     "boot_s": _time("boot time", 60.0, "declare {key}.boot_budget"),
     "restore_policy": _Kind(
         "power restore policy",
         ("AlwaysOn", "AlwaysOff"),
-        "declare the management controller of {host}, or {key}.power_returns",
+        "declare the BMC of {host}, or {key}.power_returns",
     ),
 }
 _OF_MONITOR = {
@@ -79,29 +83,29 @@ _OF_MONITOR = {
     "stops": _Kind(
         "effect of the shutdown command",
         (True, False),
-        "let it call /sbin/shutdown -h +0 directly, or run the drill ups-shutdown",
+        "make it call /sbin/shutdown -h +0 directly, or run the ups-shutdown drill",
     ),
     "runs_hook": _Kind(
-        "shutdown hook", (True, False), "make its files on {host} readable for the inventory's user"
+        "shutdown hook", (True, False), "make the hook's files on {host} readable by the ssh user"
     ),
 }
 _NUT_ONLY = {"alert_poll_s", "host_sync_s", "final_delay_s", "dead_time_s"}
 _APCUPSD = {
-    "poll_s": "polling period",
-    "final_delay_s": "delay of the shutdown",
+    "poll_s": "polling interval",
+    "final_delay_s": "shutdown delay",
 }
-_TIMER = _time("timer", 300.0, "give it in whole seconds in upssched.conf on {host}")
+_TIMER = _time("upssched timer", 300.0, "set it in whole seconds in upssched.conf on {host}")
 _ACTION = _Kind(
-    "action of a timer",
+    "upssched timer action",
     ("nothing", "force", "stop"),
-    "let the CMDSCRIPT of upssched.conf on {host} call upsmon -c fsd for it directly",
+    "make the CMDSCRIPT in upssched.conf on {host} call upsmon -c fsd directly for that timer",
 )
-_VERSION = _Kind("version of NUT", ("2.8.0", "2.8.1"), "let upsmon -V run on {host}")
+_VERSION = _Kind("NUT version", ("2.8.0", "2.8.1"), "check that upsmon -V works on {host}")
 _LOGIN = _Kind("effect of SHUTDOWNEXIT", (True, False), "upgrade NUT on {host}, or remove the line")
 _UNREAD = _Kind(
     "UPS monitor",
     ("usual", "hasty", "none"),
-    "make {host} a node whose files the inventory's user can read",
+    "declare {host} as a node, with an ssh login that can read its UPS configuration",
 )
 
 
@@ -139,9 +143,9 @@ def _fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any]) -> F
     if not problem and isinstance(kind.choices[0], float):
         never_zero = field in {"runtime_s", "low_s", "off_delay_s"}
         if not 0 <= value < NO_READING or (never_zero and not value):
-            problem = f"{seen.source} gives {value:g}, which cannot be right"
+            problem = f"{seen.source} reports {value:g}, which is implausible"
     if not problem and field == "restore_policy" and value not in POLICIES:
-        problem = f"{seen.source} gives {value}"
+        problem = f"{seen.source} reports {value}"
     return Fact(of, field, kind, host, seen.source, None if problem else value, problem)
 
 
@@ -165,14 +169,14 @@ def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
     for number, timer in enumerate(monitor.timers):
         yield _fact(name, f"timer {number}", _TIMER, name, timer.after_s)
         if timer.action == "unknown":
-            unseen = lost(timer.after_s.source, "its script was not understood")
+            unseen = lost(timer.after_s.source, "the CMDSCRIPT could not be interpreted")
             yield _fact(name, f"action {number}", _ACTION, name, unseen)
     version = _version(monitor.version)
     if nut and not version:
-        yield _fact(name, "version", _VERSION, name, lost("upsmon -V", "it was not read"))
+        yield _fact(name, "version", _VERSION, name, lost("upsmon -V", "it could not be read"))
     if nut and monitor.stays_logged_in and (not version or at_least(version, "2.8.1")):
         if not at_least(version, "2.8.5"):
-            unseen = lost("upsmon.conf", "before NUT 2.8.5 upsmon may log out all the same")
+            unseen = lost("upsmon.conf", "before NUT 2.8.5, upsmon may log out despite it")
             yield _fact(name, "stays_logged_in", _LOGIN, name, unseen)
         else:
             seen = Observed[bool](value=True, source=f"upsmon.conf on {name}")

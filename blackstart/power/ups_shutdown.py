@@ -97,7 +97,7 @@ class UpsShutdown:
             raise Refusal([f"{NAME}: nothing could switch {node} on again: {error}"]) from error
         answer = _ask(site, node, "ask")
         if "refused" in answer or "program" not in answer:
-            raise Refusal([f"{NAME}: {node}: {answer.get('refused', 'it gave no answer')}"])
+            raise Refusal([f"{NAME}: {node}: {answer.get('refused', 'the node gave no answer')}"])
         within_s = self.within_s or max(WITHIN_S, 2 * (inventory.nodes[node].stop_budget or 0.0))
         wake_at = 0
         if answer.get("clock", "").isdecimal():  # some clocks have no seconds in their alarm
@@ -137,7 +137,7 @@ class UpsShutdown:
         """Wait until the controller says off. A ``Stop`` has the time, or says that it hangs."""
         node, clock, idleness = self.target, site.clock, _Idleness(site, plan)
         command = f"the shutdown command of {plan.parameters['program']}"
-        no_effect = Proof(False, f"{node} runs on after {command}")
+        no_effect = Proof(False, f"{node} is still running after {command}")
         logged_in_at = self._ordered_at
 
         def ended() -> Proof | None:
@@ -155,7 +155,7 @@ class UpsShutdown:
             finally:
                 logged_in_at = clock.monotonic()
             if seen.boot_id != plan.prior["boot_id"]:
-                return Proof(False, f"{node} booted again after {command}, and was never seen off")
+                return Proof(False, f"{node} rebooted after {command} instead of staying off")
             return no_effect if stays else None
 
         within_s = float(plan.parameters["within_s"])
@@ -168,24 +168,26 @@ class UpsShutdown:
             if site.power.state(node) == "off":
                 return self._off(site, clock.monotonic() - self._ordered_at, command)
         except DriverError as error:
-            return Proof(False, f"whether {node} went off is not known: {error}")
-        late = f"{node} is not off {format_duration(within_s)} after {command}"
-        return Stop(True, f"{late}; its console shows what it waits for", None)
+            return Proof(False, f"could not determine whether {node} powered off: {error}")
+        late = f"{node} is still on {format_duration(within_s)} after {command}"
+        return Stop(True, f"{late}; check its console to see what it is waiting for", None)
 
     def _off(self, site: Site, stop_s: float, command: str) -> Proof:
         """The measurement, unless the controller speaks of another machine."""
         site.runner.forget(self.target)
         with suppress(DriverError):
             look_at(site, self.target)
-            return Proof(False, f"the controller of {self.target} says off, but it answers a login")
-        alarm = "a wake alarm is set" if self._has_alarm else "it has no wake alarm of ours"
+            return Proof(
+                False, f"the BMC reports {self.target} as off, but the node accepts logins"
+            )
+        alarm = "a wake alarm is set" if self._has_alarm else "blackstart set no wake alarm"
         detail = f"{self.target} was off {format_duration(stop_s)} after {command}; {alarm}"
         return Stop(True, detail, round(stop_s, 1))
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """Whether it is still off."""
         state = site.power.state(self.target)
-        return Proof(state == "off", f"the controller says that {self.target} is {state}")
+        return Proof(state == "off", f"the BMC reports {self.target} as {state}")
 
     def revert(self, site: Site, plan: Plan) -> None:
         """Switch the node on if it is off. One that still stops is left to finish."""
@@ -209,18 +211,18 @@ class UpsShutdown:
             seen, stays = idleness.look()
             rebooted = seen.boot_id != plan.prior["boot_id"]
             if not stays and not (rebooted and seen.settled):
-                return Proof(False, f"systemd says {seen.state}")
+                return Proof(False, f"systemd state is {seen.state}")
             wake_at = int(plan.parameters["wake_at"])
             if wake_at and _ask(site, node, f"clear {wake_at}").get("alarm") != "cleared":
-                return Proof(False, "our wake alarm is still set")
+                return Proof(False, "blackstart's wake alarm is still set")
             if stays:
-                return Proof(True, f"{node} was not shut down and runs on: {seen.state}")
-            by = "its controller" if self._switched_at is not None else "something else"
+                return Proof(True, f"{node} never shut down; systemd state is {seen.state}")
+            by = "its BMC" if self._switched_at is not None else "something else"
             boots = f"boot id {plan.prior['boot_id']} became {seen.boot_id}"
             return Proof(True, f"{node} was switched on by {by}; {boots}: {seen.state}")
 
         bound = float(plan.parameters["within_s"]) + float(plan.parameters["boot_budget_s"])
-        late = f"{node} was not back after {bound:.0f} s, and its power is never cut while it is on"
+        late = f"{node} did not recover within {bound:.0f} s; blackstart will not force it off"
         return until(site, back, bound_s=bound, host=node, otherwise=late)
 
 
@@ -231,5 +233,5 @@ def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:
     Raises ``ScenarioError`` unless ``within_s`` is from one minute to one hour.
     """
     if within_s is not None and not (isinstance(within_s, int | float) and 60 <= within_s <= 3600):
-        raise scenario_error(f"within_s={within_s!r}: write a number of seconds from 60 to 3600")
+        raise scenario_error(f"within_s={within_s!r}: expected a number of seconds from 60 to 3600")
     return UpsShutdown(node, within_s)

@@ -61,7 +61,7 @@ simple_commands() {
     }'
 }
 
-unknown() { refuse "$where has $*, which is not known to stay on this node"; }
+unknown() { refuse "$where contains $*, which might affect more than this node"; }
 plain_arguments() {
     for word in "$@"; do case $word in -*) unknown "options of $name" ;; esac; done
 }
@@ -70,7 +70,7 @@ powers_off() {
         case $word in
         -h|-P|-hP|-Ph|-p|-f|-i|--poweroff|--force|--no-wall|--no-block|--ignore-inhibitors) ;;
         -*|\$*|+??*|[0-9][0-9:]*)
-            refuse "$where has $name with an option or a time that may not power off at once" ;;
+            refuse "$where calls $name with an option or a time that may not power off at once" ;;
         esac
     done
     ends=yes
@@ -107,7 +107,7 @@ judge_command() {
     true/*|false/*|:/*|test/*|\[/*|exit/*|set/*|for/*) ;;
     shutdown/*|poweroff/*|halt/-p|systemctl/poweroff|init/0) powers_off "$@" ;;
     halt/*|reboot/*|systemctl/halt|systemctl/reboot)
-        refuse "$where does not power the node off, so its controller cannot see the end" ;;
+        refuse "$where does not power the node off, so the BMC cannot detect when it is done" ;;
     systemctl/stop|docker/stop|virsh/shutdown) plain_arguments "$@"; stops=yes ;;
     qm/shutdown|pct/shutdown|pvenode/stopall|umount/*) stops=yes ;;
     *) unknown "$name" ;;
@@ -163,18 +163,18 @@ no_cut_at_the_end() {
         readable "$file"
         grep -Eq '^[^#]*(upsdrvctl.* shutdown|upscmd|upsrw|[ -]killpower)' "$file" || continue
         grep -Eq '^[^#]*(upsmon.* -K|-[ef] .*/(powerfail|killpower))' "$file" ||
-            refuse "$file gives the UPS an order without looking for the flag file"
+            refuse "$file sends a command to the UPS without checking for the flag file"
     done
 }
 
 nobody_follows() {
-    clients=$(bounded upsc -c "$1") || refuse "upsc -c $1 does not say who else follows this UPS"
+    clients=$(bounded upsc -c "$1") || refuse "upsc -c $1 could not list the clients of this UPS"
     own=" $(bounded hostname -I) ::1 "
     for client in $clients; do
         client=${client#::ffff:}
         case $own in *" $client "*) continue ;; esac
         case $client in 127.*) continue ;; esac
-        refuse "it serves $1 to $client, which its UPS shutdown would stop too; drill a secondary"
+        refuse "the node serves $1 to $client, which would shut down too; drill a secondary instead"
     done
 }
 
@@ -185,10 +185,10 @@ read_nut() {
     monitored=$(awk '$1 == "MONITOR" && $3 != "0" {
         gsub(/"/, "", $2); print (tolower($0) ~ /[ \t"](primary|master)"?[ \t\r]*(#.*)?$/) "/" $2 }' \
         "$nut/upsmon.conf")
-    [ -n "$monitored" ] || refuse "$nut/upsmon.conf names no UPS that feeds it"
+    [ -n "$monitored" ] || refuse "$nut/upsmon.conf names no UPS that powers this node"
     for entry in $monitored; do
         ups=${entry#*/}
-        case $ups in -*) refuse "$nut/upsmon.conf has a MONITOR line that is not understood" ;; esac
+        case $ups in -*) refuse "$nut/upsmon.conf has a MONITOR line that cannot be parsed" ;; esac
         status=$(bounded upsc "$ups" ups.status) || refuse "upsc $ups gives no status"
         case " $status " in
         *" OB "*|*" LB "*|*" FSD "*|*" OFF "*) refuse "$ups says $status; wait until it is OL" ;;
@@ -204,7 +204,7 @@ read_nut() {
         s/^[[:blank:]]*SHUTDOWNCMD[[:blank:]]+//
         s/^("(([^"\\#]|\\.)*)"|([^"\\#[:space:]]+))[[:space:]]*(#.*)?$/\2\4/p' |
         sed 's/\\\(.\)/\1/g')
-    [ -n "$order" ] || refuse "$where is missing or not understood"
+    [ -n "$order" ] || refuse "$where is missing or cannot be parsed"
     judge_text "$order"
 }
 
@@ -213,16 +213,16 @@ read_apcupsd() {
     readable "$apc/apcupsd.conf"
     status=$(bounded apcaccess -p STATUS) || refuse "apcaccess gives no status"
     case $status in
-    *ONBATT*|*LOWBATT*|*SHUTTING*) refuse "its UPS says $status; wait until it is ONLINE" ;;
+    *ONBATT*|*LOWBATT*|*SHUTTING*) refuse "the UPS says $status; wait until it is ONLINE" ;;
     *ONLINE*) ;;
-    *) refuse "its UPS says $status; wait until it is ONLINE" ;;
+    *) refuse "the UPS says $status; wait until it is ONLINE" ;;
     esac
     case $(setting UPSTYPE "$apc/apcupsd.conf")/$(setting NETSERVER "$apc/apcupsd.conf") in
     net/*|*/off) ;;
     *) case $(setting NISIP "$apc/apcupsd.conf") in
         127.*) ;;
-        *) refuse "its apcupsd serves the network (NISIP), so its UPS shutdown may stop others" \
-            "too; drill one of them" ;;
+        *) refuse "apcupsd on this node serves the network (NISIP), so other machines may shut" \
+            "down too; drill one of them instead" ;;
         esac ;;
     esac
     scriptdir=$(setting SCRIPTDIR "$apc/apcupsd.conf")
@@ -232,7 +232,7 @@ read_apcupsd() {
     shutdown=$(setting SHUTDOWN "$where" "$scriptdir/config")
     order=$(sed -n '/^[[:blank:]]*doshutdown)[[:blank:]]*$/,/;;/p' "$where" | sed "
         1d; s/;;.*//; s/\${\{0,1\}WALL}\{0,1\}/wall/g; s|\${\{0,1\}SHUTDOWN}\{0,1\}|$shutdown|g")
-    [ -n "$order" ] || refuse "$where has no doshutdown that is understood"
+    [ -n "$order" ] || refuse "$where has no doshutdown section that can be parsed"
     # An owner's script of this name runs first, and with the status 99 in its place.
     if [ -x "$scriptdir/doshutdown" ]; then
         order="$scriptdir/doshutdown; [ \$? != 99 ] || exit 0$newline$order"
@@ -252,10 +252,10 @@ examine() {
     elif bounded systemctl is-active --quiet apcupsd.service; then
         read_apcupsd
     else
-        refuse "neither upsmon (nut-monitor.service) nor apcupsd runs, so no UPS shuts it down"
+        refuse "neither upsmon (nut-monitor.service) nor apcupsd is running on this node"
     fi
-    [ "$stops/$ends" != yes/no ] || refuse "$where stops guests or services, and never the node"
-    ! under_way || refuse "a shutdown is scheduled or under way already"
+    [ "$stops/$ends" != yes/no ] || refuse "$where stops guests or services, but not the node"
+    ! under_way || refuse "a shutdown is already scheduled or in progress"
 }
 
 under_way() {

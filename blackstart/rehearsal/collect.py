@@ -16,7 +16,7 @@ from blackstart.rehearsal.model import ArchivedGuest, Point, Refused
 
 
 def _ask_again() -> str:
-    return f"{command_line('doctor')} says what does not answer, and which privilege is missing"
+    return f"run {command_line('doctor')} to find the failing connection or missing privilege"
 
 
 def points_to_restore(
@@ -50,8 +50,8 @@ def _newest(
     inventory: Inventory, proxmox: ProxmoxFacts, guest: str
 ) -> tuple[GuestRow, Volume] | Refused:
     if inventory.guests[guest].vmid is None:
-        why = "it is not a guest of Proxmox VE, and only those can be restored"
-        return Refused(guest=guest, why=why, remedy="leave it out")
+        why = "only Proxmox VE guests can be restored, and this is not one"
+        return Refused(guest=guest, why=why, remedy="leave this guest out of the rehearsal")
     try:
         row = row_of(proxmox, inventory, guest)
         found, sources = backups_of(proxmox, row)
@@ -61,7 +61,7 @@ def _newest(
     usable = restorable(found)
     if usable:
         return row, usable[0]
-    what = "no backup of it can be restored" if found else "there is no backup of it"
+    what = "none of the guest's backups can be restored" if found else "the guest has no backup"
     return Refused(
         guest=guest,
         why=f"{what} ({'; '.join(sources)})",
@@ -95,8 +95,9 @@ def _point(
     size = volume.size if ":backup/vm/" in volume.volid or ":backup/ct/" in volume.volid else None
     disk = archived.disk if archived.disk is not None else size
     if disk is None:
-        why = f"{volume.volid} does not say how large the disks of {guest} are"
-        remedy = f"{'qm' if row.kind == 'qemu' else 'pct'} rescan --vmid {row.vmid}, and back it up"
+        why = f"{volume.volid} does not record the disk sizes of {guest}"
+        tool = "qm" if row.kind == "qemu" else "pct"
+        remedy = f"{tool} rescan --vmid {row.vmid}, then make a new backup"
         return Refused(guest=guest, why=why, remedy=remedy, known=False)
     return Point(
         guest=guest,

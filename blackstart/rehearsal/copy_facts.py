@@ -18,7 +18,7 @@ NO_AGENT = "No QEMU guest agent configured"
 """What Proxmox VE says of a guest without one (PVE::QemuServer::Agent)."""
 AGENT_SILENT = "QEMU guest agent is not running"
 """What it says of an agent that does not answer, and also of ``agent: 0``."""
-BROKEN, NEVER_RAN = "its backup could not be restored", "its copy does not start"
+BROKEN, NEVER_RAN = "the backup could not be restored", "the restored copy does not start"
 """Begin the error of a copy that never ran; what the restore or the start said follows."""
 SAYS_NOTHING = re.compile(
     # The store of the copy is full, or takes no new volume.
@@ -80,7 +80,7 @@ def _cause(log: list[str]) -> str:
     errors = [line for line in lines if _ERROR.search(line) and not _NO_CAUSE.search(line)]
     if errors and _NO_CAUSE.search(log[-1]):
         return "; ".join(errors[:2])
-    return log[-1] if log else "it said nothing"
+    return log[-1] if log else "no output"
 
 
 class Listening(Record):
@@ -216,7 +216,7 @@ def lacking(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ..
     if facts.interfaces.value is not None:
         own = facts.interfaces.value.get(declared.mac, ())
         if canonical(str(declared.address)) not in own:
-            found.append(f"it has {', '.join(own) or 'no address'}, not {declared.address}")
+            found.append(f"the copy has {', '.join(own) or 'no address'}, not {declared.address}")
     running = facts.running.value
     if running is not None:
         every = {it for some in (facts.interfaces.value or {}).values() for it in some}
@@ -226,7 +226,7 @@ def lacking(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ..
             if not promise.is_kept(running.sockets, every)
         ]
         if running.read_only:
-            found.append("its root file system is read-only")
+            found.append("the copy's root file system is read-only")
     return tuple(found)
 
 
@@ -236,7 +236,7 @@ def out_of_reach(inventory: Inventory, turn: Turn, copy: Copy, facts: CopyFacts)
     So no router gives it an address, either. ``None`` where it has all that it needs.
     """
     if copy.without:
-        return f"it needs {', '.join(copy.without)}"
+        return f"the guest needs {', '.join(copy.without)}, which was not restored with it"
     own = (facts.interfaces.value or {}).get(inventory.guests[copy.point.guest].mac)
     giving = {server.guest for server in inventory.dhcp.values()}
     if inventory.maas is not None:
@@ -246,5 +246,5 @@ def out_of_reach(inventory: Inventory, turn: Turn, copy: Copy, facts: CopyFacts)
         return None
     named = sorted(filter(None, giving))
     if named:
-        return f"if that is by DHCP, rehearse {' or '.join(named)} with it"
-    return "if that is by DHCP, no copy can have one: its server is not a declared guest"
+        return f"if the guest uses DHCP, rehearse {' or '.join(named)} together with it"
+    return "if the guest uses DHCP, its copy gets no lease: the DHCP server is not a declared guest"

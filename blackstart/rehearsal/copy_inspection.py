@@ -130,7 +130,7 @@ def running(answer: Any) -> Running:
     text = str(answer.get("out-data", ""))
     if "local_address" not in text:
         said = answer.get("err-data") or f"exit {answer.get('exitcode')}"
-        raise Rejected(f"its sockets could not be read: {said}")
+        raise Rejected(f"could not read the copy's listening sockets: {said}")
     found = [
         (bound_to(match[1]), int(match[2], 16), match[3] == "0A")
         for match in map(_OPEN.match, text.splitlines())
@@ -301,7 +301,7 @@ class CopiesAsked:
         if why is not None and why.ok:
             found = lost(found.source, why_broken(why.stdout))
         elif not copy.point.agent and AGENT_SILENT in (found.error or ""):
-            found = lost(found.source, f"{NO_AGENT}: it is switched off in the backup")
+            found = lost(found.source, f"{NO_AGENT}: the agent is disabled in the backup")
         facts = CopyFacts(
             interfaces=found, running=lost(sockets(copy.vmid, kind), found.error or "")
         )
@@ -332,6 +332,6 @@ class CopiesAsked:
                 return lost(source, result.stderr.strip() or f"exit {result.exit_code}")
             return Observed(source=source, value=read(json.loads(result.stdout)))
         except (ValueError, TypeError, AttributeError, LookupError) as error:
-            return lost(source, f"the answer is not understood: {error!r}")
+            return lost(source, f"could not parse the output: {error!r}")
         except DriverError as error:
             return lost(source, error)

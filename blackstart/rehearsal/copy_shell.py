@@ -103,7 +103,9 @@ class _Guarded:
         line = f"{self.proof} || exit {NOT_OURS}; {command}"
         result = self.inner.run(host, line, timeout_s=timeout_s, stdin=stdin)
         if result.exit_code == NOT_OURS:
-            raise NotOurs(f"{self.vmid} on {host} is no longer our copy")
+            raise NotOurs(
+                f"guest {self.vmid} on {host} is no longer the copy that blackstart restored"
+            )
         return result
 
     def forget(self, host: str) -> None:

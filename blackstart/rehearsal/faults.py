@@ -123,7 +123,7 @@ class Rehearsal(HostFault):
             return True
 
         if wait_for(site.clock, ended, bound_s=RESTORE_BOUND_S, poll_s=RESTORE_POLL_S) is None:
-            raise TimedOut(f"{self.target}: still restoring {waiting[0].vmid}")
+            raise TimedOut(f"{self.target}: timed out while restoring the copy {waiting[0].vmid}")
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Copies run, or failed for a known reason; each is judged, also one that ended."""
@@ -137,9 +137,11 @@ class Rehearsal(HostFault):
         lost = [str(step.vmid) for step in off if not self._failed(site, step)]
         running = len(started) - len(off)
         if not started or (lost and not running):
-            return Proof(False, f"{self.target}: not running: {', '.join(lost) or 'no copy'}")
+            problem = f"copies not running: {', '.join(lost)}" if lost else "no copy was started"
+            return Proof(False, f"{self.target}: {problem}")
         others = f"; not running: {', '.join(str(step.vmid) for step in off)}" if off else ""
-        return Proof(True, f"{self.target}: {running} copies run, cut off from the site{others}")
+        copies = "1 copy is" if running == 1 else f"{running} copies are"
+        return Proof(True, f"{self.target}: {copies} running, isolated from the site{others}")
 
 
 def rehearse(turn: Turn) -> Rehearsal:

@@ -26,23 +26,23 @@ class FilesRestored:
         findings = Findings(self.name, self.restore)
         declared, found = evidence.inventory.restores[self.restore], self.seen.get(self.restore)
         if found is None:
-            findings.unproven("what it restored was not looked at")
+            findings.unproven("the restored files were not inspected")
             return (findings.judgement(""),)
         took = format_duration(found.took_s)
-        ended = findings.after(found.ended, "how its command ended")
+        ended = findings.after(found.ended, "the exit status of the restore command")
         if ended == "running":
-            findings.failed(f"its command still ran after {took}")
+            findings.failed(f"the restore command was still running after {took}")
         elif ended == FULL:
-            findings.unproven(f"stopped after {took}: there was no room below {declared.into}")
+            findings.unproven(f"the restore was stopped after {took}: {declared.into} is too full")
         elif ended == "lost":
-            findings.unproven(f"its command was ended from outside within {took}")
+            findings.unproven(f"the restore command was killed by something else within {took}")
         elif ended == "0":
             _compare(findings, declared, found)
             findings.seen(f"restored within {took}")
         elif ended is not None:
-            said = found.said or "it said nothing"
-            findings.failed(f"its command ended with {ended}: {said}")
-        return (findings.judgement(f"restored on {declared.host} within {took}, and whole"),)
+            said = found.said or "no output"
+            findings.failed(f"the restore command exited with {ended}: {said}")
+        return (findings.judgement(f"restored on {declared.host} within {took}, and verified"),)
 
 
 def _compare(findings: Findings, declared: OwnRestore, found: RestoredFiles) -> None:
@@ -51,24 +51,24 @@ def _compare(findings: Findings, declared: OwnRestore, found: RestoredFiles) -> 
         now = findings.after(found.running, f"{declared.sentinel} on {declared.host}")
         restored = findings.after(found.sentinel, f"the restored {declared.sentinel}")
         if restored == "":
-            findings.failed(f"{declared.sentinel} is not in what it restored")
+            findings.failed(f"{declared.sentinel} is missing from the restored files")
         elif now == "":
             findings.unproven(f"there is no {declared.sentinel} on {declared.host} to compare with")
         elif None not in (now, restored) and now != restored:
-            findings.failed(f"{declared.sentinel} was restored with other content than it has now")
+            findings.failed(f"the restored {declared.sentinel} differs from the live file")
     if declared.written is not None:
         age = findings.after(found.age_s, f"the age of the restored {declared.written}")
         if age == "":
-            findings.failed(f"{declared.written} is not in what it restored")
+            findings.failed(f"{declared.written} is missing from the restored files")
         elif age is not None:
             old, allowed = format_duration(max(float(age), 0.0)), format_duration(declared.max_age)
             findings.seen(f"the restored {declared.written} was last written {old} ago")
             if float(age) > declared.max_age:
-                findings.failed(f"its newest backup is {old} old, and may be {allowed}")
+                findings.failed(f"the newest backup is {old} old; the limit is {allowed}")
     if declared.proof is not None:
-        said = findings.after(found.proof, "its proof")
+        said = findings.after(found.proof, "the result of the `proof:` command")
         if said:
-            findings.failed(f"its proof does not hold: {said.splitlines()[-1]}")
+            findings.failed(f"the `proof:` command failed: {said.splitlines()[-1]}")
 
 
 def files_restored(restore: str, seen: Mapping[str, RestoredFiles]) -> FilesRestored:

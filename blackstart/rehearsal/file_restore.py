@@ -56,12 +56,12 @@ class FileRestore(HostFault):
         result = site.runner.run(self.target, space(into), timeout_s=LOOK_TIMEOUT_S)
         figures = [int(word) for word in result.stdout.split() if word.isdecimal()]
         if not result.ok or len(figures) != 2:
-            raise Rejected(f"{self.target}: df of {into}: {result.stderr.strip()}")
+            raise Rejected(f"{self.target}: df {into} failed: {result.stderr.strip()}")
         used, free = figures
         if used >= self.share * (used + free):
             raise Rejected(
-                f"{self.target}: {into} is {used / (used + free):.0%} full, and may be "
-                f"{self.share:.0%} (`rehearse: {{share: ...}}`); name another place with `into:`"
+                f"{self.target}: {into} is {used / (used + free):.0%} full; the limit is "
+                f"{self.share:.0%} (`rehearse: {{share: ...}}`); set `into:` to another directory"
             )
         return (self.step,)
 
@@ -73,7 +73,8 @@ class FileRestore(HostFault):
         """Its command runs, or has ended."""
         seen = site.runner.run(self.target, self.step.ended(), timeout_s=LOOK_TIMEOUT_S)
         state = seen.stdout.strip()
-        return Proof(state not in ("", "lost"), f"{self.target}: the restore: {state or 'gone'}")
+        detail = f"{self.target}: status of the restore command: {state or 'not found'}"
+        return Proof(state not in ("", "lost"), detail)
 
 
 def restore_files(inventory: Inventory, name: str) -> FileRestore:
@@ -83,7 +84,9 @@ def restore_files(inventory: Inventory, name: str) -> FileRestore:
     """
     if name not in inventory.restores:
         known = ", ".join(inventory.restores) or "none"
-        raise scenario_error(f"{name!r} is not a restore of the inventory; it has {known}")
+        raise scenario_error(
+            f"{name!r} is not under `restores:` in the inventory; declared: {known}"
+        )
     declared = inventory.restores[name]
     return FileRestore(declared.host, name, declared, inventory.rehearse.share)
 
@@ -115,7 +118,7 @@ class FilesAsked:
 
     def waiting_for(self) -> str:
         """Describe the command that is still running."""
-        return f"the restore of {self.restore.declared_as} on {self.restore.target} to end"
+        return f"the restore of {self.restore.declared_as} on {self.restore.target} to finish"
 
     def _looked(self) -> dict[str, Observed[str]]:
         """What was declared to prove it."""

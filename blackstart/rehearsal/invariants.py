@@ -54,11 +54,11 @@ class CopiesWell:
         age_s, allowed_s = evidence.before.taken_at - copy.point.made_at, inventory.rpo_of(guest)
         if age_s > allowed_s:
             old, allowed = format_duration(age_s), format_duration(allowed_s)
-            findings.failed(f"its newest backup is {old} old, and may be {allowed}")
+            findings.failed(f"the newest backup is {old} old; the limit is {allowed}")
         facts = self.facts.get(guest)
         error = facts.interfaces.error or "" if facts is not None else ""
         if facts is None:
-            findings.unproven("it was never asked")
+            findings.unproven("the copy was never inspected")
         elif error.startswith((BROKEN, NEVER_RAN)):
             (findings.unproven if SAYS_NOTHING.search(error) else findings.failed)(error)
         elif facts.console:
@@ -66,12 +66,13 @@ class CopiesWell:
             unasked = [*promised_ports(inventory, guest), *(f"compose/{it}" for it in projects)]
             return _by_console(findings, facts.console, unasked)
         elif SILENT in error and _is_silent_anyway(evidence, guest):
-            findings.unproven(f"{error}, nor does the agent of the running guest answer")
+            findings.unproven(f"{error}, but the original guest's agent does not respond either")
         elif SILENT in error:
-            findings.failed(f"it did not {'boot' if facts.well_at is None else 'go on'}: {error}")
+            what = "did not boot" if facts.well_at is None else "stopped responding"
+            findings.failed(f"the copy {what}: {error}")
         else:
-            findings.after(facts.interfaces, f"its addresses, by the agent in {guest},")
-            findings.after(facts.running, f"its ports, by the agent in {guest},")
+            findings.after(facts.interfaces, f"the addresses of the copy of {guest}")
+            findings.after(facts.running, f"the listening ports of the copy of {guest}")
             problems = lacking(inventory, guest, facts)
             missing = out_of_reach(inventory, self.turn, copy, facts) or _taken_out(copy)
             for problem in problems:
@@ -82,24 +83,26 @@ class CopiesWell:
             _compare(findings, evidence, facts)
             _in_time(findings, evidence, guest, facts)
             if facts.well_at is not None and not (facts.stayed or problems):
-                findings.unproven("it was not asked again after that: its wait was over")
+                findings.unproven(
+                    "the drill timed out before the copy was checked again after `hold`"
+                )
         promised = promised_ports(inventory, guest)
-        findings.seen(f"must listen: {', '.join(promised) or 'nothing is declared of it'}")
+        findings.seen(f"expected to listen: {', '.join(promised) or 'no services declared'}")
         # What its users notice, if there is any of that.
         noticed = [name for name in promised if not name.startswith("dhcp/")] or promised
-        served = ", ".join(noticed) or "nothing else is declared of it"
+        served = f"serves {', '.join(noticed)}" if noticed else "has no declared services"
         if self.turn.lost is None or copy.needed_by:
-            return findings.judgement(f"its copy has booted at its address: {served}")
+            return findings.judgement(f"the copy booted with the declared address and {served}")
         return findings.judgement(
-            f"back on {self.turn.host} at its address: {served}; lost with {self.turn.lost}: what "
-            f"it wrote in the last {format_duration(max(age_s, 0.0))}"
+            f"restored on {self.turn.host} with the declared address and {served}; losing "
+            f"{self.turn.lost} would lose the data of the last {format_duration(max(age_s, 0.0))}"
         )
 
 
 def _taken_out(copy: Copy) -> str | None:
     """Names what the guest has of its host and the copy does not, if a service may need it."""
     names = [name for name in copy.point.left_out if MAY_BE_NEEDED.fullmatch(name)]
-    return f"it may need {', '.join(names)}, which a copy cannot have" if names else None
+    return f"the guest may need {', '.join(names)}, which a copy cannot have" if names else None
 
 
 def _in_time(findings: Findings, evidence: Evidence, guest: str, facts: CopyFacts) -> None:
@@ -113,7 +116,7 @@ def _in_time(findings: Findings, evidence: Evidence, guest: str, facts: CopyFact
     took = f"restored, booted and serving after at most {format_duration(took_s)}"
     findings.seen(took)
     if budget_s is not None and took_s > budget_s:
-        findings.failed(f"{took}, and may take {format_duration(budget_s)}")
+        findings.failed(f"{took}; the restore budget is {format_duration(budget_s)}")
 
 
 def _is_silent_anyway(evidence: Evidence, guest: str) -> bool:
@@ -127,14 +130,14 @@ def _is_silent_anyway(evidence: Evidence, guest: str) -> bool:
 def _by_console(findings: Findings, console: str, promised: list[str]) -> Judgement:
     """Of a copy without a guest agent: only its boot shows, and nothing that it serves."""
     if stopped := stopped_at(console):
-        findings.failed(f"its boot has stopped, its console says: {stopped}")
+        findings.failed(f"the copy's boot is stuck; its console shows: {stopped}")
     elif not waits_for_login(console):
-        findings.unproven("it has no guest agent, and its console shows no login")
+        findings.unproven("the copy has no guest agent, and its console shows no login prompt")
     elif promised:
-        asked = f"{', '.join(promised)} could not be asked for"
-        findings.unproven(f"its console shows a login, but it has no guest agent: {asked}")
+        unchecked = f"without a guest agent, {', '.join(promised)} could not be checked"
+        findings.unproven(f"the copy's console shows a login prompt, but {unchecked}")
     return findings.judgement(
-        "its copy has booted: judged by the login on its console alone, as it has no guest agent"
+        "the copy booted to a login prompt; without a guest agent, nothing else was checked"
     )
 
 
@@ -145,9 +148,9 @@ def _compare(findings: Findings, evidence: Evidence, facts: CopyFacts) -> None:
         was = findings.before(running.sentinel_sha256 if running else None, f"sentinel {what}")
         now = findings.after(seen, f"sentinel {what} of the copy")
         if now == ABSENT:
-            findings.failed(f"sentinel {what} is not in its backup")
+            findings.failed(f"sentinel {what} is missing from the backup")
         elif None not in (was, now) and was != now:
-            findings.failed(f"sentinel {what} has other content than in the running guest")
+            findings.failed(f"sentinel {what} differs between the copy and the running guest")
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,29 +167,40 @@ class CopiesCutOff:
         seen = findings.after(self.network.get(self.turn.host), "the network of the copies")
         if seen is not None:
             if seen.strangers:
-                findings.failed(f"{', '.join(seen.strangers)} was on the network of the copies")
+                ports = ", ".join(seen.strangers)
+                findings.failed(
+                    f"{ports} was attached to the copies' network, but belongs to no copy"
+                )
             if seen.refused is None:
-                findings.failed("their host let their frames pass: its nftables table was gone")
-            findings.seen(f"their host refused {seen.refused or 0} frames")
+                findings.failed(
+                    "the host did not block the copies' frames: the nftables table was gone"
+                )
+            findings.seen(f"the host blocked {seen.refused or 0} frames of the copies")
             self._capture(findings, seen.capture)
-        return (findings.judgement("only copies were on their network, and no frame got out"),)
+        return (
+            findings.judgement("only copies were on the isolated network, and no frame left it"),
+        )
 
     def _capture(self, findings: Findings, capture: Capture | None) -> None:
         """What left the host by its own interfaces; a capture that sees nothing proves nothing."""
         if capture is None:
-            findings.unproven("nothing recorded what left their host: its nftables table was gone")
+            findings.unproven("outgoing frames were not recorded: the nftables table was gone")
             return
         findings.seen(
-            f"capture on {self.turn.host}: {capture.left} frames on its own interfaces, "
-            f"{capture.kept} of copies; the copies sent {capture.sent} on their own network"
+            f"capture on {self.turn.host}: {capture.left} outgoing frames, {capture.kept} of them "
+            f"from copies; the copies sent {capture.sent} on their own network"
         )
         if capture.kept:
             which = "; ".join(capture.frames) or f"{capture.kept}, of which none was recorded"
-            findings.failed(f"frames of copies were about to leave: {which}")
+            findings.failed(
+                f"frames from copies were dropped just before leaving the host: {which}"
+            )
         elif not capture.sent:
-            findings.unproven("no copy has sent anything that could have got out")
+            findings.unproven("the copies sent no frames, so the isolation was not tested")
         elif not capture.left:
-            findings.unproven("no frame was seen that left their host, not even its own")
+            findings.unproven(
+                "the capture saw no outgoing frames at all, so it may not have worked"
+            )
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,16 +222,16 @@ class CopiesCameBack:
 
     def _copy(self, guest: str, due: str) -> Judgement:
         findings = Findings(self.name, guest)
-        trial = self.trials.get(guest, Trial(unproven=("its upgrade had not ended in time",)))
+        trial = self.trials.get(guest, Trial(unproven=("the upgrade did not finish in time",)))
         for reason in trial.failed:
             findings.failed(reason)
         for reason in trial.unproven:
             findings.unproven(reason)
         if not (trial.came_back or trial.failed or trial.unproven):
-            findings.unproven("it was not seen to come back")
-        for label, text in (("due", due), *trial.lines()):
+            findings.unproven("the copy's recovery after the upgrade was not observed")
+        for label, text in (("pending", due), *trial.lines()):
             findings.seen(f"{label}: {text}")
-        return findings.judgement(f"it came back after its upgrade ({due})")
+        return findings.judgement(f"the copy recovered after the upgrade ({due})")
 
 
 def copies_upgraded(turn: Turn, trials: Mapping[str, Trial]) -> CopiesCameBack:

@@ -88,8 +88,8 @@ def without_host(points: Sequence[Point], host: str) -> tuple[list[Point], list[
     refused = [
         Refused(
             guest=point.guest,
-            why=f"its newest backup is lost with {host}: no other host can read {point.archive}",
-            remedy="back it up to a store that all hosts have",
+            why=f"the newest backup, {point.archive}, can only be read by the lost host {host}",
+            remedy="back the guest up to a storage that all hosts can read",
         )
         for point in points
         if not left[point.guest]
@@ -286,9 +286,9 @@ def _refusal(point: Point, rooms: Sequence[Room], silent: Mapping[str, str]) -> 
         errors = [f" ({silent[host]})" for host in point.readers if host in silent]
         return Refused(
             guest=point.guest,
-            why=f"only {hosts} can read {point.archive}, and does not tell what room it has"
+            why=f"only {hosts} can read {point.archive}, and its free capacity could not be read"
             + "".join(errors[:1]),
-            remedy=f"see why {hosts} does not answer: {command_line('doctor')}",
+            remedy=f"find out why {hosts} does not respond: {command_line('doctor')}",
             known=False,
         )
     kind = CONTENT[point.kind]
@@ -296,29 +296,29 @@ def _refusal(point: Point, rooms: Sequence[Room], silent: Mapping[str, str]) -> 
     if most.memory < point.memory:
         return Refused(
             guest=point.guest,
-            why=f"it takes {_gib(point.memory)} of memory, and copies may take "
-            f"{_gib(max(most.memory, 0))} on {most.host}",
-            remedy="shut down what is not needed there, or raise `rehearse: {share: ...}`",
+            why=f"the guest needs {_gib(point.memory)} of memory, but only "
+            f"{_gib(max(most.memory, 0))} is available for copies on {most.host}",
+            remedy="shut down unneeded guests there, or raise `rehearse: {share: ...}`",
         )
     stores = [item for room in reading for item in room.stores.get(kind, {}).items()]
     store, free = max(stores, key=lambda item: item[1], default=(None, 0))
     if store is None:
         return Refused(
             guest=point.guest,
-            why=f"no store that is active on {', '.join(it.host for it in reading)} takes {kind}",
-            remedy=f"allow {kind} on a store there: Datacenter, Storage, Edit, Content",
+            why=f"no active storage on {', '.join(it.host for it in reading)} accepts {kind}",
+            remedy=f"allow the content {kind} on a storage: Datacenter, Storage, Edit, Content",
         )
     if free >= point.disk:
         return Refused(
             guest=point.guest,
             why=f"no single host has {_gib(point.memory)} of memory and {_gib(point.disk)} of disk",
-            remedy="shut down what is not needed, or raise `rehearse: {share: ...}`",
+            remedy="shut down unneeded guests, or raise `rehearse: {share: ...}`",
         )
     return Refused(
         guest=point.guest,
-        why=f"its disks take {_gib(point.disk)}, and copies may take {_gib(max(free, 0))} "
-        f"of {store}",
-        remedy="make room there, or name a larger store in `rehearse: {stores: [...]}`",
+        why=f"the guest's disks need {_gib(point.disk)}, but only {_gib(max(free, 0))} is "
+        f"available for copies on {store}",
+        remedy="free up space there, or name a larger storage in `rehearse: {stores: [...]}`",
     )
 
 

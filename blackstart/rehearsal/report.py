@@ -96,15 +96,16 @@ def lines(
 ) -> Iterator[tuple[str, str, str]]:
     """The label to search for, the text, the style. ``expected`` has the forecast of each turn."""
     guests = {copy.point.guest for turn in plan.turns for copy in turn.copies}
-    counted = f"{_many(len(guests), 'guest')} in {_many(len(plan.turns), 'turn')}"
+    batches = f"{len(plan.turns)} batch{'es' * (len(plan.turns) != 1)}"
+    counted = f"{_many(len(guests), 'guest')} in {batches}"
     refused = f", {len(plan.refused)} refused" if plan.refused else ""
     headline = f"rehearsal of {inventory.site}: {counted}{refused}"
     if plan.verdict is Verdict.PASS:  # only a restore shows that a backup works
-        yield "PLAN", f"{headline}; nothing is restored or proven yet", "bold"
+        yield "PLAN", f"{headline}; nothing has been restored or tested yet", "bold"
     else:
         yield plan.verdict.upper(), headline, _STYLES[plan.verdict]
     for number, turn in enumerate(plan.turns, 1):
-        yield f"turn {number}", _room(turn), "bold"
+        yield f"batch {number}", _room(turn), "bold"
         for copy in turn.copies:
             yield "", f"  {_copy(copy)}", ""
             yield "", f"    {_backup(copy, inventory, now)}", ""
@@ -114,51 +115,51 @@ def lines(
             yield from _takes(expected[number - 1])
     for item in plan.refused:
         style = "bold red" if item.known else "bold yellow"
-        yield "refused" if item.known else "unseen", f"{item.guest}: {item.why}", style
+        yield "refused" if item.known else "unproven", f"{item.guest}: {item.why}", style
         yield "", f"  fix: {item.remedy}", ""
 
 
 def _takes(expectation: Expectation) -> Iterator[tuple[str, str, str]]:
     """When the copies of a turn will serve, counted from the start of their restore."""
-    yield "takes", forecast.headline(expectation), ""
+    yield "forecast", forecast.headline(expectation), ""
     if forecast.is_timed(expectation):
         yield from ((label, text, "") for label, text in forecast.returns(expectation, None))
 
 
 def _room(turn: Turn) -> str:
-    disks = [f"{_gib(size)} of {store}" for store, size in sorted(turn.disk.items())]
-    return f"on {turn.host}: {', '.join([f'{_gib(turn.memory)} of memory', *disks])}"
+    disks = [f"{_gib(size)} on {store}" for store, size in sorted(turn.disk.items())]
+    return f"on {turn.host}, uses {', '.join([f'{_gib(turn.memory)} of memory', *disks])}"
 
 
 def _copy(copy: Copy) -> str:
     point = copy.point
-    taken = f"{_gib(point.memory)} of memory, {_gib(point.disk)} of {copy.store}"
-    return f"{point.guest} ({point.vmid}) as {copy.vmid}: {taken}"
+    taken = f"{_gib(point.memory)} of memory, {_gib(point.disk)} on {copy.store}"
+    return f"{point.guest} ({point.vmid}) is restored as {copy.vmid}: {taken}"
 
 
 def _backup(copy: Copy, inventory: Inventory, now: float) -> str:
     age_s, allowed_s = now - copy.point.made_at, inventory.rpo_of(copy.point.guest)
     old = f"{_age(age_s)} old"
-    late = f", and may be {_age(allowed_s)}" if age_s > allowed_s else ""
+    late = f" (the limit is {_age(allowed_s)})" if age_s > allowed_s else ""
     return f"from {copy.point.archive}, {old}{late}"
 
 
 def _remarks(copy: Copy) -> Iterator[str]:
     if copy.needed_by:
-        yield f"comes along for {', '.join(copy.needed_by)}"
+        yield f"included as a dependency of {', '.join(copy.needed_by)}"
     if copy.point.left_out:
-        yield f"a copy cannot have {', '.join(copy.point.left_out)}"
+        yield f"removed from the copy's configuration: {', '.join(copy.point.left_out)}"
     if copy.without:
-        yield f"it needs {', '.join(copy.without)}, not in this turn"
+        yield f"depends on {', '.join(copy.without)}, which this batch does not include"
     if copy.upgrade is not None:
         yield from _due(copy.upgrade)
 
 
 def _due(upgrade: Upgrade) -> Iterator[str]:
-    yield f"gets {counted(upgrade)} ({upgrade.size / MIB:.1f} MiB)"
+    yield f"pending upgrade: {counted(upgrade)} ({upgrade.size / MIB:.1f} MiB)"
     for package in upgrade.packages:
         yield f"  {package.name} {package.replaces or '(new)'} -> {package.version}"
-    yield from (f"  {name} is removed" for name in upgrade.removed)
+    yield from (f"  {name} will be removed" for name in upgrade.removed)
     for image in upgrade.images:
         yield f"  {image.reference} for {', '.join(image.services)} of compose/{image.project}"
     yield from upgrade.notes
@@ -191,7 +192,7 @@ class Outcome:
 
 def outcomes(upgrades: Mapping[str, Upgrade], drills: Iterable[Recorded]) -> dict[str, Outcome]:
     """Of every guest that had something due, from the journals of the drills."""
-    untried = Outcome(Verdict.UNPROVEN, "its upgrade was not tried to the end", Trial())
+    untried = Outcome(Verdict.UNPROVEN, "the rehearsal ended before the upgrade finished", Trial())
     found = {guest: untried for guest, it in upgrades.items() if not it.is_empty}
     for drill in drills:
         began, ended = drill.at("fault.injecting"), drill.at("fault.injected")
@@ -209,7 +210,7 @@ def outcomes(upgrades: Mapping[str, Upgrade], drills: Iterable[Recorded]) -> dic
 def show_nothing_due(console: Console, upgrades: Mapping[str, Upgrade]) -> None:
     """Print the guests that have nothing to upgrade, with how that is known."""
     current = (it for it in upgrades.values() if it.is_empty)
-    texts = ("; ".join([f"{it.guest}: nothing is due", *it.notes]) for it in current)
+    texts = ("; ".join([f"{it.guest}: no pending upgrades", *it.notes]) for it in current)
     _print(console, (("current", text, "bold") for text in texts))
 
 

@@ -214,15 +214,15 @@ class StartCopy(Change):
         )
         keys = "$(printf '%s\\n' \"$lines\" | sed 's/[:= ].*//' | paste -sd,)"
         checks = (
-            (is_ours(self.vmid, self.mark, self.tool), "is not ours"),
+            (is_ours(self.vmid, self.mark, self.tool), "was not created by this rehearsal"),
             (has_mark(self.vmid, self.mark, self.tool), "was not restored"),
             (f"! grep -q '^lock:' {file}", "is locked"),
-            (self._take_out(), "keeps a device of its host"),
+            (self._take_out(), "still has a device of its host"),
             (f"{self._volumes()} | grep -qv cloudinit", "has no disk"),
             (f"{self._volumes()} | {self._owns_each()}", "has a disk of another guest"),
             (
                 f"! {{ grep '^net[0-9]*:' {file} | grep -qvE 'bridge={self.bridge}(,|$)'; }}",
-                "has a card on another network",
+                "has a NIC on another network",
             ),
             (f"! grep -q '^onboot: 1' {file}", "would start with its node"),
             (unlisted, f"has a device of its host, or an option that a copy may not have: {keys}"),

@@ -47,6 +47,7 @@ from blackstart.rehearsal.upgrade_model import (
     not_as_due,
     on_old_images,
     read_containers,
+    step_label,
     touched,
 )
 from blackstart.upgrades.downloads import fetch_package
@@ -104,7 +105,7 @@ class UpgradeRehearsal(Rehearsal):
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """A copy that stays off is a finding about its upgrade, and is judged as one."""
-        return Proof(True, f"{self.target}: each copy is judged by itself")
+        return Proof(True, f"{self.target}: copies may be off here; each gets its own verdict")
 
 
 @dataclass
@@ -179,13 +180,13 @@ class _Course:
         unproven: tuple[str, ...] = ()
         try:
             yield from self._come_up()
-            self._awaited = "to be upgraded once the copies that need it are up"
+            self._awaited = "to be upgraded once the copies that depend on it are up"
             yield from self._until(lambda: self._whole.may_change(self._copy))
             if "packages" in self.parcels:
                 yield from self._install()
             if "images" in self.parcels:
                 yield from self._load()
-            self._awaited = "to reboot once the copies that it needs are upgraded"
+            self._awaited = "to reboot once the copies that it depends on are upgraded"
             yield from self._until(lambda: self._whole.may_reboot(self._copy))
             yield from self._reboot()
         except _Ended as end:
@@ -210,7 +211,7 @@ class _Course:
     def _come_up(self) -> Waiting[None]:
         """Wait until it is as promised, and read its state."""
         asked, guest = self._whole.before, self._guest
-        not_tried = "not tried, as its backup is not as promised before the upgrade"
+        not_tried = "upgrade not attempted, because the restored copy was already unhealthy"
 
         def is_over() -> bool:
             return asked.is_over(self._copy) or not self._whole.is_booting
@@ -227,11 +228,11 @@ class _Course:
         if facts is None or not facts.stayed:
             problems = lacking(self._inventory, guest, facts) if facts else ()
             error = facts and (facts.interfaces.error or facts.running.error)
-            why = "; ".join(problems) or error or "it was not seen to stay up"
+            why = "; ".join(problems) or error or "the copy was not observed to stay up"
             raise _Ended(f"{not_tried}: {why}", proven=False)
         if self._before.state is None or self._before.projects.keys() != self._projects.keys():
             why = "; ".join(self._before.unseen)
-            raise _Ended(f"it could not be read before the upgrade: {why}", proven=False)
+            raise _Ended(f"could not read the copy before the upgrade: {why}", proven=False)
         self.was_read = True
 
     def _install(self) -> Waiting[None]:
@@ -240,24 +241,26 @@ class _Course:
         before = Installed.read((yield from self._ask("packages")))
         differing = before.differing(upgrade.installed)
         if matter := touched(differing, upgrade):
-            raise self._outdated(f"other packages than {self._guest} has now ({some(matter)})")
+            raise self._outdated(f"different packages than {self._guest} has now ({some(matter)})")
         if differing:
-            self._notes.append(f"its backup differs in packages not due: {some(differing)}")
+            self._notes.append(
+                f"the backup differs from the guest in unrelated packages: {some(differing)}"
+            )
         wanted = [f"./{it.file}" for it in upgrade.packages] + [f"{it}-" for it in upgrade.removed]
         code, log = yield from self._job("packages", SHELL("apt", WANTED=shlex.join(wanted)))
         if code and log.package is not None:
             raise self._failure(f"the upgrade failed in {log.package}: {log.words}")
         if code:
-            wrong = f"apt did not begin: {log.words}"
+            wrong = f"apt failed before the first package: {log.words}"
         else:
             after = Installed.read((yield from self._ask("packages")))
             wrong = some(not_as_due(before, after, upgrade))
         if wrong and differing:
-            raise self._outdated(f"other packages ({some(differing)}), and then {wrong}")
+            raise self._outdated(f"different packages ({some(differing)}), and then {wrong}")
         if wrong:
-            raise _Ended(f"the copy did not get what is due: {wrong}", proven=False)
+            raise _Ended(f"the copy was not upgraded as planned: {wrong}", proven=False)
         self._failed += [
-            f"{name} was installed by hand, and the upgrade removes it"
+            f"{name} was installed manually, and the upgrade removes it"
             for name in missed(before, after)
         ]
 
@@ -272,7 +275,7 @@ class _Course:
             declared, containers = self._projects[name], self._before.projects[name]
             due = {service for it in images if it.project == name for service in it.services}
             if absent := due - {it.service for it in containers}:
-                raise self._outdated(f"no container of {some(sorted(absent))} in compose/{name}")
+                raise self._outdated(f"no container for {some(sorted(absent))} in compose/{name}")
             steps.append(
                 SHELL(
                     "up",
@@ -283,12 +286,12 @@ class _Course:
             )
         code, log = yield from self._job("images", "".join(steps))
         if code == NOT_LOADED and NO_ROOM.search(log.words):
-            raise _Ended(f"no room in the copy for the images: {log.words}", proven=False)
+            raise _Ended(f"the copy has no disk space for the images: {log.words}", proven=False)
         if code == NOT_LOADED:
             look = self._look_at_containers()
             if look.problems:
                 raise self._failure(look=look)
-            raise _Ended(f"docker load did not take the images: {log.words}", proven=False)
+            raise _Ended(f"docker load failed: {log.words}", proven=False)
         if code:
             raise self._failure(f"docker compose up failed: {log.words}")
         # A reboot must not interrupt a container that converts its data.
@@ -302,18 +305,18 @@ class _Course:
     def _reboot(self) -> Waiting[None]:
         """Reboot it, and ask for all that is promised."""
         budget_s = self._inventory.rehearse.boot_budget
-        self._tell("reboots")
+        self._tell("is rebooting")
         with self._part("reboot"):
             try:
                 self._inside.reboot(math.ceil(budget_s))
             except DriverError as error:
-                raise _Ended(f"it could not be rebooted: {error}", proven=False) from error
+                raise _Ended(f"could not reboot the copy: {error}", proven=False) from error
             said = yield from self._patiently(self._inside.rebooted, 2 * budget_s + SILENCE_S)
         if said[-1:] == [NOT_SHUT_DOWN] and "can't lock file" in "".join(said):
-            raise _Ended(f"it could not be rebooted: {last_words(said[:-1])}", proven=False)
+            raise _Ended(f"could not reboot the copy: {last_words(said[:-1])}", proven=False)
         if said[-1:] == [NOT_SHUT_DOWN]:
             self._came_back = False
-            raise _Ended(f"it did not shut down: {last_words(said[:-1])}", proven=True)
+            raise _Ended(f"the copy did not shut down: {last_words(said[:-1])}", proven=True)
         if said[-1:] == [NOT_STARTED]:
             why = why_broken("\n".join(said))
             raise _Ended(why, proven=not SAYS_NOTHING.search(why))
@@ -326,14 +329,14 @@ class _Course:
         if look.unseen:
             raise _Ended(*(f"after the upgrade, {it}" for it in look.unseen), proven=False)
         if look.changes is None or not look.changes.rebooted:
-            raise _Ended("it was not seen to boot anew", proven=False)
+            raise _Ended("the copy's reboot could not be confirmed", proven=False)
         self._came_back = True
 
     def _not_back(self, look: _Look) -> _Ended:
         """The end of a copy that has problems after its reboot."""
         end = _blamed(*self._explained(look))
         if down := self._whole.not_back(self._copy):
-            why = f"it needs {some(down)}, whose copy did not come back"
+            why = f"the guest depends on {some(down)}, whose copy did not recover"
             return _Ended(f"{end.reasons[0]}; {why}", proven=False)
         if end.proven:
             self._came_back = False
@@ -356,7 +359,7 @@ class _Course:
         point = self._copy.point
         again = f"vzdump {point.vmid} --storage {point.archive.partition(':')[0]} --remove 0"
         return _Ended(
-            f"its backup has {what}; make a new one on {point.node}: {again}", proven=False
+            f"the backup has {what}; make a new one on {point.node}: {again}", proven=False
         )
 
     # -- jobs in the copy -----------------------------------------------------------
@@ -367,7 +370,7 @@ class _Course:
         parcel.seal(SHELL("prologue") + SHELL("verify", DAMAGED=DAMAGED) + script)
         with self._part(f"hand in {name}"):
             yield from self._hand_in(name, parcel)
-        self._tell(f"installs its {name}")
+        self._tell(f"is installing {name}")
         with self._part(f"install {name}"):
             yield from self._ask("start", name, PLACES[name])
             ended = yield from self._watch(name)
@@ -379,7 +382,7 @@ class _Course:
                 raise _Ended(f"apt {ended} before the first package: {log.words}", proven=False)
             raise self._failure(f"{who} {ended}: {log.words}")
         if ended == DAMAGED:
-            raise _Ended(f"files were damaged on their way in: {log.words}", proven=False)
+            raise _Ended(f"files were corrupted in transfer to the copy: {log.words}", proven=False)
         yield from self._ask("clean", PLACES[name])
         return int(ended), log
 
@@ -388,7 +391,8 @@ class _Course:
         for places, data in parcel.pieces(PIECE_BYTES[self._copy.tool]):
             if self._now() >= told_at + TELL_S:
                 told_at = self._now()
-                self._tell(f"gets its {name}: {sent // MIB} of {math.ceil(parcel.size / MIB)} MiB")
+                total = math.ceil(parcel.size / MIB)
+                self._tell(f"is receiving {name}: {sent // MIB} of {total} MiB")
             yield from self._ask("receive", PLACES[name], *places, data=data)
             sent += len(data)
             if self._now() >= paused_at + SLICE_S:
@@ -408,11 +412,11 @@ class _Course:
             if state == "ended":
                 return int(value)
             if state == "lost":
-                raise _Ended("the upgrade was cut off: killed, or by a reboot", proven=False)
+                raise _Ended("the upgrade was interrupted by a kill or a reboot", proven=False)
             if answer != last:
                 last, since = answer, self._now()
             if state == "reading" and (late or self._now() >= since + self._inventory.hold):
-                return "waits for an answer at a terminal"
+                return "is waiting for terminal input"
             if late:
                 return f"hangs, or takes longer than {format_duration(budget_s)} (upgrade_budget)"
             yield from self._pause(POLL_S)
@@ -431,7 +435,7 @@ class _Course:
             read = not look.unseen or now >= answers_at + SILENCE_S
             well = not look.problems and ((read and not look.booting) or now >= deadline)
             well_at = min(well_at, self._now()) if well else math.inf
-            booting = ["systemd has not finished starting it"] * look.booting
+            booting = ["systemd has not finished booting"] * look.booting
             reasons = some([*look.problems, *booting, *look.unseen])
             self._awaited = f"to be ready ({reasons})" if reasons else "to stay up"
             hopeless = look.final or (bool(self._failed) and look.answers)
@@ -454,18 +458,18 @@ class _Course:
             error = facts.interfaces.error or ""
             if "not running" in error:
                 off = AGENT_SILENT not in error
-                return _Look([f"it did not boot: {error}"], final=off, answers=False)
-            return _Look(unseen=[f"it could not be asked: {error}"], answers=False)
+                return _Look([f"the copy did not boot: {error}"], final=off, answers=False)
+            return _Look(unseen=[f"could not query the copy: {error}"], answers=False)
         look = self._look()
         look.problems[:0] = lacking(self._inventory, self._guest, facts)
         if not facts.running.known:
-            look.unseen.append(f"its ports were not seen: {facts.running.error}")
+            look.unseen.append(f"could not read the copy's ports: {facts.running.error}")
         for name, was in self._whole.before.facts[self._guest].sentinels.items():
             now, file = facts.sentinels[name], self._projects[name].sentinel
             if not now.known:
-                look.unseen.append(f"sentinel {file} was not seen: {now.error}")
+                look.unseen.append(f"could not read sentinel {file}: {now.error}")
             elif was.known and now.value != was.value:
-                look.problems.append(f"sentinel {file} is not as before the upgrade")
+                look.problems.append(f"sentinel {file} changed during the upgrade")
         if look.changes is not None and look.state is not None:
             look.problems += look.changes.losses
             look.final |= any(map(is_final, look.changes.lost))
@@ -493,7 +497,7 @@ class _Course:
                 look.problems.append(f"compose/{name}: {error}")
                 continue
             except (DriverError, ValueError, LookupError) as error:
-                look.unseen.append(f"compose/{name} was not seen: {error}")
+                look.unseen.append(f"could not read compose/{name}: {error}")
                 continue
             ran = (
                 it.service for it in self._before.projects.get(name, ()) if it.status == "running"
@@ -516,7 +520,7 @@ class _Course:
         except NotOurs:
             raise
         except DriverError as error:
-            look.unseen.append(f"its state was not seen: {error}")
+            look.unseen.append(f"could not read the copy's state: {error}")
             return
         if self._before.state is None:
             look.unseen += look.state.unread.values()
@@ -548,12 +552,12 @@ class _Course:
             return result.stdout
         words = last_words(result.stderr.splitlines()) or f"exit {result.exit_code}"
         if NO_ROOM.search(words):
-            raise _Ended(f"no room in the copy for what is handed in: {words}", proven=False)
-        raise _Ended(f"the step '{part}' could not be done in the copy: {words}", proven=False)
+            raise _Ended(f"the copy has no disk space for the upgrade files: {words}", proven=False)
+        raise _Ended(f"the step '{part}' failed in the copy: {words}", proven=False)
 
     def _patiently(self, ask: Callable[[], T | None], within_s: float) -> Waiting[T]:
         """The first answer that is neither ``None`` nor an error."""
-        deadline, why = self._now() + within_s, "no answer in time"
+        deadline, why = self._now() + within_s, "timed out"
         while True:
             late = self._now() >= deadline
             try:
@@ -564,7 +568,7 @@ class _Course:
             except DriverError as error:
                 why = str(error)
             if late:
-                raise _Ended(f"its copy could not be asked any more: {why}", proven=False)
+                raise _Ended(f"the copy stopped responding: {why}", proven=False)
             yield
 
     def _until(self, condition: Callable[[], bool]) -> Waiting[None]:
@@ -579,7 +583,7 @@ class _Course:
     def _part(self, name: str) -> Iterator[None]:
         began = self._now()
         if name != "fetch":  # it is done before the copy exists
-            self._awaited = f"to finish the step '{name}'"
+            self._awaited = f"to finish the step '{step_label(name)}'"
         try:
             yield
         finally:
@@ -606,7 +610,8 @@ def _script(part: str) -> str:
 def _blamed(causes: list[str], others: list[str]) -> _Ended:
     """A fail, unless all that has last words has looked for something on the network."""
     if causes and all(map(NO_NETWORK.search, causes)):
-        return _Ended(f"it needs the network, which a copy lacks: {causes[0]}", proven=False)
+        why = f"the upgrade needs network access, which a copy does not have: {causes[0]}"
+        return _Ended(why, proven=False)
     return _Ended(*causes, *others, proven=True)
 
 
@@ -636,15 +641,15 @@ class CopiesUpgraded:
             try:
                 course.fetch()
             except (BlackstartError, OSError) as error:
-                room = "; set TMPDIR to a directory with more room" * isinstance(error, OSError)
-                why = f"its upgrade could not be fetched: {error}{room}"
+                room = "; set TMPDIR to a directory with more space" * isinstance(error, OSError)
+                why = f"could not download the upgrade: {error}{room}"
                 self.trials[guest] = Trial(unproven=(why,))
             else:
                 self._running[guest] = course.run()
         if not self._running:
             self.__exit__()
             reasons = [f"{guest}: {it.unproven[0]}" for guest, it in self.trials.items()]
-            raise Unproven("; ".join(reasons) or "nothing is due for any copy of this turn")
+            raise Unproven("; ".join(reasons) or "no guest in this batch has a pending upgrade")
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -674,7 +679,9 @@ class CopiesUpgraded:
             except StopIteration as end:
                 trial = self.trials[guest] = end.value
                 del self._running[guest]
-                self.note(f"copy of {guest} is done", guest=guest, trial=trial.model_dump())
+                self.note(
+                    f"finished testing the copy of {guest}", guest=guest, trial=trial.model_dump()
+                )
         return asked and not self._running
 
     def waiting_for(self) -> str:

@@ -19,6 +19,12 @@ PARTS = (
     *("install images", "start containers", "reboot", "come back"),
 )
 LAST_LINES, LINE_LENGTH = 4, 240
+_STEP_LABELS = {
+    "fetch": "download",
+    "hand in packages": "transfer packages",
+    "hand in images": "transfer images",
+    "come back": "recovery",
+}
 NO_ROOM = re.compile("No space left on device|Disk quota exceeded|enough free space", re.I)
 NO_NETWORK = re.compile(
     r"could not resolve|unable to resolve host address|failure in name resolution"
@@ -54,10 +60,18 @@ class Trial(Record):
         """What there is to know besides the verdict, each line with its label."""
         if self.took:
             parts = sorted(self.took.items(), key=lambda item: PARTS.index(item[0]))
-            yield "took", ", ".join(f"{part} {format_duration(it)}" for part, it in parts)
+            yield (
+                "took",
+                ", ".join(f"{step_label(part)} {format_duration(it)}" for part, it in parts),
+            )
         yield from (("changed", it) for it in self.changed)
-        yield from (("asked", it) for it in self.asked)
+        yield from (("prompt", it) for it in self.asked)
         yield from (("note", it) for it in self.notes)
+
+
+def step_label(step: str) -> str:
+    """Return the display name of a step in ``PARTS``, whose own names are stored JSON keys."""
+    return _STEP_LABELS.get(step, step)
 
 
 def counted(upgrade: Upgrade) -> str:
@@ -137,7 +151,9 @@ def not_as_due(before: Installed, after: Installed, upgrade: Upgrade) -> Iterato
         if version != package.version:
             yield f"{package.name} is {version or 'missing'}, not {package.version}"
     had, has = ({*map(_name, it.versions)} for it in (before, after))
-    yield from (f"{it} is still there" for it in upgrade.removed if it in {*has, *after.versions})
+    yield from (
+        f"{it} is still installed" for it in upgrade.removed if it in {*has, *after.versions}
+    )
     yield from (f"{it} was removed" for it in sorted(had - has - {*map(_name, upgrade.removed)}))
 
 
@@ -177,12 +193,12 @@ class Log:
                 break
         steps = [number for number, line in enumerate(said) if _STEP.match(line)]
         asked = (
-            *(f"whether to replace {it}: yours is kept" for it in lines.get("file", ())),
-            *(f"{it} (debconf): its default is taken" for it in lines.get("question", ())),
+            *(f"replace {it}? Your version was kept" for it in lines.get("file", ())),
+            *(f"debconf question {it}: the default was used" for it in lines.get("question", ())),
         )
         return cls(
             package,
-            last_words(said[steps[-1] + 1 :] if steps else said) or "it said nothing",
+            last_words(said[steps[-1] + 1 :] if steps else said) or "no output",
             tuple(dict.fromkeys(last_words([it]) for it in asked)),
         )
 
@@ -214,7 +230,7 @@ class Container:
         if self.status == "restarting" or again:
             return "keeps restarting"
         if self.status == "exited":
-            return f"has exited with {self.exit_code}"
+            return f"has exited with status {self.exit_code}"
         if self.status != "running":
             return f"is {self.status}"
         return {"unhealthy": "is unhealthy", "starting": "is not healthy yet"}.get(self.health)

@@ -112,8 +112,8 @@ def _plan(host: str, reader: Reader) -> Observed[Plan]:
         return Observed(source=f"ssh {host}", error=str(error), because=cause)
     if plan.known or plan.because is not None:
         return plan
-    problem = f"what is due on {host} could not be read: {plan.error}"
-    fix = "log in as root, and see what `apt-get -s dist-upgrade` or `dnf --assumeno upgrade` says"
+    problem = f"could not read the pending upgrades of {host}: {plan.error}"
+    fix = "as root, check the output of `apt-get -s dist-upgrade` or `dnf --assumeno upgrade`"
     return plan.model_copy(update={"because": Cause(f"packages of {host}", problem, fix)})
 
 
@@ -156,7 +156,7 @@ def read_checker(lines: Lines) -> tuple[str, tuple[str, ...]]:
         return "", ()
     rows = tagged(_COLOUR.sub("", line) for line in lines)
     if not rows["FAILURES:"]:
-        raise NotUnderstood("it ended before its summary")
+        raise NotUnderstood("the checker exited before printing its summary")
     count = int(rows["FAILURES:"][0])
     failures = tuple(mask(it) for it in rows["FAIL:"] if it.strip())
     unnamed = (f"{count - len(failures)} more",) * (count > len(failures))
@@ -172,6 +172,6 @@ def due_lines(dues: Mapping[str, HostDue], boots: Mapping[str, HostBootFacts]) -
     return {
         host: due.plan.value.summary(running(host))
         if due.plan.value is not None
-        else f"not known: {due.plan.error}"
+        else f"pending upgrades unknown: {due.plan.error}"
         for host, due in dues.items()
     }

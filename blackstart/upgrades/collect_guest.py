@@ -52,13 +52,13 @@ def upgrade_of(site: Site, guest: str) -> Upgrade:
                 notes += project.notes
     except DriverError as error:
         raise Unproven(
-            f"{guest} cannot be asked what is due: {error}; {_access_remedy(runner)}",
+            f"could not query the pending upgrades of {guest}: {error}; {_access_remedy(runner)}",
             because=error.because,
         ) from None
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         reason = str(error).partition("\n")[0]
         raise Unproven(
-            f"what {guest} says about its upgrade is not understood ({reason}); please report "
+            f"could not parse the pending upgrades of {guest} ({reason}); please report "
             "this with the versions of its apt and Docker"
         ) from None
     return upgrade.model_copy(update={"images": tuple(images), "notes": tuple(notes)})
@@ -71,17 +71,17 @@ def _runner_for(site: Site, guest: str) -> CommandRunner:
         return site.runner
     if declared.vmid is None or declared.kind is None or inventory.ssh_of(declared.node) is None:
         raise Unproven(
-            f"{guest} cannot be asked what is due: it has no login, and no Proxmox VE host with "
-            "one; give it `ssh: true` in the inventory"
+            f"cannot query the pending upgrades of {guest}: neither the guest nor a Proxmox VE "
+            "host of it has a login; give the guest `ssh: true` in the inventory"
         )
     return Inside(site.runner, declared.node, declared.vmid, declared.kind)
 
 
 def _access_remedy(runner: CommandRunner) -> str:
     if not isinstance(runner, Inside):
-        return "see that it runs and that its ssh login works"
+        return "check that the guest is running and that its ssh login works"
     agent = "" if runner.kind == "lxc" else " with its guest agent"
-    return f"see that it runs on {runner.node}{agent}, or give it `ssh: true` in the inventory"
+    return f"check that the guest runs on {runner.node}{agent}, or declare it with `ssh: true`"
 
 
 def _seen_from_here(url: str, guest_address: str) -> str:
@@ -103,8 +103,8 @@ _SUMMARY = re.compile(r"\d+ upgraded, .* (\d+) to remove and \d+ not upgraded\."
 _PROXY = re.compile(r'Acquire::(https?)::Proxy(?:::(\S+))? "(.*)";', re.IGNORECASE)
 _HTTP = ("http://", "https://")
 _LEFT_OUT = {
-    "The following packages have been kept back:": "apt keeps back",
-    "The following upgrades have been deferred due to phasing:": "phased updates, not yet due",
+    "The following packages have been kept back:": "apt holds back",
+    "The following upgrades have been deferred due to phasing:": "deferred phased updates",
 }
 
 
@@ -113,7 +113,7 @@ def _packages(runner: CommandRunner, guest: str, address: str) -> Upgrade:
     if answers["installed"].lines == ("no apt",):
         raise Unproven(
             f"{guest} has no apt: upgrades are rehearsed only for Debian, Ubuntu and their "
-            "relatives; take a snapshot before you upgrade it"
+            "derivatives; take a snapshot before you upgrade it"
         )
     for answer in answers.values():
         if answer.error is not None:
@@ -148,7 +148,7 @@ def _packages(runner: CommandRunner, guest: str, address: str) -> Upgrade:
 def _age_note(guest: str, age_s: float) -> str:
     days = int(age_s // DAY_S)
     age = {0: "less than a day", 1: "1 day"}.get(days, f"{days} days")
-    advice = "; run `apt-get update` there to rehearse what is due today"
+    advice = "; run `apt-get update` there to rehearse today's upgrades"
     return f"the newest package list of {guest} is {age} old" + advice * (days >= OLD_LISTS_DAYS)
 
 
@@ -168,7 +168,7 @@ def _downloads(plan: Lines, sources: _Sources, installed: Mapping[str, str]) -> 
     for line in (it for it in plan if it.startswith("'")):
         match = _URI.fullmatch(line)
         if match is None:
-            raise ValueError("a line of apt-get --print-uris")
+            raise ValueError("unexpected line from apt-get --print-uris")
         if match[2] not in files or not files[match[2]][2]:
             files[match[2]] = (match[1], int(match[3]), (match[4] or "").lower())
     for file, (uri, size, digest) in sorted(files.items()):
@@ -296,8 +296,8 @@ def _ask_compose(runner: CommandRunner, guest: str, directory: str) -> Lines:
     answer = run(runner, guest, [PROJECT], arguments=[directory], timeout_s=bound_s)[PROJECT.name]
     if answer.error is not None:
         raise Unproven(
-            f"the Compose project in {directory} on {guest} cannot be read: {answer.error}; see "
-            "that Docker runs there and that `docker compose config` works in that directory"
+            f"could not read the Compose project in {directory} on {guest}: {answer.error}; check "
+            "that Docker is running and that `docker compose config` works in that directory"
         )
     return answer.lines
 
@@ -415,22 +415,23 @@ class _Project:
         raise next((it for it in errors if isinstance(it, Untrusted)), errors[-1])
 
 
-_LOCAL = "it was built or loaded on the guest"
+_LOCAL = "the image was built or loaded on the guest"
 
 
 def _why_not_pulled(keys: Mapping[str, str], *, unchanged: bool, never_pulled: bool) -> str | None:
     """Why no registry is asked for a service; ``unchanged``: its containers have that reference."""
     text, policy = keys.get("image", ""), keys.get("pull_policy", "")
     if "build" in keys:
-        return "Compose builds it"
+        return "Compose builds the image"
     if not text:
-        return "the Compose file does not have this service"
+        return "the Compose file does not define this service"
     if "@" in text or re.fullmatch(r"(sha256:)?[0-9a-f]{64}", text):
-        return "it is pinned by a digest" + ("" if unchanged else ", whose change is not rehearsed")
+        note = "" if unchanged else ", and a change of the digest is not rehearsed"
+        return f"the image is pinned by digest{note}"
     reference = Reference.parse(text)
     present = policy in ("missing", "if_not_present") and unchanged and reference.tag != "latest"
     if present or policy in ("never", "build"):
-        return f"it has `pull_policy: {policy}`"
+        return f"the service has `pull_policy: {policy}`"
     return _LOCAL if never_pulled and not reference.host else None
 
 

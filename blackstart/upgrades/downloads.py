@@ -56,7 +56,7 @@ class HttpError(Rejected):
         self.url = url
         self.status = status
         self.challenge = challenge
-        super().__init__(f"{server_of(url)} answers HTTP {status}")
+        super().__init__(f"{server_of(url)} returned HTTP {status}")
 
 
 class Corrupt(Rejected):
@@ -128,7 +128,7 @@ def _send(
 ) -> requests.Response:
     """Without a session, which would add logins of its own and read the body of a redirect."""
     if not url.startswith(("http://", "https://")):
-        raise Rejected(f"only http and https are fetched, not {url.partition(':')[0][:20]!r}")
+        raise Rejected(f"only http and https are supported, not {url.partition(':')[0][:20]!r}")
     name = server_of(url) + (f" through {server_of(proxy)}" if proxy else "")
 
     def send() -> requests.Response:
@@ -141,13 +141,13 @@ def _send(
                 proxies={"all": proxy} if proxy else get_environ_proxies(url),
             )
         except requests.Timeout:
-            raise TimedOut(f"{name} does not answer in time") from None
+            raise TimedOut(f"the request to {name} timed out") from None
         except ValueError:
             raise Rejected(f"{name}: the URL or a header is invalid") from None
         except (OSError, urllib3.exceptions.HTTPError) as error:
             cause = root_cause(error)
-            cause = "no connection" if "url: " in cause else cause  # urllib3 quotes the path
-            raise unanswered(cause)(f"{name}: {cause}") from None
+            text = "no connection" if "url: " in cause else cause  # urllib3 quotes the path
+            raise unanswered(cause)(f"{name}: {text}") from None
 
     # requests bounds each wait for bytes, not their sum.
     return call_with_timeout(send, timeout_s=CONNECT_S + 2 * READ_S, what=name)
@@ -166,9 +166,9 @@ def _chunks(response: requests.Response, most: int) -> Iterator[bytes]:
             return
         size += len(chunk)
         if size > most:
-            raise Corrupt(f"{name} sends more than the expected {most} bytes")
+            raise Corrupt(f"{name} sent more than the expected {most} bytes")
         if time.monotonic() > deadline:
-            raise TimedOut(f"{name}: the download has not ended after {bound_s:.0f} s")
+            raise TimedOut(f"{name}: the download timed out after {bound_s:.0f} s")
         yield chunk
 
 
@@ -189,7 +189,9 @@ def save(response: requests.Response, file: BinaryIO, size: int, digest: str) ->
             hashed.update(chunk)
             file.write(chunk)
         if file.tell() - start != size or hashed.hexdigest() != expected:
-            raise Corrupt(f"{server_of(response.url)} sends a file with another {algorithm} digest")
+            raise Corrupt(
+                f"{server_of(response.url)} sent a file with the wrong {algorithm} digest"
+            )
     except DriverError:
         file.seek(start)
         file.truncate()
@@ -219,11 +221,11 @@ def nameless_file(what: str, size: int) -> Iterator[BinaryIO]:
     After the block it is rewound and stays open; after an error it is closed. Raises ``Unproven``
     when there is no room.
     """
-    remedy = "set TMPDIR to a directory with more room"
+    remedy = "set TMPDIR to a directory with more free space"
     try:
         directory = tempfile.gettempdir()
         if shutil.disk_usage(directory).free < size:
-            raise Unproven(f"{what}: {directory} has no room for {size >> 20} MiB; {remedy}")
+            raise Unproven(f"{what}: {directory} has less than {size >> 20} MiB free; {remedy}")
         with ExitStack() as stack:
             file = stack.enter_context(tempfile.TemporaryFile())
             yield file
@@ -236,8 +238,8 @@ def nameless_file(what: str, size: int) -> Iterator[BinaryIO]:
 def remedy_for_connection(error: DriverError) -> str:
     """What to do about a server that gives no usable answer."""
     if isinstance(error, Untrusted):
-        return "add its CA to this computer's trust store, or name the CA's file in SSL_CERT_FILE"
-    return "see that this computer reaches it (http_proxy and https_proxy are used), and try again"
+        return "add the server's CA to this computer's trust store, or set SSL_CERT_FILE to it"
+    return "check that this computer can reach the server (http_proxy and https_proxy are used)"
 
 
 def mirrors_at(url: str) -> list[str]:
@@ -302,12 +304,12 @@ def _remedy(errors: list[DriverError]) -> str:
     statuses = {it.status for it in errors if isinstance(it, HttpError)}
     update = "run `apt-get update` in the guest, and try again"
     if any(isinstance(it, Corrupt) for it in errors):
-        return f"the file is not the one in the guest's package lists: {update}"
+        return f"the file does not match the guest's package lists: {update}"
     if statuses & {*NOT_FOUND}:
-        return f"the guest's package lists are old: {update}"
+        return f"the guest's package lists are out of date: {update}"
     if statuses & {*LOGIN_WANTED}:
         return (
-            "the guest's passwords are not read: put the login into ~/.netrc on this computer "
+            "the guest's credentials are not used: put the login into ~/.netrc on this computer "
             "(mode 600; it is sent only over https)"
         )
     return remedy_for_connection(errors[-1])

@@ -76,7 +76,7 @@ class Inside:
         line = self.line(command, timeout_s=timeout_s, stdin=stdin, data=data)
         encoded = None if data is None else b64encode(data).decode()
         result = self.runner.run(self.node, line, timeout_s=timeout_s + HOST_S, stdin=encoded)
-        late = f"{host}: the command had not ended after {timeout_s:.0f} s"
+        late = f"{host}: the command timed out after {timeout_s:.0f} s"
         stdout, stderr = result.stdout, result.stderr
         if self.kind != "lxc" and result.ok:
             stdout, stderr = _agent_output(host, result.stdout, late)
@@ -84,7 +84,7 @@ class Inside:
         status = after.partition("\n")[0].strip()
         if not ran or not status.isdecimal():
             reason = " ".join(stderr.split())[-300:] or f"exit {result.exit_code}"
-            raise Rejected(f"{host}: {self.node} cannot run a command in it: {reason}")
+            raise Rejected(f"{host}: {self.node} cannot run a command in this guest: {reason}")
         if int(status) == _TIMED_OUT:
             raise TimedOut(late, stdout=stdout, stderr=before)
         return CommandResult(int(status), stdout, before)
@@ -102,5 +102,5 @@ def _agent_output(host: str, text: str, late: str) -> tuple[str, str]:
     if not answer.get("exited"):
         raise TimedOut(late)
     if answer.get("out-truncated") or answer.get("err-truncated"):
-        raise Rejected(f"{host}: the command prints more than the guest agent passes on")
+        raise Rejected(f"{host}: the guest agent truncated the command's output")
     return str(answer.get("out-data", "")), str(answer.get("err-data", ""))

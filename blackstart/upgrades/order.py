@@ -76,7 +76,7 @@ def _shared(inventory: Inventory, node: str) -> Iterator[str]:
         if node in places:
             yield f"the only {service}" if {*places} == {node} else f"a {service} server"
     if any(_node_of(inventory, it.host) == node for it in inventory.supplies.values()):
-        yield "the UPS's server"
+        yield "the UPS server"
 
 
 def _carries(inventory: Inventory, node: str) -> Iterator[str]:
@@ -86,9 +86,9 @@ def _carries(inventory: Inventory, node: str) -> Iterator[str]:
     if clients := _clients(inventory, node):
         yield f"the mounts of {some(clients, 4)}"
     elif inventory.nodes[node].role == "nas":
-        yield "its shares"
+        yield "its file shares"
     members = cluster_members(inventory)
     if node in members and len(members) == QUORUM_OF_TWO:
-        yield "the quorum, unless there is a quorum device"
+        yield "the cluster's quorum, unless there is a quorum device"
     elif node in members and len(members) > QUORUM_OF_TWO:
-        yield f"1 of {len(members)} votes"
+        yield f"1 of {len(members)} quorum votes"

@@ -78,7 +78,7 @@ def read_plan(lines: Sequence[str]) -> Plan:
 
 def _require_fresh(rows: Rows, refresh: str, *, there: bool) -> int:
     """When the lists were updated. Raises ``StaleLists``."""
-    fix = f"{refresh}, and see that it reports no error"
+    fix = f"{refresh}, and check that it reports no error"
     if not there or not rows["updated"]:
         raise StaleLists("there are no package lists", fix)
     updated = max(map(int, rows["updated"]))
@@ -125,7 +125,7 @@ def _apt(rows: Rows, lines: Sequence[str]) -> Plan:
     unlisted = tuple(mask(it) for it in dict.fromkeys(rows["unlisted"]) if it not in rows["listed"])
     if unlisted and max(map(int, rows["configured"]), default=0) > updated:
         raise StaleLists(
-            f"the sources have changed, and there is no package list of {listed(unlisted)}",
+            f"the sources have changed, and there is no package list for {listed(unlisted)}",
             "apt-get update; correct or remove each source that it cannot read",
         )
     system, suites = _system(rows), _suites(lines)

@@ -9,7 +9,7 @@ from typing import Literal
 from blackstart.model.observed import Observed, Record
 from blackstart.upgrades.system_state import some
 
-UNMANAGED = "its packages are managed by neither apt nor dnf"
+UNMANAGED = "the host uses neither apt nor dnf"
 DAY_S = 86400
 OLDEST_DAYS = 7
 """Of package lists that tell what is due: security archives change more often than that."""
@@ -142,19 +142,19 @@ class Plan(Record):
     def summary(self, running: Iterable[str]) -> str:
         """One line for people."""
         if not self.manager:
-            return f"not known: {UNMANAGED}"
+            return f"pending upgrades unknown: {UNMANAGED}"
         if self.error:
             return f"{self.manager} cannot plan the upgrade"
         count, removed = len(self.incoming), len(self.to("remove"))
         restarted = [it.removesuffix(".service") for it in self.restarted(running)]
         parts = {
-            f"{count} package{'s' * (count != 1)} due": count,
-            "nothing is due": not self.changes and not self.unlisted,
+            f"{count} package{'s' * (count != 1)} to upgrade or install": count,
+            "no pending upgrades": not self.changes and not self.unlisted,
             f"{removed} to remove": removed,
             f"{len(self.held)} held back": self.held,
             f"new kernel {listed(self.kernels)}": self.kernels,
             f"restarts {listed(restarted)}": restarted,
-            f"no package list of {listed(self.unlisted)}": self.unlisted,
+            f"no package list for {listed(self.unlisted)}": self.unlisted,
         }
         return "; ".join(text for text, applies in parts.items() if applies)
 

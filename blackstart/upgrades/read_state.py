@@ -135,7 +135,7 @@ def _observed(source: str, answer: Answer, parse: Callable[[Lines], T]) -> Obser
     except _Unknown as error:
         return lost(source, error)
     except (ValueError, LookupError, TypeError) as error:
-        return lost(source, f"the answer is not understood: {str(error)[:80]}")
+        return lost(source, f"could not parse the output: {str(error)[:80]}")
 
 
 def _tagged(lines: Lines, tag: str) -> list[str]:
@@ -164,7 +164,7 @@ def _packages(lines: Lines) -> Packages:
         if status not in _WORKING:
             unfinished.add(name)
     if not versions:
-        raise _Unknown("the package manager lists no package")
+        raise _Unknown("the package manager lists no packages")
     return Packages(
         versions={
             name: ", ".join(sorted(each, key=version_key)) for name, each in versions.items()
@@ -238,7 +238,7 @@ def _unit(shown: Mapping[str, str], now: int) -> Unit:
 def _units(lines: Lines) -> Units:
     manager, *shown = _blocks(lines)
     if not shown:
-        raise _Unknown("systemd lists no unit")
+        raise _Unknown("systemd lists no units")
     now = int(manager["Now"])
     return Units(
         state=manager["SystemState"],
@@ -313,9 +313,9 @@ def _files(lines: Lines) -> dict[str, str]:
         if match := _DIGEST.fullmatch(line):
             digests[match[2]] = match[1][:DIGEST_DIGITS]
         elif "Permission denied" in line:
-            raise _Unknown("only root may read all of /etc")
+            raise _Unknown("reading all of /etc requires root")
         elif "No such file" not in line:
             raise _Unknown(line[:80])
     if not digests:
-        raise _Unknown("no file in /etc was read")
+        raise _Unknown("no file in /etc could be read")
     return digests

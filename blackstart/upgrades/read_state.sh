@@ -22,7 +22,7 @@ done
 if [ -s /var/lib/dpkg/status ]; then
     exec dpkg-query -W -f '${db:Status-Status} ${Package} ${Version}\n'
 fi
-command -v rpm >/dev/null || { echo 'unknown it has neither dpkg nor rpm'; exit 0; }
+command -v rpm >/dev/null || { echo 'unknown the system has neither dpkg nor rpm'; exit 0; }
 exec rpm -qa --qf 'installed %{NAME} %|EPOCH?{%{EPOCH}:}|%{VERSION}-%{RELEASE}\n'
 
 #: modules
@@ -52,7 +52,7 @@ cd "/lib/modules/$release" 2>/dev/null && [ -r modules.dep ] || exit 0
 exec cut -d : -f 1 modules.dep
 
 #: units
-[ -d /run/systemd/system ] || { echo 'unknown it does not run systemd'; exit 0; }
+[ -d /run/systemd/system ] || { echo 'unknown the system does not run systemd'; exit 0; }
 TZ=UTC; export TZ
 date +Now=%s || exit
 # systemd forgets a unit that is neither enabled nor active; its file tells it from a removed one.
@@ -89,10 +89,10 @@ done
 #: containers
 # Any question would start a Docker that waits behind its socket.
 command -v docker >/dev/null || exit 0
-[ -d /run/systemd/system ] || { echo 'unknown only systemd tells whether Docker runs'; exit 0; }
+[ -d /run/systemd/system ] || { echo 'unknown cannot check for Docker without systemd'; exit 0; }
 systemctl is-active --quiet docker.service snap.docker.dockerd.service || exit 0
 unset DOCKER_HOST; export DOCKER_CONTEXT=default
-ids=$(docker ps -aq --no-trunc) || { echo 'unknown Docker does not answer this user'; exit 0; }
+ids=$(docker ps -aq --no-trunc) || { echo 'unknown this user cannot query Docker'; exit 0; }
 date +%s || exit
 [ -n "$ids" ] || exit 0
 docker inspect --type container --format @FORMAT@ $ids && exit 0

@@ -210,7 +210,9 @@ class Repository:
 
     def _image(self, digest: str, body: bytes, parsed: _Document) -> Manifest:
         if parsed.config is None or parsed.media_type not in MANIFESTS:
-            raise NotOffered(f"{server_of(self.url)} has it in neither OCI's format nor schema 2")
+            raise NotOffered(
+                f"the image on {server_of(self.url)} is neither OCI nor Docker schema 2"
+            )
         return Manifest(digest, parsed.media_type, body, parsed.config, parsed.layers)
 
     def _document(self, name: str) -> tuple[bytes, _Document]:
@@ -220,10 +222,10 @@ class Repository:
         try:
             parsed = _Document.model_validate_json(body)
         except ValidationError:
-            raise Rejected(f"{server_of(self.url)} sends an invalid manifest") from None
+            raise Rejected(f"{server_of(self.url)} sent an invalid manifest") from None
         algorithm = "sha512" if expected.startswith("sha512:") else "sha256"
         if expected and _digest_of(body, algorithm) != expected:
-            raise Corrupt(f"{server_of(self.url)} sends a manifest with another digest")
+            raise Corrupt(f"{server_of(self.url)} sent a manifest with the wrong digest")
         parsed.media_type = parsed.media_type or headers.get("Content-Type", "").partition(";")[0]
         return body, parsed
 
@@ -266,7 +268,7 @@ class Repository:
         try:
             answer = _Token.model_validate_json(with_retries(ask))
         except ValidationError:
-            raise Rejected(f"{server_of(realm)} sends no valid token") from None
+            raise Rejected(f"{server_of(realm)} sent no valid token") from None
         token = answer.token or answer.access_token
         remember(token)
         return {"Authorization": f"Bearer {token}"}
@@ -297,18 +299,18 @@ def _stored_login(host: str) -> dict[str, str]:
 def remedy_for(error: DriverError) -> str:
     """What to do about a registry's error."""
     status = error.status if isinstance(error, HttpError) else None
-    local = "give a service whose image is built on the guest `pull_policy: never`"
+    local = "set `pull_policy: never` if the image is built on the guest"
     if status in LOGIN_WANTED:
         return (
             "for a private image, run `docker login` on this computer (credential helpers are not "
-            f"asked, and a login is sent only over https); {local}"
+            f"supported, and a login is sent only over https); {local}"
         )
     if status in NOT_FOUND or isinstance(error, NotOffered):
         return f"correct the image in the Compose file, or {local}"
     if status == 429:
-        return "its pull limit is reached: try again later, or run `docker login` on this computer"
+        return "the pull limit is reached: try again later, or run `docker login` on this computer"
     if isinstance(error, Corrupt):
-        return "the registry, or a proxy before it, has damaged data: try again later"
+        return "the registry or a proxy sent corrupt data: try again later"
     return remedy_for_connection(error)
 
 

@@ -38,15 +38,15 @@ SURVIVES: Mapping[Part, str] = {
     part: f"{'modules' if part == 'system' else part}_survive_the_upgrade" for part in PARTS
 }
 CLAIMS: Mapping[str, str] = {
-    KEPT: "The state from before the upgrade is on record.",
-    WAY_BACK: "The kernel that runs now can be booted again after the upgrade.",
-    NEW_KERNEL: "The kernel that the upgrade has installed runs.",
+    KEPT: "The host's state from before the upgrade is saved.",
+    WAY_BACK: "The running kernel can still be booted after the upgrade.",
+    NEW_KERNEL: "The host runs the kernel that the upgrade installed.",
     SURVIVES["packages"]: "The upgrade is complete, and has not removed Proxmox's own packages.",
     SURVIVES["modules"]: "The kernel has the modules and drivers that the host used before.",
-    SURVIVES["units"]: "Every unit that ran before the upgrade runs, and no other has failed.",
-    SURVIVES["ports"]: "Every service listens where it did before the upgrade.",
-    SURVIVES["containers"]: "Every container that ran before the upgrade runs.",
-    SURVIVES["files"]: "What the upgrade did to the files in /etc is known.",
+    SURVIVES["units"]: "Every unit that ran before the upgrade still runs, and no other failed.",
+    SURVIVES["ports"]: "Every service listens on the same ports as before the upgrade.",
+    SURVIVES["containers"]: "Every container that ran before the upgrade still runs.",
+    SURVIVES["files"]: "The files in /etc could be compared before and after the upgrade.",
 }
 """The checks that only a run before or after an upgrade has."""
 
@@ -127,11 +127,11 @@ class Upgrading:
     def before(self, hosts: Mapping[str, HostReading], due: Mapping[str, str]) -> None:
         """Keep the states, and tell the way back and the order."""
         self.document = {"when": "before", "hosts": {host: {} for host in hosts}}
-        self.lines += [("due", f"{host}: {text}") for host, text in due.items()]
+        self.lines += [("pending", f"{host}: {text}") for host, text in due.items()]
         kept = {host: self._keep(host, reading.state) for host, reading in hosts.items()}
         if fresh := [host for host, text in kept.items() if not text]:
-            self.lines.append(("kept", f"the state of {', '.join(fresh)}, in {STATES}"))
-        self.lines += [("kept", f"{host}: {text}") for host, text in kept.items() if text]
+            self.lines.append(("saved", f"the current state of {', '.join(fresh)}, in {STATES}"))
+        self.lines += [("saved", f"{host}: {text}") for host, text in kept.items() if text]
         self._plan(hosts)
 
     def decided(self, verdict: Verdict) -> None:
@@ -140,7 +140,9 @@ class Upgrading:
             return
         self.lines = [line for line in self.lines if line not in self._step_lines]
         again = self.command("--before upgrade")
-        self.lines.append(("", f"  do not upgrade yet; the commands are shown on GO of: {again}"))
+        self.lines.append(
+            ("", f"  do not upgrade yet; the steps are shown once this says GO: {again}")
+        )
         self._step_lines.clear()
         for turn in self.document["order"]:
             turn["steps"] = {}
@@ -149,7 +151,7 @@ class Upgrading:
         """Compare each host with its state from before."""
         self.document = {"when": "after", "hosts": {host: {} for host in hosts}}
         if not hosts:
-            problem = "no host has a login, so none can be compared with its state from before"
+            problem = "no host has an ssh login, so no state can be compared"
             self._cannot_compare(self.inventory.site, problem, "give the hosts `ssh:`, then ")
         for host, reading in hosts.items():
             file = next((it for it in self._files(host) if it.exists()), self._files(host)[0])
@@ -159,7 +161,7 @@ class Upgrading:
                 self._cannot_compare(host, str(error), f"{self._remove(file)}, then ")
                 continue
             if kept is None:
-                self._cannot_compare(host, f"there is no state of {host} from before in {STATES}")
+                self._cannot_compare(host, f"no pre-upgrade state of {host} is saved in {STATES}")
             elif _is_unread(reading.state):
                 self._away(host, reading.state, Severity.CRITICAL)
             else:
@@ -216,7 +218,7 @@ class Upgrading:
         file = self._files(host)[0]
         if _is_unread(state):
             self._away(host, state, Severity.WARNING)
-            return "not read" + "; its earlier state stays" * file.exists()
+            return "could not be read" + "; the earlier saved state is kept" * file.exists()
         try:
             old = _load(file)
             changes = compare(old.state, state) if old else StateChanges()
@@ -228,15 +230,16 @@ class Upgrading:
                 _save(file, old)
         except Unreadable as error:
             self._find(KEPT, host, Verdict.FAIL, problem=str(error), fix=self._remove(file))
-            return f"not kept: {error}"
+            return f"state not saved: {error}"
         except OSError as error:
             problem = f"{file}: {error.strerror}"
-            self._find(KEPT, host, Verdict.FAIL, problem=problem, fix="run it where you may write")
-            return f"not kept: {problem}"
+            fix = "run the command in a directory that you can write to"
+            self._find(KEPT, host, Verdict.FAIL, problem=problem, fix=fix)
+            return f"state not saved: {problem}"
         self.document["hosts"][host] |= {"file": str(file), "taken_at": old.taken_at.isoformat()}
         gaps = [f"{PARTS[part]}: {why}" for part, why in old.state.unread.items()]
-        gaps += ["it is still booting"] * ("boot" in _gaps(old.state))
-        problem = f"not all of it can be compared later ({'; '.join(gaps)})" if gaps else ""
+        gaps += ["the host is still booting"] * ("boot" in _gaps(old.state))
+        problem = f"the saved state is incomplete ({'; '.join(gaps)})" if gaps else ""
         self._find(KEPT, host, Verdict.UNPROVEN if gaps else Verdict.PASS, problem=problem)
         return text
 
@@ -247,20 +250,21 @@ class Upgrading:
         if passed or self.now - old.taken_at > STALE:
             return ""
         if changes.upgraded:
-            why = "it has been upgraded since"
+            why = "the host has been upgraded since"
         elif _gaps(state) - _gaps(old.state):
-            why = "less of it could be read now"
+            why = "less of the host could be read this time"
         else:
             return ""
         return (
-            f"its state of {_date(old.taken_at)} stays, as {why}; to drop it: {self._remove(file)}"
+            f"the state saved on {_date(old.taken_at)} is kept, because {why}; "
+            f"to discard it: {self._remove(file)}"
         )
 
     @staticmethod
     def _set_aside(file: Path, old: KeptState) -> str:
         previous = file.with_name(f"{file.name}.previous")
         _save(previous, old)
-        return f"its state of {_date(old.taken_at)} has moved to {previous}"
+        return f"the state saved on {_date(old.taken_at)} was moved to {previous}"
 
     def _snapshot(self, reading: HostReading) -> Way:
         return snapshot_way(reading.root, f"before-upgrade-{self.now:%Y%m%d-%H%M}")
@@ -271,12 +275,15 @@ class Upgrading:
         for number, turn in enumerate(turns, 1):
             reading = hosts.get(turn.node)
             steps = [*self._steps(turn.node, reading, alone=len(turns) == 1)]
-            back = self._way_back(turn.node, reading) if reading else ["not known without a login"]
-            down = f"; down with it: {'; '.join(turn.carries)}" * bool(turn.carries)
-            title = f"{number} of {len(turns)}, one at a time: " * (len(turns) > 1)
+            back = (
+                self._way_back(turn.node, reading) if reading else ["unknown without an ssh login"]
+            )
+            down = f"; its reboot takes down: {'; '.join(turn.carries)}" * bool(turn.carries)
+            title = f"node {number} of {len(turns)}, one at a time: " * (len(turns) > 1)
             self.lines.append(("upgrade", f"{title}{turn.node}{down}"))
-            self.lines += [("", f"  way back: {text}") for text in back]
-            step_lines = [("", f"  {when}: {command}") for when, command in steps]
+            self.lines += [("", f"  rollback: {text}") for text in back]
+            labels = {"on it": f"on {turn.node}"}
+            step_lines = [("", f"  {labels.get(key, key)}: {command}") for key, command in steps]
             self.lines += step_lines
             self._step_lines.update(step_lines)
             self.document["order"].append(
@@ -286,7 +293,7 @@ class Upgrading:
     def _way_back(self, host: str, reading: HostReading) -> list[str]:
         system = reading.state.system.value
         if system is None:
-            return ["not known: it could not be read"]
+            return ["unknown, because the host could not be read"]
         kernel = kernel_way(reading, system.kernel)
         if kernel.repair:
             self._find(WAY_BACK, host, Verdict.FAIL, problem=kernel.text, fix=kernel.repair)
@@ -307,7 +314,10 @@ class Upgrading:
         tools = reading.menu.value.tools if reading and reading.menu.value else ()
         upgrades = {"apt-get": "apt-get dist-upgrade", "dnf": "dnf upgrade", "yum": "yum update"}
         upgrade = next((line for tool, line in upgrades.items() if tool in tools), "")
-        yield "on it", f"{upgrade} && systemctl reboot" if upgrade else "upgrade and reboot it"
+        yield (
+            "on it",
+            f"{upgrade} && systemctl reboot" if upgrade else "upgrade and reboot the node",
+        )
         yield "after", self.command("--after upgrade")
         if self.named is not None:
             return
@@ -333,17 +343,17 @@ class Upgrading:
         changes = compare(kept.state, reading.state)
         back = self._way_back_from(host, reading, changes) if changes.lost else []
         self._find(KEPT, host, Verdict.PASS)
-        self._judge(host, changes, (f"compared with {file}", *(f"way back: {it}" for it in back)))
+        self._judge(host, changes, (f"compared with {file}", *(f"rollback: {it}" for it in back)))
         if changes.upgraded:
             title = f"upgraded since {_date(kept.taken_at)}"
         elif any(item.part == "packages" for item in changes.unread):
-            title = "whether it has been upgraded is not known"
+            title = "could not determine whether the host was upgraded"
         else:
             title = f"nothing has been upgraded since {_date(kept.taken_at)}"
         rebooted = "rebooted" if changes.rebooted else "not rebooted"
         self.lines.append(("changed", f"{host}: {title}; {rebooted}"))
         lines = changes.lines(None) if self.everything else changes.lines(4)
-        self.lines += [("", f"  {text}") for text in (*lines, *(f"way back: {it}" for it in back))]
+        self.lines += [("", f"  {text}") for text in (*lines, *(f"rollback: {it}" for it in back))]
         self.document["hosts"][host] = {
             "taken_at": kept.taken_at.isoformat(),
             "upgraded": changes.upgraded,
@@ -362,7 +372,7 @@ class Upgrading:
             self._find(
                 SURVIVES[item.part], host, Verdict.FAIL, problem=item.text, fix=fix, **critical
             )
-        again = f"in a minute: {self.command('--after upgrade')}"
+        again = f"wait a minute, then run: {self.command('--after upgrade')}"
         for item in (*changes.unread, *changes.pending):
             # Files are only listed, so not knowing them hides no loss.
             weight = {} if item.part == "files" else critical
@@ -373,9 +383,9 @@ class Upgrading:
         for check in sorted({*SURVIVES.values()} - wrong):
             self._find(check, host, Verdict.PASS, **critical)
         if changes.waiting_kernel:
-            problem = f"kernel {changes.waiting_kernel} waits for a reboot, and is not proven yet"
+            problem = f"kernel {changes.waiting_kernel} is installed but has not been booted yet"
             fix = (
-                f"on GO of {self.command(f'--before reboot:{host}')}, "
+                f"when {self.command(f'--before reboot:{host}')} says GO, "
                 f"reboot {host}, then {self.command('--after upgrade')}"
             )
             self._find(NEW_KERNEL, host, Verdict.FAIL, problem=problem, fix=fix)
@@ -384,9 +394,11 @@ class Upgrading:
         ways = [str(kernel_way(reading, changes.kernel[0]))] if changes.kernel else []
         root = reading.root.value
         if root is not None and root.snapshot:
-            ways.append(f"the newest snapshot of its root, {root.snapshot}")
+            ways.append(f"restore the newest snapshot of the root file system, {root.snapshot}")
         if host in self.inventory.guests:
-            ways.append(f"its backup, or a snapshot on {self.inventory.guests[host].node}")
+            ways.append(
+                f"restore the guest's backup, or a snapshot on {self.inventory.guests[host].node}"
+            )
         if changes.changed or changes.removed:
-            ways.append("the earlier packages; --all and --json have every version")
+            ways.append("reinstall the earlier package versions, which --all and --json list")
         return ways or ["none is known"]

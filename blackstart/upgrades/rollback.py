@@ -75,16 +75,18 @@ def kernel_way(host: HostReading, release: str) -> Way:
     """How the host boots this kernel once."""
     system, menu = host.state.system.value, host.menu.value
     if system is not None and system.container:
-        return Way("it is a container, and has no kernel of its own")
+        return Way("the host is a container, and has no kernel of its own")
     if system is None or menu is None:
         why = host.menu.error or host.state.system.error
         return Way(f"the boot menu could not be read: {why}", known=False)
     proxmox = "proxmox-boot-tool" in menu.tools
     if not menu.loaders and not (proxmox and menu.synced):
-        return Way("no menu of GRUB or systemd-boot offers an earlier kernel")
+        return Way("the host has no GRUB or systemd-boot menu that offers an earlier kernel")
     if system.kernels and release not in system.kernels:
         text = f"kernel {release}, which is known to boot, is no longer installed"
-        return Way(text, repair=f"install it again, or reboot first to prove {system.kernels[-1]}")
+        return Way(
+            text, repair=f"reinstall that kernel, or reboot first to test {system.kernels[-1]}"
+        )
     if proxmox:
         pin = f"proxmox-boot-tool kernel pin {shlex.quote(release)} --next-boot"
         refresh = " && proxmox-boot-tool refresh" if menu.synced else ""
@@ -98,9 +100,7 @@ def _by_systemd_boot(menu: BootMenu, release: str) -> Way:
     entry = menu.entries.get(release) or next((it for it in menu.unified if release in it), "")
     if entry:
         return Way(f"boot kernel {release} once", f"bootctl set-oneshot {shlex.quote(entry)}")
-    return Way(
-        f"no entry of systemd-boot names kernel {release}; see what it offers", "bootctl list"
-    )
+    return Way(f"systemd-boot has no entry for kernel {release}; list its entries", "bootctl list")
 
 
 def _by_grub(menu: BootMenu, release: str, *, plain: bool) -> Way:
@@ -108,7 +108,7 @@ def _by_grub(menu: BootMenu, release: str, *, plain: bool) -> Way:
     known = menu.entries if "bls" in menu.loaders else menu.grub
     entry = known.get(release, "").removesuffix(".conf")
     if not known:
-        return Way("GRUB's menu does not name its kernels; choose one at the console")
+        return Way("GRUB's menu entries do not name their kernels; choose one at the console")
     if not entry:
         image = shlex.quote(f"/lib/modules/{release}/vmlinuz")
         repair = f"{grub}-mkconfig -o /boot/{grub}/grub.cfg"
@@ -116,7 +116,7 @@ def _by_grub(menu: BootMenu, release: str, *, plain: bool) -> Way:
             repair = f"kernel-install add {shlex.quote(release)} {image}"
         return Way(f"GRUB's menu does not offer kernel {release}", repair=repair)
     # GRUB cannot write to LVM, RAID, ZFS or btrfs, so it does not forget the choice there.
-    how = "once" if plain else f"until `{grub}-editenv - unset next_entry`"
+    how = "once" if plain else f"until you run `{grub}-editenv - unset next_entry`"
     return Way(f"boot kernel {release} {how}", f"{grub}-reboot {shlex.quote(entry)}")
 
 
@@ -136,7 +136,7 @@ def snapshot_way(seen: Observed[Root], name: str) -> Way:
         "LVM": f"lvcreate -s -n {name} -L {size}m {volume}" if size in SNAPSHOT_MIB else "",
     }
     if root.kind not in commands:
-        return Way(f"no snapshot: the root ({root.kind}) is not on ZFS, btrfs or LVM")
+        return Way(f"no snapshot: the root file system ({root.kind}) is not on ZFS, btrfs or LVM")
     has = f"its newest snapshot is {root.snapshot}" if root.snapshot else "it has no snapshot"
-    full = "" if commands[root.kind] else ", and its volume group has no room for a new one"
-    return Way(f"the root is on {root.kind}; {has}{full}", commands[root.kind])
+    full = "" if commands[root.kind] else ", and its volume group has no space for a new one"
+    return Way(f"the root file system is on {root.kind}; {has}{full}", commands[root.kind])

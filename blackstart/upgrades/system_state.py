@@ -228,9 +228,9 @@ class StateChanges(Record):
             listed[f"files {kind}"] = [path for path, how in self.files.items() if how == kind]
         lines = [f"kernel: {self.kernel[0]} → {self.kernel[1]}"] if self.kernel else []
         if self.waiting_kernel:
-            lines.append(f"kernel {self.waiting_kernel} is installed and waits for a reboot")
+            lines.append(f"kernel {self.waiting_kernel} is installed but not booted yet")
         elif self.wants_reboot:
-            lines.append("a package asks for a reboot")
+            lines.append("a package requires a reboot")
         lines += [f"{what} ({len(it)}): {some(it, most)}" for what, it in listed.items() if it]
         lines += [_question(path) for path in self.questions[:most]]
         if rest := len(self.questions) - len(self.questions[:most]):
@@ -317,7 +317,7 @@ class _Comparison:
     def miss(self, part: Part, text: str, fix: str, subject: str = "") -> None:
         """Something is absent: a loss, unless the boot may still bring it."""
         if self.booting:
-            self.wait(part, f"{text}, but the boot has not ended", subject)
+            self.wait(part, f"{text}, but the system is still booting", subject)
         else:
             self.lose(part, text, fix, subject)
 
@@ -353,7 +353,7 @@ def _compare_packages(found: _Comparison, old: Packages, new: Packages) -> None:
         name: (had[name], has[name]) for name in sorted(had.keys() & has) if had[name] != has[name]
     }
     if unfinished := [name for name in new.unfinished if name not in old.unfinished]:
-        text = f"the installation of {some(unfinished)} has not been completed"
+        text = f"the installation of {some(unfinished)} is incomplete"
         found.lose("packages", text, "dpkg --configure -a")
     for name in _PRODUCTS:
         if name in had and name not in has:
@@ -374,17 +374,17 @@ _ENABLED = ("enabled", "enabled-runtime", "generated")
 
 def _compare_boots(found: _Comparison, old: Units, new: Units) -> None:
     if old.booting and old.age_s < LONGEST_BOOT_S:
-        text = "the state from before was read while the system was still booting"
+        text = "the earlier state was read while the system was still booting"
         found.unread.append(Problem(part="units", text=text))
     if found.booting:
-        found.wait("units", "the boot has not ended")
+        found.wait("units", "the system is still booting")
     elif new.state == "stopping":
         found.wait("units", "the system is shutting down")
     elif new.booting and not old.booting:
-        text = f"the boot has not ended after {new.age_s // 60} minutes"
+        text = f"the boot has not finished after {new.age_s // 60} minutes"
         found.lose("units", text, "systemctl list-jobs")
     elif new.state == "maintenance" != old.state:
-        found.lose("units", "the boot has ended in emergency mode", "journalctl -b -p err")
+        found.lose("units", "the system booted into emergency mode", "journalctl -b -p err")
 
 
 def _is_young(age_s: int | None) -> bool:
@@ -464,7 +464,7 @@ def _compare_units(found: _Comparison, old: Mapping[str, Unit], after: Units) ->
             verb = "unmask" if file == "masked" else "enable --now"
             text = f"{name} no longer runs: it is {file}"
             found.miss("units", text, f"systemctl {verb} -- {shlex.quote(name)}", name)
-    found.note("units that no longer apply", ended)
+    found.note("units that were retired or are now skipped", ended)
 
 
 def _judge_present(
@@ -477,7 +477,7 @@ def _judge_present(
     ran = was is not None and was.is_up
     if trigger.endswith(".timer") and not ran:
         if unit.active == "failed":
-            found.notes.append(f"the job {name} has failed")
+            found.notes.append(f"the timer job {name} has failed")
     elif unit.active == "failed":
         found.lose("units", f"{name} has failed", _look_at(name), name)
     elif _is_looping(unit, earlier):
@@ -548,7 +548,7 @@ def _compare_ports(found: _Comparison, old: Ports, new: Ports) -> None:
     opened = [key for key in new.listeners if key not in old.listeners and _is_service(key, new)]
     opened.sort(key=version_key)
     found.note("new ports", (_port(key, new.listeners[key]) for key in opened))
-    found.note("closed ports of sessions or on loopback", closed)
+    found.note("closed ports (temporary or loopback only)", closed)
 
 
 # --- Kernel modules.
@@ -579,14 +579,14 @@ def _compare_modules(found: _Comparison, old: Modules, new: Modules) -> None:
                 found.miss("modules", f"module {name} is no longer loaded at boot", fix, name)
         elif module.foreign or name in new.wanted or (same_series and not module.helper):
             fix = "dkms autoinstall" if module.foreign else "install the package that has it"
-            found.lose("modules", f"module {name} is gone: the running kernel lacks it", fix, name)
+            found.lose("modules", f"module {name} is missing from the running kernel", fix, name)
         elif not module.helper:
             dropped.append(name)
     found.note("modules that the new kernel does not have under this name", dropped)
     for alias, driver in sorted(old.devices.items()):
         unbound = new.devices.get(alias) == "" and driver not in ("", *_LENT)
         if unbound and _DEVICES.fullmatch(alias):
-            text = f"the device that {driver} drove has no driver now ({alias[:22]})"
+            text = f"a device that used the driver {driver} now has no driver ({alias[:22]})"
             found.miss("modules", text, "journalctl -k -b -p warning")
 
 
@@ -606,7 +606,7 @@ def _compare_containers(
         if was.status != "running" or was.temporary or looped:
             continue
         if now is None:
-            text = f"container {key} is gone{'' if new else ', or Docker does not run'}"
+            text = f"container {key} is missing{'' if new else ', or Docker is stopped'}"
             found.miss(
                 "containers", text, "docker ps -a" if new else _look_at("docker.service"), key
             )
