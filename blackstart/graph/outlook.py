@@ -8,6 +8,7 @@ from blackstart.graph.cycles import Cycle, cycles, stuck
 from blackstart.graph.failures import Failure, Shared, failures, shared
 from blackstart.model.boot_graph import SEEN, BootGraph
 from blackstart.model.boot_schedule import Expected, Own, Prediction, own_times
+from blackstart.model.cause import Cause
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Record
 from blackstart.model.redundancy import groups
@@ -63,6 +64,15 @@ class Outlook(Record):
     def graph(self) -> BootGraph:
         """The graph it follows from."""
         return self.prediction.graph
+
+    @property
+    def unread(self) -> tuple[Cause, ...]:
+        """Return what could not be read, with one entry for all gaps that share a cause."""
+        causes: dict[str, Cause] = {}
+        for gap in self.graph.unknown:
+            cause = gap.because or Cause(str(gap), str(gap))
+            causes.setdefault(cause.name, cause)
+        return tuple(causes.values())
 
     @property
     def verdict(self) -> Verdict:

@@ -84,6 +84,11 @@ class Forecast(Record):
         )
         return tuple(it for it in gaps if not kinds or it.kind in kinds)
 
+    @property
+    def has_unread_hosts(self) -> bool:
+        """Return whether the UPS configuration of any host could not be read."""
+        return any(it.field == "monitor" and it.cause for it in self.outlook.numbers)
+
     def numbers_of(self, machines: Iterable[str]) -> tuple[Number, ...]:
         """The numbers of these machines and of every UPS."""
         wanted = {*machines, *(f"ups/{name}" for name in self.supplies)}

@@ -88,8 +88,8 @@ class Need(Record):
 
     def __str__(self) -> str:
         needs = "an unknown time" if self.needs_s is None else whole_duration(self.needs_s)
-        gives = "an unknown time" if self.gives_s is None else whole_duration(self.gives_s)
-        return f"{self.machine} needs {needs} to shut down, and the battery lasts {gives} for that."
+        gives = "an unknown amount" if self.gives_s is None else whole_duration(self.gives_s)
+        return f"{self.machine} needs {needs} to shut down, and has {gives} of battery to do it."
 
 
 class Race(Record):
@@ -119,6 +119,8 @@ class Number(Record):
     value: str | None
     source: str
     missing: str = ""
+    field: str = ""
+    cause: str = ""
 
 
 class Losing(Record):

@@ -58,8 +58,15 @@ def _number(fact: Fact) -> Number:
         value = "yes" if value else "no"
     elif fact.is_time and not fact.problem:
         value = whole_duration(value)
-    missing = fact.missing if fact.problem else ""
-    return Number(of=fact.of, what=fact.kind.what, value=value, source=fact.source, missing=missing)
+    return Number(
+        of=fact.of,
+        what=fact.kind.what,
+        value=value,
+        source=fact.source,
+        missing=fact.missing if fact.problem else "",
+        field=fact.field,
+        cause=fact.because.name if fact.because else "",
+    )
 
 
 def _back_after(seconds: float) -> History:

@@ -11,15 +11,14 @@ from dataclasses import asdict
 from typing import Any
 
 from rich.console import Console
-from rich.text import Text
 
 from blackstart.invocation import command_line
 from blackstart.model.power_history import in_words
 from blackstart.model.verdict import Verdict
 from blackstart.power.forecast import Forecast, Kind, Problem, by_reason, cited
-from blackstart.ui.terminal import LABEL_WIDTH, Line
+from blackstart.power.model import Number
+from blackstart.ui.terminal import Line, print_line
 
-STOP_TIME = "shutdown time"
 RED, YELLOW = "bold red", "bold yellow"
 DECISIONS = {
     Verdict.PASS: ("GO", "bold green"),
@@ -48,7 +47,7 @@ def headline(forecast: Forecast) -> tuple[str, str]:
 def sentences(forecast: Forecast) -> list[str]:
     """What belongs beside the picture."""
     texts = [problem.text for problem in forecast.problems()]
-    if forecast.outlook.shortest is None:
+    if forecast.outlook.shortest is None and not forecast.has_unread_hosts:
         texts.append(_no_history(forecast))
     return [*texts, *(f"Unproven for {text}" for text in by_reason(forecast.gaps()))]
 
@@ -56,8 +55,7 @@ def sentences(forecast: Forecast) -> list[str]:
 def show(console: Console, forecast: Forecast, *, everything: bool) -> None:
     """Print it; without ``everything``, only the numbers of each UPS and the stop times."""
     for label, text, style in _lines(forecast, everything=everything):
-        begin = Text(f"{label:<{LABEL_WIDTH}}", style=style)
-        console.print(Text.assemble(begin, text), soft_wrap=True)
+        print_line(console, label, text, style)
 
 
 def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
@@ -77,7 +75,7 @@ def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
         else:
             yield "expected" if window.hard_cut else "safe", str(window), ""
     for need in told.needs:
-        if not need.short:
+        if not need.short and (need.needs_s, need.gives_s) != (None, None):
             yield "battery", str(need), YELLOW * bool(need.unproven)
     labels: Mapping[Kind, str] = {
         "battery": "too short",
@@ -88,16 +86,19 @@ def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
     for kind, label in labels.items():
         for problem in forecast.problems(kind):
             yield from _problem(label, problem, explained)
-    if told.shortest is None:
+    if told.shortest is None and not forecast.has_unread_hosts:
         yield "sequence", _no_history(forecast), ""
     yield from (("unproven", text, YELLOW) for text in by_reason(forecast.gaps()))
-    shown = [
-        it for it in told.numbers if everything or it.of.startswith("ups/") or it.what == STOP_TIME
-    ]
+    shown = [it for it in told.numbers if everything or _is_main_input(it)]
     yield from (("input", cited(it), "") for it in shown)
     if len(shown) < len(told.numbers):
         yield "more", f"{len(told.numbers) - len(shown)} more inputs; use --all to list them", ""
     yield "next", _next(forecast), ""
+
+
+def _is_main_input(number: Number) -> bool:
+    """Return whether an input is shown without ``--all``: UPS values and shutdown times."""
+    return not number.cause and (number.of.startswith("ups/") or number.field == "stop_s")
 
 
 def _problem(label: str, problem: Problem, explained: set[str]) -> Iterator[Line]:

@@ -18,6 +18,8 @@ from typing import Any, NamedTuple
 from blackstart.model.host_power import HOOK_TIMEOUT_S
 from blackstart.model.power_history import PowerStep
 
+HOOK_LIMIT_S = HOOK_TIMEOUT_S
+"""systemd's default timeout for shutdown hooks; an alias that users' checks import."""
 NO_ANSWER_S = 5.0
 """A monitor waits so long for a server that has gone silent."""
 IDLE_LOGIN_S = 60.0

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, TypeVar
 
+from blackstart.invocation import command_line
 from blackstart.model import mounting
+from blackstart.model.cause import Cause
 from blackstart.model.host_boot import HostBootFacts
 from blackstart.model.host_power import (
     ShutdownHook,
@@ -20,10 +23,12 @@ from blackstart.model.host_power import (
 from blackstart.model.inventory import Inventory, PowerSupply
 from blackstart.model.observed import Observed
 from blackstart.model.versions import at_least
+from blackstart.power.model import and_list
 from blackstart.power.readings import Readings, number
 from blackstart.power.topology import Machine, Monitor, PowerSetup, Seconds, Supply, Timer
 
 Hosts = Mapping[str, HostBootFacts]
+T = TypeVar("T")
 NUT_DEFAULTS_S = {
     "POLLFREQ": 5,
     "POLLFREQALERT": 5,
@@ -53,10 +58,11 @@ def setup_of(
     """
     site = PowerSite.of(inventory, hosts)
     devices = inventory.power.network if inventory.power is not None else ()
+    restore_policies = _restore_policies(inventory, policies)
     return PowerSetup(
         supplies={label: _supply(site, label) for label in site.supplies},
         machines={
-            name: _machine(site, name, policies.get(name), stops.get(name))
+            name: _machine(site, name, restore_policies[name], stops.get(name))
             for name in inventory.nodes
         },
         network={device: site.declared_feed(device) for device in devices},
@@ -151,7 +157,7 @@ class PowerSite:
             return Observed(
                 source=f"{readings.file}: sdcommands = {readings.first_order}", value=False
             )
-        return Observed(source=source, error=f"only a test can show it; declare {key}")
+        return Observed(source=source, error="only a test can show it")
 
 
 def monitor_of(facts: HostBootFacts | None) -> UpsSoftware | None:
@@ -192,6 +198,43 @@ def _label_of(
     return declared[0] if len(declared) == 1 and not is_machine else None
 
 
+def _why_host_unread(site: PowerSite, name: str) -> Cause | None:
+    """Return why a host's UPS configuration could not be read, or ``None`` if it was read."""
+    facts = site.hosts.get(name)
+    problem = f"the UPS configuration of {name} could not be read"
+    if facts is None:
+        if site.inventory.ssh_of(name) is not None:
+            return Cause(name, problem, command_line("doctor"))
+        fix = f"give {name} an `ssh:` login in the inventory"
+        return Cause(name, f"{problem}, because it has no ssh login", fix)
+    if facts.power.known:
+        return None
+    problem += f" ({facts.power.source}: {facts.power.error})"
+    return facts.power.because or Cause(name, problem, command_line("doctor"))
+
+
+def _why_ups_unread(site: PowerSite, label: str) -> Cause | None:
+    """Return why no host reported any value of a UPS, or ``None`` if one did."""
+    readings, server = site.readings(label), site.server_of(label)
+    if readings.values:
+        return None
+    is_declared = server in site.inventory.nodes or server in site.inventory.guests
+    if is_declared and (cause := _why_host_unread(site, server)):
+        return cause
+    if readings.apcupsd:
+        query = "apcaccess"
+    else:
+        query = shlex.join(["upsc", f"{site.supplies[label].name}@localhost"])
+    problem = f"no host reported the runtime or any other value of UPS {label}"
+    fix = f"check that a UPS monitor runs on {server}, and that `{query}` prints values there"
+    return Cause(f"ups/{label}", problem, fix)
+
+
+def _with_cause(fact: Observed[T], cause: Cause | None) -> Observed[T]:
+    """Attribute an unknown value to ``cause``, so that the cause is reported in its place."""
+    return fact if fact.known or cause is None else fact.model_copy(update={"because": cause})
+
+
 def _supply(site: PowerSite, label: str) -> Supply:
     declared, readings = site.supplies[label], site.readings(label)
     runtime, low = readings.runtime(), readings.low()
@@ -205,32 +248,31 @@ def _supply(site: PowerSite, label: str) -> Supply:
         fed = ", ".join(node for node in site.inventory.nodes if site.feed(node) == label)
         assumed = f"assumed to feed {fed or 'no node'}, as `feeds` is not declared"
         runtime = runtime.model_copy(update={"source": f"{runtime.source} ({assumed})"})
+    cause = _why_ups_unread(site, label)
     return Supply(
         host=site.server_of(label),
         name=declared.name,
-        runtime_s=runtime,
-        low_s=low,
+        runtime_s=_with_cause(runtime, cause),
+        low_s=_with_cause(low, cause),
         poll_s=readings.poll(),
-        off_delay_s=readings.real_delay("offdelay"),
-        on_delay_s=readings.real_delay("ondelay"),
-        cycles_on_mains=site.cycles_on_mains(label),
+        off_delay_s=_with_cause(readings.real_delay("offdelay"), cause),
+        on_delay_s=_with_cause(readings.real_delay("ondelay"), cause),
+        cycles_on_mains=_with_cause(site.cycles_on_mains(label), cause),
         forced="FSD" in readings.values.get("ups.status", "").split(),
         waits_for_charge=readings.restart_charge.known,
     )
 
 
-def _machine(
-    site: PowerSite, name: str, policy: Observed[str] | None, drilled: Seconds | None
-) -> Machine:
+def _machine(site: PowerSite, name: str, policy: Observed[str], drilled: Seconds | None) -> Machine:
     facts, node = site.hosts.get(name), site.inventory.nodes[name]
-    obeyed, monitor, unread, fix = site.obeyed.get(name, {}), None, "", ""
-    if facts is None:
-        unread = f"{name} was not read"
-    elif not facts.power.known:
-        unread = f"{facts.power.source}: {facts.power.error}"
-        if (cause := facts.power.because) is not None:
-            fix = cause.fix
-            unread = cause.problem if cause.name == facts.power.source else unread
+    obeyed, monitor, unread = site.obeyed.get(name, {}), None, ""
+    cause, stop = _why_host_unread(site, name), stop_time(site, name, drilled)
+    if not stop.known and stop is not drilled:
+        journal_unread = facts is None or not facts.shutdowns.known
+        because = cause if journal_unread else None
+        stop = Observed(source=stop.source, error="no shutdown has been measured", because=because)
+    if facts is None or cause is not None:
+        unread = cause.problem if cause else ""
     elif len(obeyed) > 1:
         unread = f"{name} monitors more than one UPS ({', '.join(obeyed)}), which is unsupported"
     elif obeyed:
@@ -241,12 +283,28 @@ def _machine(
         supply=site.feed(name),
         monitor=monitor,
         unread=unread,
-        unread_fix=fix,
-        stop_s=stop_time(site, name, drilled),
+        because=cause,
+        stop_s=stop,
         boot_s=Observed(source=f"inventory: nodes.{name}.boot_budget", value=node.boot_budget),
-        restore_policy=_policy(site.inventory, name, policy),
+        restore_policy=policy,
         mounts_from=_servers_of(site, name),
     )
+
+
+def _restore_policies(
+    inventory: Inventory, from_bmcs: Mapping[str, Observed[str]]
+) -> dict[str, Observed[str]]:
+    """Return each node's power restore policy; nodes without a BMC share one cause if unknown."""
+    policies = {name: _policy(inventory, name, from_bmcs.get(name)) for name in inventory.nodes}
+    names = [name for name, it in policies.items() if not it.known and name not in from_bmcs]
+    if len(names) < 2:
+        return policies
+    cause = Cause(
+        "power restore policy",
+        f"the power restore policy of {and_list(names)} is not known, because no BMC reports it",
+        "declare `power_returns` or a BMC for each of these nodes",
+    )
+    return policies | {name: _with_cause(policies[name], cause) for name in names}
 
 
 def _policy(inventory: Inventory, name: str, policy: Observed[str] | None) -> Observed[str]:

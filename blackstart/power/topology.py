@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Literal
 
+from blackstart.model.cause import Cause
 from blackstart.model.host_power import HOOK_TIMEOUT_S
 from blackstart.model.observed import Observed, Record
 
@@ -86,8 +87,8 @@ class Machine(Record):
     monitor: Monitor | None
     """``None``: it has none, or ``unread`` says why that is not known."""
     unread: str = ""
-    unread_fix: str = ""
-    """What helps against ``unread``, if that is known."""
+    because: Cause | None = None
+    """Why the host could not be read, if that is the reason for ``unread``."""
     stop_s: Seconds
     """From its shutdown command until it is off, with its guests."""
     boot_s: Seconds

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from blackstart.model.cause import Cause
 from blackstart.model.observed import Observed, lost
 from blackstart.model.versions import at_least
 from blackstart.power.rules import (
@@ -119,14 +120,15 @@ class Fact(NamedTuple):
     source: str
     value: Any
     problem: str
+    because: Cause | None = None
 
     @property
     def missing(self) -> str:
         """What is not known, and how to supply it."""
+        if self.because is not None:
+            return "; fix: ".join(filter(None, (self.because.problem, self.because.fix)))
         owner = self.of.replace("ups/", "UPS ", 1)
         unknown = f"the {self.kind.what} of {owner} is not known"
-        if "declare " in self.problem:  # it has a hint of its own
-            return f"{unknown}: {self.problem}"
         section = "power.supplies" if self.of.startswith("ups/") else "nodes"
         key = f"{section}.{self.of.removeprefix('ups/')}"
         return f"{unknown} ({self.problem}): {self.kind.hint.format(host=self.host, key=key)}"
@@ -146,7 +148,8 @@ def _fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any]) -> F
             problem = f"{seen.source} reports {value:g}, which is implausible"
     if not problem and field == "restore_policy" and value not in POLICIES:
         problem = f"{seen.source} reports {value}"
-    return Fact(of, field, kind, host, seen.source, None if problem else value, problem)
+    because = None if seen.known else seen.because
+    return Fact(of, field, kind, host, seen.source, None if problem else value, problem, because)
 
 
 def _version(text: str) -> str:
@@ -164,7 +167,7 @@ def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
             or field not in _NUT_ONLY
             or (field == "final_delay_s" and monitor.final_delay_s.value)
         ):
-            named = kind if nut or not kind.what.isupper() else kind._replace(what=_APCUPSD[field])
+            named = kind if nut or field not in _APCUPSD else kind._replace(what=_APCUPSD[field])
             yield _fact(name, field, named, name, getattr(monitor, field))
     for number, timer in enumerate(monitor.timers):
         yield _fact(name, f"timer {number}", _TIMER, name, timer.after_s)
@@ -204,11 +207,14 @@ class Possible:
         self.machines = dict(setup.machines)
         for name, supply in setup.supplies.items():
             if supply.host not in self.machines:
-                unseen = lost("inventory", f"{supply.host} is not a node")
+                problem = f"the UPS is attached to {supply.host}, which is not a declared node"
+                cause = Cause(supply.host, problem, _UNREAD.hint.format(host=supply.host))
+                unseen = Observed[Any](source="inventory", error=problem, because=cause)
                 self.machines[supply.host] = Machine(
                     supply=name,
                     monitor=None,
-                    unread=unseen.error or "",
+                    unread=problem,
+                    because=cause,
                     stop_s=unseen,
                     boot_s=unseen,
                     restore_policy=unseen,
@@ -227,9 +233,8 @@ class Possible:
             if machine.monitor:
                 yield from _monitor_facts(name, machine.monitor)
             elif machine.unread:
-                fix = machine.unread_fix.replace("{", "{{").replace("}", "}}")
-                kind = _UNREAD._replace(hint=fix or _UNREAD.hint)
-                yield _fact(name, "monitor", kind, name, lost(name, machine.unread))
+                monitor = Observed[str](source=name, error=machine.unread, because=machine.because)
+                yield _fact(name, "monitor", _UNREAD, name, monitor)
 
     def _plan(self, chosen: Mapping[tuple[str, str], Any]) -> Plan:
         values: dict[str, dict[str, Any]] = {}

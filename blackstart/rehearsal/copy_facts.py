@@ -141,6 +141,7 @@ class CopyFacts(Record):
     well_at: float | None = None
     stayed: bool = False
     console: str = ""
+    never_ran: bool = False
 
     @property
     def has_no_agent(self) -> bool:

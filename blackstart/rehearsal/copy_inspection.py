@@ -19,8 +19,6 @@ from blackstart.model.observed import Observed, lost
 from blackstart.pace import paced
 from blackstart.rehearsal.copy_facts import (
     AGENT_SILENT,
-    BROKEN,
-    NEVER_RAN,
     NO_AGENT,
     Capture,
     CopyFacts,
@@ -270,7 +268,7 @@ class CopiesAsked:
         facts = self.facts.get(guest)
         if facts is None:
             return False
-        if (facts.interfaces.error or "").startswith((BROKEN, NEVER_RAN)):
+        if facts.never_ran:
             return True
         if facts.has_no_agent:
             return facts.has_ended_its_boot
@@ -303,7 +301,9 @@ class CopiesAsked:
         elif not copy.point.agent and AGENT_SILENT in (found.error or ""):
             found = lost(found.source, f"{NO_AGENT}: the agent is disabled in the backup")
         facts = CopyFacts(
-            interfaces=found, running=lost(sockets(copy.vmid, kind), found.error or "")
+            interfaces=found,
+            running=lost(sockets(copy.vmid, kind), found.error or ""),
+            never_ran=why is not None and why.ok,
         )
         shown = self._run(self._guard(copy) + console(copy.vmid)) if facts.has_no_agent else None
         return facts if shown is None else facts.model_copy(update={"console": shown.stdout})

@@ -11,11 +11,10 @@ from blackstart.invariants.findings import Findings, nothing_to_judge
 from blackstart.model.facts import ABSENT
 from blackstart.model.observed import Observed
 from blackstart.model.quantities import format_duration
+from blackstart.model.restore_points import SERVING_AFTER
 from blackstart.model.stopped_boot import stopped_at, waits_for_login
 from blackstart.model.verdict import Judgement
 from blackstart.rehearsal.copy_facts import (
-    BROKEN,
-    NEVER_RAN,
     SAYS_NOTHING,
     Capture,
     CopyFacts,
@@ -59,7 +58,7 @@ class CopiesWell:
         error = facts.interfaces.error or "" if facts is not None else ""
         if facts is None:
             findings.unproven("the copy was never inspected")
-        elif error.startswith((BROKEN, NEVER_RAN)):
+        elif facts.never_ran:
             (findings.unproven if SAYS_NOTHING.search(error) else findings.failed)(error)
         elif facts.console:
             projects = (name for name, it in inventory.compose.items() if it.guest == guest)
@@ -113,7 +112,7 @@ def _in_time(findings: Findings, evidence: Evidence, guest: str, facts: CopyFact
         facts.well_at - evidence.began_at,
         evidence.inventory.restore_budget_of(guest),
     )
-    took = f"restored, booted and serving after at most {format_duration(took_s)}"
+    took = f"restored, booted and {SERVING_AFTER} {format_duration(took_s)}"
     findings.seen(took)
     if budget_s is not None and took_s > budget_s:
         findings.failed(f"{took}; the restore budget is {format_duration(budget_s)}")

@@ -8,7 +8,6 @@ from textwrap import shorten
 from typing import Any
 
 from rich.console import Console
-from rich.text import Text
 
 from blackstart.forecast import report as forecast
 from blackstart.forecast.expectation import Expectation
@@ -18,7 +17,7 @@ from blackstart.model.verdict import Verdict
 from blackstart.rehearsal.model import MIB, Copy, RehearsalPlan, Turn
 from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, counted
 from blackstart.reports.drill.directory import Recorded
-from blackstart.ui.terminal import LABEL_WIDTH
+from blackstart.ui.terminal import print_line, print_lines
 from blackstart.upgrades.model import Upgrade
 
 GIB = 1 << 30
@@ -62,18 +61,12 @@ def show(
     expected: Sequence[Expectation] = (),
 ) -> None:
     """Print it: what fits, turn by turn, then what does not, each with its remedy."""
-    _print(console, lines(plan, inventory, now, expected))
-
-
-def _print(console: Console, labelled: Iterable[tuple[str, str, str]]) -> None:
-    for label, text, style in labelled:
-        begin = Text(f"{label:<{LABEL_WIDTH}}", style=style)
-        console.print(Text.assemble(begin, text), soft_wrap=True)
+    print_lines(console, lines(plan, inventory, now, expected))
 
 
 def show_unchanged(console: Console) -> None:
     """Print that it was only a plan."""
-    console.print(f"{'plan':<{LABEL_WIDTH}}nothing was changed")
+    print_line(console, "plan", "nothing was changed")
 
 
 def restores_document(inventory: Inventory, names: Iterable[str]) -> Mapping[str, Any]:
@@ -86,9 +79,8 @@ def show_restores(console: Console, inventory: Inventory, names: Iterable[str]) 
     """Print what owners' own commands restore, and where."""
     for name in names:
         declared = inventory.restores[name]
-        begin = Text(f"{'restore':<{LABEL_WIDTH}}", style="bold")
         where = f"{name} on {declared.host}, below {declared.into}: {declared.command}"
-        console.print(Text.assemble(begin, where), soft_wrap=True)
+        print_line(console, "restore", where, "bold")
 
 
 def lines(
@@ -211,18 +203,20 @@ def show_nothing_due(console: Console, upgrades: Mapping[str, Upgrade]) -> None:
     """Print the guests that have nothing to upgrade, with how that is known."""
     current = (it for it in upgrades.values() if it.is_empty)
     texts = ("; ".join([f"{it.guest}: no pending upgrades", *it.notes]) for it in current)
-    _print(console, (("current", text, "bold") for text in texts))
+    print_lines(console, (("current", text, "bold") for text in texts))
 
 
 def show_outcomes(console: Console, ended: Mapping[str, Outcome]) -> None:
     """Print each verdict, and below it further reasons, times, changes and questions."""
     for guest, outcome in ended.items():
         headline = f"upgrade of {guest}: {outcome.reason}"
-        _print(console, [(outcome.verdict.upper(), headline, _STYLES[outcome.verdict])])
+        print_lines(console, [(outcome.verdict.upper(), headline, _STYLES[outcome.verdict])])
         reasons = {"fail": outcome.trial.failed, "unproven": outcome.trial.unproven}
         rest = [(label, it) for label in reasons for it in reasons[label] if it not in headline]
         details = (*rest, *outcome.trial.lines())
-        _print(console, ((label, shorten(text, LONGEST_LINE), "bold") for label, text in details))
+        print_lines(
+            console, ((label, shorten(text, LONGEST_LINE), "bold") for label, text in details)
+        )
 
 
 def upgrades_document(

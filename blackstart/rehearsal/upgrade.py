@@ -145,6 +145,7 @@ class _Course:
         self._changes: StateChanges | None = None
         self._containers: dict[str, Container] = {}
         self._failed: list[str] = []
+        self._removed_manual: list[str] = []
         self._took: dict[str, float] = {}
         self._asked: list[str] = []
         self._notes: list[str] = []
@@ -259,9 +260,10 @@ class _Course:
             raise self._outdated(f"different packages ({some(differing)}), and then {wrong}")
         if wrong:
             raise _Ended(f"the copy was not upgraded as planned: {wrong}", proven=False)
+        self._removed_manual = missed(before, after)
         self._failed += [
             f"{name} was installed manually, and the upgrade removes it"
-            for name in missed(before, after)
+            for name in self._removed_manual
         ]
 
     def _load(self) -> Waiting[None]:
@@ -340,8 +342,7 @@ class _Course:
             return _Ended(f"{end.reasons[0]}; {why}", proven=False)
         if end.proven:
             self._came_back = False
-        named = {it.partition(" ")[0] for it in self._failed}
-        if others := [it for it in self._upgrade.removed if it not in named]:
+        if others := [it for it in self._upgrade.removed if it not in self._removed_manual]:
             removed = f"{end.reasons[0]} (the upgrade removes {some(others)})"
             return _Ended(removed, *end.reasons[1:], proven=end.proven)
         return end
@@ -479,8 +480,8 @@ class _Course:
             look.unseen += [it.text for it in look.changes.unread]
             units = look.state.units.value.units if look.state.units.value else {}
             for loss in look.changes.lost:
-                if loss.part == "units" and (unit := loss.text.partition(" ")[0]) in units:
-                    look.logs[loss.text] = ("journal", unit)
+                if loss.part == "units" and loss.subject in units:
+                    look.logs[loss.text] = ("journal", loss.subject)
         return look
 
     def _look_at_containers(self) -> _Look:

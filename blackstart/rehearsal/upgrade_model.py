@@ -96,7 +96,7 @@ def last_words(lines: Iterable[str]) -> str:
 
 def is_final(loss: Problem) -> bool:
     """Whether waiting will not mend a loss. A port may open late, and a loop may end."""
-    return loss.part in ("packages", "modules", "units") and "in a loop" not in loss.text
+    return loss.part in ("packages", "modules", "units") and not loss.looping
 
 
 @dataclass(frozen=True, slots=True)

@@ -175,6 +175,7 @@ class Problem(Record):
     text: str
     fix: str = ""
     subject: str = Field(default="", exclude=True)
+    looping: bool = Field(default=False, exclude=True)
 
 
 class StateChanges(Record):
@@ -310,6 +311,9 @@ class _Comparison:
 
     def lose(self, part: Part, text: str, fix: str, subject: str = "") -> None:
         self.lost.append(Problem(part=part, text=text, fix=fix, subject=subject))
+
+    def add_restart_loop(self, part: Part, text: str, fix: str, subject: str) -> None:
+        self.lost.append(Problem(part=part, text=text, fix=fix, subject=subject, looping=True))
 
     def wait(self, part: Part, text: str, subject: str = "") -> None:
         self.pending.append(Problem(part=part, text=text, subject=subject))
@@ -481,7 +485,7 @@ def _judge_present(
     elif unit.active == "failed":
         found.lose("units", f"{name} has failed", _look_at(name), name)
     elif _is_looping(unit, earlier):
-        found.lose(
+        found.add_restart_loop(
             "units", f"{name} restarts in a loop ({unit.restarts} times)", _look_at(name), name
         )
     elif ran and unit.active in ("activating", "deactivating"):
@@ -624,7 +628,7 @@ def _judge_container(found: _Comparison, key: str, was: Container, now: Containe
     if now.status not in ("running", "restarting"):
         found.miss("containers", f"container {key} no longer runs: it is {now.status}", fix, key)
     elif unsteady and restarts >= LOOP:
-        found.lose(
+        found.add_restart_loop(
             "containers", f"container {key} restarts in a loop ({now.restarts} times)", fix, key
         )
     elif unsteady:

@@ -1,0 +1,21 @@
+"""What the boot graph could not read is reported once for each cause."""
+
+from __future__ import annotations
+
+from blackstart.graph.outlook import outlook
+from blackstart.model.cause import Cause
+from blackstart.model.observed import Observed
+from tests.unit.graph import sites
+
+
+def test_gaps_with_one_cause_are_reported_once_and_others_stay() -> None:
+    cause = Cause("pve1", "the host key of pve1 is unknown", "add pve1 to known_hosts")
+    refused = Observed(source="ssh pve1", error="no login", because=cause)
+    given = sites.with_fstab(sites.inputs(), pve1=refused, pve2=sites.lost())
+    given = sites.with_guest(given, "maas", config=dict(refused))
+    result = outlook(sites.graph(given), given.inventory)
+    others = [str(gap) for gap in result.graph.unknown if gap.because is None]
+    assert others
+    assert sum(gap.because == cause for gap in result.graph.unknown) > 1
+    assert [it.problem for it in result.unread if it != cause] == others
+    assert result.unread.count(cause) == 1

@@ -1,0 +1,111 @@
+"""When hosts cannot be read, the power forecast reports each cause once, with its own fix."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from io import StringIO
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+from rich.console import Console
+
+from blackstart.model.cause import Cause, only_root
+from blackstart.model.host_boot import HostBootFacts
+from blackstart.model.inventory import Inventory
+from blackstart.model.observed import Observed
+from blackstart.power import page, report
+from blackstart.power.forecast import Forecast, forecast_of
+from blackstart.power.picture import svg_file
+from blackstart.power.setup import setup_of
+from tests.unit.power_sites import HEALTHY, VALUES
+
+UNRELATED_ADVICE = ("calibrate", "offdelay", "ondelay", "stop_budget", "low_battery_lasts", "lamp")
+RELEASED = Path(__file__).parents[4] / "shared/released/befa9636/reports/power/rack.json"
+HOST_KEYS = {
+    name: Cause(name, f"the host key of {name} is unknown", f"add {name} to known_hosts")
+    for name in ("pve1", "pve2")
+}
+
+
+def unreachable(cause: Cause) -> HostBootFacts:
+    fact = Observed(source=f"ssh {cause.name}", error="no login", because=cause)
+    return HostBootFacts(**{name: dict(fact) for name in HostBootFacts.model_fields})
+
+
+def calculate(document: dict, hosts: dict[str, HostBootFacts]) -> Forecast:
+    return forecast_of("home", setup_of(Inventory.model_validate(document), hosts, {}))
+
+
+def printed(forecast: Forecast) -> str:
+    output = StringIO()
+    report.show(Console(file=output), forecast, everything=False)
+    return output.getvalue()
+
+
+def unproven_lines(forecast: Forecast) -> list[str]:
+    return [line for line in printed(forecast).splitlines() if line.startswith("unproven")]
+
+
+@pytest.fixture(scope="module")
+def nothing_read() -> Forecast:
+    """Two nodes that refuse the login, and a NAS without ssh that has the UPS."""
+    document = replace(HEALTHY, cycles_on_mains=None).document()
+    document["nodes"]["nas1"]["ssh"] = "none"
+    for node in document["nodes"].values():
+        del node["power_returns"]
+    return calculate(document, {name: unreachable(it) for name, it in HOST_KEYS.items()})
+
+
+def test_the_terminal_has_one_line_for_each_cause(nothing_read: Forecast) -> None:
+    assert nothing_read.verdict == "unproven"
+    lines = unproven_lines(nothing_read)
+    fixes = ("`ssh:` login", "power_returns", *(it.fix for it in HOST_KEYS.values()))
+    assert len(lines) == len(fixes)
+    assert all(sum(fix in line for line in lines) == 1 for fix in fixes)
+
+
+@pytest.mark.parametrize("view", ["terminal", "svg", "page"])
+def test_no_view_repeats_a_cause_or_gives_unrelated_advice(
+    nothing_read: Forecast, view: str, tmp_path: Path
+) -> None:
+    if view == "terminal":
+        text = printed(nothing_read)
+    elif view == "svg":
+        text = " ".join(ElementTree.fromstring(svg_file(nothing_read)).itertext())
+    else:
+        page.save(tmp_path / "drills", "home", nothing_read)
+        body = ElementTree.Element("body")
+        page.add_forecasts(body, page.saved_files(tmp_path / "drills"))
+        text = " ".join(body.itertext())
+    for cause in HOST_KEYS.values():
+        assert (text.count(cause.problem), text.count(cause.fix)) == (1, 1)
+    assert [advice for advice in UNRELATED_ADVICE if advice in text] == []
+    assert "simulated outage sequences" not in text
+
+
+def test_a_login_without_root_is_the_only_cause() -> None:
+    hosts, cause = HEALTHY.hosts(), only_root("pve1")
+    closed = Observed(source="ssh pve1", error="no right", because=cause)
+    hosts["pve1"] = hosts["pve1"].model_copy(update={"power": closed})
+    (line,) = unproven_lines(calculate(HEALTHY.document(), hosts))
+    assert line.endswith(f"{cause.problem}; fix: {cause.fix}")
+
+
+def test_a_ups_that_reports_nothing_is_one_cause() -> None:
+    silent = replace(HEALTHY, values=dict.fromkeys(VALUES))
+    (line,) = unproven_lines(calculate(silent.document(), silent.hosts()))
+    assert "`upsc ups@localhost`" in line
+
+
+def test_a_value_that_a_readable_ups_lacks_keeps_its_own_advice() -> None:
+    home = replace(HEALTHY, values={"battery.runtime": None})
+    assert "calibrate the UPS" in printed(calculate(home.document(), home.hosts()))
+
+
+@pytest.mark.skipif(not RELEASED.exists(), reason="needs the released samples in ../shared")
+def test_a_forecast_of_a_released_version_keeps_its_reasons() -> None:
+    forecast = page.Saved.model_validate_json(RELEASED.read_bytes()).forecast
+    reasons = {gap.why for gap in forecast.gaps()}
+    assert reasons == {it.missing for it in forecast.outlook.numbers if it.missing}
+    assert len(reasons) == 2
