@@ -33,13 +33,19 @@ def nobody_hangs(drill: Drill, plan: Plan) -> None:
     began = clock.monotonic()
     facts = drill.site.facts()
     took_s = clock.monotonic() - began
-    assert took_s < SNAPSHOT_S, f"with {plan.target} away a look at the site took {took_s:.0f} s"
+    assert took_s < SNAPSHOT_S, (
+        f"reading the site's state took {took_s:.0f} s while {plan.target} was down"
+    )
     for full_name in plan.blast_radius:
         kind, _, name = full_name.partition("/")
         if kind == "mount":
             seen = facts.mounts[name]
-            assert seen.value, f"{full_name} was not seen: {seen.error or 'nothing is mounted'}"
-            assert not any(mount.answers for mount in seen.value), f"{full_name} answers"
+            assert seen.value, (
+                f"{full_name} could not be read: {seen.error or 'nothing is mounted'}"
+            )
+            assert not any(mount.answers for mount in seen.value), (
+                f"{full_name} still responds although its NAS is down"
+            )
 
 
 def boots_without_it(drill: Drill, client: str) -> None:
@@ -49,7 +55,7 @@ def boots_without_it(drill: Drill, client: str) -> None:
     budget_s = drill.inventory.nodes[client].boot_budget
     drill.hold_until(lambda: has_booted(drill.site, client), budget_s)
     assert has_booted(drill.site, client), (
-        f"{client} had not ended its boot without the NAS after {budget_s:.0f} s"
+        f"{client} did not finish booting within {budget_s:.0f} s while the NAS was down"
     )
 
 

@@ -51,7 +51,7 @@ from blackstart.safety.open_faults import forget_closed
 from blackstart.safety.terms import DrillObserver, Terms, fresh
 
 __all__ = ["Drill", "DrillFailed", "DrillUnproven"]
-EARLY = "drill.{} belongs inside the block of drill.fault"
+EARLY = "call drill.{} inside the `with drill.fault(...)` block"
 
 
 @dataclass
@@ -138,7 +138,9 @@ class Drill:
     def before(self) -> SiteFacts:
         """The facts from before the fault; only from its block on."""
         if self._before is None:
-            raise scenario_error("drill.before is known from the block of drill.fault on")
+            raise scenario_error(
+                "drill.before is not available until the `with drill.fault(...)` block starts"
+            )
         return self._before
 
     def _running(self, method: str, wrong: str) -> Run | None:
@@ -212,7 +214,9 @@ class Drill:
         lacking = [lacks_targets(item, self.inventory, fault.target) for item in invariants]
         if invariants and all(lacking):
             reasons = "; ".join(dict.fromkeys(lacking))
-            raise Refusal([f"{block.at}: nothing could be judged after this fault: {reasons}"])
+            raise Refusal(
+                [f"{block.at}: none of the scenario's invariants applies to this site: {reasons}"]
+            )
 
     @contextmanager
     def _drill(self, block: Block, faults: tuple[Fault, ...]) -> Iterator[Plan]:
@@ -276,7 +280,10 @@ class Drill:
         while True:
             try:
                 if stopped is not None and not isinstance(stopped, Exception):
-                    log.note("stopped: putting everything back first; again to leave at once")
+                    log.note(
+                        "interrupted: reverting the fault first; interrupt again to exit without "
+                        "reverting"
+                    )
                     answered = True
                 run.roll_back()
             except BaseException as error:

@@ -151,11 +151,11 @@ class MustStayUp:
             for member in self.declared.any_of
             if not self.probes.seen_down(member, self._down_since)
         ]
-        doubt = f" (not asked all the time: {', '.join(unseen)})" if unseen else ""
+        doubt = f" (not probed for the whole time: {', '.join(unseen)})" if unseen else ""
         return DrillAborted(
             Reason.STOP_CONDITION,
             self.name,
-            f"must never go down, and none of {members} has answered for "
-            f"{self.declared.grace:.0f} s{doubt}: the drill was ended",
+            f"drill aborted: the never_down group {self.name} must stay up, but none of {members} "
+            f"responded for {self.declared.grace:.0f} s{doubt}",
             harm=not unseen,
         )

@@ -80,11 +80,14 @@ class Consoles:
             machine.restarted = True
             if not machine.told:
                 self.log.failed(Reason.BOOT_STOPPED, host, _reason(host, machine))
-            said = "restarted at its management controller"
+            said = "its boot was stuck, so it was power-cycled"
             try:
                 self.site.power.power_cycle(host)
             except Exception as error:  # even a defect must not end the revert
-                said = f"cannot be restarted, switch it off and on: {described(error)}"
+                said = (
+                    "its boot is stuck and power-cycling it failed; switch it off and on by "
+                    f"hand: {described(error)}"
+                )
             self.log.write("boot.stopped", host=host, line=machine.line, then=said)
             self.log.note(f"{host}: {said}")
 
@@ -141,4 +144,4 @@ class Consoles:
 
 
 def _reason(host: str, machine: _Machine) -> str:
-    return f"{host} does not start by itself; its console: {machine.line!r}"
+    return f"{host} is stuck during boot; its console shows: {machine.line!r}"

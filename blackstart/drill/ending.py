@@ -11,10 +11,16 @@ from blackstart.faults.base import Plan
 from blackstart.model.verdict import Judgement, Verdict, worst
 from blackstart.redaction import mask
 
-CAUGHT = "the scenario caught this, and does not pass; to expect it, mark it with pytest.mark.xfail"
-NO_WITH = "drill.fault does nothing by itself; write: with drill.fault(...):"
-TOO_EARLY = "the block ended before this drill.recovers; move it up, or write a condition for it"
-NEVER_LEFT = "the block of this drill.fault was never left; write: with drill.fault(...):"
+CAUGHT = (
+    "the scenario caught this error, so it cannot pass; if the error is expected, use "
+    "pytest.mark.xfail"
+)
+NO_WITH = "drill.fault has no effect outside a with statement; write: with drill.fault(...):"
+TOO_EARLY = (
+    "the block ended before this drill.recovers call ran; move the call up, or put it under a "
+    "condition"
+)
+NEVER_LEFT = "this drill.fault was entered but never exited; write: with drill.fault(...):"
 
 
 class DrillFailed(AssertionError):
@@ -132,6 +138,6 @@ def raise_unless_passed(judgements: tuple[Judgement, ...]) -> None:
     text = mask(text)
     if verdict is not Verdict.PASS:
         kind = DrillFailed if verdict is Verdict.FAIL else DrillUnproven
-        error: DrillFailed | DrillUnproven = kind(text or "nothing was judged")
+        error: DrillFailed | DrillUnproven = kind(text or "no invariant was evaluated")
         error.in_summary = True  # a brief terminal does not repeat it
         raise error

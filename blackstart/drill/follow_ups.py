@@ -43,7 +43,9 @@ class FollowUpFaults:
     def __post_init__(self) -> None:
         for fault, plan in self.planned:
             if plan.reversibility is not Reversibility.SELF_HEALING or plan.undo:
-                raise UsageError(f"{fault.name} cannot follow another fault: it must be undone")
+                raise UsageError(
+                    f"{fault.name} cannot be a follow-up fault: only faults that need no undo can"
+                )
 
     @property
     def blast_radius(self) -> tuple[str, ...]:
@@ -71,7 +73,8 @@ class FollowUpFaults:
             missing = waiting.missing(plan.needs)
             if missing:
                 self._skipped[plan.target] = (
-                    f"{fault.name} not tried: {missing} did not answer again"
+                    f"the follow-up fault {fault.name} was not injected, because {missing} did "
+                    "not recover"
                 )
                 self.log.note(f"{plan.target}: {self._skipped[plan.target]}")
                 continue
@@ -108,7 +111,9 @@ class FollowUpFaults:
             except Exception as error:  # the first fault must still be undone
                 proof = Proof(False, f"{type(error).__name__}: {error}")
             if not proof.holds:
-                reason = f"not proven reverted, and open until it is: {proof.detail}"
+                reason = (
+                    f"the revert could not be confirmed, so the fault stays open: {proof.detail}"
+                )
                 self.log.failed(Reason.NOT_REVERTED, plan.target, reason)
             self._begun.pop()
 

@@ -41,7 +41,7 @@ class _Waiting:
         now = self.site.clock.monotonic()
         if self._told_at is None or now - self._told_at >= TELL_S:
             self._told_at = now
-            self.log.note(Note(f"still waits for {what}", NoteKind.WAITING))
+            self.log.note(Note(f"still waiting for {what}", NoteKind.WAITING))
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,10 @@ class Judging:
                 return after
             more = f" and {len(moving) - MOST_TOLD} more" if len(moving) > MOST_TOLD else ""
             left = format_duration(deadline - clock.monotonic())
-            waiting.tell(f"{', '.join(moving[:MOST_TOLD])}{more} to be as before, at most {left}")
+            waiting.tell(
+                f"{', '.join(moving[:MOST_TOLD])}{more} to return to the state before the fault "
+                f"(at most {left})"
+            )
             clock.sleep(SETTLE_POLL_S)
 
     def judge(self, invariants: Sequence[Invariant], evidence: Evidence) -> None:
@@ -90,8 +93,8 @@ class Judging:
                 self._told(judgement)
         for name, seconds in outages_outside_radius(evidence):
             reason = (
-                f"did not answer for {format_duration(seconds)} while {evidence.fault} on "
-                f"{evidence.target} was held, and is outside its blast radius"
+                f"{name} is outside the blast radius, but did not respond for "
+                f"{format_duration(seconds)} during {evidence.fault} on {evidence.target}"
             )
             self.log.unproven(Reason.OUTSIDE_RADIUS, name, reason)
 
@@ -99,13 +102,13 @@ class Judging:
         """Its judgements; unproven without one, or when it breaks: the others are judged then."""
         try:
             judged = tuple(invariant.judge(evidence))
-            why = "" if judged else "it judged nothing"
+            why = "" if judged else "it returned no result"
         except Exception as error:
             judged, why = (), described(error)
         if judged:
             return judged
         name = str(getattr(invariant, "name", type(invariant).__name__))
-        reason = f"this invariant proves nothing: {why}"
+        reason = f"the invariant could not be evaluated: {why}"
         unproven = Verdict.UNPROVEN
         return (Judgement(name=name, target=evidence.target, verdict=unproven, reason=reason),)
 

@@ -118,8 +118,9 @@ class DrillLog:
         if len(self.lost) == self._told:
             return None
         return (
-            f"could not be written or shown: {'; '.join(self.lost[self._told :])}; "
-            f"what the journal leaves open is closed by: {command_line('recover')}"
+            "some of the drill's output could not be saved or displayed: "
+            f"{'; '.join(self.lost[self._told :])}; to close any fault that the journal still "
+            f"shows as open, run: {command_line('recover')}"
         )
 
     def save_facts(self, name: str, facts: SiteFacts) -> None:

@@ -97,4 +97,4 @@ def _tell(calls: Iterable[Callable[[], None]]) -> None:
         except Exception as error:
             wrong.append(error)
     if wrong:
-        raise ExceptionGroup("not shown", wrong)
+        raise ExceptionGroup("an observer of the drill failed", wrong)

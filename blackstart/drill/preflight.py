@@ -17,7 +17,7 @@ from blackstart.drill.steady_state import RecoveryWait
 from blackstart.drill.undeclared import before_the_fault, with_all_guests
 from blackstart.drivers.base import ProbeSession, Site
 from blackstart.errors import BlackstartError, Refusal
-from blackstart.faults.base import Fault, Plan
+from blackstart.faults.base import Fault, Plan, Reversibility
 from blackstart.invocation import inventory_file
 from blackstart.model.closed import is_seen_by_clients
 from blackstart.model.deadman import DeadMan
@@ -53,12 +53,12 @@ def with_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
     log.write("leases.trying", servers=servers)
     tried = dict(site.leases())
     said = {
-        name: trial.error or (trial.value.refused if trial.value else None) or "given and renewed"
+        name: trial.error or (trial.value.refused if trial.value else None) or "granted and renewed"
         for name, trial in tried.items()
     }
     log.write("leases.tried", said=said)
     for name, text in said.items():
-        log.note(f"lease of {name}: {text}")
+        log.note(f"test lease from DHCP server {name}: {text}")
     return facts.model_copy(update={"leases": tried})
 
 
@@ -81,7 +81,7 @@ def known_backups(site: Site) -> Iterator[KnownBackup]:
             rpo_s=declared.max_age,
             name=f"{declared.host}:{PurePosixPath(declared.path, found.path)}" if found else "",
             age_s=found.age_s if found else None,
-            note="" if found else f"cannot be seen: {seen.error or 'no answer'}",
+            note="" if found else f"could not be read: {seen.error or 'no response'}",
         )
     if site.backups is not None:
         yield from _of_guests(site, site.backups())
@@ -92,7 +92,7 @@ def _of_guests(
 ) -> Iterator[KnownBackup]:
     now = site.clock.wall()
     unread = [f"{place} ({seen.error})" for place, seen in lists.items() if not seen.known]
-    hidden = f"; not read: {', '.join(unread)}" if unread else ""
+    hidden = f"; could not read {', '.join(unread)}" if unread else ""
     newest_first = sorted(
         (it for seen in lists.values() for it in seen.value or () if it.content == "backup"),
         key=lambda volume: volume.made_at or 0.0,
@@ -105,7 +105,7 @@ def _of_guests(
         newest = next(iter((*restorable(own), *own)), None)
         rpo_s = site.inventory.rpo_of(name)
         if newest is None or newest.made_at is None:
-            yield KnownBackup(of=name, rpo_s=rpo_s, note=f"none was seen{hidden}")
+            yield KnownBackup(of=name, rpo_s=rpo_s, note=f"no backup was found{hidden}")
         else:
             age_s, note = round(now - newest.made_at, 1), damage(newest) or ""
             yield KnownBackup(of=name, rpo_s=rpo_s, name=newest.volid, age_s=age_s, note=note)
@@ -117,6 +117,11 @@ STEADY_S = 2.95
 """Seconds of unbroken good samples that count as steady state before the fault: 3, less the
 lateness of a first question, for which probes at 1 Hz would need a fifth sample."""
 STEADY_BOUND_S = paced(60.0)
+ENDINGS = {
+    Reversibility.REVERSIBLE: "the drill reverts it",
+    Reversibility.SELF_HEALING: "by itself",
+    Reversibility.IRREVERSIBLE: "it cannot be reverted",
+}
 
 
 @dataclass(slots=True)
@@ -245,7 +250,7 @@ class Admission:
         parts = {"real": list(inventory.real), "stand_in": list(inventory.stand_ins)}
         if self.site.simulated:  # it has no place among the drills that count
             numbered[SIMULATED] = True
-            parts = {"real": [], "stand_in": ["the whole site: it exists only in memory"]}
+            parts = {"real": [], "stand_in": ["the whole site is simulated"]}
         elif not terms.plan_only:
             numbered["chain"] = following(terms.drills, inventory.site).document()
         self.log.write(
@@ -272,7 +277,7 @@ class Admission:
         Raises ``Refusal``; nothing has been touched then.
         """
         asked = ", ".join(f"{fault.name} {fault.target}" for fault in self.faults)
-        with self.log.phase("guard", f"{asked}?"):
+        with self.log.phase("guard", asked):
             plans = self._plans()
             for plan in plans:
                 self._show(plan)
@@ -297,7 +302,7 @@ class Admission:
         silent = tuple(_silent(self.site.inventory, facts))
         if not silent:
             return facts
-        self.log.note(f"no answer of {', '.join(silent)}: asking once more")
+        self.log.note(f"no response from {', '.join(silent)}; trying once more")
         return self.site.facts()
 
     def _plans(self) -> tuple[Plan, ...]:
@@ -344,7 +349,12 @@ class Admission:
         saved = self.site.circumstances.by_hand(wanted)
         lost = [f"{host} ({seen.error})" for host, seen in saved.items() if not seen.known]
         if lost:
-            raise Refusal([f"rescue: what leads back by hand cannot be saved: {'; '.join(lost)}"])
+            raise Refusal(
+                [
+                    "rescue: could not save the configuration needed for manual recovery of "
+                    f"{'; '.join(lost)}"
+                ]
+            )
         directory = self.log.directory / "rescue"
         private_directory(directory)
         for host, seen in saved.items():
@@ -352,7 +362,9 @@ class Admission:
         if "etc-pve-backup" not in self.terms.waive:
             save_copies(self.site, (node for it in requests for node in it.members_down), directory)
         self.log.write("rescue.saved", hosts=list(saved))
-        self.log.note(f"saved to put things back by hand: {directory} ({', '.join(saved)})")
+        self.log.note(
+            f"saved the configuration of {', '.join(saved)} for manual recovery in {directory}"
+        )
 
     def _guarded(self, plan: Plan) -> Plan:
         """The plan with its dead-man, if there is something to undo."""
@@ -367,13 +379,13 @@ class Admission:
         radius = ", ".join(plan.blast_radius) or "nothing"
         data = {"fault": plan.fault, "target": plan.target, "radius": radius}
         self.log.note(Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data))
-        self.log.note(f"ends: {plan.reversibility}")
+        self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
         for line in plan.parameters.get("foretold", ()):
             self.log.note(line)
         if plan.deadman is not None:
             self.log.note(
-                f"dead-man: {plan.deadman.host} undoes it {plan.deadman.lease_s} s "
-                "after the last sign of life"
+                f"dead-man timer: {plan.deadman.host} undoes the fault itself if it does not hear "
+                f"from blackstart for {plan.deadman.lease_s} s"
             )
         for command in plan.rescue:
             self.log.note(f"rescue: {command}")
@@ -384,5 +396,7 @@ class Admission:
             wait = RecoveryWait(self.site, probes, STEADY_S, self.log.note)
             seen = wait.run(STEADY_BOUND_S)
             if seen.missing or not probes.subjects():
-                unsteady = ", ".join(seen.missing) or "nothing is probed"
-                raise Refusal([f"steady-state: not steady before the fault: {unsteady}"])
+                unsteady = ", ".join(seen.missing) or "the inventory declares nothing to probe"
+                raise Refusal(
+                    [f"steady-state: not responding reliably before the fault: {unsteady}"]
+                )

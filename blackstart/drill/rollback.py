@@ -67,7 +67,7 @@ class Rollback:
             try:
                 reverter.revert(self.site, plan)
             except Exception as error:  # even a defect must not end the attempts
-                wrong = f"; the revert said: {described(error)}"
+                wrong = f"; the undo failed with: {described(error)}"
                 self._write("fault.revert-failed", attempt=attempt, error=described(error))
                 if isinstance(error, Unreachable):
                     break
@@ -91,7 +91,12 @@ class Rollback:
             if last.holds:
                 break
             if attempt < REVERT_ATTEMPTS:
-                self._say(Note(f"not proven yet: {last.detail}", NoteKind.REVERT_PENDING))
+                self._say(
+                    Note(
+                        f"the revert is not confirmed yet, retrying: {last.detail}",
+                        NoteKind.REVERT_PENDING,
+                    )
+                )
         self._say(last.detail)
         if not last.holds:
             self._write("fault.revert-unproven", **named, reason=last.detail)
@@ -116,13 +121,18 @@ class Rollback:
             try:
                 left = self.site.deadmen.disarm(plan.deadman)
             except Exception as error:
-                left = (f"unknown, {described(error)}",)
+                left = (f"unknown ({described(error)})",)
             self._write("deadman.disarmed", id=plan.deadman.id, left=left)
             if left:
                 where = plan.deadman.host
-                return Proof(False, f"{where}: left of the dead-man: {', '.join(left)}")
+                return Proof(
+                    False,
+                    f"{where}: the dead-man timer was not fully removed; remaining: "
+                    f"{', '.join(left)}",
+                )
         self.journal.write(CLOSED, **named, how=how)
-        return Proof(True, f"{plan.fault} on {plan.target}: {how}, nothing is left behind")
+        outcome = "was never injected" if how == "untouched" else "was reverted"
+        return Proof(True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind")
 
     def _write(self, step: str, **data: Any) -> None:
         """Record a step if possible: the undo does not depend on it."""
@@ -219,12 +229,13 @@ class Recovering:
         if not self._trusted(fault.listed_by):
             drills = shlex.quote(str(fault.journal.parent.parent))
             why = (
-                f"user {fault.listed_by} has listed it: neither you nor root nor the owner of the "
-                f"inventory; if you trust that user: {command_line('recover', drills=drills)}"
+                f"this fault was registered by user id {fault.listed_by}, who is not you, root or "
+                "the inventory's owner; if you trust that user, run: "
+                f"{command_line('recover', drills=drills)}"
             )
             return Recovered(fault, Proof(False, why))
         with closing(PatientJournal(fault.journal.parent, self.site.clock)) as journal:
-            self._tell(f"putting back {fault.plan.fault} on {fault.plan.target}")
+            self._tell(f"reverting {fault.plan.fault} on {fault.plan.target}")
             journal.write(PUT_BACK, fault=fault.plan.fault, target=fault.plan.target)
             proof = self._unwound(fault.plan, journal)
             journal.write("recover.ended", holds=proof.holds, detail=proof.detail)
@@ -242,7 +253,9 @@ class Recovering:
         try:
             return Rollback(self.site, journal, self._tell).revert(plan, reverter_of(plan))
         except (LookupError, TypeError, ValueError) as error:  # another version's plan
-            return Proof(False, f"its plan lacks what its undo needs ({error!r})")
+            return Proof(
+                False, f"the fault's plan in the journal lacks data needed to undo it ({error!r})"
+            )
         except Exception as error:  # the next one must still be rolled back
             return Proof(False, f"{type(error).__name__}: {error}")
 
@@ -261,7 +274,7 @@ class Recovering:
             timeout_s=TRACES_S * math.ceil(len(hosts) / WORKERS),
         )
         found = {
-            host: (f"cannot be looked at: {left}",) if isinstance(left, DriverError) else left
+            host: (f"could not be checked: {left}",) if isinstance(left, DriverError) else left
             for host, left in answers.items()
         }
         return {host: left for host, left in found.items() if left}

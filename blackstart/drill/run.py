@@ -87,7 +87,7 @@ class Run:
         """Arm, inject, and prove the effect."""
         fault, plan = self._fault, self._plan
         named = {"fault": plan.fault, "target": plan.target}
-        with self._log.phase("arm", "the undo goes to disk and onto the target first"):
+        with self._log.phase("arm", "recording the undo steps before injecting the fault"):
             self._planned = True
             self._log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
             self._tether.enter_context(self._clock.watching(*self._conditions(plan)))
@@ -165,7 +165,7 @@ class Run:
             return
         self._log.write("fault.lasted", holds=proof.holds, proof=proof.detail)
         if not proof.holds:
-            reason = f"the fault did not last: {proof.detail}"
+            reason = f"the fault ended earlier than planned: {proof.detail}"
             self._log.unproven(Reason.DID_NOT_LAST, self._fault.target, reason)
 
     def _judge_healing(self, fault: Healing) -> None:
@@ -174,7 +174,7 @@ class Run:
         self._log.write("fault.healed", holds=proof.holds, proof=proof.detail)
         self._log.note(proof.detail)
         if not proof.holds:
-            reason = f"it did not come back by itself: {proof.detail}"
+            reason = f"the target did not recover by itself: {proof.detail}"
             self._log.failed(Reason.NOT_HEALED, self._fault.target, reason)
 
     def _lasted(self, plan: Plan) -> Proof | None:
@@ -236,7 +236,7 @@ class Run:
         self._tether.close()
         self._planned = False
         if not proof.holds:
-            reason = f"not proven reverted, and open until it is: {proof.detail}"
+            reason = f"the revert could not be confirmed, so the fault stays open: {proof.detail}"
             log.failed(Reason.NOT_REVERTED, plan.target, reason)
 
     def _restarted(self) -> None:
@@ -256,7 +256,7 @@ class Run:
         def poll() -> bool | None:
             if answer(over):
                 return True
-            remind(Note(f"still waits for {describe(over)}", NoteKind.WAITING))
+            remind(Note(f"still waiting for {describe(over)}", NoteKind.WAITING))
             return None
 
         limit = f"at most {format_duration(seconds)}" if math.isfinite(seconds) else "no timeout"
@@ -273,10 +273,14 @@ class Run:
         plan, self._planned = self._plan, False
         self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
         self._log.note(
-            f"left as it is: {plan.fault} on {plan.target}; run: {command_line('recover')}"
+            f"{plan.fault} on {plan.target} was not reverted; to revert it, run: "
+            f"{command_line('recover')}"
         )
         if plan.deadman is not None:
-            self._log.note(f"{plan.deadman.host} undoes it in {plan.deadman.lease_s} s by itself")
+            self._log.note(
+                f"the dead-man timer on {plan.deadman.host} will undo the fault within "
+                f"{plan.deadman.lease_s} s"
+            )
         for command in plan.rescue:
             self._log.note(f"rescue: {command}")
 
@@ -300,7 +304,7 @@ class Run:
             self._tell_wrong()
             bit = False
         self._stop_probes()
-        with self._log.phase("judge", "invariants and undeclared changes"):
+        with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
             judging = Judging(self._site, self._log)
             after = judging.settled_facts(self._before)
             if bit:
@@ -321,7 +325,10 @@ class Run:
         if worst(item.verdict for item in self._log.verdicts) is Verdict.PASS:
             for name in self._missing:
                 self._log.unproven(
-                    Reason.NOT_RECOVERED, name, "had not held when the wait was over"
+                    Reason.NOT_RECOVERED,
+                    name,
+                    f"{name} had not been healthy for the full hold time when the drill stopped "
+                    "waiting",
                 )
         self._following.judge_unmet()
 
@@ -342,7 +349,7 @@ class Run:
             self._log.write("recover.progress", text=str(text))
             self._log.note(text)
 
-        with self._log.phase("recover", f"at most {max(left, 0):.0f} s more"):
+        with self._log.phase("recover", f"waiting up to {max(left, 0):.0f} s for recovery"):
             wait = RecoveryWait(
                 self._site,
                 self._watch.session,

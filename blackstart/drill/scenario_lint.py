@@ -45,12 +45,15 @@ def wrong_invariants(given: Sequence[object], inventory: Inventory | None) -> It
     Without an inventory names are not looked at.
     """
     if not given:
-        yield f"drill.recovers was given no invariant, which proves nothing; write {FOR_EXAMPLE}"
+        yield f"drill.recovers needs at least one invariant; write {FOR_EXAMPLE}"
     for value in given:
         if is_invariant(value):
             yield from _undeclared(value, inventory) if inventory is not None else ()
         elif is_fault(value):
-            yield "a fault is not an invariant; give it to drill.fault(...)"
+            yield (
+                "drill.recovers was given a fault instead of an invariant; pass faults to "
+                "drill.fault(...)"
+            )
         else:
             yield _not_one(value, "an invariant", "drill.recovers")
 
@@ -71,7 +74,10 @@ def wrong_faults(given: Sequence[object], inventory: Inventory) -> Iterator[str]
         if is_fault(value):
             yield from _wrong_target(value, inventory)
         elif is_invariant(value):
-            yield "an invariant is not a fault; give it to drill.recovers(...) within the block"
+            yield (
+                "drill.fault was given an invariant instead of a fault; pass invariants to "
+                "drill.recovers(...) inside the block"
+            )
         else:
             yield _not_one(value, "a fault", "drill.fault")
 
@@ -84,7 +90,7 @@ def _wrong_target(fault: object, inventory: Inventory) -> Iterator[str]:
     kind = faults()[name]
     if kind.takes_all_down:
         if target != inventory.site:
-            yield f"{name} is for the whole site {inventory.site}, not for {target!r}"
+            yield f"the target of {name} must be the whole site, {inventory.site}, not {target!r}"
     elif not any(_declares(inventory, section, target) for section in kind.applies_to):
         yield f"{name}: {_unknown(target, kind.applies_to[0], inventory)}"
 
@@ -98,14 +104,17 @@ def _unknown(name: object, section: str, inventory: Inventory) -> str:
     declared = list(getattr(inventory, section))
     kind = section.removesuffix("s")
     if not isinstance(name, str):
-        return f"{name!r} is not the name of a {kind}; write it as text, one for each call"
+        return f"{name!r} is not the name of a {kind}; pass one name, as a string, in each call"
     similar = get_close_matches(name, declared, n=SHOWN) if len(declared) > SHOWN else []
     names = list(dict.fromkeys([*similar, *declared]))
     more = f" and {len(names) - SHOWN} more" if len(names) > SHOWN else ""
     others = (key for key in ("nodes", "guests") if key != section)
     other = next((key for key in others if name in getattr(inventory, key)), None)
     what = f"a {other.removesuffix('s')}, not a {kind}," if other else f"not a {kind}"
-    return f"{name!r} is {what} of the inventory; it has {', '.join(names[:SHOWN]) or 'none'}{more}"
+    return (
+        f"{name!r} is {what} in the inventory; its {section} are: "
+        f"{', '.join(names[:SHOWN]) or 'none'}{more}"
+    )
 
 
 def _not_one(value: object, kind: str, method: str) -> str:
@@ -114,12 +123,12 @@ def _not_one(value: object, kind: str, method: str) -> str:
     if callable(value) and name:
         return f"{name} is not {kind} until it is called; write {name}(...)"
     if isinstance(value, str):
-        return f"{value!r} is text, not {kind}; import the function of that name, and call it"
+        return f"{value!r} is a string, not {kind}; import the function of that name and call it"
     if value is None:
-        return f"None is not {kind}; what was called returns nothing"
+        return f"None is not {kind}; the function that you called returned nothing"
     shown = type(value).__name__
     if isinstance(value, Iterable):
-        return f"a {shown} is not {kind}; write a * before it: {method}(*...)"
+        return f"a {shown} is not {kind}; unpack it with *: {method}(*...)"
     return f"{value!r} ({shown}) is not {kind}"
 
 
@@ -134,7 +143,10 @@ def answer(question: Callable[[], object]) -> bool:
     """The answer of an author's function. Raises ``ScenarioError`` for one that is always true."""
     said = question()
     if callable(said):
-        raise scenario_error(f"drill.hold_until: the answer is {said!r} itself; add () to call it")
+        raise scenario_error(
+            f"drill.hold_until: the condition returned the function {said!r} instead of calling "
+            "it; add ()"
+        )
     return bool(said)
 
 
@@ -142,7 +154,7 @@ def not_a_question(value: object) -> str:
     """Why it cannot be asked again and again; empty when it can."""
     if callable(value):
         return ""
-    return f"{value!r} is an answer, not a question; give the function itself, without ()"
+    return f"the condition must be a function, not {value!r}; pass the function itself, without ()"
 
 
 # --- Finds what is wrong with the block of a fault before the fault is injected.
@@ -152,9 +164,9 @@ SIMPLE = (ast.Expr, ast.Assign, ast.AugAssign, ast.Assert, ast.Return, ast.Raise
 WITHIN = ("recovers", "hold", "hold_until")
 """Methods of a drill that belong inside its block."""
 LATE = "drill.{} after the block of drill.fault has no effect; move it into the block"
-NESTED = "a fault within the block of another one; give both to the first: drill.fault(one, two)"
+NESTED = "drill.fault blocks cannot be nested; pass both faults to one call: drill.fault(one, two)"
 EMPTY = f"this drill has no invariant, and would prove nothing; add {FOR_EXAMPLE}"
-IDLE = "this runs nothing by itself; write a loop, await it, or add ()"
+IDLE = "this expression is never executed; use a loop, await it, or add () to call it"
 LAZY = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 Problem = tuple[int, str]
 """A line, and what is wrong there."""
@@ -299,7 +311,10 @@ class Foresight:
                 yield part.lineno, NESTED
             elif part.attr not in has and isinstance(part.ctx, ast.Load):
                 similar = get_close_matches(part.attr, has, n=1) or WITHIN
-                yield part.lineno, f"a drill has no {part.attr!r}; write {' or '.join(similar)}"
+                yield (
+                    part.lineno,
+                    f"drill has no attribute {part.attr!r}; did you mean {' or '.join(similar)}?",
+                )
 
     def _late(self) -> Iterator[Problem]:
         """Calls that follow the block and belong inside it."""

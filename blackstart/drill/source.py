@@ -169,7 +169,7 @@ class Values:
                 raise Unknown  # to look would use it up
             else:
                 shown = getattr(several, "__name__", None) or type(several).__name__
-                raise Mistake(f"there is nothing to take apart in {shown}; call it: *{shown}(...)")
+                raise Mistake(f"{shown} cannot be unpacked with *; call it first: *{shown}(...)")
 
     def assign(self, statement: ast.Assign) -> None:
         """Follow names that get a value."""
@@ -200,7 +200,7 @@ class Values:
             return getattr(builtins, name)
         if name in self.bound or self.place.is_local(name):
             raise Unknown
-        raise Mistake(f"the name {name!r} is not defined; import it, or correct it")
+        raise Mistake(f"the name {name!r} is not defined; import it or fix the spelling")
 
     def _attribute(self, owner: object, name: str) -> object:
         if owner is self.drill:

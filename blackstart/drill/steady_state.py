@@ -93,10 +93,13 @@ class RecoveryWait:
         subjects = self.probes.subjects()
         down = {name for name in subjects if self.probes.held(name) is None}
         awaited = ", ".join(name for name in waiting if name in down)
-        said = awaited or f"everything to hold for {self.hold_s:.0f} s"
+        said = awaited or f"all of them to stay healthy for {self.hold_s:.0f} s"
         show = self.remind if said == self._said else self.progress
         self._said = said
-        text = f"{len(subjects) - len(down)} of {len(subjects)} answer; waiting for {said}"
+        text = (
+            f"{len(subjects) - len(down)} of {len(subjects)} probed targets respond; waiting for "
+            f"{said}"
+        )
         show(Note(text, NoteKind.PROGRESS))
 
 
@@ -138,7 +141,9 @@ def lost_guests(site: Site, nodes: tuple[str, ...], since_wall: float) -> dict[s
             for name, guest in site.inventory.guests_of(node).items():
                 stopped = guest.running and site.guests.status(name) == "stopped"
                 if stopped and not comes_later(node, str(identity(site.inventory, name).id)):
-                    lost[name] = f"{node} has started its guests, and {name} is stopped"
+                    lost[name] = (
+                        f"{name} is still stopped, although {node} has finished starting its guests"
+                    )
         except DriverError:
             continue
     return lost

@@ -90,7 +90,7 @@ def wait_for_undeclared(
     def look() -> bool | None:
         down = [key for key, it in _look(site, before.undeclared).items() if it.value == DOWN]
         if down:
-            tell(f"guests that ran before, and are not declared: {', '.join(down)}")
+            tell(f"undeclared guests to start again: {', '.join(down)}")
         nodes = dict.fromkeys(_parts(key)[0] for key in down)
         if any(_starts_guests(site, node, before.taken_at) for node in nodes):
             return None
@@ -165,4 +165,4 @@ def _asked(inventory: Inventory, key: str) -> str:
 
 def _called(guest: GuestId, name: str = "") -> str:
     named = f" {name}" if name not in ("", guest) else ""
-    return f"guest {guest}{named}, which is not declared"
+    return f"undeclared guest {guest}{named}"

@@ -98,7 +98,9 @@ class ClockStep(HostFault):
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """The time of the boot has moved by as much as the clock."""
         by_s = self._booted_at(site) - float(plan.prior["booted_at"])
-        said = f"{self.target}: its clock is {abs(by_s):.0f} s {'ahead' if by_s >= 0 else 'back'}"
+        said = (
+            f"the clock of {self.target} is {abs(by_s):.0f} s {'ahead' if by_s >= 0 else 'behind'}"
+        )
         return Proof(abs(by_s - self.by_s) <= CLOSE_S, said)
 
     def _booted_at(self, site: Site) -> float:
@@ -107,7 +109,7 @@ class ClockStep(HostFault):
             return float(result.stdout)
         except ValueError:
             said = result.stderr.strip() or result.stdout.strip()
-            raise Rejected(f"{self.target}: its clock cannot be read: {said}") from None
+            raise Rejected(f"the clock of {self.target} could not be read: {said}") from None
 
 
 def step_clock(node: str, by_s: int) -> ClockStep:
@@ -117,10 +119,12 @@ def step_clock(node: str, by_s: int) -> ClockStep:
     """
     if type(by_s) not in (int, float) or abs(by_s) <= 2 * CLOSE_S:
         raise scenario_error(
-            f"{by_s!r} s is not a step that could be seen; write 5 or more, or -5 or less"
+            f"a clock step of {by_s!r} s could not be detected; use 5 or more, or -5 or less"
         )
     if not abs(by_s) <= LONGEST_STEP_S or by_s != int(by_s):
-        raise scenario_error(f"{by_s!r} s: write a whole number of seconds, at most ten years")
+        raise scenario_error(
+            f"invalid clock step {by_s!r}; use a whole number of seconds, at most ten years"
+        )
     return ClockStep(node, by_s)
 
 

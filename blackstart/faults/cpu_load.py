@@ -84,13 +84,16 @@ class CpuLoad(HostFault):
                 total, first, ours_first, second, ours = self.read(site, USAGE).splitlines()
                 busy, grew = int(total) * _busy_share(first, second), int(ours) > int(ours_first)
             except (ValueError, ZeroDivisionError):
-                return Proof(False, f"systemd reports no processor time of {UNIT}")
+                return Proof(False, f"systemd reports no CPU time for {UNIT}")
             if not grew:
-                return Proof(False, f"{UNIT} uses no processor time")
-            detail = f"{self.target}: {busy:.1f} of {total} processors are busy, {count} loaded"
+                return Proof(False, f"{UNIT} is not using any CPU time")
+            detail = (
+                f"{self.target}: {busy:.1f} of {total} processors are busy (the fault loads "
+                f"{count})"
+            )
             return Proof(busy >= LEAST_BUSY * count, detail)
 
-        late = f"after {EFFECT_S:.0f} s"
+        late = f"{self.target}: the CPU load was not reached within {EFFECT_S:.0f} s"
         return until(site, loaded, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
 

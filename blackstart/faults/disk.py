@@ -92,7 +92,7 @@ class DiskFill(HostFault):
         missing_mib = round(self.share * (used_mib + free_mib)) - used_mib
         if missing_mib < 1:
             raise Rejected(
-                f"{self.target}: {self.directory} is {self.share:.0%} full already, or more"
+                f"{self.target}: {self.directory} is already at least {self.share:.0%} full"
             )
         return (FillDisk(path=f"{self.directory.rstrip('/')}/{FILL}", mib=missing_mib),)
 
@@ -108,7 +108,10 @@ class DiskFill(HostFault):
         """The space is missing: on some file systems a file takes none until it is written."""
         (fill,) = plan.parameters["changes"]
         before_mib, (_, free_mib) = int(plan.prior["free_mib"]), self._space(site)
-        said = f"{self.target}: of {before_mib} MiB in {self.directory} {free_mib} are free"
+        said = (
+            f"{self.target}: free space in {self.directory} went from {before_mib} MiB to "
+            f"{free_mib} MiB"
+        )
         return Proof(before_mib - free_mib >= LEAST_SEEN * int(fill["mib"]), said)
 
     def _space(self, site: Site) -> tuple[int, int]:
@@ -116,7 +119,9 @@ class DiskFill(HostFault):
         result = site.runner.run(self.target, space(self.directory), timeout_s=LOOK_TIMEOUT_S)
         figures = result.stdout.split()[-2:]
         if not result.ok or not all(map(str.isdecimal, figures)) or len(figures) < 2:
-            raise Rejected(f"{self.target}: df of {self.directory}: {result.stderr.strip()}")
+            raise Rejected(
+                f"{self.target}: df failed for {self.directory}: {result.stderr.strip()}"
+            )
         return int(figures[0]), int(figures[1])
 
 
@@ -136,7 +141,8 @@ def fill_disk(host: str, share: str, directory: str = "/") -> DiskFill:
         raise scenario_error(f"{share!r} is not a percentage; write it as 95%, from 1% to 100%")
     if not re.fullmatch(r"/|(/[A-Za-z0-9_-][A-Za-z0-9._-]*)+/?", str(directory)):
         raise scenario_error(
-            f"{directory!r} is not a directory that can be filled; write it as /var"
+            f"{directory!r} is not a directory that can be filled; use a plain absolute path such "
+            "as /var"
         )
     return DiskFill(host, directory, int(match[1]) / 100)
 

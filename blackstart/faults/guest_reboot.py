@@ -32,7 +32,7 @@ class GuestReboot:
         guest = site.inventory.guests[self.target]
         vitals = site.guests.vitals(self.target)
         if not vitals.running:
-            raise Rejected(f"{self.target} does not run, so it cannot be rebooted")
+            raise Rejected(f"{self.target} is not running, so it cannot be rebooted")
         own = identity(site.inventory, self.target)
         return Plan(
             fault=self.name,
@@ -65,17 +65,21 @@ class GuestReboot:
             off = False  # without an answer it is not known to be off
             vitals = site.guests.vitals(self.target)
             if off := not vitals.running:
-                return Proof(False, "it is off")
+                return Proof(False, "the guest is off")
             if site.clock.monotonic() - vitals.uptime_s - before < LATER_S:
                 return Proof(
-                    False, f"it has run for {vitals.uptime_s:.0f} s, since before the reboot"
+                    False,
+                    f"the guest has been running for {vitals.uptime_s:.0f} s, since before the "
+                    "reboot",
                 )
             return Proof(True, f"{self.target} was started {vitals.uptime_s:.0f} s ago")
 
-        late = f"{self.target} shows no new start in {bound_s:.0f} s"
+        late = f"{self.target} did not restart within {bound_s:.0f} s"
         proof = until(site, started, bound_s=bound_s, otherwise=late)
         if off:
-            return Proof(True, f"{self.target} was shut down, and is off {bound_s:.0f} s later")
+            return Proof(
+                True, f"{self.target} was shut down and is still off {bound_s:.0f} s later"
+            )
         return proof
 
     def revert(self, site: Site, plan: Plan) -> None:
@@ -88,13 +92,13 @@ class GuestReboot:
         def booted() -> Proof:
             guest = site.guests.observe()[self.target]
             if guest.status.value == "running" and guest.booted.value is True:
-                return Proof(True, f"{self.target} runs and has booted")
+                return Proof(True, f"{self.target} is running and has booted")
             status = guest.status.value or guest.status.error
             return Proof(
-                False, f"it is {status}, booted: {guest.booted.value or guest.booted.error}"
+                False, f"the guest is {status}, booted: {guest.booted.value or guest.booted.error}"
             )
 
-        late = f"{self.target} is not back after {bound_s:.0f} s"
+        late = f"{self.target} did not come back within {bound_s:.0f} s"
         return until(site, booted, bound_s=bound_s, otherwise=late)
 
 

@@ -63,7 +63,7 @@ class GuestStop(HostFault):
                 refuse_transient_guests(node, [seen])
                 mac = guest.mac if guest.mac in seen.cards else next(iter(seen.cards), None)
                 return (StopGuest(vmid=own.id, tool=seen.tool, mac=mac),)
-        raise Rejected(f"{self.target} ({own}) does not run on {node}")
+        raise Rejected(f"{self.target} ({own}) is not running on {node}")
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
         """Only the guest."""
@@ -80,7 +80,9 @@ class GuestStop(HostFault):
             return plan
         declared = site.inventory.compose.get(self.wipe)
         if declared is None or declared.guest != self.target:
-            raise Rejected(f"{self.target} runs no Compose project {self.wipe}")
+            raise Rejected(
+                f"the inventory declares no Compose project {self.wipe} on {self.target}"
+            )
         again = redeployment(site, self.wipe, declared)
         return replace(
             plan,
@@ -96,12 +98,16 @@ class GuestStop(HostFault):
         """
         for again in _redeployments(plan):
             if plan.deadman is None:
-                raise Rejected(f"{self.name} on {self.target}: no dead-man guards it")
+                raise Rejected(
+                    f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
+                )
             site.deadmen.renew(plan.deadman)
             result = site.runner.run(self.target, wiping(again), timeout_s=WIPE_TIMEOUT_S)
             if not result.ok:
                 said = result.stderr.strip() or f"exit {result.exit_code}"
-                raise Rejected(f"{self.target}: {self.wipe} could not be wiped: {said}")
+                raise Rejected(
+                    f"{self.target}: the containers of {self.wipe} could not be removed: {said}"
+                )
         super().inject(site, plan)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
@@ -113,7 +119,12 @@ class GuestStop(HostFault):
                 return Proof(True, f"{self.target} is stopped")
             return Proof(False, status)
 
-        return until(site, stopped, bound_s=BITE_S, otherwise=f"{self.target} after {BITE_S:.0f} s")
+        return until(
+            site,
+            stopped,
+            bound_s=BITE_S,
+            otherwise=f"{self.target} did not stop within {BITE_S:.0f} s; last status",
+        )
 
     def revert(self, site: Site, plan: Plan) -> None:
         """Start the guest, without redeploying: the site must do that itself."""
@@ -132,10 +143,11 @@ class GuestStop(HostFault):
                 by_person = by_hand(site.inventory, self.target, action.by_hand())
                 return Proof(
                     False,
-                    f"{self.target} runs, and within {REDEPLOY_S:.0f} s nothing on it redeployed "
-                    f"{self.wipe}; put it right with: {by_person}; or: {command_line('recover')}",
+                    f"{self.target} is running, but did not redeploy the Compose project "
+                    f"{self.wipe} within {REDEPLOY_S:.0f} s; redeploy it with: {by_person}; or "
+                    f"run: {command_line('recover')}",
                 )
-        healed = f"; the site itself redeployed {self.wipe}" if lost else ""
+        healed = f"; {self.wipe} was redeployed without help from the drill" if lost else ""
         return Proof(True, f"{proof.detail}{healed}")
 
     def _redeployed(self, site: Site, plan: Plan, action: Redeploy) -> bool:

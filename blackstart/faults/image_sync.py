@@ -45,9 +45,11 @@ class BootImageSync(PlannedUndo):
         """
         declared, images = site.inventory.maas, _images(site)
         if declared is None or declared.guest != self.target:
-            raise Rejected(f"{self.target} is not the guest that MAAS is declared to run in")
+            raise Rejected(
+                f"the inventory does not declare {self.target} as the guest that runs MAAS"
+            )
         if images.importing():
-            raise Rejected("MAAS imports images already; wait until it has ended")
+            raise Rejected("MAAS is already importing images; wait until that import has finished")
         node, guest = site.inventory.guests[self.target].node, site.inventory.guests[self.target]
         require_protected_sshd(site, node)
         starts = starts_of_running(site, node)
@@ -59,7 +61,7 @@ class BootImageSync(PlannedUndo):
             blast_radius=tuple(site.inventory.guests_of(node)),
             rescue=(
                 *(by_hand(site.inventory, node, start.by_hand()) for start in starts),
-                "# if the import goes on: maas ADMIN boot-resources stop-import",
+                "# if the import is still running: maas ADMIN boot-resources stop-import",
             ),
             parameters={
                 "bound_s": guest.budget,
@@ -82,7 +84,9 @@ class BootImageSync(PlannedUndo):
         Raises ``DriverError`` when MAAS refused, or the dead-man has fired.
         """
         if plan.deadman is None:
-            raise Rejected(f"{self.name} on {self.target}: no dead-man guards it")
+            raise Rejected(
+                f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
+            )
         site.deadmen.renew(plan.deadman)
         _images(site).start_import()
 
@@ -101,13 +105,15 @@ class BootImageSync(PlannedUndo):
                 details.append(detail)
             return Proof(False, "; ".join(details))
 
-        return until(site, began, bound_s=BITE_S, otherwise=f"no import in {BITE_S:.0f} s")
+        return until(
+            site, began, bound_s=BITE_S, otherwise=f"no image import started within {BITE_S:.0f} s"
+        )
 
     def _killed(self, site: Site, plan: Plan) -> tuple[bool, str]:
         node = site.inventory.guests[self.target].node
         kernel = look_at_kernel(site, node)
         if kernel.boot_id != plan.prior["boot_id"]:
-            return False, f"{node} has booted anew"
+            return False, f"{node} has rebooted"
         own = identity(site.inventory, self.target).id
         new = (kill for kill in kernel.kills if kill.number > plan.prior["newest"])
         line = next((kill.line for kill in new if kill.took(own)), None)
@@ -118,11 +124,11 @@ class BootImageSync(PlannedUndo):
     def _says(self, site: Site, plan: Plan) -> tuple[bool, str]:
         images = _images(site)
         if images.importing() or images.last_import() > plan.prior["last_import"]:
-            return True, "MAAS says that it imports images"
+            return True, "MAAS reports an image import"
         fresh = sorted({*images.incomplete()} - {*plan.prior["incomplete"]})
         if fresh:
-            return True, f"MAAS has images that are not whole any more: {', '.join(fresh)}"
-        return False, "MAAS says nothing of an import"
+            return True, f"these MAAS images have become incomplete: {', '.join(fresh)}"
+        return False, "MAAS reports no image import"
 
     def revert(self, site: Site, plan: Plan) -> None:
         """Start killed guests and end the import. Raises ``DriverError`` when a start failed.
@@ -149,15 +155,15 @@ class BootImageSync(PlannedUndo):
             try:
                 _images(site).stop_import()
                 if _images(site).importing():
-                    return Proof(False, "MAAS says that it imports images")
+                    return Proof(False, "MAAS is still importing images")
             except DriverError as error:
                 if not quiet():
                     return Proof(False, str(error))
-                stable = f"memory of {self.target} has not grown for {QUIET_S:.0f} s"
+                stable = f"the memory use of {self.target} has not grown for {QUIET_S:.0f} s"
                 return Proof(True, f"{proof.detail}; {stable} ({error})")
-            return Proof(True, f"{proof.detail}; MAAS imports nothing")
+            return Proof(True, f"{proof.detail}; MAAS is not importing images")
 
-        unknown = "whether the import has ended is not known"
+        unknown = "could not confirm that the image import has ended"
         return until(site, ended, bound_s=bound_s, otherwise=unknown)
 
 

@@ -82,7 +82,7 @@ def read_lease(site: Site, guest: str, said: str) -> Lease | None:
             if _ends(item)
         ]
     except (KeyError, TypeError, ValueError) as error:
-        raise Rejected(f"{guest}: its addresses cannot be read: {said[:80]!r}") from error
+        raise Rejected(f"the addresses of {guest} could not be read: {said[:80]!r}") from error
     return max(held, key=lambda lease: lease.ends_at, default=None)
 
 
@@ -132,10 +132,16 @@ class LeaseRenewal:
         """
         guest, inventory = site.inventory.guests[self.target], site.inventory
         if not guest.ssh:
-            raise Rejected(f"{self.target}: its DHCP client is out of reach; it has no ssh: true")
+            raise Rejected(
+                f"cannot make {self.target} renew its DHCP lease without a login; set `ssh: true` "
+                "for this guest"
+            )
         held = look_at_lease(site, self.target)
         if held is None:
-            raise Rejected(f"{self.target}: no address of {guest.mac} ends: DHCP gave it none")
+            raise Rejected(
+                f"{self.target} has no DHCP lease to renew: no address on {guest.mac} has a "
+                "limited lifetime"
+            )
         unit = _client_of(site, self.target, held)
         command = _asking(unit, held.device)
         servers = inventory.dhcp
@@ -146,7 +152,7 @@ class LeaseRenewal:
             reversibility=Reversibility.SELF_HEALING,
             blast_radius=(self.target,),
             rescue=(
-                f"# if {self.target} stays away, restart {unit} at its console",
+                f"# if {self.target} stays unreachable, restart {unit} from its console",
                 by_hand(inventory, self.target, command),
             ),
             parameters={
@@ -173,7 +179,10 @@ class LeaseRenewal:
         except (Unreachable, TimedOut):
             return
         if not result.ok:
-            raise Rejected(f"{self.target}: its DHCP client: {result.stderr.strip()}")
+            raise Rejected(
+                f"{self.target}: the command to renew the DHCP lease failed: "
+                f"{result.stderr.strip()}"
+            )
         self._held = read_lease(site, self.target, result.stdout)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
@@ -194,7 +203,7 @@ class LeaseRenewal:
                 outside = self._from_outside(site, plan)
                 return outside if outside and outside.holds else Proof(False, str(error))
 
-        late = f"{self.target}: no new lease in {bound_s:.0f} s"
+        late = f"{self.target} got no new DHCP lease within {bound_s:.0f} s"
         proof = until(site, renewed, bound_s=bound_s, otherwise=late)
         if not proof.holds and outside is not None:
             return Proof(True, f"{outside.detail} after {bound_s:.0f} s")
@@ -204,14 +213,14 @@ class LeaseRenewal:
         """The proof from inside the guest. Raises ``DriverError``."""
         unit, before = str(plan.parameters["unit"]), str(plan.prior["invocation"])
         if unit not in RENEWS and invocation(site, self.target, unit) == before:
-            return Proof(False, f"{unit} still has the invocation {before}")
+            return Proof(False, f"{unit} has not restarted (its invocation id is still {before})")
         held = look_at_lease(site, self.target)
         if held is None:
             return Proof(False, f"{unit} was asked to renew and has no lease yet")
         ended_at = self._held.ends_at if self._held else float(plan.prior["ends_at"])
         if held.address == plan.prior["address"] and held.ends_at < ended_at + MOVED_S:
-            return Proof(False, f"{unit} was asked to renew and keeps its old lease")
-        said = f"{self.target} renewed: {held.address} for {held.left_s:.0f} s"
+            return Proof(False, f"{unit} was asked to renew but still has its old lease")
+        said = f"{self.target} renewed its lease: {held.address} for {held.left_s:.0f} s"
         return Proof(True, f"{said} ({unit})")
 
     def _from_outside(self, site: Site, plan: Plan) -> Proof | None:
@@ -220,7 +229,10 @@ class LeaseRenewal:
         if seen.value is None:
             return None
         addresses = _of_card(seen.value, site.inventory.guests[self.target].mac)
-        said = f"{self.target} asked anew and has {', '.join(addresses) or 'no address'}"
+        said = (
+            f"{self.target} requested a new lease and now has "
+            f"{', '.join(addresses) or 'no address'}"
+        )
         if plan.prior["address"] in addresses:
             return None
         return Proof(bool(addresses), f"{said} ({seen.source})")
@@ -236,8 +248,8 @@ class LeaseRenewal:
             try:
                 held = look_at_lease(site, self.target)
                 if first_active(site, self.target, (plan.parameters["unit"],)) and held:
-                    return Proof(True, f"{self.target} holds {held.address}")
-                return Proof(False, "it has no lease")
+                    return Proof(True, f"{self.target} has a lease for {held.address}")
+                return Proof(False, "the guest has no DHCP lease")
             except (Unreachable, TimedOut) as error:  # no login is possible at another address
                 site.runner.forget(self.target)
                 cards = site.guests.observe()[self.target].interfaces
@@ -246,7 +258,7 @@ class LeaseRenewal:
                     return Proof(False, str(error))
                 return Proof(True, f"{self.target} has {', '.join(addresses)} ({cards.source})")
 
-        late = f"{self.target} has no address in {bound_s:.0f} s"
+        late = f"{self.target} got no address within {bound_s:.0f} s"
         return until(site, has_address, bound_s=bound_s, otherwise=late)
 
 
@@ -262,9 +274,10 @@ def _client_of(site: Site, guest: str, held: Lease) -> str:
         foreign = [*held.others, *(" ".join(line.split()) for line in seen.stdout.splitlines())]
         if foreign or not seen.ok:
             raise Rejected(
-                f"{guest}: its DHCP client can only be restarted with its whole network ({unit}), "
-                f"which would not bring back: {'; '.join(foreign) or seen.stderr.strip()}; leave "
-                "this guest out, or give it systemd-networkd or dhcpcd, which renew a lease alone"
+                f"{guest} can renew its lease only by restarting all networking ({unit}), which "
+                f"would lose these settings: {'; '.join(foreign) or seen.stderr.strip()}; exclude "
+                "this guest, or switch it to systemd-networkd or dhcpcd, which can renew without "
+                "a restart"
             )
     return unit
 

@@ -221,7 +221,7 @@ def require_only_the_kernel(site: Site, host: str) -> None:
     """
     result = site.runner.run(host, KILLERS, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"{host}: what kills for want of memory cannot be seen: {result.stderr}")
+        raise Rejected(f"{host}: could not check for userspace OOM killers: {result.stderr}")
     found = dict.fromkeys(
         program
         for program, _, group in (line.partition(" ") for line in result.stdout.splitlines())
@@ -233,9 +233,9 @@ def require_only_the_kernel(site: Site, host: str) -> None:
             for name in found
         )
         raise Rejected(
-            f"{host}: {', '.join(found)} kills for want of memory before the kernel does, and "
-            f"would go on to the last guest; for the drill run: systemctl stop {units}; and start "
-            "it afterwards"
+            f"{host}: {', '.join(found)} kills processes on low memory before the kernel does, "
+            f"and could kill every guest; before the drill, run: systemctl stop {units}; start it "
+            "again afterwards"
         )
 
 
@@ -326,7 +326,7 @@ def look_at_memory(site: Site, host: str) -> Memory:
             free = (int(limit) - int(found["memory.current"]) + files) // 2**20
             available = min(available, free)
     except (KeyError, ValueError) as error:
-        raise Rejected(f"{host}: its memory cannot be read: {error}") from error
+        raise Rejected(f"the memory use of {host} could not be read: {error}") from error
     return Memory(total, available, swap)
 
 
@@ -337,15 +337,17 @@ def require_protected_sshd(site: Site, host: str) -> None:
     if said == "socket":
         return
     remedy = (
-        "give it OOMScoreAdjust=-1000 (systemctl edit ssh.service, section [Service]) "
-        "and restart it"
+        "set OOMScoreAdjust=-1000 for sshd (systemctl edit ssh.service, section [Service]) and "
+        "restart it"
     )
     if not result.ok or not re.fullmatch(r"-?\d+", said):
-        raise Rejected(f"{host}: whether the OOM killer spares its sshd cannot be seen; {remedy}")
+        raise Rejected(
+            f"{host}: could not check that sshd is protected from the OOM killer; {remedy}"
+        )
     if int(said) > SSHD_MUST_BE_BELOW:
         raise Rejected(
-            f"{host}: the OOM killer may take its sshd (oom_score_adj {said}), and with it the "
-            f"way in; {remedy}"
+            f"{host}: the OOM killer could kill sshd (oom_score_adj {said}) and lock you out; "
+            f"{remedy}"
         )
 
 
@@ -354,7 +356,7 @@ def look_at_kernel(site: Site, host: str) -> Kernel:
     result = site.runner.run(host, KILLS, timeout_s=LOOK_TIMEOUT_S)
     lines = result.stdout.splitlines()
     if len(lines) < 2 or not lines[-1].partition(" ")[0].isdigit():
-        raise Rejected(f"{host}: its kernel's log cannot be read: {result.stderr.strip()}")
+        raise Rejected(f"the kernel log of {host} could not be read: {result.stderr.strip()}")
     # The newest record is printed twice: it may be a kill itself.
     kills = {match[1]: _kill(match) for line in lines[1:] if (match := _KILL.match(line))}
     return Kernel(lines[0], int(lines[-1].partition(" ")[0]), tuple(kills.values()))
@@ -368,7 +370,7 @@ def count_guests(site: Site, host: str) -> int:
     """Control groups of guests with a running process. Raises ``DriverError``."""
     result = site.runner.run(host, GUESTS, timeout_s=LOOK_TIMEOUT_S)
     if not result.stdout.strip().isdigit():
-        raise Rejected(f"{host}: its guests cannot be counted: {result.stderr.strip()}")
+        raise Rejected(f"the guests on {host} could not be counted: {result.stderr.strip()}")
     return int(result.stdout)
 
 
@@ -381,7 +383,7 @@ def starts_of_running(site: Site, node: str) -> tuple[StartGuest, ...]:
     refuse_transient_guests(node, guests)
     starts = tuple(guest.start for guest in guests)
     if not starts:
-        raise Rejected(f"{node}: no guest runs that its kernel could kill")
+        raise Rejected(f"{node} has no running guest for the OOM killer to kill")
     return starts
 
 
@@ -427,7 +429,10 @@ class _Filling(HostFault):
         swap = look_at_memory(site, self.target).swap_mib
         if not swap:
             return plan
-        note = f"# {self.target} has {swap} MiB of free swap: filled as well, and all is slow then"
+        note = (
+            f"# {self.target} has {swap} MiB of free swap, which will also fill up and slow the "
+            "host down"
+        )
         parameters = {**plan.parameters, "swap_mib": swap}
         return replace(plan, parameters=parameters, rescue=(*plan.rescue, note))
 
@@ -489,19 +494,23 @@ class MemoryUntilOom(_Filling):
             try:
                 kernel = look_at_kernel(site, self.target)
                 if kernel.boot_id != plan.prior["boot_id"]:
-                    return Final(False, f"{self.target} has booted anew")
+                    return Final(False, f"{self.target} has rebooted")
                 kills = [kill for kill in kernel.kills if kill.number > plan.prior["newest"]]
                 taken = [kill for kill in kills if self._is_down(site, plan, kill)]
                 # The kernel's record may be newer than this reading, so the next one decides.
                 was_gone, gone = gone, count_guests(site, self.target) < plan.prior["guests"]
             except DriverError as error:  # short of memory, it may answer late
-                raise Unreachable(f"{self.target} does not answer: {error}") from error
+                raise Unreachable(f"{self.target} is not responding: {error}") from error
             if taken:
                 return self._proof(site, taken)
             if gone and was_gone and not kills:
-                return Final(False, f"a guest of {self.target} is gone, and not by its kernel")
+                return Final(
+                    False,
+                    f"a guest on {self.target} stopped, but the kernel's OOM killer did not kill "
+                    "it",
+                )
             what = (
-                f"{kills[0].task}, and no guest is down"
+                f"{kills[0].task}, but no guest is down"
                 if kills
                 else f"nothing within {bound_s:.0f} s"
             )
@@ -524,8 +533,8 @@ class MemoryUntilOom(_Filling):
         guests = ", ".join(name_of_killed(site.inventory, self.target, it) for it in killed)
         return Proof(
             True,
-            f"the kernel of {self.target} killed {guests}, down until the harness starts it: "
-            f"{taken[0].line}",
+            f"the kernel of {self.target} killed {guests}, which stays down until the drill "
+            f"starts it: {taken[0].line}",
         )
 
 
@@ -549,8 +558,8 @@ class MemoryShare(_Filling):
         missing = round(self.share * memory.total_mib) - used_mib
         if missing < 1:
             raise Rejected(
-                f"{self.target}: {used_mib} of {memory.total_mib} MiB are in use already, "
-                f"{self.share:.0%} or more"
+                f"{self.target} already uses at least {self.share:.0%} of its memory ({used_mib} "
+                f"of {memory.total_mib} MiB)"
             )
         return missing
 
@@ -572,9 +581,9 @@ class MemoryShare(_Filling):
             fell_mib = before_mib - now_mib
             if fell_mib < LEAST_SEEN * held_mib:
                 return Proof(
-                    False, f"of {held_mib} MiB that should be held, {fell_mib} are missing"
+                    False, f"available memory fell by only {fell_mib} MiB instead of {held_mib} MiB"
                 )
-            available = f"{before_mib} MiB were available, {now_mib} are"
+            available = f"available memory fell from {before_mib} MiB to {now_mib} MiB"
             return Proof(True, f"{self.target}: {available}; {self.share:.0%} in use")
 
         return until(

@@ -163,9 +163,9 @@ class NasFault(HostFault):
         }
         if not mounts:
             raise Rejected(
-                f"{self.target}: the inventory declares no mount of it, so no client could show an "
-                f"effect of {self.name}; add mounts: {{NAME: {{host: HOST, path: /mnt/NAME, "
-                f"server: {self.target}, export: /EXPORT}}}}"
+                f"the inventory declares no mount from {self.target}, so the effect of "
+                f"{self.name} could not be observed; add mounts: "
+                f"{{NAME: {{host: HOST, path: /mnt/NAME, server: {self.target}, export: /EXPORT}}}}"
             )
         return mounts
 
@@ -193,46 +193,60 @@ class NasFault(HostFault):
         ]
         if ill:
             raise Rejected(
-                f"{self.name} would prove nothing: {'; '.join(ill)}; put that right first"
+                f"{self.name} would prove nothing, because a mount already fails: "
+                f"{'; '.join(ill)}; fix that first"
             )
         return {"answering": [subject("mount", name) for name in self.mounts(site)]}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Every client shows the effect, within 20 s; one mount of each client is tested."""
-        return self._shown(site, self.expected_states)
+        return self._shown(site, self.expected_states)[0]
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """The same at the end. A client that has booted meanwhile has nothing mounted; the changes
         must still be there then."""
-        shown = self._shown(site, self.expected_states | {MountState.NOT_MOUNTED})
-        if not shown.holds or MountState.NOT_MOUNTED not in shown.detail:
+        shown, states = self._shown(site, self.expected_states | {MountState.NOT_MOUNTED})
+        if not shown.holds or MountState.NOT_MOUNTED not in states:
             return shown
         undone = [action.kind for action in plan.undo if self.succeeds(site, action.proof())]
-        return Proof(False, f"{self.target}: undone: {', '.join(undone)}") if undone else shown
+        return (
+            Proof(False, f"{self.target}: the fault was undone early: {', '.join(undone)}")
+            if undone
+            else shown
+        )
 
-    def _shown(self, site: Site, states: frozenset[MountState]) -> Proof:
+    def _shown(self, site: Site, states: frozenset[MountState]) -> tuple[Proof, set[MountState]]:
         """Whether one mount of each connection is in one of these states, within 20 s."""
         mounts = self.mounts(site).items()
         clients = {(it.host, it.server, it.protocol): (name, it) for name, it in mounts}
 
+        observed: set[MountState] = set()
+
         def all_affected() -> Proof:
-            proofs = [self._shows_effect(site, *client, states) for client in clients.values()]
+            observed.clear()
+            proofs = [self._shows_effect(site, *it, states, observed) for it in clients.values()]
             return Proof(all(it.holds for it in proofs), "; ".join(it.detail for it in proofs))
 
-        late = f"{BITE_WINDOW_S:.0f} s after {self.name}"
-        return until(site, all_affected, bound_s=BITE_WINDOW_S, otherwise=late)
+        late = f"not every client was affected within {BITE_WINDOW_S:.0f} s of {self.name}"
+        return until(site, all_affected, bound_s=BITE_WINDOW_S, otherwise=late), observed
 
     def _lines(self, site: Site, question: str) -> Iterator[str]:
         return filter(None, map(str.strip, self.read(site, question).splitlines()))
 
     def _shows_effect(
-        self, site: Site, name: str, mount: NfsMount, states: frozenset[MountState]
+        self,
+        site: Site,
+        name: str,
+        mount: NfsMount,
+        states: frozenset[MountState],
+        observed: set[MountState],
     ) -> Proof:
         try:
             answer = ask(site, mount)
         except DriverError as error:
             site.runner.forget(mount.host)
-            return Proof(False, f"{subject('mount', name)} could not be asked: {error}")
+            return Proof(False, f"{subject('mount', name)} could not be tested: {error}")
+        observed.add(answer.state)
         still = "still " if answer.state is MountState.ANSWERS else ""
         detail = f": {answer.detail}" if answer.detail else ""
         where = f"{subject('mount', name)} on {mount.host}"
@@ -262,8 +276,9 @@ class NasStop(NasFault):
         lost = [path for path in paths if as_served(path, roots, declared) is None]
         if lost:
             raise Rejected(
-                f"{self.target}: {', '.join(lost)} is in no /etc/exports or /etc/exports.d, so "
-                "the server would start again without it; write it there"
+                f"{self.target}: {', '.join(lost)} is not listed in /etc/exports or "
+                "/etc/exports.d, so the NFS server would not export it after a restart; add it "
+                "there"
             )
         return stops(site, self.target, self._unit(site))
 
@@ -274,8 +289,8 @@ class NasStop(NasFault):
         active = [unit["Id"] for unit in units if unit.get("ActiveState") == "active"]
         if not active:
             raise Rejected(
-                f"{self.target}: no NFS server of systemd is active there ({UNITS}); "
-                "use nas-block, which needs none"
+                f"{self.target} has no active NFS server unit ({UNITS}); use the fault nas-block, "
+                "which does not need one"
             )
         return active[0]
 
@@ -320,8 +335,8 @@ class NasStale(NasFault):
         missing = {path for path, there in served.items() if there is None}
         if missing:
             raise Rejected(
-                f"{self.target} does not export {', '.join(sorted(missing))} ({EXPORTS}); "
-                "write the export into the inventory as its client names it: SERVER:EXPORT"
+                f"{self.target} does not export {', '.join(sorted(missing))} ({EXPORTS}); in the "
+                "inventory, use the export path that the client mounts (SERVER:EXPORT)"
             )
         try:
             return tuple(
@@ -331,7 +346,7 @@ class NasStale(NasFault):
             )
         except ValidationError as error:
             raise Rejected(
-                f"{self.target}: an export is written in a form that cannot be restored: {error}"
+                f"{self.target} has an export that the drill could not restore afterwards: {error}"
             ) from error
 
 
@@ -351,7 +366,7 @@ def ask(site: Site, mount: NfsMount) -> MountAnswer:
     result = site.runner.run(mount.host, line, timeout_s=LOOK_TIMEOUT_S)
     seen = understand(mount.path, QUESTION_S, result.exit_code, result.stdout, result.stderr)
     if seen is None:
-        raise Rejected(f"{mount.host} cannot ask for its mounts: {result.stderr.strip()}")
+        raise Rejected(f"the mounts on {mount.host} could not be tested: {result.stderr.strip()}")
     return seen
 
 

@@ -106,8 +106,8 @@ class NasCutOff(NasFault):
         }
         if not mounts:
             raise Rejected(
-                f"{self.target}: the inventory declares nothing that it mounts from "
-                f"{self.nas or 'a NAS'}; add it to `mounts:` with host: {self.target}"
+                f"the inventory declares no mount on {self.target} from {self.nas or 'a NAS'}; "
+                f"add one to `mounts:` with host: {self.target}"
             )
         return mounts
 
@@ -127,8 +127,8 @@ class NasCutOff(NasFault):
             for needed in (home, *NEEDED):
                 if PurePosixPath(needed).is_relative_to(share.path):
                     raise Rejected(
-                        f"{self.target}: {needed} is on {share.source}, and a login or the "
-                        "dead-man would hang without it; drill another client"
+                        f"{self.target}: {needed} is on {share.source}, so logins or the dead-man "
+                        "timer would hang without that share; drill another client"
                     )
             if not any(PurePosixPath(share.source).is_relative_to(it.source) for it in declared):
                 raise Rejected(
@@ -146,7 +146,9 @@ class NasCutOff(NasFault):
         try:
             return home, [Share.of(row) for row in json.loads(table)["filesystems"]]
         except (KeyError, TypeError, ValueError) as error:
-            raise Rejected(f"{self.target}: its mounts are not readable: {error!r}") from error
+            raise Rejected(
+                f"the mount table of {self.target} could not be parsed: {error!r}"
+            ) from error
 
 
 def nas_cut_off(client: str, nas: str | None = None) -> NasCutOff:

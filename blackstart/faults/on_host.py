@@ -72,7 +72,8 @@ class HostFault(PlannedUndo, ABC):
         for change in changes:
             if not self.succeeds(site, change.possible()):
                 raise Rejected(
-                    f"{host}: {self.name} is not possible as it is now ({change.possible()})"
+                    f"{self.name} cannot be injected on {host} in its current state; this test "
+                    f"failed: {change.possible()}"
                 )
         undo = undo_of(changes)
         return Plan(
@@ -102,11 +103,13 @@ class HostFault(PlannedUndo, ABC):
     def apply(self, site: Site, plan: Plan, change: Change) -> None:
         """Make one change; otherwise as ``inject``."""
         if plan.deadman is None:
-            raise Rejected(f"{self.name} on {self.target}: no dead-man guards it")
+            raise Rejected(
+                f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
+            )
         command = plan.deadman.guarding(change.command())
         result = site.runner.run(plan.deadman.host, command, timeout_s=CHANGE_TIMEOUT_S)
         if result.exit_code == FIRED:
-            raise Rejected(f"{plan.deadman.host}: the dead-man has fired before its time")
+            raise Rejected(f"{plan.deadman.host}: the dead-man timer has fired too early")
         if not result.ok:
             reason = result.stderr.strip() or f"exit {result.exit_code}"
             raise Rejected(f"{plan.deadman.host}: {change.kind} failed: {reason}")

@@ -51,10 +51,12 @@ class OwnFault(HostFault):
         def active() -> Proof:
             result = site.runner.run(self.target, self.step.active(), timeout_s=LOOK_TIMEOUT_S)
             if result.ok:
-                return Proof(True, f"{self.target}: {self.step.active_if}")
-            return Proof(False, f"exit {result.exit_code} of {self.step.active_if!r}")
+                return Proof(
+                    True, f"{self.target}: the fault's active_if test passed: {self.step.active_if}"
+                )
+            return Proof(False, f"{self.step.active_if!r} exited with {result.exit_code}")
 
-        late = f"{self.target}: no effect within {BITE_S:.0f} s"
+        late = f"{self.target}: the fault did not take effect within {BITE_S:.0f} s"
         return until(site, active, bound_s=BITE_S, host=self.target, otherwise=late)
 
 
@@ -83,10 +85,13 @@ def own_fault(  # noqa: PLR0913 - a line each
     Raises ``ValueError`` for a name that is taken or no name, and for what is no single line.
     """
     if not re.fullmatch(r"[a-z][a-z0-9]*(-[a-z0-9]+)*", name):
-        raise ValueError(f"{name!r} is not a valid name for a fault; write it as ntp-off")
+        raise ValueError(
+            f"{name!r} is not a valid fault name; use lower-case words with hyphens, such as "
+            "ntp-off"
+        )
     unknown = [kind for kind in on if kind not in _KINDS]
     if unknown or not on:
-        raise ValueError(f"{name}: on={on!r}; write on=['node'], ['guest'] or both")
+        raise ValueError(f"{name}: on={on!r} is invalid; write on=['node'], ['guest'] or both")
     try:
         step = RunOwn(
             line=breaks,
@@ -98,8 +103,8 @@ def own_fault(  # noqa: PLR0913 - a line each
         )
     except ValidationError as error:
         raise ValueError(
-            f"{name}: breaks, active_if, undo, undone_if and possible_if are one line of shell "
-            f"each, at most 2000 characters ({error.error_count()} are not)"
+            f"{name}: breaks, active_if, undo, undone_if and possible_if must each be one line of "
+            f"shell of at most 2000 characters ({error.error_count()} invalid)"
         ) from None
     add(name, FaultKind(tuple(_KINDS[kind] for kind in on), runs=step.model_dump_json()))
 

@@ -155,10 +155,10 @@ class PacketLoss(HostFault):
             )
         if not self.succeeds(site, HAS_NETEM):
             lacks = (
-                "a delay needs netem, and its kernel has no sch_netem or tc is missing; "
-                "leave out the delay to lose packets with nftables"
+                "a delay needs netem, but the kernel module sch_netem or tc is missing; omit the "
+                "delay to drop packets with nftables instead"
                 if self.delay_ms
-                else "neither nftables nor netem can drop packets there; install nftables"
+                else "neither nftables nor netem is available to drop packets; install nftables"
             )
             raise Rejected(f"{self.target}: {lacks}")
         queues = tuple(
@@ -168,8 +168,8 @@ class PacketLoss(HostFault):
         for queue in queues:
             if not self.succeeds(site, queue.possible()):
                 raise Rejected(
-                    f"{self.target}: netem would replace the qdisc that is set up on "
-                    f"{queue.interface}; loss without a delay uses nftables, which leaves it alone"
+                    f"{self.target}: netem would replace the custom qdisc on {queue.interface}; "
+                    "omit the delay to use nftables, which leaves the qdisc alone"
                 )
         return queues
 
@@ -178,10 +178,12 @@ class PacketLoss(HostFault):
         try:
             links: dict[str, Link] = {it["ifname"]: it for it in json.loads(self.read(site, LINKS))}
         except (ValueError, KeyError, TypeError) as error:
-            raise Rejected(f"{self.target}: the output of {LINKS!r} is not readable") from error
+            raise Rejected(f"{self.target}: the output of {LINKS!r} could not be parsed") from error
         if self.interface is not None:
             if self.interface not in links:
-                raise Rejected(f"{self.target} has no {self.interface}, only {', '.join(links)}")
+                raise Rejected(
+                    f"{self.target} has no interface {self.interface}; it has {', '.join(links)}"
+                )
             return (self.interface,)
         address = str(site.inventory.nodes[self.target].address)
         uplinks = tuple(
@@ -192,8 +194,8 @@ class PacketLoss(HostFault):
         )
         if not uplinks or not all(re.fullmatch(INTERFACE, name) for name in uplinks):
             raise Rejected(
-                f"{self.target}: no uplink was found below {address}; give lose_packets one of "
-                f"these as interface=: {', '.join(links)}"
+                f"{self.target}: could not find the uplink that carries {address}; pass one of "
+                f"these to lose_packets as interface=: {', '.join(links)}"
             )
         return uplinks
 
@@ -213,11 +215,13 @@ class PacketLoss(HostFault):
         def counted() -> Proof:
             counts = {it.interface: it.affected(self.read(site, it.counters())) for it in changes}
             if missing := [name for name, count in counts.items() if count is None]:
-                return Proof(False, f"our rule or qdisc is not on {', '.join(missing)}")
+                return Proof(
+                    False, f"the fault's nftables rule or qdisc is missing on {', '.join(missing)}"
+                )
             figures = ", ".join(f"{count} packets on {name}" for name, count in counts.items())
             return Proof(any(counts.values()), f"{self.target} {verb} {figures}")
 
-        late = f"after {EFFECT_S:.0f} s"
+        late = f"no packet was {verb} within {EFFECT_S:.0f} s"
         return until(site, counted, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
 
@@ -252,9 +256,13 @@ def lose_packets(
     if type(delay_ms) is not int or not 0 <= delay_ms <= MOST_DELAY_MS:
         raise scenario_error(f"delay_ms={delay_ms!r}: write a whole number up to {MOST_DELAY_MS}")
     if not int(match[1]) and not delay_ms:
-        raise scenario_error("0% without a delay changes nothing; write 10%, or add delay_ms=100")
+        raise scenario_error(
+            "0% loss without a delay has no effect; write 10%, or add delay_ms=100"
+        )
     if interface is not None and not re.fullmatch(INTERFACE, str(interface)):
-        raise scenario_error(f"{interface!r} is not the name of an interface; write it as eno1")
+        raise scenario_error(
+            f"{interface!r} is not a valid interface name; use a name such as eno1"
+        )
     return PacketLoss(node, int(match[1]), delay_ms, interface)
 
 

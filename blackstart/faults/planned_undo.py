@@ -37,7 +37,7 @@ class PlannedUndo:
             nonlocal waiting
             waiting = tuple(a for a in plan.undo if not self._holds(site, plan, a.proof(), a))
             kinds = ", ".join(action.kind for action in waiting or plan.undo)
-            state = f"not undone after {SETTLE_S:.0f} s" if waiting else "proven undone"
+            state = f"undo not confirmed after {SETTLE_S:.0f} s" if waiting else "undo confirmed"
             return Proof(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
 
         while not (proof := until(site, undone, bound_s=SETTLE_S)).holds:

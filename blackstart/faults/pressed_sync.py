@@ -45,7 +45,9 @@ class PressedImageSync(BootImageSync):
         pressing.inject(site, plan)
         proof = pressing.prove_active(site, plan)
         if not proof.holds:
-            raise Rejected(f"memory is not short, so no import was begun: {proof.detail}")
+            raise Rejected(
+                f"the image import was not started, because filling memory failed: {proof.detail}"
+            )
         super().inject(site, plan)
 
     def _pressing(self, site: Site) -> MemoryShare:

@@ -105,7 +105,7 @@ def read_container(line: str) -> Container:
             mounts=tuple(mounts or ()),
         )
     except (ValueError, TypeError) as error:
-        raise Rejected(f"docker inspect: not understood: {error}") from error
+        raise Rejected(f"the output of docker inspect could not be parsed: {error}") from error
 
 
 def ask(site: Site, guest: str, question: str, what: str) -> str:
@@ -113,7 +113,7 @@ def ask(site: Site, guest: str, question: str, what: str) -> str:
     result = site.runner.run(guest, question, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
         said = result.stderr.strip() or f"exit {result.exit_code}"
-        raise Rejected(f"{guest}: {what} cannot be seen: {said}")
+        raise Rejected(f"{guest}: could not determine {what}: {said}")
     return result.stdout
 
 
@@ -163,9 +163,9 @@ def require_no_data(site: Site, guest: str, name: str, containers: tuple[Contain
     if found:
         where = "; ".join(f"{service}: {paths}" for service, paths in found.items())
         raise Rejected(
-            f"{guest}: data of {name} would be lost with its containers ({where}); keep it in a "
-            "volume with a name or a directory of the host (`volumes:`), and what is of no use "
-            "in memory (`tmpfs:`)"
+            f"{guest}: removing the containers of {name} would lose data ({where}); keep that "
+            "data in a named volume or a host directory (`volumes:`), and disposable files in "
+            "`tmpfs:`"
         )
 
 
@@ -256,7 +256,7 @@ def redeployment(site: Site, name: str, declared: ComposeProject) -> Redeploy:
 def _of_project(site: Site, name: str, declared: ComposeProject) -> tuple[Container, ...]:
     """All containers of the only project in the directory that runs the declared services."""
     question = containers_question(declared.directory)
-    asked = ask(site, declared.guest, question, f"what Docker runs for {name}")
+    asked = ask(site, declared.guest, question, f"which containers belong to {name}")
     real, *lines = asked.splitlines()
     projects: dict[str, list[Container]] = {}
     for item in map(read_container, lines):
@@ -274,14 +274,13 @@ def _of_project(site: Site, name: str, declared: ComposeProject) -> tuple[Contai
     if not fitting:
         wanted = ", ".join(declared.services)
         raise Rejected(
-            f"{declared.guest}: {name} does not run now: no Compose project in "
-            f"{declared.directory} has a running container of each of {wanted}"
+            f"{declared.guest}: {name} is not running: no Compose project in {declared.directory} "
+            f"has a running container for each of {wanted}"
         )
     if len(fitting) > 1 and name not in fitting:
         raise Rejected(
-            f"{declared.guest}: which Compose project {name} is cannot be told, for "
-            f"{declared.directory} holds {', '.join(sorted(fitting))}; write that project's own "
-            "name under `compose:`"
+            f"{declared.guest}: {name} is ambiguous, because {declared.directory} has the Compose "
+            f"projects {', '.join(sorted(fitting))}; use the project's exact name under `compose:`"
         )
     return tuple(fitting.get(name) or next(iter(fitting.values())))
 
@@ -310,8 +309,8 @@ def _as_deployed(
     except ValidationError as error:
         wrong = ", ".join(str(item["loc"][0]) for item in error.errors())
         raise Rejected(
-            f"{declared.guest}: how {name} was deployed cannot be repeated ({wrong}); deploy it "
-            "from files: docker compose --file FILE up --detach"
+            f"{declared.guest}: the deployment of {name} cannot be repeated (unusable: {wrong}); "
+            "deploy it from files: docker compose --file FILE up --detach"
         ) from error
 
 
@@ -324,13 +323,16 @@ def _definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, Mappi
     if not result.ok:
         said = (result.stderr.strip().splitlines() or [f"exit {result.exit_code}"])[-1]
         raise Rejected(
-            f"{again.guest}: {name} could not be deployed again, its definition is refused: "
-            f"{said}; repair it until this is silent: {again.compose} config --quiet"
+            f"{again.guest}: {name} could not be redeployed, because Compose rejects its "
+            f"definition: {said}; fix the definition until this prints nothing: {again.compose} "
+            "config --quiet"
         )
     try:
         definition = _read(again, result.stdout.replace("$$", "$"))
     except (ValueError, YAMLError) as error:
-        raise Rejected(f"{again.guest}: docker compose config: not understood") from error
+        raise Rejected(
+            f"{again.guest}: the output of docker compose config could not be parsed"
+        ) from error
     return again, definition if isinstance(definition, dict) else {}
 
 
@@ -364,11 +366,11 @@ def _require_same_definition(
             if value is not None and f"{key}={value}" not in item.environment
         ]
         if item.service not in services or other:
-            what = ", ".join(other) or "the whole service"
+            what = ", ".join(other) or "the service is missing"
             raise Rejected(
-                f"{again.guest}: {name} would not be the same again: {item.service} runs with "
-                f"{what}, and its definition says otherwise now; put that right, then apply it: "
-                f"{again.command()}"
+                f"{again.guest}: redeploying {name} would change it: the running service "
+                f"{item.service} differs from its current definition ({what}); correct the "
+                f"definition, then apply it: {again.command()}"
             )
 
 

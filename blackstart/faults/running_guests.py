@@ -50,7 +50,7 @@ def running_guests(site: Site, node: str) -> tuple[RunningGuest, ...]:
     script = hypervisor_of(site.inventory, node).running
     result = site.runner.run(node, script, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"{node}: its guests cannot be listed: {result.stderr.strip()}")
+        raise Rejected(f"the guests on {node} could not be listed: {result.stderr.strip()}")
     found: list[tuple[Tool, GuestId, dict[str, str]]] = []
     for line in result.stdout.splitlines():
         first, _, rest = line.partition(" ")
@@ -76,6 +76,6 @@ def refuse_transient_guests(node: str, guests: Iterable[RunningGuest]) -> None:
     if lost:
         names = ", ".join(guest.name or str(guest.id) for guest in lost)
         raise Rejected(
-            f"{node} has no definition of {names}, and would lose it with its end: "
-            f"{TOOLS[lost[0].tool].make_persistent}, or stop it first"
+            f"{node} has no persistent definition of {names}, so stopping the guest would delete "
+            f"it: {TOOLS[lost[0].tool].make_persistent}, or stop it first"
         )

@@ -73,10 +73,14 @@ class ServiceRestart(HostFault):
         def restarted() -> Proof:
             now = invocation(site, self.target, unit)
             if now == before:
-                return Proof(False, f"{unit} still has the invocation {before}")
-            return Proof(True, f"{unit}: {before} became {now}")
+                return Proof(
+                    False, f"{unit} has not restarted (its invocation id is still {before})"
+                )
+            return Proof(
+                True, f"{unit} was restarted (its invocation id changed from {before} to {now})"
+            )
 
-        late = f"{self.target}: not restarted within {BITE_S:.0f} s"
+        late = f"{self.target}: the service did not restart within {BITE_S:.0f} s"
         return until(site, restarted, bound_s=BITE_S, host=self.target, otherwise=late)
 
 
@@ -86,7 +90,7 @@ def first_active(site: Site, host: str, units: tuple[str, ...]) -> str:
         active = RestartUnit(unit=unit).possible()
         if site.runner.run(host, active, timeout_s=LOOK_TIMEOUT_S).ok:
             return unit
-    raise Rejected(f"{host}: none of these is active: {', '.join(units)}")
+    raise Rejected(f"{host}: none of these units is active: {', '.join(units)}")
 
 
 def restartable(site: Site, host: str, units: tuple[str, ...]) -> str:
@@ -103,7 +107,9 @@ def invocation(site: Site, host: str, unit: str) -> str:
     result = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S)
     found = result.stdout.strip()
     if not result.ok or not found:
-        raise Rejected(f"{host}: {unit} shows no invocation id: {result.stderr.strip()}")
+        raise Rejected(
+            f"{host}: systemd reports no invocation id for {unit}: {result.stderr.strip()}"
+        )
     return found
 
 
@@ -116,8 +122,8 @@ def named(units: tuple[str, ...]) -> tuple[str, ...]:
         raise scenario_error("name at least one unit, such as docker.service")
     wrong = next((unit for unit in units if type(unit) is not str), None)
     if wrong is not None:
-        said = f"{wrong!r}: a unit is text, as docker.service"
-        raise scenario_error(f"{said}; write a * before several, as in *DOCKER")
+        said = f"{wrong!r} is not a unit name such as docker.service"
+        raise scenario_error(f"{said}; unpack several names with *, as in *DOCKER")
     return tuple(map(_full_name, units))
 
 
@@ -192,8 +198,8 @@ def look_at_units(site: Site, host: str, units: Iterable[str]) -> Mapping[str, U
     result = site.runner.run(host, question(asked), timeout_s=LOOK_TIMEOUT_S)
     blocks = [block for block in re.split(r"\n\s*\n", result.stdout.strip()) if block]
     if not result.ok or len(blocks) != len(asked):
-        said = result.stderr.strip() or f"{len(blocks)} answers"
-        raise Rejected(f"{host}: {', '.join(asked)} cannot be looked at: {said}")
+        said = result.stderr.strip() or f"systemctl described {len(blocks)} of {len(asked)} units"
+        raise Rejected(f"{host}: the state of {', '.join(asked)} could not be read: {said}")
     return {unit: _state(host, unit, block) for unit, block in zip(asked, blocks, strict=True)}
 
 
@@ -219,7 +225,9 @@ def look_at_chain(site: Site, host: str, unit: str) -> Chain:
     triggers = tuple(name for name in named if seen[name].state in RUNS)
     for name in (*stopped, *triggers):
         if seen[name].transient:
-            raise Rejected(f"{host}: {name} was made by systemd-run and could not be started again")
+            raise Rejected(
+                f"{host}: {name} is a transient unit (systemd-run) and could not be started again"
+            )
     along = (name for name in stopped if name != unit and name not in triggers)
     return Chain(unit=unit, along=tuple(along), triggers=triggers)
 
@@ -237,7 +245,7 @@ def stops(site: Site, host: str, unit: str) -> tuple[StopUnit, ...]:
 def _state(host: str, unit: str, block: str) -> UnitState:
     found = dict(line.partition("=")[::2] for line in block.splitlines())
     if not found.get("ActiveState"):
-        raise Rejected(f"{host}: systemd does not say how {unit} is")
+        raise Rejected(f"{host}: systemd reports no state for {unit}")
     falling = [name for kind in FALLING_WITH_IT for name in found.get(kind, "").split()]
     return UnitState(
         name=unit,
@@ -254,5 +262,5 @@ def _known(host: str, unit: str) -> str:
         return _UNIT.validate_python(unit)
     except ValidationError:
         raise Rejected(
-            f"{host}: {unit} would stop as well, and is none that could be started again alone"
+            f"{host}: {unit} would stop too, and the drill cannot restart a unit of that type"
         ) from None

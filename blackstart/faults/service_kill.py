@@ -81,10 +81,10 @@ class ServiceKill(HostFault):
             if state not in ("active", "reloading"):
                 return Proof(True, f"{self.target}: {unit} was killed, and is {state}")
             if invocation(site, self.target, unit) != before:
-                return Proof(True, f"{self.target}: {unit} was killed, and has a new invocation")
-            return Proof(False, f"{unit} still has the invocation {before}")
+                return Proof(True, f"{self.target}: {unit} was killed and has already restarted")
+            return Proof(False, f"{unit} is still running with the same invocation id, {before}")
 
-        late = f"{self.target}: not killed within {EFFECT_S:.0f} s"
+        late = f"{self.target}: the service was not killed within {EFFECT_S:.0f} s"
         return until(site, died, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
@@ -98,7 +98,7 @@ class ServiceKill(HostFault):
             return Proof(True, f"{self.target}: {units[0]} came back by itself")
 
         bound_s = paced(self.within_s)
-        late = f"{self.target}, {bound_s:.0f} s after the kill"
+        late = f"{self.target}, {bound_s:.0f} s after the service was killed"
         return until(site, back, bound_s=bound_s, host=self.target, otherwise=late)
 
 

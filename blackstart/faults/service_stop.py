@@ -38,17 +38,17 @@ class ServiceStop(HostFault):
         def all_stopped() -> Proof:
             running, states = self._now(site, plan)
             if running:
-                return Proof(False, f"{', '.join(running)} not stopped")
+                return Proof(False, f"still running: {', '.join(running)}")
             return Proof(True, f"{self.target}: {states}")
 
-        late = f"{self.target}: after {BITE_S:.0f} s"
+        late = f"{self.target}: the service did not stop within {BITE_S:.0f} s"
         return until(site, all_stopped, bound_s=BITE_S, host=self.target, otherwise=late)
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """One reading: none of the units was started meanwhile."""
         running, stopped = self._now(site, plan)
         if running:
-            return Proof(False, f"{self.target}: {', '.join(running)} was started again")
+            return Proof(False, f"{self.target}: something else restarted {', '.join(running)}")
         return Proof(True, f"{self.target}: {stopped}")
 
     def _now(self, site: Site, plan: Plan) -> tuple[list[str], str]:

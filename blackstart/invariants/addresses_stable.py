@@ -45,13 +45,14 @@ class AddressesStable(ForEachDeclared[Guest]):
         self, findings: Findings, facts: SiteFacts, name: str, guest: Guest
     ) -> tuple[str, ...] | None:
         """The addresses of the guest's MAC before the fault, if they were as declared."""
-        interfaces = findings.before(_interfaces(facts, name), f"interfaces of {name}")
+        interfaces = findings.before(_interfaces(facts, name), f"the NICs of {name}")
         if interfaces is None:
             return None
         addresses = _addresses(interfaces, guest)
         if str(guest.address) not in addresses:
             findings.ill_before(
-                f"{guest.mac} had {_list(addresses)} before the fault; declared {guest.address}"
+                f"{guest.mac} had {_list(addresses)} before the fault, but the inventory declares "
+                f"{guest.address}"
             )
         return addresses
 
@@ -65,13 +66,13 @@ class AddressesStable(ForEachDeclared[Guest]):
         """The present addresses of the guest's MAC; empty when they were not read."""
         name, guest = declared
         observed = _interfaces(facts, name)
-        interfaces = findings.after(observed, f"interfaces of {name}")
+        interfaces = findings.after(observed, f"the NICs of {name}")
         if interfaces is None or observed is None:
             return ()
         addresses = _addresses(interfaces, guest)
         if guest.mac not in map(str.lower, interfaces):
             others = _list(tuple(interfaces))
-            findings.failed(f"{name} has no {guest.mac} but {others} ({observed.source})")
+            findings.failed(f"{name} has no NIC {guest.mac}; it has {others} ({observed.source})")
         elif str(guest.address) not in addresses:
             findings.failed(
                 f"{guest.mac} has {_list(addresses)} ({observed.source}); "
@@ -80,8 +81,8 @@ class AddressesStable(ForEachDeclared[Guest]):
         elif was is not None and guest.address.version == 4 and set(addresses) != set(was):
             # IPv6 privacy addresses change by themselves (RFC 8981).
             findings.failed(
-                f"{guest.mac} has {_list(addresses)} ({observed.source}); "
-                f"before the fault {_list(was)}"
+                f"{guest.mac} has {_list(addresses)} ({observed.source}); before the fault it had "
+                f"{_list(was)}"
             )
         return addresses
 
@@ -98,14 +99,14 @@ class AddressesStable(ForEachDeclared[Guest]):
         for name in declared:
             for server in dns.servers if dns is not None else ():
                 observed = evidence.after.names.get(f"{server}/{name}")
-                answer = findings.after(observed, f"answer of {server} to {name}")
+                answer = findings.after(observed, f"the answer of DNS server {server} for {name}")
                 if answer is None or observed is None or str(guest.address) in answer:
                     continue
                 findings.failed(
-                    f"{name} is {_list(answer)} ({observed.source}); "
-                    f"the inventory declares {guest.address}"
+                    f"{name} resolves to {_list(answer)} ({observed.source}); the inventory "
+                    f"declares {guest.address}"
                 )
-        return [f"{', '.join(declared)} in DNS"] if declared else []
+        return [f"DNS agrees for {', '.join(declared)}"] if declared else []
 
     def _certificates(
         self,
@@ -143,8 +144,8 @@ class AddressesStable(ForEachDeclared[Guest]):
         seen = facts.certificates.get(key)
         read = findings.after if after else findings.before
         wrong = findings.failed if after else findings.ill_before
-        carried = read(seen.addresses if seen else None, f"addresses in certificate {key}")
-        verified = read(seen.verified if seen else None, f"validity of certificate {key}")
+        carried = read(seen.addresses if seen else None, f"the addresses in certificate {key}")
+        verified = read(seen.verified if seen else None, f"the validity of certificate {key}")
         when = "" if after else " before the fault"
         if carried is not None and seen is not None and str(guest.address) not in carried:
             wrong(
@@ -152,7 +153,7 @@ class AddressesStable(ForEachDeclared[Guest]):
                 f"the inventory declares {guest.address}"
             )
         elif verified is False and seen is not None:
-            wrong(f"certificate {key} does not verify{when} ({seen.verified.source})")
+            wrong(f"certificate {key} failed verification{when} ({seen.verified.source})")
 
 
 def _interfaces(facts: SiteFacts, name: str) -> Observed[dict[str, tuple[str, ...]]] | None:

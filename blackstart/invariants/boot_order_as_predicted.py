@@ -60,7 +60,7 @@ class BootOrderAsPredicted:
         if never:
             judged.append(self._never(sorted(never), seen))
         if not judged:
-            what = "the graph has no part that is probed"
+            what = "no part of the boot graph is probed"
             return nothing_to_judge(self.name, evidence.inventory.site, what)
         return tuple(judged)
 
@@ -70,7 +70,7 @@ class BootOrderAsPredicted:
             near = _near(self.prediction.graph, item.part)
             for gap in self.prediction.graph.unknown:
                 if gap.part in near:
-                    findings.unproven(f"not all was known of {gap}")
+                    findings.unproven(f"the boot graph is incomplete for {gap}")
             came = seen.came(item.part)
             if isinstance(came, str):
                 findings.unproven(came)
@@ -80,16 +80,19 @@ class BootOrderAsPredicted:
                 self._order(findings, item, came, seen)
                 _time(findings, item, came)
         names = ", ".join(item.part for item in parts)
-        return findings.judgement(f"{len(parts)} came back after what they need: {names}")
+        return findings.judgement(
+            f"{len(parts)} came back after their dependencies, as predicted: {names}"
+        )
 
     def _order(self, findings: Findings, item: Expected, came: Came, seen: _Seen) -> None:
         for link in self.prediction.graph.needs[item.part]:
             earliest = seen.earliest(link.before)
             if came.upper_s + came.margin_s < earliest:
                 findings.failed(
-                    f"{item.part} answered {format_duration(came.upper_s)} after power, "
-                    f"{link.before} not before {format_duration(earliest)}, and it "
-                    f"{link.why}: {'; '.join(link.evidence)}"
+                    f"{item.part} responded {format_duration(came.upper_s)} after power returned, "
+                    f"while {link.before} was down until at least {format_duration(earliest)}; "
+                    f"this contradicts the boot graph, which says that it {link.why}: "
+                    f"{'; '.join(link.evidence)}"
                 )
 
     def _never(self, parts: Sequence[str], seen: _Seen) -> Judgement:
@@ -100,7 +103,7 @@ class BootOrderAsPredicted:
                 findings.unproven(came)
             elif came is not None:
                 after = format_duration(came.upper_s)
-                findings.failed(f"{part} was predicted never to start and came back after {after}")
+                findings.failed(f"{part} was predicted never to start, but came back after {after}")
         return findings.judgement(f"as predicted, these did not come back: {', '.join(parts)}")
 
 
@@ -119,13 +122,13 @@ def _time(findings: Findings, item: Expected, came: Came) -> None:
     predicted = format_duration(item.at_s)
     least = "at least " if item.lower_bound else ""
     findings.seen(
-        f"{item.part}: predicted {least}{predicted}, came between "
-        f"{format_duration(came.lower_s)} and {format_duration(came.upper_s)}"
+        f"{item.part}: predicted {least}{predicted}, came back after "
+        f"{format_duration(came.lower_s)} to {format_duration(came.upper_s)}"
     )
     if not item.lower_bound and came.lower_s > item.at_s * FACTOR + GRACE_S:
         findings.failed(
-            f"{item.part} was predicted for {predicted} after power, and was not there after "
-            f"{format_duration(came.lower_s)}"
+            f"{item.part} was predicted to be back {predicted} after power returned, but was "
+            f"still down after {format_duration(came.lower_s)}"
         )
 
 
@@ -141,7 +144,7 @@ class _Seen:
         """When it came back; ``None`` when it did not, or the reason why that is unknown."""
         asked = [series for series in self.evidence.during if series.subject == part]
         if not asked:
-            return f"nothing asked {part} during the drill"
+            return f"{part} was not probed during the drill"
         found: list[Came] = []
         for series in asked:
             doubt = distrust(series, self.evidence.began_at, self.evidence.ended_at)
@@ -177,7 +180,10 @@ def _came(series: Series, evidence: Evidence) -> Came | str | None:
     power = evidence.began_at + evidence.withheld_s
     since = [item for item in series.samples if power <= item.at <= evidence.ended_at]
     if not since or since[0].ok:
-        return f"{series.probe} was not seen down when power was back"
+        return (
+            f"probe {series.probe} was not failing when power returned, so its boot could not be "
+            "timed"
+        )
     back = next((place for place, item in enumerate(since) if item.ok), None)
     if back is None:
         return None

@@ -33,7 +33,7 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
     ) -> str:
         """Its containers and its sentinel must be as before."""
         before, after = evidence.before.compose.get(name), evidence.after.compose.get(name)
-        what, kept = f"containers of {name}", f"sentinel {project.sentinel}"
+        what, kept = f"the containers of {name}", f"the sentinel file {project.sentinel}"
         was = findings.before(before.containers if before else None, what)
         digest_was = findings.before(before.sentinel_sha256 if before else None, kept)
         now = findings.after(after.containers if after else None, what)
@@ -41,16 +41,16 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
         if was is not None:
             _well_before(findings, project, was)
         if digest_was == ABSENT:
-            findings.ill_before(f"{kept} was not there before the fault; write one")
+            findings.ill_before(f"{kept} did not exist before the fault; create it")
         intact = digest_now is not None and digest_now == digest_was
         if digest_now == ABSENT:
             findings.failed(f"{kept} is gone: the volume was wiped or is not mounted")
         elif digest_now is not None and digest_was is not None and not intact:
-            findings.failed(f"{kept} has other content than before the fault")
+            findings.failed(f"{kept} has different content than before the fault")
         if was is not None and now is not None:
             _compare(findings, project, (was, now), intact=intact)
         services = ", ".join(project.services)
-        return f"{services} as before, sentinel unchanged"
+        return f"{services} running as before, and the sentinel file is unchanged"
 
 
 def _running(containers: Iterable[Container]) -> Counter[str]:
@@ -60,7 +60,7 @@ def _running(containers: Iterable[Container]) -> Counter[str]:
 def _well_before(findings: Findings, project: ComposeProject, was: tuple[Container, ...]) -> None:
     for service in project.services:
         if not _running(was)[service]:
-            findings.ill_before(f"{service} did not run before the fault")
+            findings.ill_before(f"{service} was not running before the fault")
 
 
 def _compare(
@@ -72,10 +72,10 @@ def _compare(
 ) -> None:
     was, now = containers
     if not now:
-        data = "its data is intact" if intact else "its data was not seen intact"
+        data = "the data is intact" if intact else "the data could not be confirmed intact"
         findings.failed(
-            f"the engine knows no container of it, {data}; re-apply the definition: "
-            f"docker compose --project-directory {project.directory} up -d"
+            f"Docker has lost all containers of the project ({data}); redeploy it: docker compose "
+            f"--project-directory {project.directory} up -d"
         )
         return
     running_was, running_now = _running(was), _running(now)
@@ -84,8 +84,8 @@ def _compare(
             findings.failed(_count(service, (was, now)))
         elif _policies(was, service) != _policies(now, service):
             findings.failed(
-                f"{service} has restart policy {_policies(now, service)}; "
-                f"before the fault {_policies(was, service)}"
+                f"{service} has restart policy {_policies(now, service)}; before the fault it had "
+                f"{_policies(was, service)}"
             )
 
 
@@ -98,9 +98,11 @@ def _count(service: str, containers: tuple[tuple[Container, ...], ...]) -> str:
     was, now = containers
     ran, runs = _running(was)[service], _running(now)[service]
     states = ", ".join(sorted(item.state for item in now if item.service == service)) or "gone"
-    text = f"{service}: {runs} of {ran} run ({states})"
+    text = f"{service}: {runs} of {ran} containers are running ({states})"
     if runs < ran and "no" in _policies(was, service).split(", "):
-        text += ", restart policy no: no engine starts it again; set restart: unless-stopped"
+        text += (
+            "; with restart policy no, Docker does not start it again; set restart: unless-stopped"
+        )
     return text
 
 

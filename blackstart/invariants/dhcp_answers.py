@@ -36,45 +36,55 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
         }
         self._before(findings, evidence, server, declared)
         seen = evidence.after.offers.get(server.interface)
-        offers = findings.after(seen, f"offers on {server.interface}")
+        offers = findings.after(seen, f"the DHCP offers on {server.interface}")
         if offers is not None and seen is not None:
             partners = sorted({*offers} & declared)
             if str(server.address) not in offers and partners:
                 findings.unproven(
-                    f"{server.address} offers no address, and may leave that to its partner "
-                    f"{', '.join(partners)} ({seen.source})"
+                    f"DHCP server {server.address} offers no address, but may be leaving that to "
+                    f"its partner {', '.join(partners)} ({seen.source})"
                 )
             elif str(server.address) not in offers:
-                findings.failed(f"{server.address} offers no address ({seen.source})")
+                findings.failed(f"DHCP server {server.address} offers no address ({seen.source})")
             for stranger in sorted({*offers} - declared):
-                findings.failed(f"{stranger} offers addresses, undeclared ({seen.source})")
+                findings.failed(
+                    f"the undeclared DHCP server {stranger} offers addresses ({seen.source})"
+                )
         if server.lease:
             self._lease(findings, evidence, name, server)
         answered = within_budget(findings, evidence, subject("dhcp", name), server.budget)
-        does = "offers, gives and renews leases" if server.lease else "offers"
-        return f"{does}, and no undeclared server does; {summary(answered, server.budget)}"
+        does = "offers, grants and renews leases" if server.lease else "offers addresses"
+        return (
+            f"the server {does}, and no undeclared server does; {summary(answered, server.budget)}"
+        )
 
     def _lease(self, findings: Findings, evidence: Evidence, name: str, server: DhcpServer) -> None:
-        was = findings.before(evidence.before.leases.get(name), f"lease of {name}")
+        was = findings.before(evidence.before.leases.get(name), f"the test lease from {name}")
         if was is not None and was.refused is not None:
-            findings.ill_before(f"{server.address} before the fault: {was.refused}")
+            findings.ill_before(
+                f"the test lease from {server.address} failed before the fault: {was.refused}"
+            )
         seen = evidence.after.leases.get(name)
-        now = findings.after(seen, f"lease of {name}")
+        now = findings.after(seen, f"the test lease from {name}")
         if now is not None and seen is not None and now.refused is not None:
-            findings.failed(f"{server.address} {now.refused} ({seen.source})")
+            findings.failed(
+                f"the test lease from {server.address} failed: {now.refused} ({seen.source})"
+            )
 
     def _before(
         self, findings: Findings, evidence: Evidence, server: DhcpServer, declared: set[str]
     ) -> None:
         was = findings.before(
-            evidence.before.offers.get(server.interface), f"offers on {server.interface}"
+            evidence.before.offers.get(server.interface), f"the DHCP offers on {server.interface}"
         )
         if was is None:
             return
         if str(server.address) not in was:
-            findings.ill_before(f"{server.address} offered no address before the fault")
+            findings.ill_before(f"DHCP server {server.address} offered no address before the fault")
         for stranger in sorted({*was} - declared):
-            findings.ill_before(f"{stranger} offered addresses before the fault, undeclared")
+            findings.ill_before(
+                f"the undeclared DHCP server {stranger} offered addresses before the fault"
+            )
 
 
 def dhcp_answers() -> DhcpAnswers:

@@ -163,8 +163,8 @@ def _value(observed: Observed[T] | None) -> T | None:
 
 def _unread(observed: Observed[T] | None, what: str) -> str:
     if observed is None:
-        return f"{what} not seen: not read"
-    return f"{what} not seen: {observed.error or 'no value'} ({observed.source})"
+        return f"{what} could not be read: no data was collected"
+    return f"{what} could not be read: {observed.error or 'no value'} ({observed.source})"
 
 
 def _sentence(reasons: Sequence[str]) -> str:

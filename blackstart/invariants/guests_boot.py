@@ -43,30 +43,32 @@ class GuestsBoot:
         seen = within_budget(findings, evidence, subject("guest", name), guest.budget)
         if seen and not any(item.fell for item in seen):
             self._never_fell(findings, evidence, guest.node)
-        return findings.judgement(f"runs and is booted; {summary(seen, guest.budget)}")
+        return findings.judgement(
+            f"the guest is running and has booted; {summary(seen, guest.budget)}"
+        )
 
     def _before(self, findings: Findings, evidence: Evidence, name: str) -> str | None:
         facts = evidence.before.guests.get(name)
-        status = findings.before(facts.status if facts else None, f"status of {name}")
-        booted = findings.before(facts.booted if facts else None, f"boot state of {name}")
+        status = findings.before(facts.status if facts else None, f"the status of {name}")
+        booted = findings.before(facts.booted if facts else None, f"the boot state of {name}")
         if status not in {None, "running"}:
             findings.ill_before(f"{name} was {status} before the fault")
         elif booted is False:
-            findings.ill_before(f"{name} ran and was not booted before the fault")
-        return findings.before(facts.node if facts else None, f"node of {name}")
+            findings.ill_before(f"{name} was running but had not booted before the fault")
+        return findings.before(facts.node if facts else None, f"the node of {name}")
 
     def _after(self, findings: Findings, evidence: Evidence, name: str, was_on: str | None) -> None:
         facts = evidence.after.guests.get(name)
-        status = findings.after(facts.status if facts else None, f"status of {name}")
-        booted = findings.after(facts.booted if facts else None, f"boot state of {name}")
-        node = findings.after(facts.node if facts else None, f"node of {name}")
+        status = findings.after(facts.status if facts else None, f"the status of {name}")
+        booted = findings.after(facts.booted if facts else None, f"the boot state of {name}")
+        node = findings.after(facts.node if facts else None, f"the node of {name}")
         if status not in {None, "running"}:
             off = facts is not None and facts.onboot.value is False
             findings.failed(f"{name} is {status}{self._why(evidence, name) if off else ''}")
         elif booted is False:
-            findings.failed(f"{name} runs and has not booted")
+            findings.failed(f"{name} is running but has not booted")
         if node is not None and was_on is not None and node != was_on:
-            findings.failed(f"{name} runs on {node}; before the fault on {was_on}")
+            findings.failed(f"{name} is running on {node}; before the fault it ran on {was_on}")
 
     def _why(self, evidence: Evidence, name: str) -> str:
         setting, _, on = identity(evidence.inventory, name).tool.setting
@@ -75,11 +77,14 @@ class GuestsBoot:
     def _never_fell(self, findings: Findings, evidence: Evidence, node: str) -> None:
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
         was = findings.after(
-            before.boot_id if before else None, f"boot id of {node} before the fault"
+            before.boot_id if before else None, f"the boot id of {node} before the fault"
         )
-        now = findings.after(after.boot_id if after else None, f"boot id of {node}")
+        now = findings.after(after.boot_id if after else None, f"the boot id of {node}")
         if was is not None and now is not None and was != now:
-            findings.unproven(f"{node} rebooted and no answer failed: another host was probed")
+            findings.unproven(
+                f"{node} rebooted, but no probe of its guest failed, so the probe must have "
+                "reached another host"
+            )
 
 
 def guests_boot(node: str | None = None) -> GuestsBoot:

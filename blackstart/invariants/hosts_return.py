@@ -31,7 +31,7 @@ class HostsReturn(ForEachDeclared[Node]):
     """For every plain host."""
 
     name: str = "hosts-return"
-    kind = "plain host"
+    kind = "host without guests or exports"
 
     def targets(self, inventory: Inventory) -> Mapping[str, Node]:
         """The plain hosts."""
@@ -41,9 +41,11 @@ class HostsReturn(ForEachDeclared[Node]):
         """Its probe counts, and what systemd on it says."""
         if evidence.inventory.ssh_of(name) is not None:
             facts = evidence.after.hosts.get(name)
-            state = findings.after(facts.system_state if facts else None, f"systemd of {name}")
+            state = findings.after(
+                facts.system_state if facts else None, f"the systemd state of {name}"
+            )
             if state is not None and state not in UP:
-                findings.failed(f"{name} has not ended its boot: systemd says {state}")
+                findings.failed(f"{name} has not finished booting: systemd reports {state}")
         seen = within_budget(findings, evidence, subject("node", name), node.boot_budget)
         return summary(seen, node.boot_budget)
 

@@ -37,13 +37,15 @@ class MountsAnswer(ForEachDeclared[NfsMount]):
         now = findings.after(evidence.after.mounts.get(name), where)
         if was is not None:
             for reason in _wrong(evidence.inventory, mount, was):
-                findings.ill_before(f"before the fault {reason}")
+                findings.ill_before(f"before the fault, {reason}")
         if now is not None:
             for reason in _wrong(evidence.inventory, mount, now):
                 findings.failed(reason)
         seen = within_budget(findings, evidence, full_name, mount.budget)
         if seen and full_name in evidence.blast_radius and not any(item.fell for item in seen):
-            findings.unproven(f"{evidence.fault} was to take it down and no answer failed")
+            findings.unproven(
+                f"{evidence.fault} should have interrupted this mount, but no probe failed"
+            )
         return f"{where}: {summary(seen, mount.budget)}"
 
 
@@ -64,11 +66,17 @@ def _wrong(inventory: Inventory, mount: NfsMount, seen: tuple[Mount, ...]) -> It
             right_type = item.fstype.startswith("nfs")
             right_export = (export.rstrip("/") or "/") == mount.export
         if not right_type or canonical(server.strip("[]")) not in names:
-            yield f"{where} is {item.source} ({item.fstype}); declared is server {mount.server}"
+            yield (
+                f"{where} is mounted from {item.source} ({item.fstype}), but the inventory "
+                f"declares server {mount.server}"
+            )
         elif not right_export:
-            yield f"{where} is {item.source}; declared is export {mount.export}"
+            yield (
+                f"{where} is mounted from {item.source}, but the inventory declares export "
+                f"{mount.export}"
+            )
         elif not item.answers:
-            yield f"{where} is mounted and does not answer"
+            yield f"{where} is mounted but does not respond"
 
 
 def _names(inventory: Inventory, server: str) -> frozenset[str]:

@@ -22,7 +22,7 @@ class NamesResolve(ForEachDeclared[NameServer]):
     """For all servers and all names of the site."""
 
     name: str = "names-resolve"
-    kind = "DNS server, or no name to ask for"
+    kind = "DNS server, or no name to resolve"
 
     def targets(self, inventory: Inventory) -> Mapping[str, NameServer]:
         """The servers, where there is a name to ask them for."""
@@ -45,20 +45,24 @@ class NamesResolve(ForEachDeclared[NameServer]):
         was_seen = _answer(evidence.before, server, name)
         was = was_seen.value if was_seen is not None and was_seen.known else None
         if was_seen is None or was is None:
-            why = was_seen.error if was_seen is not None else "not asked"
-            findings.unproven(f"answer of {server} to {name} before the fault not seen: {why}")
+            why = was_seen.error if was_seen is not None else "not queried"
+            findings.unproven(
+                f"the answer of DNS server {server} for {name} before the fault could not be "
+                f"read: {why}"
+            )
         elif set(was) != right:
             findings.unproven(
-                f"{server} gave {name} {_list(was)} before the fault already; "
-                f"declared {_list(right)}"
+                f"{server} already resolved {name} to {_list(was)} before the fault; the "
+                f"inventory declares {_list(right)}"
             )
             return
         seen = _answer(evidence.after, server, name)
-        now = findings.after(seen, f"answer of {server} to {name}")
+        now = findings.after(seen, f"the answer of DNS server {server} for {name}")
         if seen is not None and now is not None and set(now) != right:
-            before = _list(was) if was is not None else "not known"
+            before = _list(was) if was is not None else "unknown"
             findings.failed(
-                f"{server} gives {name} {_list(now)} ({seen.source}); before the fault {before}"
+                f"{server} resolves {name} to {_list(now)} ({seen.source}); before the fault: "
+                f"{before}"
             )
 
 

@@ -52,7 +52,7 @@ class NeverAllDown:
         for member in group.any_of:
             series = [item for item in evidence.during if item.subject == member]
             if not series:
-                findings.unproven(f"{member} was not asked")
+                findings.unproven(f"{member} was not probed")
                 down.append([])
                 in_doubt.append([(began_at, ended_at)])
             for item in series:
@@ -66,17 +66,18 @@ class NeverAllDown:
         grace = format_duration(group.grace)
         if sure_s > group.grace:
             findings.failed(
-                f"none of {members} answered for {format_duration(sure_s)}, and {grace} are allowed"
+                f"{members} were all down at once for {format_duration(sure_s)}; at most {grace} "
+                "is allowed"
             )
         elif perhaps_s > group.grace:
             findings.unproven(
-                f"for {format_duration(perhaps_s)} no answer of {members} is known, "
-                f"and {grace} are allowed"
+                f"{members} may all have been down at once for {format_duration(perhaps_s)}; at "
+                f"most {grace} is allowed"
             )
-        together = format_duration(sure_s) if sure_s else "never"
+        together = format_duration(sure_s) if sure_s else "none"
         return findings.judgement(
-            f"one of {members} answered all the time (all down together: {together}, "
-            f"allowed {grace})"
+            f"{members} stayed available (longest simultaneous outage: {together}; allowed: "
+            f"{grace})"
         )
 
 

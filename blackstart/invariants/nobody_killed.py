@@ -33,32 +33,32 @@ class NobodyKilled(ForEachDeclared[None]):
         """A kill is reported with the kernel's line."""
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
         same_boot = self._one_boot(findings, node, before, after)
-        count = f"how many processes the kernel of {node} had killed"
+        count = f"the OOM kill count of {node}"
         was = findings.after(before.oom_kills if before else None, f"{count} before the fault")
         now = findings.after(after.oom_kills if after else None, count)
         lines = _new_lines(before, after)
         for line, source in lines:
             killed = killed_guest(line)
-            whom = "a process of no guest"
+            whom = "a process outside any guest"
             if killed is not None:
                 whom = name_of_killed(evidence.inventory, node, killed)
             findings.failed(f"the kernel of {node} killed {whom} ({source}): {line}")
         counted = (now or 0) - (was or 0 if same_boot else 0)
         if was is not None and counted > 0 and not lines:
             findings.failed(
-                f"the kernel of {node} killed {counted} processes for want of memory, and the "
-                "journal does not say which; look at its console, or at: dmesg | grep oom-kill"
+                f"{node} ran out of memory and its kernel killed {counted} processes, which the "
+                "system journal does not name; check the console, or run: dmesg | grep oom-kill"
             )
-        return f"the kernel of {node} killed nothing for want of memory"
+        return f"the OOM killer on {node} killed no process"
 
     def _one_boot(
         self, findings: Findings, node: str, before: HostFacts | None, after: HostFacts | None
     ) -> bool:
         """Log and counter restart with each boot, so kills before a reboot are unknown."""
-        was = findings.before(before.boot_id if before else None, f"boot id of {node}")
-        now = findings.after(after.boot_id if after else None, f"boot id of {node}")
+        was = findings.before(before.boot_id if before else None, f"the boot id of {node}")
+        now = findings.after(after.boot_id if after else None, f"the boot id of {node}")
         if was is not None and now is not None and was != now:
-            findings.unproven(f"{node} has booted anew; the log of the boot before was not read")
+            findings.unproven(f"{node} has rebooted, so OOM kills before the reboot are unknown")
         return was == now
 
 

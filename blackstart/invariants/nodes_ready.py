@@ -35,15 +35,17 @@ class NodesReady:
 
     def _nodes(self, evidence: Evidence) -> Judgement:
         findings = Findings(self.name, CLUSTER)
-        was = findings.before(_nodes(evidence.before), "nodes")
+        was = findings.before(_nodes(evidence.before), "the k3s node list")
         seen = _nodes(evidence.after)
-        now = findings.after(seen, "nodes")
+        now = findings.after(seen, "the k3s node list")
         if was is not None:
             self._well_before(findings, was)
         if was is not None and now is not None and seen is not None:
             for node in was:
                 self._node(findings, node, now, seen.source)
-        return findings.judgement(f"{len(was or ())} nodes ready, at the addresses they had")
+        return findings.judgement(
+            f"{len(was or ())} k3s nodes are ready and have kept their addresses"
+        )
 
     def _well_before(self, findings: Findings, was: tuple[K3sNode, ...]) -> None:
         if not was:
@@ -57,28 +59,30 @@ class NodesReady:
     ) -> None:
         now = next((node for node in after if node.name == was.name), None)
         if now is None:
-            findings.failed(f"{was.name} is not a node of the cluster any more ({source})")
+            findings.failed(f"{was.name} has left the k3s cluster ({source})")
         elif not now.ready:
             findings.failed(f"{now.name} is not ready: {now.why} ({source})")
         elif now.addresses != was.addresses:
             findings.failed(
-                f"{now.name} is known at {_list(now.addresses)} ({source}); "
-                f"before the fault at {_list(was.addresses)}"
+                f"k3s lists {now.name} at {_list(now.addresses)} ({source}); before the fault it "
+                f"was at {_list(was.addresses)}"
             )
 
     def _server(self, evidence: Evidence, name: str) -> Judgement:
         findings = Findings(self.name, name)
         before, after = _facts(evidence.before, name), _facts(evidence.after, name)
-        failed = findings.before(before.failing if before else None, f"readiness of {name}")
+        failed = findings.before(before.failing if before else None, f"the readiness of {name}")
         if failed:
             findings.ill_before(f"{name} was not ready before the fault: {_list(failed)}")
-        fails = findings.after(after.failing if after else None, f"readiness of {name}")
+        fails = findings.after(after.failing if after else None, f"the readiness of {name}")
         if fails and after is not None:
             findings.failed(f"{name} is not ready: {_list(fails)} ({after.failing.source})")
-        verified = findings.after(after.verified if after else None, f"certificate of {name}")
+        verified = findings.after(after.verified if after else None, f"the certificate of {name}")
         if verified is False and after is not None:
-            findings.failed(f"certificate of {name} does not verify ({after.verified.source})")
-        return findings.judgement("its API is ready, its certificate verified")
+            findings.failed(
+                f"the certificate of {name} failed verification ({after.verified.source})"
+            )
+        return findings.judgement("the k3s API server is ready and its certificate is valid")
 
 
 def _nodes(facts: SiteFacts) -> Observed[tuple[K3sNode, ...]] | None:

@@ -38,15 +38,15 @@ class NothingElseChanged:
         for line in unread(inventory, evidence.before, evidence.after):
             path = line.split()[0]
             if path.startswith(tuple(f"hosts/{name}/" for name in closed)):
-                findings.seen(f"not seen: {line}")
+                findings.seen(f"could not be read: {line}")
             elif not _of_one_meant_off(path, inventory):
                 findings.unproven(line)
         declared = [item for item in found if item.klass != "volatile" and not item.unread]
         for item in declared:
             findings.seen(f"{item.klass}: {item}")
-        good = f"differs as declared in {len(declared)}, and in nothing else"
+        good = f"no unexpected changes (expected or tolerated changes: {len(declared)})"
         if closed:
-            good += f" that was seen; not seen: the inside of {', '.join(closed)} (`ssh: none`)"
+            good += f"; not inspected: {', '.join(closed)} (`ssh: none`)"
         if others := len(evidence.before.undeclared):
             good += f"; undeclared guests compared: {others}"
         return (findings.judgement(good),)
@@ -101,9 +101,8 @@ def _remedy(item: Difference) -> str:
     if item.path.count("/") > 2:
         return f"; repair it, or accept it with `tolerate: [{{path: '{item.path}', ...}}]`"
     return (
-        "; start it and let it start at boot (onboot, autostart), declare it in `guests:`, "
-        "or accept it "
-        f"with `tolerate: [{{path: {item.path}, ...}}]`"
+        "; start the guest and make it start at boot (onboot, autostart), declare it in "
+        f"`guests:`, or accept the change with `tolerate: [{{path: {item.path}, ...}}]`"
     )
 
 

@@ -30,10 +30,17 @@ class OthersResolve:
         servers = dns.servers if dns is not None else {}
         others = {name: it for name, it in servers.items() if it.guest != evidence.target}
         if dns is None or not others or not dns.names:
-            reason = f"no name server is declared beside {evidence.target}, or no name to ask for"
+            reason = (
+                f"the inventory declares no DNS server other than {evidence.target}, or no name "
+                "to resolve"
+            )
             return nothing_to_judge(self.name, evidence.inventory.site, reason)
         if evidence.withheld_s <= 0:
-            return nothing_to_judge(self.name, evidence.target, "the fault was held for no time")
+            return nothing_to_judge(
+                self.name,
+                evidence.target,
+                "the scenario did not hold the fault, so there was no outage to observe",
+            )
         return tuple(self._server(evidence, dns, name, it) for name, it in others.items())
 
     def _server(self, evidence: Evidence, dns: Dns, name: str, server: NameServer) -> Judgement:
@@ -51,17 +58,18 @@ class OthersResolve:
         # Names are asked in turn, so this many answers mean one for each.
         if len(samples) < len(dns.names):
             findings.unproven(
-                f"{name} was asked {len(samples)} times in {format_duration(evidence.withheld_s)}, "
-                f"and {len(dns.names)} names are declared; hold the fault for longer"
+                f"{name} was queried only {len(samples)} times in "
+                f"{format_duration(evidence.withheld_s)}, too few for {len(dns.names)} declared "
+                "names; hold the fault for longer"
             )
         cached = [sample.detail for sample in samples if sample.detail.startswith(FROM_CACHE)]
         late = any(item.held_s is None or item.lower_s > server.budget for item in seen)
         if cached and late:
             findings.failed(
-                f"{name} forwards to what was away, and answers {cached[-1]}; give it the zone "
-                "itself, as a secondary, or a second server to forward to"
+                f"{name} forwards to the server that was down, and could only answer "
+                f"{cached[-1]}; make it a secondary for the zone, or give it a second forwarder"
             )
-        good = f"{len(dns.names)} names resolved meanwhile; {summary(seen, server.budget)}"
+        good = f"{len(dns.names)} names resolved during the outage; {summary(seen, server.budget)}"
         return findings.judgement(good)
 
 

@@ -57,7 +57,7 @@ def within_budget(
     """Judge every probe of a subject against its budget; returns their recoveries."""
     asked = [series for series in evidence.during if series.subject == subject]
     if not asked:
-        findings.unproven(f"nothing asked {subject} during the drill")
+        findings.unproven(f"{subject} was not probed during the drill")
     seen: list[Recovery] = []
     for series in asked:
         doubt = distrust(series, evidence.began_at, evidence.ended_at)
@@ -89,18 +89,23 @@ def _compare(
     lower = format_duration(found.lower_s)
     findings.seen(f"{probe}: {_said(found)}, budget {budget}")
     if found.lower_s > budget_s:
-        findings.failed(f"{probe} still failed {lower} after the fault; its budget is {budget}")
+        findings.failed(
+            f"probe {probe} was still failing {lower} after the fault; its budget is {budget}"
+        )
     elif found.held_s is None and found.fell:
-        findings.failed(f"{probe} did not answer when the drill ended")
+        findings.failed(f"probe {probe} was still failing when the drill ended")
     elif found.held_s is None:
-        findings.unproven(f"{probe} fell silent before the drill ended")
+        findings.unproven(f"probe {probe} stopped reporting results before the drill ended")
     elif found.upper_s is None:
         held = format_duration(found.held_s)
-        findings.unproven(f"{probe} was good for {held} of the {format_duration(hold_s)} to hold")
+        findings.unproven(
+            f"probe {probe} succeeded for only {held} of the {format_duration(hold_s)} hold time"
+        )
     elif found.upper_s > budget_s:
         upper = format_duration(found.upper_s)
         findings.unproven(
-            f"{probe} recovered between {lower} and {upper}; its budget of {budget} lies between"
+            f"probe {probe} recovered after {lower} to {upper}, so it may or may not have met its "
+            f"budget of {budget}"
         )
 
 
@@ -108,12 +113,16 @@ def _said(found: Recovery) -> str:
     if found.upper_s is None:
         return f"not recovered, last failure {format_duration(found.lower_s)} after the fault"
     if not found.fell:
-        return "never failed"
-    return f"back after {format_duration(found.lower_s)} to {format_duration(found.upper_s)}"
+        return "no probe failed"
+    return f"recovered after {format_duration(found.lower_s)} to {format_duration(found.upper_s)}"
 
 
 def summary(recoveries: tuple[Recovery, ...], budget_s: float) -> str:
     """The slowest recovery and the budget in words, for the reason of a pass."""
     ended = [item for item in recoveries if item.upper_s is not None]
-    slowest = _said(max(ended, key=lambda item: item.upper_s or 0.0)) if ended else "not seen"
+    slowest = (
+        _said(max(ended, key=lambda item: item.upper_s or 0.0))
+        if ended
+        else "recovery not measured"
+    )
     return f"{slowest}, budget {format_duration(budget_s)}"

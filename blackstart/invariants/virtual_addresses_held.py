@@ -37,7 +37,7 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
             findings.ill_before(f"{declared.address} was held by {_list(was)} before the fault")
         if len(now) > 1 or (not now and all_seen):
             findings.failed(f"{declared.address} is held by {_list(now)}")
-        moved = "" if was == now else f", before the fault by {_list(was)}"
+        moved = "" if was == now else f"; before the fault it was held by {_list(was)}"
         return f"{declared.address} is held by {_list(now)}{moved}"
 
     def _holders(
@@ -51,8 +51,10 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
         for name in declared.held_by:
             seen = cards_of(facts, name)
             if seen is not None and NEIGHBOURS in seen.source:
-                seen = Observed(source=seen.source, error="no agent shows its other addresses")
-            cards = read(seen, f"addresses of {name}")
+                seen = Observed(
+                    source=seen.source, error="no guest agent reports its other addresses"
+                )
+            cards = read(seen, f"the addresses of {name}")
             all_seen = all_seen and cards is not None
             shown = [plain(item) for items in (cards or {}).values() for item in items]
             if str(declared.address) in shown:
@@ -61,7 +63,7 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
 
 
 def _list(names: list[str]) -> str:
-    return " and ".join(names) or "no holder"
+    return " and ".join(names) or "no host"
 
 
 def virtual_addresses_held() -> VirtualAddressesHeld:

@@ -24,6 +24,6 @@ def add(directory: Path, clock: Clock, leases: Path, step: str, **data: Any) -> 
     reading = read(directory / FILE_NAME)
     over = bool(reading.of("drill.end")) and not open_in(reading)
     site = reading.entries[0].data["site"] if reading.entries else directory.name
-    locked = nullcontext() if over else hold(site, "a note in a journal", clock, leases)
+    locked = nullcontext() if over else hold(site, "adding an entry to a journal", clock, leases)
     with locked, closing(Journal(directory, clock)) as journal:
         journal.write(step, **data)

@@ -46,14 +46,14 @@ alive() {{
 say() {{ timeout {log} logger -t blackstart-deadman "{id}: $1"; }}
 if alive; then exit 0; fi
 mkdir -p "$run"
-[ -e "$run/fired" ] || say "the harness is gone, undoing its fault"
+[ -e "$run/fired" ] || say "lost contact with blackstart, undoing the fault"
 echo "$now" >"$run/fired"
 if ! sh "{home}/undo.sh"; then
-  [ -e "$run/told" ] || say "not undone yet, trying again"
+  [ -e "$run/told" ] || say "the undo is not confirmed yet, retrying"
   echo "$now" >"$run/told"
   exit 0
 fi
-say "undone and proven"
+say "undo confirmed"
 {remove}
 """
 """It ends early only while the harness is alive. So nothing before the undo may end the shell, as
@@ -61,7 +61,7 @@ arithmetic on an invalid number does, or a failed redirection of ``:`` (POSIX, 2
 be starved: with a full socket the logger would hang."""
 SERVICE = """\
 [Unit]
-Description=Undo the fault of drill {id} when its harness is gone
+Description=Undo the fault of drill {id} if blackstart stops responding
 [Service]
 Type=oneshot
 ExecStart=/bin/sh {home}/check.sh
@@ -70,7 +70,7 @@ TimeoutStartSec={timeout}
 """
 TIMER = """\
 [Unit]
-Description=Look every {tick} s whether the harness of drill {id} lives
+Description=Check every {tick} s that blackstart drill {id} is still running
 [Timer]
 OnActiveSec={tick}s
 OnUnitInactiveSec={tick}s
@@ -91,7 +91,7 @@ class DeadMen:
         """
         here = [action for action in actions if action.on(deadman.host) == deadman.host]
         if not here:
-            raise ValueError("a dead-man without an undo guards nothing")
+            raise ValueError("a dead-man timer needs at least one undo action for its host")
         timer = f"{deadman.unit}.timer"
         lines = ["set -eu", "umask 077", f"mkdir -p {deadman.home} {deadman.run}"]
         for path, content in files(deadman, here).items():
@@ -113,7 +113,7 @@ class DeadMen:
         result = self.runner.run(deadman.host, "sh -s", timeout_s=RELOAD_TIMEOUT_S, stdin=script)
         if not result.ok or "armed" not in result.stdout:
             said = result.stderr.strip()
-            raise Rejected(f"{deadman.host}: the dead-man could not be armed: {said}")
+            raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: {said}")
 
     def renew(self, deadman: DeadMan) -> None:
         """Renew its lease.
@@ -125,10 +125,10 @@ class DeadMen:
             deadman.host, deadman.guarding("true"), timeout_s=COMMAND_TIMEOUT_S
         )
         if result.exit_code == FIRED:
-            raise Rejected(f"{deadman.host}: the dead-man {deadman.id} has fired")
+            raise Rejected(f"{deadman.host}: the dead-man timer {deadman.id} has fired")
         if not result.ok:
             said = result.stderr.strip() or f"exit {result.exit_code}"
-            raise DriverError(f"{deadman.host}: the dead-man's lease is not renewed: {said}")
+            raise DriverError(f"{deadman.host}: the dead-man timer could not be renewed: {said}")
 
     def disarm(self, deadman: DeadMan) -> tuple[str, ...]:
         """Remove it, after the revert is proven; safe to repeat. Raises ``DriverError``.
@@ -151,7 +151,7 @@ class DeadMen:
         )
         result = self.runner.run(host, look, timeout_s=COMMAND_TIMEOUT_S)
         if not result.ok:
-            raise Rejected(f"{host}: cannot look for dead-men: {result.stderr.strip()}")
+            raise Rejected(f"{host}: could not check for dead-man timers: {result.stderr.strip()}")
         return tuple(result.stdout.split())
 
 
@@ -255,9 +255,8 @@ class Renewal:
         silent = self.clock.monotonic() - self._renewed_at
         if silent <= self.deadman.lease_s:
             return None
-        told = "was not told" if self._hung else "could not be told"
-        because = ", for it stood still" if self._hung else ""
+        cause = "the drill hung" if self._hung else "the renewals failed"
         return (
-            f"{self.deadman.host} {told} for {silent:.0f} s that the drill lives{because}: "
-            "its dead-man has undone the fault"
+            f"the dead-man timer on {self.deadman.host} was not renewed for {silent:.0f} s "
+            f"because {cause}, so it has presumably undone the fault"
         )

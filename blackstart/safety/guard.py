@@ -75,7 +75,9 @@ def check_waivers(waive: Mapping[str, str]) -> None:
     waivable = [name for name in names() if name not in NEVER_WAIVED]
     for name, reason in waive.items():
         if name in NEVER_WAIVED:
-            raise UsageError(f"the guard '{name}' cannot be waived; do what it asks for")
+            raise UsageError(
+                f"the guard '{name}' cannot be waived; follow the instructions in its refusal"
+            )
         if name not in waivable:
             raise UsageError(f"there is no guard '{name}' to waive; {did_you_mean(name, waivable)}")
         if not reason.strip():
@@ -94,7 +96,7 @@ def answers(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Answer,
         try:
             said = guard.refuse(request)
         except DriverError as error:
-            said = f"could not be answered: {error}"
+            said = f"this guard could not be evaluated: {error}"
         refusal = said if isinstance(said, str) else None
         because = said.because if isinstance(said, Pass) else ""
         asks_the_owner = refusal is not None and (

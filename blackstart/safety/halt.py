@@ -45,8 +45,8 @@ def resume(leases: Path, site: str) -> bool:
         except FileNotFoundError:
             continue
         except PermissionError as error:
-            said = _said(path) or "halted"
-            raise UsageError(f"{site}: {said}; only that user or root may lift it") from error
+            said = _said(path) or "drills are halted"
+            raise UsageError(f"{site}: {said}; only that user or root can resume drills") from error
         except OSError as error:
             raise UsageError(no_place(path, error)) from error
     return found
@@ -64,8 +64,8 @@ def halted(leases: Path, site: str) -> str | None:
 def _said(path: Path) -> str | None:
     try:
         holder = json.loads(read_shared(path))
-        return f"halted by {holder['who']} since {holder['since']}: {holder['why']}"
+        return f"drills were halted by {holder['who']} at {holder['since']}: {holder['why']}"
     except FileNotFoundError:
         return None
     except (OSError, ValueError, KeyError, TypeError):
-        return "halted, by an unreadable file"
+        return "drills are halted (the halt file could not be read)"

@@ -26,7 +26,8 @@ FILE_NAME = "journal.jsonl"
 SIMULATED = "simulated"
 """True in the first line of a drill whose site existed only in memory."""
 BY_HAND = (
-    "put back by hand what it left, with the rescue commands in it, then move it away from here"
+    "revert its faults by hand with the rescue commands in the journal, then move the journal "
+    "out of this directory"
 )
 
 
@@ -139,7 +140,7 @@ def read(path: Path) -> Reading:
     prev = GENESIS
     try:
         if path.exists() and not path.is_file():  # reading a pipe would block
-            raise JournalError(f"{path}: this is not a file; look what it is, then move it away")
+            raise JournalError(f"{path} is not a regular file; check what it is, then move it away")
         lines = path.read_bytes().split(b"\n")
     except OSError as error:
         raise JournalError(f"cannot read {path}: {error.strerror}; {BY_HAND}") from error
@@ -148,7 +149,8 @@ def read(path: Path) -> Reading:
         entry = _parse(line, prev)
         if entry is None:
             raise JournalError(
-                f"{path}:{number}: damaged or altered, the chain breaks here; {BY_HAND}"
+                f"{path}:{number}: this line is damaged or was altered (the hash chain breaks "
+                f"here); {BY_HAND}"
             )
         entries.append(entry)
         prev = entry.hash
@@ -202,6 +204,6 @@ def journals(root: Path, *, simulated: bool = False) -> Iterator[Path]:
     except FileNotFoundError:
         return iter(())
     except OSError as error:
-        raise JournalError(f"cannot look for journals in {root}: {error.strerror}") from error
+        raise JournalError(f"cannot list the journals in {root}: {error.strerror}") from error
     found = (drill / FILE_NAME for drill in drills if os.path.lexists(drill / FILE_NAME))
     return (journal for journal in found if is_simulated(journal) is simulated)

@@ -61,8 +61,8 @@ def _locked(held: ExitStack, path: Path, stop: str) -> int:
         held.callback(os.close, file)
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        by = f"lease: site {path.stem} is held by {_holder(path)}"
-        raise Refusal([f"{by}; wait for it, or stop it: {stop}"]) from None
+        by = f"lease: site {path.stem} is locked by {_holder(path)}"
+        raise Refusal([f"{by}; wait for that run to finish, or stop it: {stop}"]) from None
     except OSError as error:
         raise UsageError(no_place(path, error)) from error
     return file

@@ -44,13 +44,14 @@ class Listed:
             os.close(os.open(self.journal, os.O_RDONLY | os.O_NONBLOCK))
         except (FileNotFoundError, NotADirectoryError):
             return JournalError(
-                f"{self.journal} is gone, and what it left may be broken: {self.said}; "
-                f"see that all is well there, then: {_strike(self.file)}"
+                f"the journal {self.journal} is missing, and its drill may have left a fault "
+                f"active: {self.said}; check that the site is healthy, then run: "
+                f"{_strike(self.file)}"
             )
         except OSError as error:
             return JournalError(
-                f"{self.journal} cannot be read by this user ({error.strerror}): {self.said}; "
-                f"let its owner or root run: {command_line('recover')}"
+                f"{self.journal} cannot be read by this user ({error.strerror}): {self.said}; as "
+                f"its owner or as root, run: {command_line('recover')}"
             )
         return None
 
@@ -91,7 +92,7 @@ def listed(
     except FileNotFoundError:
         return [], []
     except OSError as error:
-        return [], [JournalError(f"cannot look for open drills in {directory}: {error.strerror}")]
+        return [], [JournalError(f"cannot list the open drills in {directory}: {error.strerror}")]
     for file in files:
         if not (file.name.startswith(f"{site}.") and file.suffix == SUFFIX):
             continue
@@ -105,8 +106,10 @@ def listed(
         except FileNotFoundError:  # closed meanwhile
             continue
         except (OSError, ValueError, KeyError, TypeError) as error:
-            why = f"{file} names an open drill and cannot be read ({error!r})"
-            unread.append(JournalError(f"{why}; see that all is well, then: {_strike(file)}"))
+            why = f"{file} records an open drill but cannot be read ({error!r})"
+            unread.append(
+                JournalError(f"{why}; check that the site is healthy, then run: {_strike(file)}")
+            )
     return found, unread
 
 

@@ -132,12 +132,16 @@ def _open_at(path: Path, site: str, *, begun: bool, since: float = 0.0) -> Itera
     reading = read(path)
     begins = reading.of("drill.begin")
     if not begins and (reading.entries or begun):
-        raise JournalError(f"{path}: does not begin with drill.begin; {BY_HAND}")
+        raise JournalError(
+            f"{path}: the journal does not start with a drill.begin entry; {BY_HAND}"
+        )
     try:
         ours = bool(begins) and begins[0].data["site"] == site
         waiting = open_in(reading) if ours and begins[0].wall >= since else ()
     except (KeyError, TypeError) as error:  # complete, but written by another version
-        raise JournalError(f"{path}: a step is not understood ({error!r}); {BY_HAND}") from error
+        raise JournalError(
+            f"{path}: this version cannot parse an entry ({error!r}); {BY_HAND}"
+        ) from error
     for plan in waiting:
         yield OpenFault(path, site, _plan(path, plan), inventory=begins[0].data.get("inventory"))
 
@@ -148,8 +152,8 @@ def _plan(path: Path, data: dict[str, Any]) -> Plan:
     except ValidationError as error:
         wrong = error.errors()[0]
         raise JournalError(
-            f"{path}: its plan cannot be read ({wrong['loc']}: {wrong['msg']}); {BY_HAND}"
+            f"{path}: the fault's plan cannot be read ({wrong['loc']}: {wrong['msg']}); {BY_HAND}"
         ) from error
     if plan.fault not in faults() and not plan.undo:
-        raise JournalError(f"{path}: {plan.fault} is not a fault of this version; {BY_HAND}")
+        raise JournalError(f"{path}: this version does not know the fault {plan.fault}; {BY_HAND}")
     return plan

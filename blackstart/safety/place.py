@@ -35,7 +35,7 @@ def machine_directory() -> Path:
     if not given:
         return DEFAULT
     if not Path(given).is_absolute():
-        raise UsageError(f"{VARIABLE}={given} is not an absolute path; write it from / on")
+        raise UsageError(f"{VARIABLE}={given} is not an absolute path; it must start with /")
     return Path(given).resolve()
 
 
@@ -150,6 +150,6 @@ def who() -> str:
 def no_place(path: Path, error: OSError) -> str:
     """The message for a shared file that cannot be written."""
     return (
-        f"cannot keep {path}: {error.strerror}; mend that, or let {VARIABLE} name a directory "
-        "that all users of this machine may write"
+        f"cannot write {path}: {error.strerror}; fix that, or set {VARIABLE} to a directory that "
+        "all users of this machine can write to"
     )

@@ -15,8 +15,8 @@ def assumptions(world: World) -> Iterator[str]:
     votes = sum(world.votes_by_node().values())
     if votes and lies.votes is None and world.votes > votes:
         yield (
-            f"a quorum device beside the {votes} votes of the nodes; "
-            f"if there is none, write `votes: {votes}` in --world FILE"
+            f"the cluster has a quorum device in addition to the nodes' {votes} votes; if it has "
+            f"none, write `votes: {votes}` in --world FILE"
         )
     if inventory.guests and not lies.not_onboot:
         yield "every guest starts with its node; if not, write `not_onboot:` in --world FILE"

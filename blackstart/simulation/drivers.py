@@ -86,7 +86,9 @@ class SimulatedPower:
         declared = self.world.inventory.nodes[host].out_of_band
         by = self.world.lies.back_on_by.get(host, "command" if declared is None else "timer")
         if by == "nothing":
-            raise Rejected(f"{host}: its controller lists On; ForceOff and On are both needed")
+            raise Rejected(
+                f"{host}: its BMC offers only the reset type On; both ForceOff and On are needed"
+            )
         return "timer" if by == "timer" else "command"
 
     def off_for(self, host: str, seconds: float) -> None:
@@ -293,7 +295,7 @@ class SimulatedDeadMen:
     def arm(self, deadman: DeadMan, actions: Sequence[Undo]) -> None:
         self._reach(deadman.host)
         if self.world.lies.arm_refused:
-            raise Rejected(f"{deadman.host}: the dead-man could not be armed: read-only")
+            raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: read-only")
         if self.world.lies.arm_swallowed:
             return
         armed = self.world.deadmen[deadman.id] = ArmedUndo(
@@ -309,7 +311,7 @@ class SimulatedDeadMen:
     def renew(self, deadman: DeadMan) -> None:
         self._reach(deadman.host)
         if not self.world.run(deadman.host, deadman.guarding("true")).ok:
-            raise Rejected(f"{deadman.host}: the dead-man {deadman.id} has fired")
+            raise Rejected(f"{deadman.host}: the dead-man timer {deadman.id} has fired")
 
     def disarm(self, deadman: DeadMan) -> tuple[str, ...]:
         self._reach(deadman.host)

@@ -29,7 +29,7 @@ def _seconds(given: object) -> object:
 
 def _in_order(given: tuple[float, float]) -> tuple[float, float]:
     if given[0] > given[1]:
-        raise ValueError(f"it ends before it begins; write [{given[1]:g}, {given[0]:g}]")
+        raise ValueError(f"the interval ends before it begins; write [{given[1]:g}, {given[0]:g}]")
     return given
 
 

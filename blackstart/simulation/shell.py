@@ -79,7 +79,10 @@ class NotSimulated(DriverError):
 
     def __init__(self, host: str, line: str) -> None:
         shown = line if len(line) <= 200 else f"{line[:199]}…"
-        super().__init__(f"{host}: no simulated host knows this command, a real one may: {shown}")
+        super().__init__(
+            f"{host}: the simulation does not support this command (it may work on a real host): "
+            f"{shown}"
+        )
 
 
 def _said(text: str) -> CommandResult:
@@ -389,7 +392,7 @@ class Shell:
         given = values["id"]
         known = declared_guest(self.world.inventory, host, int(given) if given.isdigit() else given)
         if known is None:
-            raise NotSimulated(host, f"guest {given}, which is not declared")
+            raise NotSimulated(host, f"undeclared guest {given}")
         return known
 
     def _stop_guest_command(self, host: str, values: Values) -> CommandResult:

@@ -71,7 +71,7 @@ def seen(value: T) -> Observed[T]:
     return Observed[T](source="simulation", value=value)
 
 
-def unseen(error: str = "no answer") -> Observed[T]:
+def unseen(error: str = "no response") -> Observed[T]:
     return Observed[T](source="simulation", error=error)
 
 
@@ -160,7 +160,7 @@ class SimulatedCircumstances:
 
 # --- Facts of a simulated world, in the shape the real collectors give.
 
-NOBODY = "nobody plays this"
+NOBODY = "not simulated"
 ANYTHING = Observed[Any]
 """Once: pydantic makes a class of it anew each time."""
 
@@ -169,7 +169,7 @@ def _seen(value: T) -> Observed[T]:
     return ANYTHING(value=value, source="simulation")
 
 
-def _lost(why: str = "no answer") -> Observed[T]:
+def _lost(why: str = "no response") -> Observed[T]:
     return ANYTHING(source="simulation", error=why)
 
 
@@ -196,7 +196,7 @@ def _host(world: World, name: str) -> HostFacts:
     node = world.nodes[name]
     if not world.reachable(name):
         closed = world.inventory.ssh_of(name) is None
-        return unread(HostFacts, "simulation", CLOSED if closed else "no answer")
+        return unread(HostFacts, "simulation", CLOSED if closed else "no response")
     kills = tuple(it for it in world.hosts[name].kernel_log if "oom-kill:" in it)
     return HostFacts(
         boot_id=_seen(node.boot_id),
@@ -217,7 +217,7 @@ def _guest(world: World, name: str) -> GuestFacts:
     if not is_asked_about(world.inventory, name):
         return unread(GuestFacts, "simulation", WHY)
     if not world.pings(guest.node):
-        return unread(GuestFacts, "simulation", "no answer")
+        return unread(GuestFacts, "simulation", "no response")
     up, unreadable = world.guest_up(name), name in world.lies.unreadable
     addresses = (guest.address, *world.holds(name)) if guest.address else ()
     return GuestFacts(
@@ -251,7 +251,7 @@ def _names(world: World) -> dict[str, Observed[tuple[str, ...]]]:
 def _compose(world: World, name: str) -> ComposeFacts:
     project = world.inventory.compose[name]
     if not world.reachable(project.guest):
-        return unread(ComposeFacts, "simulation", "no answer")
+        return unread(ComposeFacts, "simulation", "no response")
     host = world.hosts[project.guest]
     runs = host.active("docker.service") and project.directory not in host.wiped
     containers = tuple(
@@ -264,7 +264,7 @@ def _compose(world: World, name: str) -> ComposeFacts:
 def _certificate(world: World, name: str) -> CertificateFacts:
     host = world.inventory.certificates[name].guest
     if not world.host_up(host):
-        return unread(CertificateFacts, "simulation", "no answer")
+        return unread(CertificateFacts, "simulation", "no response")
     declared = world.declared_address(host)
     return CertificateFacts(
         fingerprint_sha256=_seen("ab"),
@@ -336,7 +336,7 @@ def _dhcp(world: World) -> dict[str, DhcpFacts]:
 
 def _served_by(world: World, guest: str) -> DhcpFacts:
     if not world.reachable(guest):
-        return unread(DhcpFacts, "simulation", "no answer")
+        return unread(DhcpFacts, "simulation", "no response")
     return DhcpFacts(
         declared=_seen(()),
         recorded=_seen(()),
@@ -368,7 +368,9 @@ def leases(world: World) -> dict[str, Observed[LeaseTrial]]:
         if str(server.address) not in (offers[server.interface].value or ()):
             trial = LeaseTrial(refused="made no offer")
         elif begins is not None and world.elapsed >= begins:
-            trial = LeaseTrial(address="10.0.0.200", refused="offered, and gave no lease")
+            trial = LeaseTrial(
+                address="10.0.0.200", refused="offered an address but granted no lease"
+            )
         else:
             trial = LeaseTrial(address="10.0.0.200", lease_s=600)
         found[name] = _seen(trial)

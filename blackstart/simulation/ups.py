@@ -85,9 +85,11 @@ class SimulatedUps:
         try:
             changes = play(self._setup(), order.history).changes
         except ValueError as error:
-            raise Rejected(f"the simulated UPS cannot play this: {error}") from error
+            raise Rejected(
+                f"the simulated UPS cannot play this sequence of power events: {error}"
+            ) from error
         if unknown := [change.who for change in changes if change.state == "unknown"]:
-            raise Rejected(f"what becomes of {', '.join(unknown)} cannot be simulated")
+            raise Rejected(f"the effect of this outage on {', '.join(unknown)} cannot be simulated")
         now = self.world.clock.now
         over_at = now + changes[-1].at_s
         restores_at = over_at + order.restore_after_s

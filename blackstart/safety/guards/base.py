@@ -107,20 +107,22 @@ class Answer:
     def wording(self) -> str:
         """The answer for people."""
         if self.refusal is None:
-            return f"no objection: {self.because}" if self.because else "no objection"
+            return f"passed: {self.because}" if self.because else "passed"
+        if self.waived == IN_MEMORY:
+            return f"{self.refusal} (ignored in a simulated drill)"
         return f"{self.refusal}" + (f" (waived: {self.waived})" if self.waived else "")
 
 
 def unseen(what: str, seen: Observed[Any]) -> str:
     """The refusal for an unreadable fact."""
-    return f"{what} cannot be seen ({seen.source}: {seen.error or 'no value'})"
+    return f"could not determine {what} ({seen.source}: {seen.error or 'no value'})"
 
 
 def not_looked_into(what: str, hosts: tuple[str, ...]) -> str:
     """What the evidence must say of every NAS without a login; empty where there is none."""
-    return f"; not seen: {what} {', '.join(hosts)} (`ssh: none`)" if hosts else ""
+    return f"; not checked: {what} {', '.join(hosts)} (`ssh: none`)" if hosts else ""
 
 
 def unseen_hosts(what: str, answers: Mapping[str, Observed[Any]]) -> list[str]:
     """The same by host, for those that could not be read."""
-    return [f"{what} on {unseen(host, seen)}" for host, seen in answers.items() if not seen.known]
+    return [unseen(f"{what} on {host}", seen) for host, seen in answers.items() if not seen.known]

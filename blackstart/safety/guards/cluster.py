@@ -30,34 +30,34 @@ class QuorumSurvives:
 
     def _now(self, cluster: ClusterFacts | None, members: set[str]) -> str | None:
         if cluster is None:
-            return "whether the cluster has quorum cannot be seen"
+            return "could not determine whether the cluster has quorum"
         for seen in (cluster.quorate, cluster.online):
             if not seen.known:
                 return unseen("whether the cluster has quorum", seen)
         if not cluster.quorate.value:
             return "the cluster has no quorum now"
         away = members - set(cluster.online.value or ())
-        return f"{', '.join(sorted(away))} is away already" if away else None
+        return f"{', '.join(sorted(away))} is already offline" if away else None
 
 
 def after_loss(request: Request) -> Said:
     """Whether the remaining nodes would have quorum. Raises ``DriverError``."""
     cluster = request.facts.cluster
     if cluster is None:
-        return "the cluster's votes cannot be seen"
+        return "could not determine the cluster's votes"
     for seen in (cluster.votes, cluster.quorum):
         if not seen.known:
             return unseen("the cluster's votes", seen)
     votes, needed = cluster.votes.value or 0, cluster.quorum.value or 0
     if votes == 1:
-        return Pass("no other node votes")
+        return Pass("the cluster has no other voting node")
     lost = lost_votes(request)
     left = votes - sum(lost.values())
     if left >= needed:
-        return Pass(f"{left} votes stay and {needed} are needed")
+        return Pass(f"{left} votes remain and quorum needs {needed}")
     return (
-        f"{left} votes would be left without {', '.join(lost)} and {needed} are needed; add a "
-        "quorum device elsewhere, or another node"
+        f"without {', '.join(lost)}, {left} votes would remain and quorum needs {needed}; add a "
+        "quorum device on another machine, or another node"
     )
 
 
@@ -83,7 +83,7 @@ class SurvivorsHaveMemory:
             return Pass("no node is left to fail over to")
         memory = request.site.cluster.memory()
         if memory.value is None:
-            return unseen("memory of the surviving nodes", memory)
+            return unseen("the free memory of the surviving nodes", memory)
         return self._fit(moving, memory.value, down)
 
     def _fit(self, moving: tuple[Managed, ...], memory: Memory, down: set[str]) -> Said:
@@ -93,19 +93,28 @@ class SurvivorsHaveMemory:
         """
         unknown = [item.sid for item in moving if item.sid not in memory.guests]
         if unknown:
-            return f"how much memory {', '.join(unknown)} may take cannot be seen (VM.Audit)"
+            return (
+                f"could not read the memory size of {', '.join(unknown)} (needs the VM.Audit "
+                "privilege)"
+            )
         free = {node: it.free for node, it in memory.nodes.items() if node not in down}
         for item in sorted(moving, key=lambda item: -memory.guests[item.sid]):
             needed = memory.guests[item.sid]
             best = max(free, key=lambda node: free[node], default=None)
             if best is None or free[best] < needed:
-                left = f"{best} has {free[best] / GIB:.1f}" if best else "no node has any"
+                left = (
+                    f"{best} has only {free[best] / GIB:.1f} GiB free"
+                    if best
+                    else "no node remains"
+                )
                 return (
-                    f"{item.sid} would fail over with {needed / GIB:.1f} GiB and {left} GiB left; "
-                    "stop something there, or take the guest out of HA for the drill"
+                    f"{item.sid} needs {needed / GIB:.1f} GiB to fail over, but {left}; free some "
+                    "memory, or take the guest out of HA for the drill"
                 )
             free[best] -= needed
-        return Pass(f"{len(moving)} guests fail over and fit")
+        return Pass(
+            f"the surviving nodes have enough memory for the {len(moving)} guests that fail over"
+        )
 
 
 class NotFenced:
@@ -119,7 +128,7 @@ class NotFenced:
         hit = {*cluster_members(request.site.inventory, request.touched)}
         fencing = kind_of(plan.fault).fencing
         if fencing == "never" or not hit:
-            return Pass(f"{plan.fault} of {plan.target} fences no node")
+            return Pass(f"{plan.fault} of {plan.target} cannot cause a node to be fenced")
         ha = request.site.cluster.high_availability()
         if ha.value is None:
             return unseen("whether high availability is armed", ha)
@@ -134,15 +143,19 @@ class NotFenced:
         """
         left = after_loss(request)
         if not isinstance(left, str):
-            return Pass(f"{request.plan.target} shuts down in order, and the others keep quorum")
+            return Pass(
+                f"{request.plan.target} shuts down cleanly, and the other nodes keep quorum"
+            )
         cluster = request.facts.cluster
         online = (cluster.online.value if cluster is not None else None) or ()
         others = sorted({*online} - {*request.members_down})
         if others and ha.are_idle(others) and ha.shutdown_policy in MOVES_NO_GUEST:
-            return Pass(f"high availability is idle on {', '.join(others)}: no node resets itself")
+            return Pass(
+                f"high availability is idle on {', '.join(others)}, so no node will fence itself"
+            )
         return (
-            f"high availability manages {len(ha.managed)} guests and is armed: nodes without "
-            f"quorum reset themselves, and {left}"
+            f"high availability is armed and manages {len(ha.managed)} guests, so nodes that lose "
+            f"quorum will reset themselves: {left}"
         )
 
     def _of(self, ha: HighAvailability, hit: set[str], fault: str) -> Said:
@@ -152,10 +165,10 @@ class NotFenced:
             return Pass("high availability is disarmed")
         spared = set(ha.maintenance)
         if hit <= spared:
-            return Pass(f"{', '.join(sorted(hit))} in maintenance")
+            return Pass(f"{', '.join(sorted(hit))} is in HA maintenance mode")
         node = min(hit - spared)
         return (
-            f"high availability manages {len(ha.managed)} guests and is armed: it may answer "
-            f"{fault} by fencing {node}; run: ha-manager crm-command node-maintenance "
-            f"enable {node}, and disable it afterwards"
+            f"high availability is armed and manages {len(ha.managed)} guests, so {fault} may "
+            f"cause it to fence {node}; run: ha-manager crm-command node-maintenance enable "
+            f"{node}, and disable it afterwards"
         )

@@ -43,7 +43,7 @@ class Served:
             **request.site.circumstances.mounts(guests),
         }
         ill = [
-            f"what {host} has mounted cannot be seen ({seen.error or 'no value'})"
+            f"the mounts on {host} could not be read ({seen.error or 'no value'})"
             for host, seen in clients.items()
             if seen.value is None
         ]
@@ -52,16 +52,16 @@ class Served:
             places = dict(_mounted_from(request, nas, clients))
             mute = [place for place, answers in places.items() if not answers]
             if mute:
-                ill.append(f"{nas} does not answer its clients: {', '.join(mute)}")
+                ill.append(f"these mounts from {nas} do not respond: {', '.join(mute)}")
             elif not places:
                 ill.append(
-                    f"whether {nas} works is not known: it has `ssh: none`, and no host that is "
-                    f"read has anything mounted from it; mount something from it, or {GRANT}"
+                    f"could not determine whether {nas} works: it has `ssh: none`, and no "
+                    f"inspected host mounts anything from it; mount one of its shares, or {GRANT}"
                 )
             else:
-                well.append(f"{nas} answers its clients: {', '.join(places)}")
+                well.append(f"the mounts from {nas} respond: {', '.join(places)}")
         if well:
-            well[-1] += not_looked_into("the inside of", closed)
+            well[-1] += not_looked_into("the internal state of", closed)
         return cls(tuple(ill), tuple(well))
 
 
@@ -95,13 +95,13 @@ class Healthy:
         A NAS without a login must serve every client that has something mounted from it.
         """
         ill_hosts = [
-            f"{name} does not answer ({facts.boot_id.error}){_in_the_dark(request, name)}"
+            f"{name} does not respond ({facts.boot_id.error}){_in_the_dark(request, name)}"
             for name, facts in request.facts.hosts.items()
             if not facts.boot_id.known and name not in request.by_clients
         ]
         ill_guests = dict(self._ill_guests(request))
         unseen_hosts = set(request.site.inventory.nodes) - set(request.facts.hosts)
-        ill_hosts += [f"{name} was not looked at" for name in sorted(unseen_hosts)]
+        ill_hosts += [f"{name} was not inspected" for name in sorted(unseen_hosts)]
         ill_hosts += self._ill_mounts(request)
         ill_hosts += dict.fromkeys(undeclared_problems(request))
         served = Served.by(request)
@@ -112,8 +112,8 @@ class Healthy:
         if len(ill_guests) == 1:
             ((name, said),) = ill_guests.items()
             return (
-                f"{said}: look at that guest first ({_into(request, name)}, its "
-                f"logs); rebooting the hypervisor would take down every healthy one too{hints}"
+                f"{said}; fix that guest first ({_into(request, name)}, and check its logs); "
+                f"rebooting the hypervisor would also take down every healthy guest{hints}"
             )
         if ill_guests:
             return "the site is not healthy: " + "; ".join(ill_guests.values()) + hints
@@ -124,11 +124,11 @@ class Healthy:
             seen = request.facts.mounts.get(name)
             where = f"mount {name} ({mount.path} on {mount.host})"
             if seen is None or seen.value is None:
-                yield f"{where} cannot be seen ({seen.error if seen else 'no facts'})"
+                yield f"{where} could not be read ({seen.error if seen else 'no data'})"
             elif not seen.value:
                 yield f"{where} is not mounted"
             elif not all(item.answers for item in seen.value):
-                yield f"{where} does not answer"
+                yield f"{where} does not respond"
 
     def _ill_guests(self, request: Request) -> Iterable[tuple[str, str]]:
         """Each by its name, and what is wrong with it."""
@@ -137,20 +137,20 @@ class Healthy:
                 continue
             facts = request.facts.guests.get(name)
             if facts is None or not facts.status.known:
-                error = facts.status.error if facts is not None else "no facts"
-                yield name, f"guest {name} cannot be seen ({error})"
+                error = facts.status.error if facts is not None else "no data"
+                yield name, f"the status of guest {name} could not be read ({error})"
             elif facts.status.value != "running":
                 yield name, f"guest {name} is {facts.status.value}"
             elif facts.booted.value is None:
                 agent = identity(request.site.inventory, name).tool.agent
                 yield (
                     name,
-                    f"guest {name} runs, and whether it has booted cannot be seen "
-                    f"({facts.booted.error or 'no answer'}); a virtual machine is seen by its "
-                    f"agent (qemu-guest-agent, and {agent})",
+                    f"guest {name} is running, but its boot state could not be read "
+                    f"({facts.booted.error or 'no response'}); a virtual machine needs a guest "
+                    f"agent for that (qemu-guest-agent, and {agent})",
                 )
             elif not facts.booted.value:
-                yield name, f"guest {name} runs but has not booted"
+                yield name, f"guest {name} is running but has not booted"
 
 
 def _silent_agent(request: Request, guest: str) -> str:
@@ -176,8 +176,8 @@ def _in_the_dark(request: Request, host: str) -> str:
     if not is_seen_by_clients(request.site.inventory, host):
         return ""
     return (
-        "; this drill touches it, and without a login nobody sees whether it comes back whole: "
-        f"{GRANT}, or break something else"
+        "; this drill affects that host, and its recovery cannot be verified without a login: "
+        f"{GRANT}, or choose another target"
     )
 
 
@@ -194,16 +194,16 @@ class GuestsUnlocked:
         for name in falling:
             facts = request.facts.guests.get(name)
             if facts is None or facts.config.value is None:
-                error = facts.config.error if facts is not None else "no facts"
-                return f"whether guest {name} is locked cannot be seen ({error})"
+                error = facts.config.error if facts is not None else "no data"
+                return f"could not determine whether guest {name} is locked ({error})"
             lock = facts.config.value.get("lock")
             if lock:
                 own = identity(request.site.inventory, name)
                 unlock = f"{own.tool.name} unlock {own.id} on {guests[name].node}"
-                locked.append(f"guest {name} is locked ({lock}): {unlock}")
+                locked.append(f"guest {name} is locked ({lock}); to unlock it, run {unlock}")
         if locked:
-            return f"{'; '.join(locked)}; but only when nothing works on it any more"
-        return Pass(f"guests looked at: {len(falling)}, none is locked")
+            return f"{'; '.join(locked)}; unlock a guest only if no task is still working on it"
+        return Pass(f"no affected guest is locked ({len(falling)} checked)")
 
 
 class NoLeftovers:
@@ -221,10 +221,13 @@ class NoLeftovers:
         ]
         if found:
             return (
-                f"left by another drill on {'; '.join(found)}; "
-                f"run: {command_line('recover')}, from where that drill ran"
+                f"another drill left a dead-man timer on {'; '.join(found)}; on the machine that "
+                f"ran that drill, run: {command_line('recover')}"
             )
-        return Pass(f"no dead-man on {', '.join(host for host in hosts if host) or 'any host'}")
+        return Pass(
+            "no leftover dead-man timer on "
+            f"{', '.join(host for host in hosts if host) or 'any host'}"
+        )
 
 
 class NoDrift:
@@ -240,13 +243,17 @@ class NoDrift:
         keeper = [*inventory.nodes][-1]
         seen = request.site.runner.run(keeper, look_for(MARK), timeout_s=LOOK_S)
         if not seen.ok:
-            return f"whether a drift is applied cannot be seen ({keeper}: {seen.stderr.strip()})"
+            return (
+                f"could not determine whether an incident replay has modified the rack ({keeper}: "
+                f"{seen.stderr.strip()})"
+            )
         if seen.stdout.strip():
             return (
-                f"the drift {seen.stdout.strip()} is applied, by a replay that runs or was killed; "
-                f"wait for its end, or run: {command_line('rack reset')}"
+                f"the misconfiguration {seen.stdout.strip()} is still applied to the rack by an "
+                "incident replay that is running or was killed; wait for the replay to finish, "
+                f"or run: {command_line('rack reset')}"
             )
-        return Pass(f"no mark of a drift on {keeper}")
+        return Pass(f"no incident replay has modified the rack (checked on {keeper})")
 
 
 class NeverDownSurvives:
@@ -259,13 +266,17 @@ class NeverDownSurvives:
         groups = request.site.inventory.never_down
         lost = [name for name, group in groups.items() if self._all_fall(request, group.any_of)]
         if not lost:
-            return Pass(f"{len(groups)} declared, each keeps a member") if groups else None
+            return (
+                Pass(f"every never_down group keeps a running member ({len(groups)} declared)")
+                if groups
+                else None
+            )
         named = "; ".join(f"{name} ({', '.join(groups[name].any_of)})" for name in lost)
         if kind_of(request.plan.fault).takes_all_down:
-            return Pass(f"a cold start takes it down on purpose: {named}")
+            return Pass(f"a cold start deliberately takes down these never_down groups: {named}")
         return (
-            f"nothing would be left of what must never go down: {named}; "
-            "move a member of it elsewhere, or declare another one"
+            f"the fault would take down every member of a never_down group: {named}; move a "
+            "member to another host, or add another member"
         )
 
     def _all_fall(self, request: Request, members: Iterable[str]) -> bool:

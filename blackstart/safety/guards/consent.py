@@ -33,8 +33,8 @@ def clock_is_behind(drills: Path, now: float) -> str | None:
         return None
     said, wrote = (f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d}" for at in (now, newest[0]))
     return (
-        f"this machine's clock says {said}, and its journal {newest[1]} was written on {wrote}; "
-        "set the clock, or move that journal away if the clock was wrong then"
+        f"this machine's clock says {said}, but the journal {newest[1]} is dated {wrote}; set the "
+        "clock, or move that journal away if its date is wrong"
     )
 
 
@@ -61,13 +61,13 @@ class Armed:
         if request.terms.armed == site:
             return None
         if request.terms.plan_only and request.terms.armed is None:
-            return Pass(f"nothing is broken by a look; to have it done, add --arm {site}")
+            return Pass(f"a plan changes nothing; to run the drill, add --arm {site}")
         given = (
-            "nothing is armed"
+            "the site is not armed"
             if request.terms.armed is None
             else f"--arm names {request.terms.armed!r}"
         )
-        return f"{given}; to break things here, add --arm {site}"
+        return f"{given}; to allow faults on this site, add --arm {site}"
 
 
 class Consented:
@@ -90,7 +90,10 @@ class Consented:
                     f"add may_break: {{{plan.fault}: {{until: DATE}}}} to it in the inventory"
                 )
             if today > consent.until:
-                return f"the consent of {target} to {plan.fault} ended on {consent.until}"
+                return (
+                    f"the consent of {target} to {plan.fault} expired on {consent.until}; extend "
+                    "`until:` under its may_break in the inventory"
+                )
         return None
 
 
@@ -102,7 +105,7 @@ class NotHalted:
     def refuse(self, request: Request) -> Said:
         """Refuse between ``blackstart halt`` and ``blackstart resume``."""
         reason = halted(request.terms.leases, request.site.inventory.site)
-        return f"{reason}; go on with: {command_line('resume')}" if reason else None
+        return f"{reason}; to allow drills again, run: {command_line('resume')}" if reason else None
 
 
 class NothingOpen:
@@ -122,7 +125,10 @@ def still_open(site: Site, terms: Terms) -> str | None:
     said = []
     if found.open:
         faults = "; ".join(str(fault) for fault in found.open)
-        said.append(f"not proven reverted: {faults}; put it back with: {command_line('recover')}")
+        said.append(
+            f"an earlier fault is not confirmed reverted: {faults}; revert it with: "
+            f"{command_line('recover')}"
+        )
     said += [f"a journal cannot be trusted: {error}" for error in found.unread]
     return "; ".join(said) or None
 
@@ -136,16 +142,19 @@ class WithinWindow:
         """Refuse outside the window, or when it closes before the end of the budget."""
         window = request.site.inventory.window
         if window is None:
-            return Pass("no window is declared")
+            return Pass("the inventory declares no maintenance window")
         declared = (
             f"{', '.join(window.days)} {window.opens:%H:%M}-{window.closes:%H:%M} {window.timezone}"
         )
         left_s = window.open_for_s(request.site.clock.wall())
         if left_s is None:
-            return f"outside the window ({declared}); come back then, or waive window"
+            return (
+                f"the current time is outside the maintenance window ({declared}); run the drill "
+                "during the window, or waive the guard window"
+            )
         if left_s < request.terms.budget_s:
             return (
-                f"the window ({declared}) closes in {format_duration(left_s)} and the drill may "
-                f"take {format_duration(request.terms.budget_s)}; begin earlier"
+                f"the maintenance window ({declared}) closes in {format_duration(left_s)}, but "
+                f"the drill may take {format_duration(request.terms.budget_s)}; start earlier"
             )
-        return Pass(f"the window is open for {format_duration(left_s)} more")
+        return Pass(f"the maintenance window is open for another {format_duration(left_s)}")

@@ -51,16 +51,24 @@ def _declared(request: Request, declared: Backup) -> Said:
     where = f"{declared.host}:{declared.path}"
     command = backup_command(request.site.inventory, request.members_down[0], declared)
     if seen.value is None:
-        return f"{unseen('the backup of /etc/pve', seen)}; make one before the drill: {command}"
+        return (
+            f"{unseen('the age of the /etc/pve backup', seen)}; make a backup before the drill: "
+            f"{command}"
+        )
     age_s = seen.value.age_s
     if age_s < -CLOCKS_APART_S:
-        return f"the newest backup of /etc/pve in {where} is from the future; set its clock"
+        return (
+            f"the newest backup of /etc/pve in {where} is dated in the future; set that host's "
+            "clock"
+        )
     if age_s > declared.max_age:
         return (
-            f"the newest backup of /etc/pve in {where} is {age_s / 86400:.1f} days old and "
-            f"may be {declared.max_age / 86400:.1f}; make one before the drill: {command}"
+            f"the newest backup of /etc/pve in {where} is {age_s / 86400:.1f} days old (limit: "
+            f"{declared.max_age / 86400:.1f}); make a backup before the drill: {command}"
         )
-    return Pass(f"the newest in {where} is {format_duration(max(age_s, 0.0))} old")
+    return Pass(
+        f"the newest backup of /etc/pve in {where} is {format_duration(max(age_s, 0.0))} old"
+    )
 
 
 def backup_command(inventory: Inventory, node: str, declared: Backup) -> str:

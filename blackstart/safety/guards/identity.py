@@ -29,16 +29,18 @@ class GuestsAreMeant:
             if facts is not None and (facts.config.known or facts.interfaces.known):
                 wrong += self._another(name, identity(inventory, name), guests[name], facts)
             elif name == target:
-                error = facts.config.error if facts is not None else "no facts"
+                error = facts.config.error if facts is not None else "no data"
                 own = identity(inventory, name)
                 called = f"{own.tool.noun} {own.id}"
-                wrong.append(f"whether {called} is {name} cannot be seen ({error})")
+                wrong.append(f"could not confirm that {called} is the guest {name} ({error})")
         if target in guests:
             wrong += self._elsewhere(target, guests[target], request.facts.guests.get(target))
         if wrong:
-            return f"{'; '.join(wrong)}; correct `guests:` in the inventory, or what it describes"
+            return f"{'; '.join(wrong)}; correct `guests:` in the inventory, or the guest itself"
         return Pass(
-            f"guests looked at: {len(touched)}, as declared" if touched else "none is touched"
+            f"every affected guest matches the inventory ({len(touched)} checked)"
+            if touched
+            else "no guest is affected"
         )
 
     def _another(self, name: str, own: Identity, declared: Guest, facts: GuestFacts) -> list[str]:
@@ -47,7 +49,7 @@ class GuestsAreMeant:
         called = config.get("name") or config.get("hostname") or ""
         if declared.mac in seen or (not seen and called.lower() in {name, *declared.names}):
             return []
-        has = ", ".join(sorted(seen)) or "no network card"
+        has = ", ".join(sorted(seen)) or "no NIC"
         return [
             f"{own.tool.kind} {own.id} is not {name} ({declared.mac}) but "
             f"{called or 'a guest without a name'} ({has})"
@@ -57,4 +59,4 @@ class GuestsAreMeant:
         node = facts.node.value if facts is not None else None
         if node in {None, declared.node}:
             return []
-        return [f"{name} is on {node} and declared on {declared.node}"]
+        return [f"{name} is on {node}, but the inventory declares it on {declared.node}"]

@@ -70,9 +70,9 @@ def _unhealthy(request: Request) -> Iterator[tuple[str, str]]:
 def _guest_problem(facts: GuestFacts) -> str:
     """Whether a guest without an agent or a network has booted is unknown, and no problem."""
     if not facts.status.known:
-        return f"cannot be seen: {facts.status.error}"
+        return f"could not be read: {facts.status.error}"
     if facts.status.value != "running":
-        return f"is {facts.status.value}, although it ran or is set to start"
+        return f"is {facts.status.value}, although it was running or is set to start at boot"
     if facts.booted.value is False and cards(facts.config.value or {}):
-        return "runs, but has not booted or lacks the guest agent that it is configured for"
+        return "is running, but has not booted or lacks the guest agent that it is configured for"
     return ""

@@ -16,20 +16,22 @@ from blackstart.safety.guards.base import (
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
 ON_MAINS = frozenset({"OL", "ONLINE"})
 """In the words of NUT and of apcupsd."""
-_WAIT = "wait until it is on mains (OL)"
+_WAIT = "wait until it is on mains power (OL)"
 UNSAFE_SUPPLY = {
-    "CAL": "it runs on battery to calibrate it: wait until that has ended and it has charged",
+    "CAL": "it is on battery for a calibration; wait until that has finished and it has recharged",
     **dict.fromkeys(("OB", "OFF"), _WAIT),
-    "ONBATT": "wait until it is on mains (ONLINE)",
-    "FSD": f"{_WAIT}, then restart upsd: until then it orders each host that boots to shut down",
+    "ONBATT": "wait until it is on mains power (ONLINE)",
+    "FSD": f"{_WAIT}, then restart upsd, which otherwise tells every booting host to shut down",
     "LB": f"{_WAIT} and has charged",
     "LOWBATT": "wait until it has charged",
-    "BYPASS": "its battery protects nothing: switch it back from bypass",
+    "BYPASS": "it is in bypass mode, so its battery protects nothing; switch bypass off",
     "NOBATT": "connect its battery",
-    **dict.fromkeys(("OVER", "OVERLOAD"), "it is overloaded: take some load off it"),
+    **dict.fromkeys(("OVER", "OVERLOAD"), "it is overloaded; reduce its load"),
     # Some models say OL DISCHRG while they are on battery (usbhid-ups(8), onlinedischarge).
-    "DISCHRG": "its battery is draining: wait until it charges or is full",
-    **dict.fromkeys(("COMMLOST", "SLAVEDOWN"), "apcupsd has lost it: check its connection"),
+    "DISCHRG": "its battery is draining; wait until it is charging or full",
+    **dict.fromkeys(
+        ("COMMLOST", "SLAVEDOWN"), "apcupsd has lost contact with it; check the connection"
+    ),
 }
 """Words of a status that forbid a drill even beside ``ON_MAINS``, each with its remedy."""
 
@@ -44,7 +46,7 @@ class NothingAtWork:
         site = request.site
         tasks = site.cluster.tasks()
         if tasks.value is None:
-            return unseen("what the cluster is doing", tasks)
+            return unseen("which tasks the cluster is running", tasks)
         busy = [
             f"{task.kind} of {task.subject or task.node} by {task.user} on {task.node}"
             for task in tasks.value
@@ -58,11 +60,17 @@ class NothingAtWork:
         nodes = [name for name in site.inventory.nodes if name not in request.by_clients]
         hosts = site.circumstances.work((*nodes, *inside))
         busy += [f"{host}: {', '.join(seen.value)}" for host, seen in hosts.items() if seen.value]
-        busy += unseen_hosts("what is at work", hosts)
+        busy += unseen_hosts("the maintenance activity", hosts)
         if busy:
-            return f"at work now: {'; '.join(busy)}; wait for its end, then try again"
-        unseen_work = not_looked_into("what is at work on", request.by_clients)
-        return Pass(f"no task in the cluster, nothing at work on {', '.join(hosts)}{unseen_work}")
+            return (
+                f"maintenance may be running: {'; '.join(busy)}; wait for it to finish, then try "
+                "again"
+            )
+        unseen_work = not_looked_into("maintenance on", request.by_clients)
+        return Pass(
+            "no cluster task is running, and no maintenance is running on "
+            f"{', '.join(hosts)}{unseen_work}"
+        )
 
 
 class StorageSound:
@@ -75,9 +83,9 @@ class StorageSound:
         site = request.site
         stores = site.cluster.stores()
         if stores.value is None:
-            return unseen("the state of the stores", stores)
+            return unseen("the state of the storages", stores)
         damage = [
-            f"store {store.name} is not active on {store.node}"
+            f"storage {store.name} is not active on {store.node}"
             for store in stores.value
             if not store.active
         ]
@@ -92,7 +100,7 @@ class StorageSound:
             f"{host}: {', '.join(seen.value.seen)}" for host, seen in hosts.items() if seen.value
         )
         unseen_disks = not_looked_into("arrays, pools and disks of", request.by_clients)
-        return Pass(f"{len(stores.value)} stores active; {looked}{unseen_disks}")
+        return Pass(f"{len(stores.value)} storages are active; {looked}{unseen_disks}")
 
 
 class OnMains:
@@ -111,17 +119,17 @@ class OnMains:
             way = _way_to(supply, inventory)
             if way is None:
                 return (
-                    f"{title} cannot be asked: there is no login on {supply.host} or on one of its "
-                    "secondaries; declare one, or waive ups with a reason"
+                    f"{title} cannot be queried: there is no login on {supply.host} or any of its "
+                    "secondaries; declare one, or waive the guard ups with a reason"
                 )
             seen = request.site.circumstances.ups(*way)
             if seen.value is None:
-                return f"{unseen(title, seen)}; look at it first"
+                return f"{unseen(f'the status of {title}', seen)}; check the UPS first"
             words = set(seen.value.split())
             remedy = next((text for word, text in UNSAFE_SUPPLY.items() if word in words), None)
             if remedy or not words & ON_MAINS:
-                return f"{title} says {seen.value}; {remedy or _WAIT}"
-            statuses.append(f"{title} says {seen.value}")
+                return f"{title} reports {seen.value}; {remedy or _WAIT}"
+            statuses.append(f"{title} reports {seen.value}")
         return Pass("; ".join(statuses))
 
 

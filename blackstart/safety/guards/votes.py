@@ -32,7 +32,7 @@ def lost_votes(request: Request) -> dict[str, int]:
         said = request.site.runner.run(node, VOTES, timeout_s=ASK_S).stdout
         own = _OWN.search(said)
         if own is None:
-            raise Rejected(f"{node}: its votes cannot be seen (corosync-quorumtool -s)")
+            raise Rejected(f"the quorum votes of {node} could not be read (corosync-quorumtool -s)")
         lost[node] = int(own[1])
     device = _DEVICE.search(said)
     if device is not None and int(device[1]) and _falls(request, {*_HOST.findall(said)}):

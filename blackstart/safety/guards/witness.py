@@ -21,28 +21,28 @@ class Witnessed:
         if kind_of(plan.fault).stays_off:
             return self._person(request)
         if not kind_of(plan.fault).takes_all_down:
-            return Pass("it is not needed: no machine stays off")
+            return Pass("no machine is left switched off, so nobody needs to attend")
         unwitnessed, back_on_by = plan.parameters["unwitnessed"], plan.parameters["back_on_by"]
         if unwitnessed:
             return "; ".join(unwitnessed.values())
         alone = ", ".join(host for host in plan.nodes_down if back_on_by[host] == "command")
         if not alone:
-            return Pass("each machine's own controller switches it on again, by its timer")
+            return Pass("each machine's BMC switches it on again with its own timer")
         if request.terms.attended:
-            return Pass(f"a person attends, who can switch on {alone}")
+            return Pass(f"someone is attending and can switch on {alone}")
         return (
-            f"the management controller of {alone} has no timed power-on: if the harness dies, "
-            "nothing switches it on again; stand beside the machines and add --attended"
+            f"{alone} cannot be switched on by a timer, so it would stay off if blackstart "
+            "crashed; stay next to the machines and add --attended"
         )
 
     def _person(self, request: Request) -> Said:
         """A controller's timer would cut the power first, and a wake alarm may not work."""
         nodes = ", ".join(request.plan.nodes_down)
         if request.terms.attended:
-            return Pass(f"a person attends, who can switch on {nodes}")
+            return Pass(f"someone is attending and can switch on {nodes}")
         if request.site.inventory.rack is not None:
             return Pass(f"{nodes} is a practice machine of the rack")
         return AsksOwner(
-            f"if the harness dies, nothing is sure to switch {nodes} on again; "
-            "stay within reach of its power button and add --attended"
+            f"{nodes} might stay off if blackstart crashed; stay within reach of the power button "
+            "and add --attended"
         )
