@@ -14,11 +14,11 @@ from blackstart.errors import described
 from blackstart.faults.base import Fault, Plan, Reversibility
 from blackstart.forecast.expectation import NOT_MADE, SCORED, Expectation
 from blackstart.forecast.model import STEP, Occasion
-from blackstart.forecast.report import notes
+from blackstart.forecast.report import is_timed, notes
 from blackstart.model.facts import SiteFacts
 from blackstart.rehearsal.faults import Rehearsal
 from blackstart.reports.drill.scoring import score_so_far
-from blackstart.safety.terms import Terms
+from blackstart.safety.terms import Note, NoteKind, Terms
 
 
 class Forecaster(Protocol):
@@ -70,8 +70,9 @@ def record_forecast(log: DrillLog, finish: Callable[[], Expectation]) -> None:
         log.write(NOT_MADE, reason=expectation.error)
     else:
         log.write(STEP, **expectation.forecast.model_dump(mode="json"))
-    for line in lines:
-        log.note(line)
+    log.note(Note(lines[0], NoteKind.FORECAST, timed=is_timed(expectation)))
+    for line in lines[1:]:
+        log.note(Note(line, NoteKind.FORECAST_DETAIL))
 
 
 def score_forecast(log: DrillLog) -> None:

@@ -332,7 +332,10 @@ class Admission:
                 waived=answer.waived,
                 because=answer.because,
             )
-            self.log.note(f"{answer.guard}: {answer.wording}")
+            kind = NoteKind.GUARD_REFUSED if answer.stands else NoteKind.DETAIL
+            if answer.refusal is None:
+                kind = NoteKind.GUARD_PASSED
+            self.log.note(Note(f"{answer.guard}: {answer.wording}", kind, guard=answer.guard))
             if answer.stands:
                 yield f"{answer.guard}: {answer.refusal}"
 

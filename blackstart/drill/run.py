@@ -150,7 +150,7 @@ class Run:
 
     def hold(self, seconds: float) -> None:
         """Keep the fault active for this many seconds. Raises ``DrillAborted``."""
-        with self._log.phase("hold", f"{seconds:.0f} s with the fault active"):
+        with self._log.phase("hold", f"{seconds:.0f} s"):
             self._clock.sleep(seconds)
 
     def check(self) -> None:
@@ -260,7 +260,7 @@ class Run:
             return None
 
         limit = f"at most {format_duration(seconds)}" if math.isfinite(seconds) else "no timeout"
-        with self._log.phase("hold", f"{limit} with the fault active"):
+        with self._log.phase("hold", limit):
             wait_for(self._clock, poll, bound_s=seconds)
 
     def note(self, text: str, data: Mapping[str, object]) -> None:

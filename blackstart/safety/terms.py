@@ -7,14 +7,22 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import chain, count
 from pathlib import Path
-from typing import Protocol
+from typing import Any, Protocol
 
 
 class NoteKind(StrEnum):
     """The topic of a progress message, so that observers can filter without parsing its text."""
 
     DETAIL = "detail"
-    """Anything else: guards' answers, proofs and judgements."""
+    """Anything without a kind of its own, such as proofs and judgements."""
+    GUARD_PASSED = "guard-passed"
+    """A guard allows the drill. ``Note.data`` has ``guard``."""
+    GUARD_REFUSED = "guard-refused"
+    """A guard refuses the drill and was not waived. ``Note.data`` has ``guard``."""
+    FORECAST = "forecast"
+    """The forecast's headline. ``Note.data["timed"]`` is whether it predicts any recovery time."""
+    FORECAST_DETAIL = "forecast-detail"
+    """A further line of the forecast."""
     BLAST_RADIUS = "blast-radius"
     """What one fault affects. ``Note.data`` has ``fault``, ``target`` and ``radius``."""
     PROGRESS = "progress"
@@ -32,9 +40,9 @@ class Note(str):
 
     __slots__ = ("data", "kind")
     kind: NoteKind
-    data: Mapping[str, str]
+    data: Mapping[str, Any]
 
-    def __new__(cls, text: str, kind: NoteKind = NoteKind.DETAIL, **data: str) -> Note:
+    def __new__(cls, text: str, kind: NoteKind = NoteKind.DETAIL, **data: Any) -> Note:
         note = super().__new__(cls, text)
         note.kind, note.data = kind, data
         return note
