@@ -1,10 +1,10 @@
-"""The drill as a scenario's author uses it: a fault around a block, and what must recover.
+"""The ``drill`` fixture's API: inject a fault around a block and declare what must recover.
 
     with drill.fault(reboot("pve1")):
         drill.recovers(guests_boot("pve1"), names_resolve())
 
-Further faults may follow the first, each as soon as what it needs answers again. The phases are in
-``blackstart.drill.run``.
+Follow-up faults are injected after the first, each as soon as the services that it needs respond
+again. ``blackstart.drill.run`` implements the phases.
 """
 
 from __future__ import annotations
@@ -56,13 +56,16 @@ EARLY = "call drill.{} inside the `with drill.fault(...)` block"
 
 @dataclass
 class Drill:
-    """One drill: a fault around a block, and the invariants that must hold afterwards."""
+    """Runs a fault around a ``with`` block and checks the declared invariants afterwards."""
 
     site: Site
-    """The drivers, for what the drill itself does not offer: ``site.facts()`` reads the present
-    state, ``site.runner.run(host, command, timeout_s=10)`` runs a command on a host."""
+    """The site's drivers. ``site.facts()`` reads the current state, and ``site.runner.run(host,
+    command, timeout_s=10)`` runs a command on a host.
+    """
     terms: Terms
-    """How it runs: with ``terms.plan_only`` nothing is touched, so the block sees no effect."""
+    """The options of this run. With ``terms.plan_only`` no fault is injected, so the block sees no
+    effect.
+    """
     observer: DrillObserver
     _invariants: list[Invariant] = field(default_factory=list)
     _run: Run | None = None
@@ -74,24 +77,25 @@ class Drill:
 
     @property
     def begun(self) -> bool:
-        """Whether a fault was requested: a loop over no targets requests none."""
+        """Whether the scenario has started a drill; a loop over zero targets starts none."""
         return self._asked
 
     @property
     def inventory(self) -> Inventory:
-        """What the owner declared."""
+        """The site's inventory."""
         return self.site.inventory
 
     @property
     def runner(self) -> CommandRunner:
-        """As ``site.runner``; within the block of ``fault`` each command counts as progress, so
-        that the dead-man does not take a long one for a drill that hangs."""
+        """A command runner like ``site.runner``. Inside the ``fault`` block each command counts as
+        progress, so that the dead-man timer does not mistake a long command for a hung drill.
+        """
         return self._runner if self._run is not None and self._runner else self.site.runner
 
     def recovers(self, *invariants: Invariant) -> None:
-        """Declare the invariants to judge after recovery; within the block of ``fault``.
+        """Declare invariants to check after recovery. Call this inside the ``fault`` block.
 
-        Raises ``ScenarioError`` for anything else than invariants.
+        Raises ``ScenarioError`` if an argument is not an invariant.
         """
         with self._remembered():
             if self.blocks.ended:
@@ -106,9 +110,9 @@ class Drill:
             self.blocks.open.reached.append(sys._getframe(1).f_lineno)
 
     def hold(self, seconds: float) -> None:
-        """Keep the fault active for this many seconds; only within the block of ``fault``.
+        """Keep the fault active for ``seconds``. Call this inside the ``fault`` block.
 
-        Raises ``DrillAborted`` when the drill must end earlier.
+        Raises ``DrillAborted`` if the drill must end early.
         """
         with self._remembered():
             run = self._running("hold", not_seconds(seconds))
@@ -116,10 +120,10 @@ class Drill:
                 run.hold(seconds)
 
     def hold_until(self, over: Callable[[], bool], seconds: float) -> None:
-        """Keep the fault active until ``over()`` is true, at most ``seconds``; only within the
-        block of ``fault``.
+        """Keep the fault active until ``over()`` is true, for at most ``seconds``. Call this inside
+        the ``fault`` block.
 
-        Raises ``DrillAborted`` when the drill must end earlier, and any exception of ``over``.
+        Raises ``DrillAborted`` if the drill must end early. Exceptions from ``over`` propagate.
         """
         with self._remembered():
             run = self._running("hold_until", not_a_question(over) or not_seconds(seconds))
@@ -127,8 +131,9 @@ class Drill:
                 run.wait(over, seconds)
 
     def note(self, text: str, /, **data: object) -> None:
-        """Write a line into the drill's log and journal, with plain values as keywords:
-        ``drill.note("queue drained", jobs=3)``; only within the block of ``fault``."""
+        """Write a message to the drill's log and journal, with plain values as keywords:
+        ``drill.note("queue drained", jobs=3)``. Call this inside the ``fault`` block.
+        """
         with self._remembered():
             run = self._running("note", "")
             if run is not None:
@@ -136,7 +141,7 @@ class Drill:
 
     @property
     def before(self) -> SiteFacts:
-        """The facts from before the fault; only from its block on."""
+        """The site's state before the fault; available once the ``fault`` block has started."""
         if self._before is None:
             raise scenario_error(
                 "drill.before is not available until the `with drill.fault(...)` block starts"
@@ -144,7 +149,11 @@ class Drill:
         return self._before
 
     def _running(self, method: str, wrong: str) -> Run | None:
-        """The run whose fault is active; ``None`` for a plan."""
+        """Return the active run, or ``None`` when only planning.
+
+        Raises ``ScenarioError`` outside the ``fault`` block, or if ``wrong`` describes a bad
+        argument.
+        """
         if self.blocks.open is None:
             raise scenario_error((LATE if self.blocks.ended else EARLY).format(method))
         if wrong:
@@ -153,7 +162,7 @@ class Drill:
 
     @contextmanager
     def _remembered(self) -> Iterator[None]:
-        """Keep an error that a drill cannot pass with, in case the scenario catches it."""
+        """Record errors that must fail the drill even if the scenario catches them."""
         try:
             yield
         except (ScenarioError, DrillAborted, KeyboardInterrupt) as error:
@@ -161,12 +170,11 @@ class Drill:
             raise
 
     def fault(self, fault: Fault, *then: Fault) -> AbstractContextManager[Plan]:
-        """Run a whole drill around the block of a ``with``, in which the fault is active.
+        """Run a whole drill around a ``with`` block; the fault is active inside the block.
 
-        The ``then`` faults follow before the block begins; they must end by themselves.
-
-        Raises ``ScenarioError`` and ``Refusal`` before anything is touched; afterwards
-        ``DrillFailed`` or ``DrillUnproven``, with the reasons, after the rollback.
+        The ``then`` faults are injected before the block starts, and must end by themselves. Raises
+        ``ScenarioError`` or ``Refusal`` before anything is changed, and ``DrillFailed`` or
+        ``DrillUnproven`` after the rollback.
         """
         with self._remembered():
             if self.blocks.open is not None:
@@ -180,14 +188,14 @@ class Drill:
 
     @contextmanager
     def _around(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> Iterator[Plan]:
-        """One drill; afterwards ``block`` knows how it ended."""
+        """Lint and run one drill, and record in ``block`` how it ended."""
         try:
             self._foresee(block, place, faults)
             block.state = "open"
             with self._drill(block, faults) as plan:
                 yield plan
         except BaseException as error:
-            # What a block asserts of a fault that was only planned says nothing.
+            # Assertions about a fault that was only planned are meaningless.
             if not self.terms.plan_only or isinstance(error, BlackstartError):
                 block.ended_by = error
             raise
@@ -196,7 +204,7 @@ class Drill:
             self._invariants = []
 
     def _foresee(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> None:
-        """Refuse what is wrong in any case. Raises ``ScenarioError`` or ``Refusal``."""
+        """Lint the block's source before injecting. Raises ``ScenarioError`` or ``Refusal``."""
         wrong = [f"{block.at}: {said}" for said in wrong_faults(faults, self.inventory)]
         written = block_at(place)
         foresight = None
@@ -210,7 +218,7 @@ class Drill:
             self._require_targets(block, (*self._invariants, *foresight.invariants), faults[0])
 
     def _require_targets(self, block: Block, invariants: Sequence[Invariant], fault: Fault) -> None:
-        """Raise ``Refusal`` when no invariant has anything to judge on this site."""
+        """Raise ``Refusal`` if none of the invariants has a target on this site."""
         lacking = [lacks_targets(item, self.inventory, fault.target) for item in invariants]
         if invariants and all(lacking):
             reasons = "; ".join(dict.fromkeys(lacking))
@@ -220,13 +228,13 @@ class Drill:
 
     @contextmanager
     def _drill(self, block: Block, faults: tuple[Fault, ...]) -> Iterator[Plan]:
-        """The phases of one drill."""
+        """Lock the site and run the phases of one drill, yielding while the fault is active."""
         inventory, clock = self.site.inventory, self.site.clock
         with ExitStack() as stack:
             leases = self.terms.leases
             stack.enter_context(hold(inventory.site, self.terms.scenario, clock, leases))
             stack.callback(forget_closed, leases, inventory.site, self.site.made_at)
-            if self._asked:  # another one of the same test has its own evidence
+            if self._asked:  # each further drill of a test gets its own directory
                 self.terms = replace(self.terms, directory=fresh(self.terms.directory))
             journal = Journal(self.terms.directory, clock)
             log = DrillLog(journal, self.observer, self.terms.directory)
@@ -259,7 +267,8 @@ class Drill:
                 if stopped is not None and not isinstance(stopped, Exception):
                     raise stopped
                 run.prove(tuple(self._invariants))
-            except BaseException as error:  # the fault is closed; the journal gets its end
+            # the fault is closed, but the journal needs its last entry
+            except BaseException as error:
                 if error is not stopped:
                     run.record_error(error)
                 run.close()
@@ -269,10 +278,10 @@ class Drill:
     def _roll_back(
         self, run: Run, log: DrillLog, stopped: BaseException | None
     ) -> BaseException | None:
-        """Roll back; returns what stopped the drill, if anything did.
+        """Revert the faults and return the error that stopped the drill, if any.
 
-        A first signal meanwhile is reported, and the rollback goes on. A second one after that
-        leaves the fault and is raised. A defect is raised after another attempt at the rollback.
+        A first signal during the rollback is reported, and the rollback continues. A second one
+        abandons the fault and is raised. An unexpected exception is raised after one more attempt.
         """
         answered = False
         if stopped is not None:
@@ -298,7 +307,7 @@ class Drill:
 
 
 def _is_same(one: Invariant, two: Invariant) -> bool:
-    """Whether they would judge the same. What cannot be hashed may still change."""
+    """Return whether two invariants are duplicates. Unhashable ones may mutate, so never are."""
     try:
         return one is two or (hash(one) == hash(two) and one == two)
     except TypeError:

@@ -1,7 +1,7 @@
-"""Ends a drill early: conditions that are checked whenever the drill pauses.
+"""The drill's clock, which checks abort conditions whenever the drill sleeps.
 
-Every wait of a drill goes through its clock, so that it can be aborted there; a running command is
-bounded and ends first. The same pauses show whether a drill makes progress or hangs.
+Every wait goes through this clock, so a drill can be aborted in any wait; a running command
+finishes or times out first. The same sleeps show whether the drill is making progress or has hung.
 """
 
 from __future__ import annotations
@@ -18,14 +18,16 @@ from blackstart.model.reasons import Reason
 
 SLICE_S = 1.0
 STEP_S = 120.0
-"""Seconds that one step of a drill may take without a mark. The longest step without its own bound
-is a snapshot of the whole site, while a mount hangs and the harness is slow."""
+"""Seconds without progress after which a drill counts as hung. The longest step without its own
+timeout is a snapshot of the whole site, on a slow machine and with a hung mount.
+"""
 
 
 class DrillAborted(BlackstartError):
-    """The drill must end now; ``name`` is the cause.
+    """Raised when a drill must stop immediately; ``name`` is the reason code.
 
-    ``harm``: the site was seen to be damaged; without it the drill has only proven nothing.
+    ``harm`` means that damage to the site was observed, so the drill fails instead of being
+    unproven.
     """
 
     exit_code = 3
@@ -38,14 +40,14 @@ class DrillAborted(BlackstartError):
 
 
 Condition = Callable[[], DrillAborted | None]
-"""Returns what aborts the drill, or ``None``."""
+"""An abort condition: a function that returns the error that ends the drill, or ``None``."""
 
 
 @dataclass
 class InterruptibleClock:
-    """A clock whose ``sleep`` raises ``DrillAborted`` once a watched condition applies.
+    """A clock whose ``sleep`` raises ``DrillAborted`` when a watched abort condition is met.
 
-    It also has the deadline of the drill's present step; only the drill's main thread uses it.
+    It also tracks the deadline of the drill's current step. Only the main thread may use it.
     """
 
     inner: Clock
@@ -56,23 +58,23 @@ class InterruptibleClock:
         self.mark()
 
     def mark(self, bound_s: float = 0.0) -> None:
-        """Record progress; the next step may take ``bound_s`` longer than usual."""
+        """Record progress, and allow the next step ``bound_s`` seconds more than usual."""
         self._step_ends_at = self.inner.monotonic() + STEP_S + bound_s
 
     def is_hung(self) -> bool:
-        """Whether the drill hangs: no progress for longer than a step may take."""
+        """Return whether the drill has made no progress for longer than a step may take."""
         return self.inner.monotonic() > self._step_ends_at
 
     def monotonic(self) -> float:
-        """Seconds that only move forward."""
+        """Return monotonic time in seconds."""
         return self.inner.monotonic()
 
     def wall(self) -> float:
-        """Seconds since the epoch."""
+        """Return the seconds since the epoch."""
         return self.inner.wall()
 
     def sleep(self, seconds: float) -> None:
-        """Pause for this many seconds. Raises ``DrillAborted`` within a second of its cause."""
+        """Sleep for ``seconds``. Raises ``DrillAborted`` within a second of an abort condition."""
         until = self.inner.monotonic() + seconds
         while (left := until - self.inner.monotonic()) > 0:
             self.mark()
@@ -81,7 +83,7 @@ class InterruptibleClock:
         self.mark()
 
     def check(self) -> None:
-        """Raise ``DrillAborted`` if a condition applies."""
+        """Raise ``DrillAborted`` if a watched abort condition is met."""
         for condition in self._conditions:
             cut = condition()
             if cut is not None:
@@ -89,7 +91,7 @@ class InterruptibleClock:
 
     @contextmanager
     def watching(self, *conditions: Condition) -> Iterator[None]:
-        """Check these conditions while the block runs."""
+        """Watch these abort conditions, instead of the current ones, while the block runs."""
         before, self._conditions = self._conditions, conditions
         try:
             yield
@@ -99,31 +101,31 @@ class InterruptibleClock:
 
 @dataclass
 class TwoReadingsClock:
-    """A clock on which every wait ends after its first pause, whatever its bound.
+    """A clock that makes any polling loop time out after its first sleep.
 
-    For a repeated proof: two readings decide.
+    It is used to repeat a proof quickly: the loop polls at most twice.
     """
 
     inner: Clock
     _over: bool = False
 
     def monotonic(self) -> float:
-        """Seconds that only move forward; after the first pause beyond every bound."""
+        """Return monotonic time in seconds, or infinity after the first sleep."""
         return math.inf if self._over else self.inner.monotonic()
 
     def wall(self) -> float:
-        """Seconds since the epoch."""
+        """Return the seconds since the epoch."""
         return self.inner.wall()
 
     def sleep(self, seconds: float) -> None:
-        """Pause for this many seconds."""
+        """Sleep for ``seconds``, then make every timeout expire."""
         self.inner.sleep(seconds)
         self._over = True
 
 
 @dataclass
 class MustStayUp:
-    """The condition that a declared group must never be down as a whole."""
+    """Abort condition: at least one member of a ``never_down`` group must keep responding."""
 
     name: str
     declared: NeverDown
@@ -132,10 +134,10 @@ class MustStayUp:
     _down_since: float | None = None
 
     def __call__(self) -> DrillAborted | None:
-        """``DrillAborted`` once no member has answered for longer than the group's grace (seconds).
+        """Return ``DrillAborted`` if no member has responded for longer than the grace period.
 
-        Also when no member could be asked: the drill must not go on unobserved. It counts as harm
-        only when each member was asked all that time, and always failed.
+        The drill also aborts if no member could be probed, because it must not continue unobserved.
+        That counts as harm only if every member was probed, and failed, for the whole period.
         """
         now = self.clock.monotonic()
         if any(self.probes.held(member) is not None for member in self.declared.any_of):

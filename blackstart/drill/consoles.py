@@ -1,7 +1,7 @@
-"""The serial consoles of the machines that a drill takes down.
+"""Record the serial consoles of the machines that a drill reboots, and detect stuck boots.
 
-A machine whose boot ends in an emergency shell, at a boot loader's prompt or in a panic never
-answers again. Its console says so within a minute, where every budget would be waited out.
+A machine that ends up in an emergency shell, at a boot loader prompt or in a panic never responds
+again. Its console shows that within a minute, which saves waiting for every budget to expire.
 """
 
 from __future__ import annotations
@@ -21,22 +21,22 @@ from blackstart.safety.terms import Note, NoteKind
 
 LOOK_S = 5.0
 STOPPED_S = paced(30.0)
-"""Seconds after which a boot that has stopped does not go on by itself, as after a panic."""
+"""Seconds for which a console must show a fatal line before the boot counts as stuck."""
 ANSWER_S = paced(5.0)
 QUOTE_S = 60.0
-"""Seconds between lines of a console that are shown to people."""
+"""Minimum seconds between console lines quoted in the progress output."""
 LONG_S = paced(180.0)
-"""Seconds after which any line is worth showing, and not only one that tells of a wait."""
+"""Seconds after which any console line is quoted, not only those that report a wait."""
 
 
 @dataclass
 class _Machine:
     recording: ConsoleRecording
     before: int | None = None
-    """Characters of an earlier boot: some controllers show again what they had."""
+    """Length of the output left from an earlier boot, which some BMCs replay."""
 
     quoted: int = 0
-    """Characters from which a line was chosen for people."""
+    """Offset up to which the console output has already been quoted."""
     quoted_at: float = 0.0
 
     line: str = ""
@@ -47,7 +47,10 @@ class _Machine:
 
 @dataclass
 class Consoles:
-    """Records consoles from the fault to the end of the drill. ``clock`` is never interrupted."""
+    """Records serial consoles from injection until the drill ends.
+
+    ``clock`` must be the underlying clock, which never raises ``DrillAborted``.
+    """
 
     site: Site
     log: DrillLog
@@ -57,7 +60,7 @@ class Consoles:
     _looked_at: float = 0.0
 
     def record(self, hosts: Iterable[str]) -> None:
-        """Record what these machines show from now on, where they have a console."""
+        """Start recording the console of each of these hosts that has one."""
         for host in dict.fromkeys(hosts):
             recording = self.site.record_console(host)
             if recording is not None:
@@ -65,16 +68,17 @@ class Consoles:
         self._began_at = self._looked_at = self.clock.monotonic()
 
     def aborts(self) -> DrillAborted | None:
-        """A condition of the drill: a boot that has stopped is harm, and no budget changes it."""
+        """Return the error that aborts the drill if a boot is stuck; that always fails the drill."""
         for host, machine in self._stopped():
             machine.told = True
             return DrillAborted(Reason.BOOT_STOPPED, host, _reason(host, machine), harm=True)
         return None
 
     def restart(self) -> None:
-        """Restart each machine whose boot has stopped, once, at its management controller.
+        """Power-cycle each machine whose boot is stuck, at most once.
 
-        Called while the fault is rolled back: what the boot lacked may be there again.
+        This is called during the rollback, when whatever the boot was missing may be available
+        again.
         """
         for host, machine in self._stopped():
             machine.restarted = True
@@ -83,7 +87,7 @@ class Consoles:
             said = "its boot was stuck, so it was power-cycled"
             try:
                 self.site.power.power_cycle(host)
-            except Exception as error:  # even a defect must not end the revert
+            except Exception as error:  # even a bug must not stop the revert
                 said = (
                     "its boot is stuck and power-cycling it failed; switch it off and on by "
                     f"hand: {described(error)}"
@@ -92,7 +96,7 @@ class Consoles:
             self.log.note(f"{host}: {said}")
 
     def _stopped(self) -> list[tuple[str, _Machine]]:
-        """Machines whose boot has stopped, that answer no login and were not restarted yet."""
+        """Return the machines that are stuck in boot, refuse logins and were not restarted yet."""
         now = self.clock.monotonic()
         if not self._machines or now - self._looked_at < LOOK_S:
             return []
@@ -117,7 +121,7 @@ class Consoles:
         ]
 
     def _quote(self, host: str, machine: _Machine, shown: str, now: float) -> None:
-        """Show what a machine that takes long has said since the last time."""
+        """Show a recent console line of a machine that is slow to boot."""
         new = shown[machine.quoted :].strip()
         line = waits_at(new)
         if new and not line and now - self._began_at >= LONG_S and not waits_for_login(new):
@@ -129,7 +133,7 @@ class Consoles:
             self.log.note(Note(f"console of {host}: {quoted!r}", NoteKind.WAITING))
 
     def _answers(self, host: str) -> bool:
-        """Whether one can log in now: an earlier login goes on beside an emergency shell."""
+        """Return whether a new ssh login works; an old connection can outlive a failed boot."""
         self.site.runner.forget(host)
         try:
             return self.site.runner.run(host, "true", timeout_s=ANSWER_S).ok
@@ -137,7 +141,7 @@ class Consoles:
             return False
 
     def save(self) -> None:
-        """Stop recording, and keep each console with the drill."""
+        """Stop recording, and save each console log in the drill's directory."""
         while self._machines:
             host, machine = self._machines.popitem()
             self.log.save(f"console-{host}.log", without_secrets(machine.recording.end()))

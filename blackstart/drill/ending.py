@@ -1,4 +1,4 @@
-"""How the blocks of a test's faults ended, and what its drill says at the end."""
+"""Track how each ``drill.fault`` block of a test ended, and raise the drill's final error."""
 
 from __future__ import annotations
 
@@ -24,23 +24,23 @@ NEVER_LEFT = "this drill.fault was entered but never exited; write: with drill.f
 
 
 class DrillFailed(AssertionError):
-    """An invariant failed: the reasons, one on each line."""
+    """Raised when an invariant failed. The message has one reason per line."""
 
     in_summary = False
 
 
 class DrillUnproven(Unproven):
-    """Nothing was proven: the reasons, one on each line."""
+    """Raised when a drill's result is inconclusive. The message has one reason per line."""
 
     in_summary = False
 
 
 @dataclass
 class Block:
-    """One call of ``drill.fault``, and what became of it.
+    """The state of one ``drill.fault`` call.
 
-    ``at`` is its line in the scenario. ``certain`` are the lines of each ``drill.recovers`` that
-    must run, ``reached`` those that did.
+    ``at`` is its ``FILE:LINE`` in the scenario. ``certain`` has the line ranges of the
+    ``drill.recovers`` calls that must run, and ``reached`` the lines of those that did.
     """
 
     at: str
@@ -51,14 +51,14 @@ class Block:
     reached: list[int] = field(default_factory=list)
 
     def check(self) -> None:
-        """Raise ``ScenarioError`` when it has ended before one of its invariants."""
+        """Raise ``ScenarioError`` if the block ended before an unconditional ``drill.recovers``."""
         for lines in self.certain:
             if not any(line in lines for line in self.reached):
                 at = f"{self.at.rpartition(':')[0]}:{lines[0]}"
                 raise scenario_error(TOO_EARLY, at=at)
 
     def leave(self) -> BaseException:
-        """Undo a fault that is still active; the error with which this ended."""
+        """Exit a block that the scenario left open, reverting its fault, and return the error."""
         left = scenario_error(NEVER_LEFT, at=self.at)
         try:
             if self.around is not None:
@@ -68,7 +68,7 @@ class Block:
         return left
 
     def caught(self) -> BaseException:
-        """The error with which it ended, for a scenario that has caught it."""
+        """Return the error to report for a block whose outcome the scenario ignored or caught."""
         if self.ended_by is None or isinstance(self.ended_by, ScenarioError):
             return self.ended_by or scenario_error(NO_WITH, at=self.at)
         kind = DrillFailed if isinstance(self.ended_by, DrillFailed) else DrillUnproven
@@ -77,9 +77,10 @@ class Block:
 
 @dataclass
 class Blocks:
-    """Those of one test, in order.
+    """All ``drill.fault`` blocks of one test, in order.
 
-    ``wrong`` is the first error of a call within the present one, in case the scenario catches it.
+    ``wrong`` is the first error raised by a drill method in the current block. It is kept in case
+    the scenario catches it.
     """
 
     all: list[Block] = field(default_factory=list)
@@ -87,29 +88,29 @@ class Blocks:
 
     @property
     def open(self) -> Block | None:
-        """The one that is running."""
+        """The block that is running, if any."""
         return next((block for block in self.all if block.state == "open"), None)
 
     @property
     def ended(self) -> bool:
-        """Whether one has run, and none does now."""
+        """Whether a block has finished and no other is running."""
         return self.open is None and any(block.state == "over" for block in self.all)
 
     def check(self) -> None:
-        """Raise what the present block has caught."""
+        """Re-raise the error that the scenario caught in the current block, if any."""
         if self.wrong is not None:
             raise self.wrong
 
     def heard(self) -> None:
-        """Note that the runner of the test knows of all errors."""
+        """Forget the finished blocks and their errors, because pytest has reported them."""
         self.wrong = None
         self.all = [block for block in self.all if block.state == "open"]
 
     def unheard(self, *, over: bool) -> BaseException | None:
-        """What the scenario caught or left undone, so that it does not count as passed.
+        """Return an error that the scenario caught or ignored, so that the test cannot pass.
 
-        When the test is ``over``, a fault that is still active is undone. A refusal may be caught
-        where another drill of the test has passed.
+        If the test is ``over``, a fault that is still active is reverted. A scenario may catch a
+        refusal if another of its drills passed.
         """
         if over and self.open is not None:
             return self.open.leave()
@@ -126,9 +127,9 @@ class Blocks:
 
 
 def raise_unless_passed(judgements: tuple[Judgement, ...]) -> None:
-    """Raise ``DrillFailed`` or ``DrillUnproven`` with the reason of every judgement but passes.
+    """Raise ``DrillFailed`` or ``DrillUnproven``, listing every judgement that did not pass.
 
-    Reports of pytest and Allure have this text, so secrets that hosts report are removed.
+    The text ends up in pytest and Allure reports, so secrets in host output are masked.
     """
     verdict = worst(item.verdict for item in judgements)
     wrong = [item for item in judgements if item.verdict is not Verdict.PASS]
@@ -139,5 +140,5 @@ def raise_unless_passed(judgements: tuple[Judgement, ...]) -> None:
     if verdict is not Verdict.PASS:
         kind = DrillFailed if verdict is Verdict.FAIL else DrillUnproven
         error: DrillFailed | DrillUnproven = kind(text or "no invariant was evaluated")
-        error.in_summary = True  # a brief terminal does not repeat it
+        error.in_summary = True  # brief terminal output does not repeat it
         raise error

@@ -1,8 +1,8 @@
-"""Faults that follow the first one of a drill: after a restart of MAAS, every guest renews.
+"""Follow-up faults, such as every guest renewing its lease after a restart of MAAS.
 
-They are planned and checked by the guards together with the first, before anything is touched, and
-injected once what they need answers again. Only a fault that ends by itself may follow, so that a
-dead harness leaves nothing to undo.
+They are planned and checked by the guards together with the first fault, before anything is
+changed. Each is injected once the services that it needs respond again. Only a fault that ends by
+itself may follow, so that a crash of blackstart leaves nothing to undo.
 """
 
 from __future__ import annotations
@@ -23,15 +23,19 @@ from blackstart.pace import paced
 from blackstart.safety.open_faults import PLANNED
 
 STEADY_S = 3.0
-"""Seconds of unbroken good answers after which a needed server counts as up."""
+"""Seconds of uninterrupted successful probes after which a required server counts as up."""
 NOTICED_S = paced(10.0)
-"""Seconds in which a probe notices an outage: DHCP is asked every 5 s, with 3 s for an answer, and
-counts as good until then."""
+"""Seconds that a probe needs to notice an outage. DHCP is probed every 5 s with a 3 s timeout, and
+counts as healthy until then.
+"""
 
 
 @dataclass
 class FollowUpFaults:
-    """The faults after the first, each with its plan; ``site`` is on the drill's own clock."""
+    """Injects and closes the faults that follow a drill's first one.
+
+    ``site`` must use the drill's interruptible clock.
+    """
 
     site: Site
     log: DrillLog
@@ -49,22 +53,22 @@ class FollowUpFaults:
 
     @property
     def blast_radius(self) -> tuple[str, ...]:
-        """Everything that they are expected to take down."""
+        """Everything that the follow-up faults are expected to take down."""
         return tuple(name for _, plan in self.planned for name in plan.blast_radius)
 
     @property
     def rebooted(self) -> frozenset[str]:
-        """Nodes that they have rebooted."""
+        """The nodes that the injected follow-up faults have rebooted."""
         plans = (plan for _, plan in self.planned if plan.target in self._injected)
         return frozenset(
             node for plan in plans if kind_of(plan.fault).reboots for node in plan.nodes_down
         )
 
     def inject(self, probes: ProbeSession) -> None:
-        """Inject each one whose needs answer within their budgets, then verify the effect of all.
+        """Inject each fault whose required services recover in time, then confirm the effects.
 
-        A fault that was not injected is no failure of the site here: the missing service has its
-        own invariant. Raises ``DriverError`` when a command was refused.
+        A skipped fault is not reported as a failure here, because the missing service has its own
+        invariant. Raises ``DriverError`` if a command is rejected.
         """
         waiting = Needs(self.site, probes)
         if any(plan.needs for _, plan in self.planned):
@@ -99,16 +103,15 @@ class FollowUpFaults:
         self.log.write("fault.injected", **named)
 
     def roll_back(self, rollback: Rollback) -> None:
-        """Prove that each has ended, in reverse order, and close it; a failure does not stop the
-        others.
+        """Confirm that each fault has ended and close it, in reverse order.
 
-        After an interruption it may be called again, and continues with the rest.
+        A failure does not stop the others. If interrupted, a second call continues with the rest.
         """
         while self._begun:
             fault, plan = self._begun[-1]
             try:
                 proof = self._ended(rollback, fault, plan)
-            except Exception as error:  # the first fault must still be undone
+            except Exception as error:  # the first fault must still be reverted
                 proof = Proof(False, f"{type(error).__name__}: {error}")
             if not proof.holds:
                 reason = (
@@ -123,21 +126,21 @@ class FollowUpFaults:
         return rollback.stand_down(plan, "untouched")
 
     def judge_unmet(self) -> None:
-        """Judge a fault that was not injected as unproven."""
+        """Record an unproven judgement for each follow-up fault that was skipped."""
         for target, reason in self._skipped.items():
             self.log.unproven(Reason.NO_EFFECT, target, reason)
 
 
 @dataclass
 class Needs:
-    """Waits for subjects to answer, each once, within its own budget."""
+    """Waits for the services that follow-up faults need, once each and within its budget."""
 
     site: Site
     probes: ProbeSession
     _known: dict[str, bool] = field(default_factory=dict)
 
     def missing(self, needs: Sequence[str]) -> str:
-        """The names that do not answer steadily, in words; empty when all do."""
+        """Return the comma-separated names that did not recover, or an empty string."""
         return ", ".join(name for name in needs if not self._answers(name))
 
     def _answers(self, name: str) -> bool:
@@ -148,7 +151,7 @@ class Needs:
 
 
 def held_within(clock: Clock, probes: ProbeSession, name: str, bound_s: float) -> bool:
-    """Whether a subject becomes good for 3 s without interruption, within ``bound_s`` seconds."""
+    """Return whether a probed subject responds for 3 s on end within ``bound_s`` seconds."""
     if name not in probes.subjects():
         return False
 

@@ -1,6 +1,6 @@
-"""A drill's forecast: in the journal before the fault, and scored at the end.
+"""Write a drill's recovery forecast to the journal before the fault, and score it afterwards.
 
-Neither has any bearing on the verdict, whatever goes wrong with it.
+Neither step affects the verdict, even if it fails.
 """
 
 from __future__ import annotations
@@ -22,16 +22,19 @@ from blackstart.safety.terms import Note, NoteKind, Terms
 
 
 class Forecaster(Protocol):
-    """Makes the forecasts of drills."""
+    """Predicts how long the site will take to recover from a drill."""
 
     def begin(
         self, terms: Terms, occasion: Occasion, before: SiteFacts
     ) -> Callable[[], Expectation]:
-        """Begin once the guards have answered; the result is asked for just before the fault."""
+        """Start a forecast after the guards have passed, and return a function that finishes it.
+
+        That function is called just before the fault is injected.
+        """
 
 
 def occasion_of(terms: Terms, faults: Sequence[Fault], plan: Plan) -> Occasion:
-    """What a drill does, by the plan of its first fault."""
+    """Describe a drill for the forecaster, based on the plan of its first fault."""
     first = faults[0]
     copies = first.turn.copies if isinstance(first, Rehearsal) else ()
     return Occasion(
@@ -51,7 +54,7 @@ def occasion_of(terms: Terms, faults: Sequence[Fault], plan: Plan) -> Occasion:
 def begin_forecast(
     forecaster: Forecaster, terms: Terms, occasion: Occasion, before: SiteFacts
 ) -> Callable[[], Expectation]:
-    """As ``forecaster.begin``; an error becomes the reason why there is no forecast."""
+    """Call ``forecaster.begin``, turning any error into a result without a forecast."""
     try:
         return forecaster.begin(terms, occasion, before)
     except Exception as error:
@@ -59,7 +62,7 @@ def begin_forecast(
 
 
 def record_forecast(log: DrillLog, finish: Callable[[], Expectation]) -> None:
-    """Write the forecast into the journal, and show it."""
+    """Finish the forecast, write it to the journal and display it."""
     try:
         expectation = finish()
         lines = notes(expectation)
@@ -76,7 +79,10 @@ def record_forecast(log: DrillLog, finish: Callable[[], Expectation]) -> None:
 
 
 def score_forecast(log: DrillLog) -> None:
-    """Write how the forecast did. The samples must have been saved."""
+    """Compare the forecast with the measured recovery, and write the score to the journal.
+
+    The probe samples must already be saved.
+    """
     try:
         score = score_so_far(log.directory)
     except Exception as error:

@@ -1,4 +1,4 @@
-"""After the fault: settled facts, and the judgement of every invariant."""
+"""The last phase of a drill: wait for the site to settle, then evaluate every invariant."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ MOST_TOLD = 6
 
 @dataclass
 class _Waiting:
-    """Says what a drill waits for: at once, and then every 30 s."""
+    """Reports what the drill is waiting for, immediately and then every 30 s."""
 
     site: Site
     log: DrillLog
@@ -46,15 +46,15 @@ class _Waiting:
 
 @dataclass(frozen=True, slots=True)
 class Judging:
-    """Judges one drill."""
+    """Evaluates the invariants of one drill and logs the results."""
 
     site: Site
     log: DrillLog
 
     def settled_facts(self, before: SiteFacts) -> SiteFacts:
-        """Facts once the converging ones have settled, or the settle time is over.
+        """Return the site's facts once slow-changing values match ``before``, or at the timeout.
 
-        Undeclared guests have no probe, so this waits for them.
+        This also waits for undeclared guests, which have no probe.
         """
         waiting = _Waiting(self.site, self.log)
         wait_for_undeclared(self.site, before, waiting.tell)
@@ -76,7 +76,7 @@ class Judging:
             clock.sleep(SETTLE_POLL_S)
 
     def judge(self, invariants: Sequence[Invariant], evidence: Evidence) -> None:
-        """Judge every invariant, ``never_down`` groups and undeclared changes."""
+        """Evaluate the invariants, the ``never_down`` groups, and any unexpected changes."""
         if not invariants:
             self.log.unproven(
                 Reason.NO_INVARIANTS, evidence.target, "the scenario declares no invariant"
@@ -99,7 +99,7 @@ class Judging:
             self.log.unproven(Reason.OUTSIDE_RADIUS, name, reason)
 
     def _judged(self, invariant: Invariant, evidence: Evidence) -> tuple[Judgement, ...]:
-        """Its judgements; unproven without one, or when it breaks: the others are judged then."""
+        """Evaluate one invariant. If it raises or returns nothing, the result is unproven."""
         try:
             judged = tuple(invariant.judge(evidence))
             why = "" if judged else "it returned no result"
@@ -113,11 +113,11 @@ class Judging:
         return (Judgement(name=name, target=evidence.target, verdict=unproven, reason=reason),)
 
     def judge_harm(self, invariants: Sequence[Invariant], evidence: Evidence) -> None:
-        """Judge only certain damage, for a drill that is otherwise unproven.
+        """Report only definite damage, for a drill that is otherwise unproven.
 
-        Measured on the rack: a hypervisor without memory did not receive its lease, and its
-        dead-man undid the fault. Meanwhile its kernel had killed a guest, every lease had expired,
-        and no name resolved for two minutes.
+        For example, a hypervisor that is out of memory can miss its renewals, so that its dead-man
+        timer aborts the drill. A guest killed meanwhile, or a DNS outage, must still fail the
+        drill.
         """
         lasting: list[Invariant] = [it for it in invariants if isinstance(it, NobodyKilled)]
         for invariant in (*lasting, never_all_down()):

@@ -1,7 +1,7 @@
-"""The output of a drill: its journal, observers, verdicts and files.
+"""A drill's output: its journal, progress messages, judgements and files.
 
-None of it may delay an undo. Before a fault is injected, a write error ends the drill; from the
-rollback on, it is remembered and reported at the end. In both cases the drill does not pass.
+Output must never delay an undo. Before the rollback, a write error ends the drill. From the
+rollback on, it is recorded and reported at the end. In both cases the drill does not pass.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from blackstart.safety.terms import DrillObserver, Note
 
 @dataclass
 class DrillLog:
-    """The log of one drill. ``directory`` is where its files go.
+    """Writes a drill's journal and files to ``directory``, and notifies its observer.
 
-    ``lost`` has each reason why something was not written or shown, once. ``rolling_back`` is set
-    once the undo takes priority: from then on no write error is raised.
+    ``lost`` lists the distinct errors that prevented output. Once ``rolling_back`` is set, the undo
+    takes priority and write errors are recorded but not raised.
     """
 
     journal: Journal
@@ -45,9 +45,9 @@ class DrillLog:
         self._record(lambda: self.journal.write(step, **data))
 
     def save(self, name: str, text: str) -> None:
-        """Write a file of the drill, completely or not at all.
+        """Write a file to the drill's directory atomically.
 
-        Raises ``JournalError`` as ``write``.
+        Raises ``JournalError`` until the rollback begins.
         """
         path = self.directory / name
 
@@ -68,7 +68,7 @@ class DrillLog:
                 raise
 
     def _show(self, act: Callable[[], None]) -> None:
-        """Call the observer; its errors are remembered, never raised."""
+        """Call the observer, recording its errors instead of raising them."""
         try:
             act()
         except Exception as error:
@@ -82,7 +82,7 @@ class DrillLog:
 
     @contextmanager
     def phase(self, name: str, detail: str = "") -> Iterator[None]:
-        """A phase, journalled before and after."""
+        """Journal and display the start and the end of a drill phase around the block."""
         self.write("phase.begin", phase=name)
         self._show(lambda: self.observer.phase_begin(name, detail))
         ended = "interrupted"
@@ -94,7 +94,7 @@ class DrillLog:
             self.write("phase.end", phase=name, ended=ended)
 
     def note(self, text: str) -> None:
-        """A message for people, without what looks like a secret."""
+        """Display a progress message, with secrets masked."""
         note = Note.of(text)
         self._show(lambda: self.observer.note(Note(mask(str(note)), note.kind, **note.data)))
 
@@ -114,7 +114,7 @@ class DrillLog:
         self.judged(Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason))
 
     def incomplete(self) -> str | None:
-        """Lost output that no judgement mentions yet, in words."""
+        """Describe the output errors that no judgement reports yet, or return ``None``."""
         if len(self.lost) == self._told:
             return None
         return (
@@ -124,16 +124,16 @@ class DrillLog:
         )
 
     def save_facts(self, name: str, facts: SiteFacts) -> None:
-        """Write a snapshot of the site, without secrets that hosts report."""
+        """Save a snapshot of the site as JSON, with secrets removed."""
         self.save(name, json.dumps(without_secrets(facts.model_dump(mode="json")), indent=1))
 
     def close(self) -> None:
-        """Write the last line, with the verdict; an incomplete record is no pass."""
+        """Write the final journal entry with the verdict. Lost output makes the drill unproven."""
         self._judge_record()
         self.write("drill.end", verdict=worst(item.verdict for item in self.verdicts))
 
     def end(self) -> None:
-        """Close the journal, tell the observers, and judge lost output."""
+        """Close the journal, notify the observer, and report any lost output as unproven."""
         self.rolling_back = True
         self._record(self.journal.close)
         self._show(lambda: self.observer.drill_end(self.directory))

@@ -1,4 +1,4 @@
-"""Observers of a drill: the terminal while it runs, and combinations of observers."""
+"""Drill observers: verbose terminal progress, and wrappers that combine observers."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from blackstart.safety.terms import DrillObserver
 
 @dataclass
 class Progress:
-    """Shows on the terminal which phase runs and what it waits for."""
+    """Prints each phase and message of a drill, with the elapsed time."""
 
     clock: Clock
     write: Callable[[str], None]
@@ -27,50 +27,50 @@ class Progress:
         self.write(f"  {format_duration(now - self._began):>7}  {text}")
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        """Name the phase and what it is about."""
+        """Print the phase's name and detail."""
         self._say(f"{phase:<9} {detail}")
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """Show only an interruption; otherwise the next phase is enough."""
+        """Print a line only if the phase was interrupted."""
         if detail != "done":
             self._say(f"{phase:<9} {detail}")
 
     def note(self, text: str) -> None:
-        """Show a message under its phase."""
+        """Print a message, indented under its phase."""
         self._say(f"{'':<9} {text}")
 
     def drill_end(self, directory: Path) -> None:
-        """Show the directory of the drill's files."""
+        """Print the directory that holds the drill's files."""
         self._say(f"{'evidence':<9} {directory}")
 
 
 @dataclass(frozen=True)
 class Uncaptured:
-    """Passes only the end of the drill on, outside pytest's capture of output."""
+    """Forwards only ``drill_end`` to another observer, with pytest's output capture suspended."""
 
     inner: DrillObserver
     uncaptured: Callable[[], AbstractContextManager[None]]
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        """Ignored: ``Progress`` shows it."""
+        """Do nothing; ``Progress`` prints the start of a phase."""
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """Ignored: ``Progress`` shows it."""
+        """Do nothing; ``Progress`` prints the end of a phase."""
 
     def note(self, text: str) -> None:
-        """Ignored: ``Progress`` shows it."""
+        """Do nothing; ``Progress`` prints messages."""
 
     def drill_end(self, directory: Path) -> None:
-        """Pass it on."""
+        """Notify the wrapped observer with output capture suspended."""
         with self.uncaptured():
             self.inner.drill_end(directory)
 
 
 @dataclass(frozen=True)
 class Together:
-    """Several observers as one. An error in one does not affect the others.
+    """Forwards every event to several observers; an error in one does not affect the others.
 
-    Each call raises ``ExceptionGroup`` with all errors after every observer was called.
+    After all observers were called, their errors are raised as an ``ExceptionGroup``.
     """
 
     observers: Sequence[DrillObserver] = field(default_factory=tuple)
@@ -79,7 +79,7 @@ class Together:
         _tell([partial(it.phase_begin, phase, detail) for it in self.observers])
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """In reverse order, as nested steps close."""
+        """Notify the observers in reverse order, so that nested report steps close correctly."""
         _tell([partial(it.phase_end, phase, detail) for it in reversed(self.observers)])
 
     def note(self, text: str) -> None:

@@ -1,4 +1,4 @@
-"""Before anything is touched: the guards, and the steady state."""
+"""The steps before injection: plan the faults, run the guards and wait for a steady state."""
 
 from __future__ import annotations
 
@@ -42,11 +42,12 @@ from blackstart.safety.place import who
 from blackstart.safety.private import private_directory
 from blackstart.safety.terms import Note, NoteKind, Terms
 
-# --- Tries leases before and after a fault; other snapshots do not, as a trial changes the server.
-
 
 def with_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
-    """The same facts, with the result of a lease from every DHCP server that allows it."""
+    """Return the facts with the result of a test lease from each DHCP server that allows one.
+
+    Only the snapshots before and after a fault do this, because a lease changes the server's state.
+    """
     servers = [name for name, server in site.inventory.dhcp.items() if server.lease]
     if not servers:
         return facts
@@ -62,15 +63,14 @@ def with_leases(site: Site, log: DrillLog, facts: SiteFacts) -> SiteFacts:
     return facts.model_copy(update={"leases": tried})
 
 
-# --- The backups that are known before a drill: what people could restore if it went wrong.
-
 ETC_PVE = "/etc/pve"
 
 
 def known_backups(site: Site) -> Iterator[KnownBackup]:
-    """The newest one of ``/etc/pve`` and of each declared guest; bounded, raises nothing.
+    """Yield the newest backup of ``/etc/pve`` and of each declared guest. Never raises.
 
-    Whether they may be older than they are is for guards and checks to say.
+    They are recorded so that the user knows what could be restored if the drill goes wrong. Guards
+    and checks decide whether they are too old.
     """
     declared = site.inventory.backups.etc_pve
     if declared is not None:
@@ -111,11 +111,10 @@ def _of_guests(
             yield KnownBackup(of=name, rpo_s=rpo_s, name=newest.volid, age_s=age_s, note=note)
 
 
-# --- Before anything is touched: the guards, and the steady state.
-
 STEADY_S = 2.95
-"""Seconds of unbroken good samples that count as steady state before the fault: 3, less the
-lateness of a first question, for which probes at 1 Hz would need a fifth sample."""
+"""Seconds of successful samples that count as a steady state before the fault. It is just under 3,
+so that a slightly late first sample at 1 Hz does not require a fifth.
+"""
 STEADY_BOUND_S = paced(60.0)
 ENDINGS = {
     Reversibility.REVERSIBLE: "the drill reverts it",
@@ -126,7 +125,7 @@ ENDINGS = {
 
 @dataclass(slots=True)
 class Watch:
-    """The probes of a drill, from steady state until they are stopped; then what they saw."""
+    """The running probes of a drill and, once stopped, their samples."""
 
     session: ProbeSession
     log: DrillLog
@@ -134,7 +133,7 @@ class Watch:
     series: tuple[Series, ...] = ()
 
     def stop(self) -> None:
-        """Stop asking and save the samples, once."""
+        """Stop the probes and save their samples. Later calls do nothing."""
         if self.stopped:
             return
         self.stopped, self.series = True, self.session.stop()
@@ -144,7 +143,7 @@ class Watch:
 
 @dataclass(frozen=True, slots=True)
 class Admitted:
-    """What a drill has when nothing stands against it: ``then`` are the faults that follow."""
+    """Everything needed to run a drill that passed its guards; ``then`` are follow-up faults."""
 
     fault: Fault
     plan: Plan
@@ -155,7 +154,7 @@ class Admitted:
 
 
 def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition, ...]:
-    """What ends any drill early: ``blackstart halt``, and a record that is not whole."""
+    """Return the abort conditions of every drill: ``blackstart halt``, and lost output."""
     name = site.inventory.site
 
     def stopped() -> DrillAborted | None:
@@ -170,7 +169,7 @@ def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition,
 
 
 def _silent(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
-    """Hosts, running guests and mounts that were asked without an answer."""
+    """Yield the hosts, running guests and mounts that did not respond."""
     for name, host in facts.hosts.items():
         if not host.boot_id.known and not is_seen_by_clients(inventory, name):
             yield name
@@ -184,7 +183,7 @@ def _silent(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
 
 @dataclass(frozen=True, slots=True)
 class Admission:
-    """Decides whether a drill may begin, and records the state before it."""
+    """Decides whether a drill may start, and records the site's state before the fault."""
 
     site: Site
     terms: Terms
@@ -193,9 +192,9 @@ class Admission:
     forecaster: Forecaster | None = None
 
     def plan(self) -> tuple[Plan, SiteFacts]:
-        """The first fault's plan, and the facts before; every guard was asked, nothing probed.
+        """Run the guards without probing, and return the first fault's plan and the site's facts.
 
-        Raises ``Refusal``.
+        Raises ``Refusal`` if a guard refuses.
         """
         with self._told():
             plans, before = self._guarded_plans()
@@ -204,7 +203,10 @@ class Admission:
         return plans[0], before
 
     def admit(self, clock: InterruptibleClock) -> Admitted:
-        """Guard and baseline. Raises ``Refusal``; nothing has been touched then."""
+        """Run the guards, start the probes and wait for a steady state.
+
+        Raises ``Refusal`` before anything is changed.
+        """
         with self._told():
             (plan, *plans), before = self._guarded_plans()
             fault, *others = self.faults
@@ -218,13 +220,14 @@ class Admission:
                     end_forecast()
                     clock.check()
             except BaseException:
-                self.log.rolling_back = True  # the reason is raised, whatever can be written
+                # a write error must not replace the error being raised
+                self.log.rolling_back = True
                 watch.stop()
                 raise
         return Admitted(fault, plan, then, before, watch, self.forecaster is not None)
 
     def _begin_forecast(self, plan: Plan, before: SiteFacts) -> Callable[[], None]:
-        """Returns what ends it, and writes it into the journal."""
+        """Start the forecast, and return a function that finishes it and writes it down."""
         if self.forecaster is None:
             return lambda: None
         occasion = occasion_of(self.terms, self.faults, plan)
@@ -233,7 +236,7 @@ class Admission:
 
     @contextmanager
     def _told(self) -> Iterator[None]:
-        """The journal's first line, and its last one where the drill is refused."""
+        """Write the journal's first entry, and a final one if the block refuses the drill."""
         self.begin()
         try:
             yield
@@ -244,11 +247,11 @@ class Admission:
             raise
 
     def begin(self) -> None:
-        """Write the first line of the journal: everything that a report needs of the inventory."""
+        """Write the first journal entry, with everything that reports need from the inventory."""
         inventory, terms = self.site.inventory, self.terms
         numbered: dict[str, Any] = {}
         parts = {"real": list(inventory.real), "stand_in": list(inventory.stand_ins)}
-        if self.site.simulated:  # it has no place among the drills that count
+        if self.site.simulated:  # simulated drills are not part of the numbered chain
             numbered[SIMULATED] = True
             parts = {"real": [], "stand_in": ["the whole site is simulated"]}
         elif not terms.plan_only:
@@ -272,9 +275,9 @@ class Admission:
         )
 
     def _guarded_plans(self) -> tuple[tuple[Plan, ...], SiteFacts]:
-        """A plan for each fault, and the facts before it, after every guard has agreed.
+        """Plan each fault, run the guards, and return the plans and the site's facts.
 
-        Raises ``Refusal``; nothing has been touched then.
+        Raises ``Refusal`` before anything is changed.
         """
         asked = ", ".join(f"{fault.name} {fault.target}" for fault in self.faults)
         with self.log.phase("guard", asked):
@@ -297,7 +300,7 @@ class Admission:
         return plans, before
 
     def _facts(self) -> SiteFacts:
-        """The present facts. What gave no answer is asked once more: a host may just be busy."""
+        """Read the site's facts, retrying once if something did not respond: it may be busy."""
         facts = self.site.facts()
         silent = tuple(_silent(self.site.inventory, facts))
         if not silent:
@@ -306,10 +309,10 @@ class Admission:
         return self.site.facts()
 
     def _plans(self) -> tuple[Plan, ...]:
-        """A plan for each fault; the first has the dead-man.
+        """Plan each fault, and add a dead-man timer to the first plan.
 
-        Raises ``Refusal`` when one cannot be made while an earlier fault is open, which is then the
-        likely cause.
+        If planning fails while an earlier fault is still open, raises ``Refusal`` naming that fault
+        as the likely cause.
         """
         try:
             first, *others = (
@@ -323,7 +326,7 @@ class Admission:
         return (self._guarded(first), *others)
 
     def _refusals(self, request: Request) -> Iterator[str]:
-        """The refusals for one plan; every answer goes to the journal."""
+        """Run the guards on one plan, journal every answer, and yield the refusals."""
         for answer in answers(request):
             self.log.write(
                 "guard.answer",
@@ -340,7 +343,7 @@ class Admission:
                 yield f"{answer.guard}: {answer.refusal}"
 
     def _keep_by_hand(self, requests: Sequence[Request]) -> None:
-        """Save what a person needs to restore each host. Raises ``Refusal`` when that fails."""
+        """Save each affected host's configuration for manual recovery, or raise ``Refusal``."""
         inventory = self.site.inventory
         wanted: dict[str, tuple[str, ...]] = {}
         hosts = (host for it in requests for host in (*it.touched, it.plan.undo_host))
@@ -370,7 +373,7 @@ class Admission:
         )
 
     def _guarded(self, plan: Plan) -> Plan:
-        """The plan with its dead-man, if there is something to undo."""
+        """Return the plan with a dead-man timer added, if it has anything to undo."""
         if not plan.undo:
             return plan
         name = re.sub(r"[^a-z0-9]+", "-", self.terms.directory.name.lower()).strip("-")
@@ -378,7 +381,7 @@ class Admission:
         return replace(plan, deadman=DeadMan(name[:60], plan.undo_host or plan.target, lease_s))
 
     def _show(self, plan: Plan) -> None:
-        """Show what goes down, how the fault ends, what it foretells, and the rescue commands."""
+        """Display a plan's blast radius, ending, predictions, dead-man timer and rescue commands."""
         radius = ", ".join(plan.blast_radius) or "nothing"
         data = {"fault": plan.fault, "target": plan.target, "radius": radius}
         self.log.note(Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data))
@@ -394,7 +397,7 @@ class Admission:
             self.log.note(f"rescue: {command}")
 
     def baseline(self, probes: ProbeSession) -> None:
-        """Wait for steady state with running probes. Raises ``Refusal`` without it."""
+        """Wait until all probes succeed steadily. Raises ``Refusal`` if they do not."""
         with self.log.phase("baseline", "steady state before the fault"):
             wait = RecoveryWait(self.site, probes, STEADY_S, self.log.note)
             seen = wait.run(STEADY_BOUND_S)

@@ -1,6 +1,7 @@
-"""Drivers whose long calls count as progress of a drill, each with its own time limit.
+"""Driver wrappers that report long calls to the drill's clock as progress.
 
-Otherwise a guest that takes three minutes to reboot would look like a harness that hangs.
+Without them, a guest that takes three minutes to reboot would look like a hung drill, and the
+dead-man timer would fire.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ def _step(clock: InterruptibleClock, bound_s: float) -> Iterator[None]:
 
 @dataclass(frozen=True)
 class MarkedRunner:
-    """``CommandRunner``: every command counts as progress."""
+    """A ``CommandRunner`` that reports each command to the drill's clock as progress."""
 
     inner: CommandRunner
     clock: InterruptibleClock
@@ -34,45 +35,45 @@ class MarkedRunner:
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
-        """As ``CommandRunner.run``."""
+        """Run a command, extending the hang deadline by its timeout."""
         with _step(self.clock, timeout_s):
             return self.inner.run(host, command, timeout_s=timeout_s, stdin=stdin)
 
     def forget(self, host: str) -> None:
-        """As ``CommandRunner.forget``."""
+        """Drop the cached connection to a host."""
         self.inner.forget(host)
 
 
 @dataclass(frozen=True)
 class MarkedGuests:
-    """``GuestControl``: a reboot counts as progress; the other calls are short."""
+    """A ``GuestControl`` that reports a reboot, its only long call, as progress."""
 
     inner: GuestControl
     clock: InterruptibleClock
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        """As ``GuestControl.reboot``."""
+        """Reboot a guest, extending the hang deadline by the timeout."""
         with _step(self.clock, timeout_s):
             return self.inner.reboot(guest, timeout_s=timeout_s)
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        """As ``GuestControl.observe``."""
+        """Return the facts of all guests from the wrapped driver."""
         return self.inner.observe()
 
     def status(self, guest: str) -> str:
-        """As ``GuestControl.status``."""
+        """Return a guest's status from the wrapped driver."""
         return self.inner.status(guest)
 
     def vitals(self, guest: str) -> Vitals:
-        """As ``GuestControl.vitals``."""
+        """Return a guest's uptime and memory use from the wrapped driver."""
         return self.inner.vitals(guest)
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """As ``GuestControl.starts_finished``."""
+        """Return whether a node has finished starting its guests, from the wrapped driver."""
         return self.inner.starts_finished(node, since_wall)
 
 
 def marked(site: Site, clock: InterruptibleClock) -> Site:
-    """The same site on a drill's own clock, which is told of each long call."""
+    """Return a copy of the site that uses the drill's clock and reports long calls to it."""
     runner, guests = MarkedRunner(site.runner, clock), MarkedGuests(site.guests, clock)
     return replace(site, clock=clock, runner=runner, guests=guests)

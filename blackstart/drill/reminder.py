@@ -12,14 +12,14 @@ EVERY_S = 30.0
 
 @runtime_checkable
 class Awaited(Protocol):
-    """An object whose method is the condition of ``Drill.hold_until``."""
+    """An object that supplies a ``Drill.hold_until`` condition and can describe its progress."""
 
     def waiting_for(self) -> str:
         """Describe what is still missing, from the last poll; must not query the site."""
 
 
 def describe(condition: Callable[[], object]) -> str:
-    """Return what a condition waits for; a plain function is only named."""
+    """Describe what a ``hold_until`` condition is waiting for, or else give its name."""
     owner = getattr(condition, "__self__", condition)
     if isinstance(owner, Awaited) and (described := owner.waiting_for()):
         return described
@@ -28,14 +28,14 @@ def describe(condition: Callable[[], object]) -> str:
 
 
 class Reminder:
-    """Shows a message at most every ``EVERY_S`` seconds, the first one after that time."""
+    """Rate-limits messages to one every ``EVERY_S`` seconds, starting after the first interval."""
 
     def __init__(self, clock: Clock, show: Callable[[str], None]) -> None:
         self._clock, self._show = clock, show
         self._due_at = clock.monotonic() + EVERY_S
 
     def __call__(self, text: str) -> None:
-        """Show the text if a message is due."""
+        """Show the text unless a message was shown too recently."""
         now = self._clock.monotonic()
         if now >= self._due_at:
             self._due_at = now + EVERY_S

@@ -1,8 +1,8 @@
-"""Rollback of one fault, for the drill and for ``recover``: undo, prove, disarm, close.
+"""Roll back one fault: send the undo, confirm it, disarm the dead-man timer, close the fault.
 
-The undo is sent before anything is written or shown, and no write error prevents its retries and
-its proof. A fault is closed only when its undo is proven *and* no trace of its dead-man is left;
-until then the next drill refuses.
+Both drills and ``blackstart recover`` use this. The undo is sent before anything is written or
+displayed, and write errors never prevent retries or confirmation. A fault is closed only when its
+undo is confirmed *and* its dead-man timer is fully removed; until then further drills are refused.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ REVERT_PAUSE_S = 2.0
 
 
 class Steps(Protocol):
-    """Where steps are recorded: a ``Journal``, or a drill's log."""
+    """Anything that records journal entries: a ``Journal`` or a ``DrillLog``."""
 
     def write(self, step: str, **data: Any) -> object:
-        """Record one step. Raises ``JournalError`` when that fails."""
+        """Record one journal entry. Raises ``JournalError`` if that fails."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,15 +50,15 @@ class Rollback:
     note: Callable[[str], None]
 
     def revert(self, plan: Plan, reverter: Reverter) -> Proof:
-        """Send the undo, then prove it: see ``send`` and ``prove``."""
+        """Send the undo, confirm that it worked, and close the fault."""
         return self.prove(plan, reverter, self.send(plan, reverter))
 
     def send(self, plan: Plan, reverter: Reverter) -> str:
-        """Send the undo; returns the last error, empty on success.
+        """Send the undo, and return the last error, or an empty string on success.
 
-        An undo that failed is sent again at once, three times in total, before waiting for the
-        proof: each second prolongs the outage. One that did not reach its host is not: the proof
-        waits for the host, which its dead-man may have healed.
+        A failed undo is tried up to three times before waiting for confirmation, because every
+        second prolongs the outage. It is not retried if the host is unreachable: the confirmation
+        waits for the host, whose dead-man timer may already have undone the fault.
         """
         wrong = ""
         for attempt in range(1, REVERT_ATTEMPTS + 1):
@@ -66,7 +66,7 @@ class Rollback:
                 self.site.clock.sleep(REVERT_PAUSE_S)
             try:
                 reverter.revert(self.site, plan)
-            except Exception as error:  # even a defect must not end the attempts
+            except Exception as error:  # even a bug must not stop the retries
                 wrong = f"; the undo failed with: {described(error)}"
                 self._write("fault.revert-failed", attempt=attempt, error=described(error))
                 if isinstance(error, Unreachable):
@@ -76,10 +76,10 @@ class Rollback:
         return wrong
 
     def prove(self, plan: Plan, reverter: Reverter, wrong: str) -> Proof:
-        """Prove an undo that was sent, sending it again at most twice; then stand down.
+        """Confirm an undo that was sent, resending it at most twice, then close the fault.
 
-        ``wrong`` is the result of ``send``. Raises ``JournalError`` when everything is undone and
-        only the closing line cannot be written.
+        ``wrong`` is the error that ``send`` returned. Raises ``JournalError`` if everything is
+        undone but the closing entry cannot be written.
         """
         named = {"fault": plan.fault, "target": plan.target}
         last = self._proof(plan, reverter, wrong)
@@ -112,9 +112,10 @@ class Rollback:
         return proof if proof.holds else Proof(False, f"{proof.detail}{wrong}")
 
     def stand_down(self, plan: Plan, how: str) -> Proof:
-        """Remove the dead-man and close the fault; ``how``: ``reverted`` or ``untouched``.
+        """Remove the dead-man timer and close the fault in the journal.
 
-        Raises ``JournalError`` when only the last line cannot be written.
+        ``how`` is ``reverted`` or ``untouched``. Raises ``JournalError`` if only the closing entry
+        cannot be written.
         """
         named = {"fault": plan.fault, "target": plan.target}
         if plan.deadman is not None:
@@ -135,12 +136,12 @@ class Rollback:
         return Proof(True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind")
 
     def _write(self, step: str, **data: Any) -> None:
-        """Record a step if possible: the undo does not depend on it."""
+        """Write a journal entry, ignoring errors so that the undo continues."""
         with suppress(JournalError):
             self.journal.write(step, **data)
 
     def _say(self, text: str) -> None:
-        """Show a message if possible: the terminal may be closed."""
+        """Display a message, ignoring errors such as a closed terminal."""
         with suppress(Exception):
             self.note(text)
 
@@ -152,14 +153,14 @@ class Rollback:
 
 WORKERS = 16
 TRACES_S = paced(25.0)
-"""A host is asked for 20 s, and the driver's own bound is slightly longer."""
+"""Timeout for listing one host's dead-man timers; slightly above the command's own 20 s."""
 
 
 @dataclass(frozen=True, slots=True)
 class Recovered:
-    """One open fault, and whether it is rolled back now.
+    """The result of reverting one open fault.
 
-    ``unwritten`` says why its journal lacks that, or part of it; empty when it is complete.
+    ``unwritten`` is the error that kept the result out of the journal, or empty.
     """
 
     fault: OpenFault
@@ -168,7 +169,7 @@ class Recovered:
 
 
 class PatientJournal(Journal):
-    """A journal whose write errors never prevent an undo; ``lost`` has the error."""
+    """A journal that stores write errors in ``lost`` instead of raising, so an undo can go on."""
 
     def __init__(self, directory: Path, clock: Clock) -> None:
         self.lost = ""
@@ -180,7 +181,7 @@ class PatientJournal(Journal):
             self.lost = str(error)
 
     def write(self, step: str, **data: Any) -> Entry:
-        """Append one step; after the first write error, none."""
+        """Append one entry, unless an earlier write has failed."""
         if not self.lost:
             try:
                 return super().write(step, **data)
@@ -189,17 +190,18 @@ class PatientJournal(Journal):
         return Entry(seq=-1, wall=0.0, at=0.0, step=step, data=data, hash="")
 
     def close(self) -> None:
-        """Close the file, if there is one."""
+        """Close the file if it was opened."""
         if self._opened:
             super().close()
 
 
 @dataclass(frozen=True, slots=True)
 class Recovering:
-    """``drills`` has the journals, ``leases`` this machine's locks and its list of open drills.
+    """Reverts the open faults of one site for ``blackstart recover``.
 
-    ``note`` receives messages; its ``OSError`` does not stop the undo. ``owner`` is the user (a
-    number) who owns the inventory: drills listed by this user are trusted.
+    ``drills`` is the directory of journals, and ``leases`` holds this machine's locks and its list
+    of open drills. ``note`` displays messages; an ``OSError`` from it does not stop the undo.
+    ``owner`` is the uid of the inventory's owner, whose drills are trusted.
     """
 
     site: Site
@@ -209,10 +211,10 @@ class Recovering:
     owner: int | None = None
 
     def run(self) -> tuple[Recovered, ...]:
-        """Revert and prove every open fault; a failure does not stop the next one.
+        """Revert and confirm every open fault; a failure does not stop the next one.
 
-        A journal that cannot be trusted is skipped: ``survey`` names it. Raises ``Refusal`` while a
-        drill of this site runs.
+        A damaged journal is skipped, and ``survey`` reports it. Raises ``Refusal`` while a drill is
+        running on this site.
         """
         name, since = self.site.inventory.site, self.site.made_at
         locked = hold(name, "recover", self.site.clock, self.leases)
@@ -224,8 +226,9 @@ class Recovering:
                 forget_closed(self.leases, name, since)
 
     def _one(self, fault: OpenFault) -> Recovered:
-        """Roll back one fault, unless an untrusted user has listed it: an undo is a command on the
-        owner's machines."""
+        """Revert one fault, unless an untrusted user registered it: an undo runs commands on the
+        site's hosts.
+        """
         if not self._trusted(fault.listed_by):
             drills = shlex.quote(str(fault.journal.parent.parent))
             why = (
@@ -252,18 +255,19 @@ class Recovering:
     def _unwound(self, plan: Plan, journal: Journal) -> Proof:
         try:
             return Rollback(self.site, journal, self._tell).revert(plan, reverter_of(plan))
-        except (LookupError, TypeError, ValueError) as error:  # another version's plan
+        except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
             return Proof(
                 False, f"the fault's plan in the journal lacks data needed to undo it ({error!r})"
             )
-        except Exception as error:  # the next one must still be rolled back
+        except Exception as error:  # the next fault must still be reverted
             return Proof(False, f"{type(error).__name__}: {error}")
 
     def strays(self) -> dict[str, tuple[str, ...]]:
-        """Traces of dead-men by host, without regard to journals; a host that cannot be read has
-        the error instead. Hosts with ``ssh: none`` are left out: no dead-man can be there.
+        """Return the leftover dead-man files and units of each host, regardless of any journal.
 
-        They are read in parallel, 16 at once and within 25 s each: after a power loss many hang.
+        A host that cannot be read maps to its error. Hosts with ``ssh: none`` cannot have a timer
+        and are skipped. Hosts are read 16 at a time with a 25 s timeout, because many hang after a
+        power loss.
         """
         inventory = self.site.inventory
         names = (*inventory.nodes, *inventory.guests)

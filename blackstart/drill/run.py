@@ -1,9 +1,9 @@
-"""The phases of a drill, in order, each journalled before and after.
+"""Run the phases of a drill in order, journalling the start and end of each.
 
-Guard, baseline, arm, inject, revert, recover, judge. Reverts run in any case, and a failing one
-does not stop the others (as in teuthology's ``run_tasks.py``). Steady state before, during and
-after is the Chaos Toolkit's idea, without its flaw of skipping rollbacks when the experiment fails.
-The undo is sent before any error is written or shown.
+The phases are guard, baseline, arm, inject, revert, recover and judge. Reverts always run, and one
+that fails does not stop the others (as in teuthology's ``run_tasks.py``). Checking the steady state
+before, during and after comes from the Chaos Toolkit, but here a failed experiment never skips the
+rollback. The undo is sent before any error is written or displayed.
 """
 
 from __future__ import annotations
@@ -48,9 +48,9 @@ NOTE = "scenario.note"
 
 
 class Run:
-    """One run through the phases, from the undo on disk to the last line of the journal.
+    """Executes one admitted drill, from recording its undo to the final journal entry.
 
-    ``clock`` is the one that ``site`` waits by.
+    ``clock`` must be the clock that ``site`` uses.
     """
 
     def __init__(
@@ -84,7 +84,7 @@ class Run:
     # -- the fault ------------------------------------------------------------------
 
     def inject(self) -> None:
-        """Arm, inject, and prove the effect."""
+        """Arm the dead-man timer, inject the faults, and confirm that they took effect."""
         fault, plan = self._fault, self._plan
         named = {"fault": plan.fault, "target": plan.target}
         with self._log.phase("arm", "recording the undo steps before injecting the fault"):
@@ -119,7 +119,7 @@ class Run:
                 self._following.inject(self._watch.session)
 
     def _conditions(self, plan: Plan) -> list[Condition]:
-        """What ends the drill early, from now until its revert begins."""
+        """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
         conditions = [self._halted, self._recorded, self._consoles.aborts]
         # A cold start takes everything down on purpose, with the consent of every machine.
         spared = {} if kind_of(plan.fault).takes_all_down else self._site.inventory.never_down
@@ -130,11 +130,11 @@ class Run:
         return conditions
 
     def _arm(self, plan: Plan) -> Condition:
-        """Arm the dead-man and renew its lease; returns the condition that it has not fired."""
+        """Arm the dead-man timer, keep renewing it, and return an abort condition for its firing."""
         deadman = plan.deadman
         assert deadman is not None
         self._log.write("deadman.arming", id=deadman.id, host=deadman.host)
-        # The dead-man would retry actions for other hosts (a guest that is down) for ever.
+        # The timer would retry forever an action for another host, such as a stopped guest.
         own = [action for action in plan.undo if action.on(deadman.host) == deadman.host]
         self._site.deadmen.arm(deadman, own)
         self._log.write("deadman.armed", id=deadman.id, lease_s=deadman.lease_s)
@@ -154,7 +154,10 @@ class Run:
             self._clock.sleep(seconds)
 
     def check(self) -> None:
-        """Raise ``DrillAborted`` unless the fault is still ours and active at the end."""
+        """Check at the end of the block that the fault lasted, or healed if it should.
+
+        Raises ``DrillAborted`` if an abort condition is met.
+        """
         self._clock.check()
         if self._log.verdicts:
             return
@@ -170,7 +173,7 @@ class Run:
 
     def _judge_healing(self, fault: Healing) -> None:
         proof = fault.prove_healed(self._site, self._plan)
-        self._clock.check()  # a dead-man that has fired meanwhile would look like a recovery
+        self._clock.check()  # a dead-man timer that fired meanwhile would look like a recovery
         self._log.write("fault.healed", holds=proof.holds, proof=proof.detail)
         self._log.note(proof.detail)
         if not proof.holds:
@@ -178,7 +181,7 @@ class Run:
             self._log.failed(Reason.NOT_HEALED, self._fault.target, reason)
 
     def _lasted(self, plan: Plan) -> Proof | None:
-        """Whether the fault lasted until now; ``None`` for one that ends by itself."""
+        """Check that the fault is still active; return ``None`` for one that ends by itself."""
         twice = replace(self._site, clock=TwoReadingsClock(self._clock))
         if isinstance(self._fault, Lasting):
             return self._fault.prove_lasting(twice, plan)
@@ -187,11 +190,11 @@ class Run:
         return self._fault.prove_active(twice, plan)
 
     def record_error(self, error: BaseException) -> None:
-        """Remember an error during the fault; it is reported once the undo has been sent."""
+        """Store an error raised during the fault, to be reported after the undo is sent."""
         self._wrong.append(error)
 
     def _tell_wrong(self) -> None:
-        """Judge the errors during the fault: the drill can no longer pass."""
+        """Turn the stored errors into judgements, so that the drill cannot pass."""
         while self._wrong:
             judgement = self._judged(self._wrong[0])
             self._log.note(f"{judgement.name}: {judgement.reason}")
@@ -209,15 +212,15 @@ class Run:
         return Judgement(name=name, target=target, verdict=verdict, reason=reason)
 
     def roll_back(self) -> None:
-        """Undo the fault and prove it in any case; then remove the dead-man.
+        """Revert the faults, confirm the result, and remove the dead-man timer.
 
-        The undo of the first fault is sent before anything is written or shown, and before waiting
-        for the end of follow-up faults. After an interruption it may be called again.
+        The first fault's undo is sent before any output and before waiting for follow-up faults. If
+        interrupted, this may be called again.
         """
         plan, log = self._plan, self._log
         log.rolling_back = True
         rollback = Rollback(self._site, log, log.note)
-        # The dead-man's lease is renewed until the end, but no condition interrupts a revert.
+        # The dead-man timer is renewed until the end, but nothing may abort a revert.
         with self._clock.watching():
             held_s = self._held_s(plan)
             wrong = rollback.send(plan, self._fault) if self._injecting else ""
@@ -225,7 +228,7 @@ class Run:
                 self._withheld_s = held_s
                 log.write("fault.held", withheld_s=round(held_s, 3))
             self._tell_wrong()
-            # What a boot lacked may be there again now, and not before.
+            # Restart stuck boots only now, when what they were missing may be back.
             with self._clock.watching(self._restarted):
                 self._following.roll_back(rollback)
                 if not self._injecting:
@@ -240,17 +243,20 @@ class Run:
             log.failed(Reason.NOT_REVERTED, plan.target, reason)
 
     def _restarted(self) -> None:
-        """No condition: restarts what hangs in its boot, so that the revert can be proven."""
+        """Power-cycle machines stuck in boot. It runs as an abort condition but never aborts."""
         self._consoles.restart()
 
     def _held_s(self, plan: Plan) -> float:
-        """Seconds that no budget counts: until the revert, or those of the fault itself."""
+        """Return the seconds of deliberate downtime, which budgets do not count."""
         if plan.reversibility is Reversibility.REVERSIBLE and self._injecting:
             return self._clock.monotonic() - self._began_at
         return plan.off_s
 
     def wait(self, over: Callable[[], object], seconds: float) -> None:
-        """Keep the fault active until ``over``, at most ``seconds``. Raises ``DrillAborted``."""
+        """Keep the fault active until ``over()`` is true, for at most ``seconds``.
+
+        Raises ``DrillAborted`` if an abort condition is met.
+        """
         remind = Reminder(self._clock, self._log.note)
 
         def poll() -> bool | None:
@@ -264,12 +270,12 @@ class Run:
             wait_for(self._clock, poll, bound_s=seconds)
 
     def note(self, text: str, data: Mapping[str, object]) -> None:
-        """Show a scenario's message, and keep it in the journal."""
+        """Display a scenario's message and write it to the journal."""
         self._log.write(NOTE, **data, text=text)
         self._log.note(Note(text, NoteKind.SCENARIO))
 
     def leave(self) -> None:
-        """Report what remains when a second signal ends the process during a revert."""
+        """Report the unreverted fault and its rescue commands when a second signal forces an exit."""
         plan, self._planned = self._plan, False
         self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
         self._log.note(
@@ -285,7 +291,7 @@ class Run:
             self._log.note(f"rescue: {command}")
 
     def end(self) -> None:
-        """Roll back after a signal between two steps of the drill."""
+        """Roll back if a signal arrived between two steps and the fault is still open."""
         if self._planned:
             self.roll_back()
             self.close()
@@ -293,7 +299,7 @@ class Run:
     # -- afterwards -----------------------------------------------------------------
 
     def prove(self, invariants: tuple[Invariant, ...]) -> tuple[Judgement, ...]:
-        """Wait for recovery, judge, and close the journal."""
+        """Wait for recovery, evaluate the invariants, close the journal and return the results."""
         bit = not self._log.verdicts
         try:
             if bit:
@@ -321,7 +327,7 @@ class Run:
         return tuple(self._log.verdicts)
 
     def _judge_missing(self) -> None:
-        """Judge as unproven what did not recover and has no invariant."""
+        """Report as unproven any subject that did not recover but failed no invariant."""
         if worst(item.verdict for item in self._log.verdicts) is Verdict.PASS:
             for name in self._missing:
                 self._log.unproven(
@@ -333,7 +339,7 @@ class Run:
         self._following.judge_unmet()
 
     def close(self) -> None:
-        """Stop renewing the dead-man, if one is left, and write the last line."""
+        """Stop the timer renewals, probes and consoles, and write the final journal entry."""
         self._tether.close()
         self._stop_probes()
         self._consoles.save()

@@ -1,4 +1,4 @@
-"""Finds what is wrong with the block of a fault before the fault is injected."""
+"""Find mistakes in a scenario's ``drill.fault`` block before the fault is injected."""
 
 from __future__ import annotations
 
@@ -17,21 +17,21 @@ from blackstart.invariants.base import Invariant
 from blackstart.model.fault_table import faults
 from blackstart.model.inventory import Inventory
 
-# --- What a scenario gives to its drill: why it cannot be used, and what to write instead.
+# --- Validation of the arguments of drill methods.
 
 FOR_EXAMPLE = "drill.recovers(*everything_well(drill.inventory))"
 NAMES: Mapping[str, str] = {"node": "nodes", "guest": "guests", "restore": "restores"}
-"""Attributes of invariants that name an entry of the inventory, and its section."""
+"""Maps each invariant attribute that names an inventory entry to its inventory section."""
 SHOWN = 8
 
 
 def is_invariant(value: object) -> TypeGuard[Invariant]:
-    """Whether it can judge."""
+    """Return whether a value is an invariant instance, that is, has a ``judge`` method."""
     return _can(value, "judge")
 
 
 def is_fault(value: object) -> TypeGuard[Fault]:
-    """Whether it can be injected."""
+    """Return whether a value is a fault instance, that is, has an ``inject`` method."""
     return _can(value, "inject")
 
 
@@ -40,9 +40,9 @@ def _can(value: object, method: str) -> bool:
 
 
 def wrong_invariants(given: Sequence[object], inventory: Inventory | None) -> Iterator[str]:
-    """What is wrong with the arguments of ``drill.recovers``, with the remedy.
+    """Yield a message, with a fix, for each invalid argument of ``drill.recovers``.
 
-    Without an inventory names are not looked at.
+    Names of nodes and guests are only checked if an inventory is given.
     """
     if not given:
         yield f"drill.recovers needs at least one invariant; write {FOR_EXAMPLE}"
@@ -59,7 +59,7 @@ def wrong_invariants(given: Sequence[object], inventory: Inventory | None) -> It
 
 
 def _undeclared(invariant: object, inventory: Inventory) -> Iterator[str]:
-    """Names in one of our invariants that the inventory does not have."""
+    """Yield a message for each name in a built-in invariant that the inventory lacks."""
     if not type(invariant).__module__.startswith("blackstart."):
         return
     for attribute, section in NAMES.items():
@@ -69,7 +69,7 @@ def _undeclared(invariant: object, inventory: Inventory) -> Iterator[str]:
 
 
 def wrong_faults(given: Sequence[object], inventory: Inventory) -> Iterator[str]:
-    """What is wrong with the arguments of ``drill.fault``, with the remedy."""
+    """Yield a message, with a fix, for each invalid argument of ``drill.fault``."""
     for value in given:
         if is_fault(value):
             yield from _wrong_target(value, inventory)
@@ -83,7 +83,7 @@ def wrong_faults(given: Sequence[object], inventory: Inventory) -> Iterator[str]
 
 
 def _wrong_target(fault: object, inventory: Inventory) -> Iterator[str]:
-    """Why the inventory has no such target; nothing for a fault that is not in the table."""
+    """Yield a message if a registered fault's target is not in the inventory."""
     name, target = getattr(fault, "name", ""), getattr(fault, "target", None)
     if name not in faults():
         return
@@ -100,7 +100,7 @@ def _declares(inventory: Inventory, section: str, name: object) -> bool:
 
 
 def _unknown(name: object, section: str, inventory: Inventory) -> str:
-    """That a section has no such name, and which it has, the most similar first."""
+    """Describe a name that an inventory section lacks, listing the most similar names first."""
     declared = list(getattr(inventory, section))
     kind = section.removesuffix("s")
     if not isinstance(name, str):
@@ -118,7 +118,7 @@ def _unknown(name: object, section: str, inventory: Inventory) -> str:
 
 
 def _not_one(value: object, kind: str, method: str) -> str:
-    """Why something is neither an invariant nor a fault."""
+    """Explain why a value is not the invariant or fault that ``method`` expects."""
     name = getattr(value, "__name__", "")
     if callable(value) and name:
         return f"{name} is not {kind} until it is called; write {name}(...)"
@@ -133,14 +133,17 @@ def _not_one(value: object, kind: str, method: str) -> str:
 
 
 def not_seconds(value: object) -> str:
-    """Why it is no number of seconds; empty when it is one."""
+    """Return an error message if the value is not a number of seconds, else an empty string."""
     if isinstance(value, int | float) and not isinstance(value, bool) and value == value:  # noqa: PLR0124 - not nan
         return ""
     return f"{value!r} is not a number of seconds; write 90 for a minute and a half"
 
 
 def answer(question: Callable[[], object]) -> bool:
-    """The answer of an author's function. Raises ``ScenarioError`` for one that is always true."""
+    """Call a ``hold_until`` condition and return its result.
+
+    Raises ``ScenarioError`` if it returns a function, which would always be true.
+    """
     said = question()
     if callable(said):
         raise scenario_error(
@@ -151,30 +154,30 @@ def answer(question: Callable[[], object]) -> bool:
 
 
 def not_a_question(value: object) -> str:
-    """Why it cannot be asked again and again; empty when it can."""
+    """Return an error message if a ``hold_until`` condition is not callable, else an empty string."""
     if callable(value):
         return ""
     return f"the condition must be a function, not {value!r}; pass the function itself, without ()"
 
 
-# --- Finds what is wrong with the block of a fault before the fault is injected.
+# --- Static analysis of the block's source.
 
 ENDS = (ast.Return, ast.Raise, ast.Break, ast.Continue)
 SIMPLE = (ast.Expr, ast.Assign, ast.AugAssign, ast.Assert, ast.Return, ast.Raise)
 WITHIN = ("recovers", "hold", "hold_until")
-"""Methods of a drill that belong inside its block."""
+"""The drill methods that may only be called inside a ``drill.fault`` block."""
 LATE = "drill.{} after the block of drill.fault has no effect; move it into the block"
 NESTED = "drill.fault blocks cannot be nested; pass both faults to one call: drill.fault(one, two)"
 EMPTY = f"this drill has no invariant, and would prove nothing; add {FOR_EXAMPLE}"
 IDLE = "this expression is never executed; use a loop, await it, or add () to call it"
 LAZY = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 Problem = tuple[int, str]
-"""A line, and what is wrong there."""
+"""A line number and the description of a mistake on that line."""
 
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """A block as it is written, and what follows it in the same function."""
+    """The syntax tree of a ``with drill.fault(...)`` block and of the statements after it."""
 
     function: Function
     block: ast.With
@@ -182,9 +185,9 @@ class Written:
 
 
 def blocks(function: Function) -> Iterator[Written]:
-    """Every ``with ....fault(...)`` of a function."""
+    """Yield every ``with ....fault(...)`` block of a function."""
     waiting = list(_suites(function))
-    for statements in waiting:  # grows meanwhile
+    for statements in waiting:  # grows during the loop
         for number, statement in enumerate(statements, start=1):
             if isinstance(statement, ast.With) and any(map(_is_fault, statement.items)):
                 yield Written(function, statement, statements[number:])
@@ -193,7 +196,7 @@ def blocks(function: Function) -> Iterator[Written]:
 
 
 def block_at(place: Place) -> Written | None:
-    """The block whose fault is called at a place; ``None`` when it is not a plain ``with``."""
+    """Return the block whose ``fault`` call is at ``place``, or ``None`` if not in a ``with``."""
     function = place.function()
     for written in blocks(function) if function is not None else ():
         for item in filter(_is_fault, written.block.items):
@@ -208,7 +211,7 @@ def _is_fault(item: ast.withitem) -> bool:
 
 
 def _suites(statement: ast.AST) -> Iterator[list[ast.stmt]]:
-    """The lists of statements in a statement: its body, ``else``, handlers, cases."""
+    """Yield the statement lists nested in a statement: its body, ``else``, handlers and cases."""
     for _, value in ast.iter_fields(statement):
         if not isinstance(value, list) or not value:
             continue
@@ -224,11 +227,12 @@ def _lines(node: ast.expr) -> range:
 
 @dataclass
 class Foresight:
-    """Reads one block.
+    """Lints one ``drill.fault`` block without running it.
 
-    ``drill`` is the drill, or what stands for it in the names of ``place``; ``kind`` its class.
-    After ``mistakes``, ``certain`` has the lines of each ``drill.recovers`` that runs in any case,
-    and ``invariants`` those that are known: all of them, when ``complete``.
+    ``drill`` is the drill object, or its placeholder in ``place.names``, and ``kind`` is its class.
+    After ``mistakes`` has run, ``certain`` has the lines of the unconditional ``drill.recovers``
+    calls and ``invariants`` the invariants that could be evaluated; ``complete`` says if that is
+    all of them.
     """
 
     place: Place
@@ -249,7 +253,10 @@ class Foresight:
                 self._values.forget(item.optional_vars)
 
     def mistakes(self, *, promised: bool) -> tuple[str, ...]:
-        """Each as ``FILE:LINE: what; remedy``. ``promised``: there are invariants already."""
+        """Return the block's mistakes as ``FILE:LINE: problem; fix``.
+
+        ``promised`` means that invariants were already declared before the block.
+        """
         body = self.written.block.body
         parts = [part for statement in body for part in ast.walk(statement)]
         calls = sum(isinstance(it, ast.Attribute) and it.attr == "recovers" for it in parts)
@@ -262,7 +269,7 @@ class Foresight:
         return tuple(dict.fromkeys(f"{shown_line(file, it)}: {said}" for it, said in sorted(found)))
 
     def wrong_faults(self) -> Iterator[str]:
-        """The same of what is given to the fault itself, which has not been called yet."""
+        """Yield the mistakes in the arguments of a ``drill.fault`` call that has not run."""
         for item in filter(_is_fault, self.written.block.items):
             if isinstance(item.context_expr, ast.Call):
                 values, wrong, _ = self._known(item.context_expr.args)
@@ -277,7 +284,7 @@ class Foresight:
             return False
 
     def _called(self, statement: ast.stmt) -> tuple[str, ast.Call] | None:
-        """The method and the call, where a statement only calls the drill."""
+        """Return the method name and call if the statement is just a call of a drill method."""
         call = statement.value if isinstance(statement, ast.Expr) else None
         if not isinstance(call, ast.Call) or not isinstance(call.func, ast.Attribute):
             return None
@@ -285,7 +292,7 @@ class Foresight:
         return (call.func.attr, call) if ours else None
 
     def _escapes(self, parts: Sequence[ast.AST]) -> bool:
-        """Whether something else than this block could declare invariants while it runs."""
+        """Return whether code outside this block could declare invariants while it runs."""
         owners = {id(part.value) for part in parts if isinstance(part, ast.Attribute)}
         for part in parts:
             if isinstance(part, ast.Yield | ast.YieldFrom | ast.Await):
@@ -301,7 +308,7 @@ class Foresight:
         return False
 
     def _methods(self, parts: Sequence[ast.AST]) -> Iterator[Problem]:
-        """Uses of the drill that can never work."""
+        """Yield nested ``drill.fault`` calls and uses of attributes that a drill does not have."""
         fields = getattr(self.kind, "__dataclass_fields__", ())
         has = {name for name in (*dir(self.drill), *dir(self.kind), *fields) if name[0] != "_"}
         for part in parts:
@@ -317,7 +324,7 @@ class Foresight:
                 )
 
     def _late(self) -> Iterator[Problem]:
-        """Calls that follow the block and belong inside it."""
+        """Yield the drill calls that come after the block but belong inside it."""
         for statement in self.written.after:
             called = self._called(statement)
             if called is not None:
@@ -326,9 +333,9 @@ class Foresight:
                 return
 
     def _body(self, body: Sequence[ast.stmt], *, sure: bool) -> Iterator[Problem]:
-        """Problems of statements, in order.
+        """Yield the problems in a list of statements, in order.
 
-        Not ``sure``: they may not run, and only what is wrong in any case counts.
+        If not ``sure``, the statements may not run, and only unconditional mistakes are reported.
         """
         for number, statement in enumerate(body, start=1):
             if sure and isinstance(statement, SIMPLE):
@@ -354,7 +361,7 @@ class Foresight:
                 return
 
     def _runs_nothing(self, value: ast.expr) -> bool:
-        """Whether a statement only looks as if it did something: nothing goes through it."""
+        """Return whether an expression looks like a call but is lazy, such as a bare generator."""
         parts = [it for it in ast.walk(value) if isinstance(it, ast.Attribute)]
         ours = any(part.attr in WITHIN and self._is_drill(part.value) for part in parts)
         if not isinstance(value, ast.Call):
@@ -368,7 +375,7 @@ class Foresight:
         return ours and (called is map or called is filter)
 
     def _undefined(self, statement: ast.stmt) -> Iterator[Problem]:
-        """Names that nothing defines."""
+        """Yield a problem for each undefined name in a statement."""
         for part in ast.walk(statement):
             if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load):
                 try:
@@ -379,7 +386,7 @@ class Foresight:
                     yield part.lineno, str(error)
 
     def _call(self, method: str, call: ast.Call, *, sure: bool) -> Iterator[Problem]:
-        """What is wrong with a call of the drill."""
+        """Yield the problems with the arguments of one call of a drill method."""
         words = {item.arg or "": item.value for item in call.keywords}
         several = any(isinstance(item, ast.Starred) for item in call.args)
         if "" in words or (several and method != "recovers"):
@@ -406,12 +413,12 @@ class Foresight:
             self.invariants += filter(is_invariant, values)
             yield from wrong
         self.complete = self.complete and whole
-        if values or whole:  # where it may not run, its names may not be meant for this site
+        if values or whole:  # a conditional call may name hosts of another site
             found = wrong_invariants(values, self.inventory if sure else None)
             yield from ((call.lineno, said) for said in found)
 
     def _known(self, nodes: Sequence[ast.expr]) -> tuple[list[object], list[Problem], bool]:
-        """The values of arguments, the problems with them, and whether these are all."""
+        """Evaluate arguments; return their values, their problems, and whether all were evaluated."""
         values: list[object] = []
         wrong: list[Problem] = []
         whole = True
@@ -434,9 +441,9 @@ def foreseen(
     *,
     promised: bool = False,
 ) -> tuple[str, ...]:
-    """Mistakes in a scenario that will not run, as far as ``params``, those known, tell them.
+    """Return the mistakes in a scenario that will not run, using the known ``params``.
 
-    ``promised``: a fixture may declare invariants.
+    ``promised`` means that a fixture may declare invariants.
     """
     drill, code = object(), function.__code__
     names = {**function.__globals__, **params, "drill": drill}

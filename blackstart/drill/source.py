@@ -1,9 +1,8 @@
-"""Reads a scenario's source for mistakes that would otherwise show only during its fault.
+"""Evaluate simple expressions in a scenario's source, so that it can be linted before it runs.
 
-The block of ``drill.fault`` runs while the fault is active. It cannot be run beforehand, because it
-may do anything. But most blocks only call the drill, with invariants that functions of ours make:
-these are evaluated here, as Python would do it. What is more than that counts as unknown, and is
-judged when it runs.
+The block of ``drill.fault`` runs while the fault is active, and cannot be tried beforehand because
+it may do anything. But most blocks only call drill methods with built-in invariants, and such calls
+are evaluated here as Python would. Anything else counts as unknown and is checked when it runs.
 """
 
 from __future__ import annotations
@@ -27,10 +26,12 @@ MAKERS = (
     *("blackstart.rehearsal.invariants", "blackstart.rehearsal.file_invariants"),
     *("blackstart.rehearsal.copy_inspection", "blackstart.rehearsal.upgrade"),
 )
-"""Modules whose functions only make an invariant or a fault, unless they take a site."""
+"""Modules whose functions are safe to call while linting: unless they take a ``site``, they only
+construct an invariant or a fault.
+"""
 PLAIN = (str, int, float, bytes, type(None), Plan, Inventory)
 FIXED = (*PLAIN, FunctionType, BuiltinFunctionType, ModuleType, type)
-"""Types of values that nothing changes while a block runs."""
+"""Types whose values cannot change while a block runs."""
 COMPREHENSIONS = (ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -38,7 +39,7 @@ _read: dict[str, ast.Module | None] = {}
 
 
 def read(file: str) -> ast.Module | None:
-    """The syntax tree of a file as it is now; kept, as it may be edited while its drills run."""
+    """Parse a source file and cache the tree, since the file may be edited while drills run."""
     try:
         _read[file] = ast.parse(Path(file).read_bytes())
     except (OSError, ValueError, SyntaxError):
@@ -47,7 +48,7 @@ def read(file: str) -> ast.Module | None:
 
 
 def hides(file: str, name: str) -> int:
-    """The line of a test that another one of the same name hides; 0 for none."""
+    """Return the line of a test that a later one of the same name shadows, or 0."""
     tree = _read.get(file)
     for part in ast.walk(tree) if tree is not None else ():
         suite = part.body if isinstance(part, ast.Module | ast.ClassDef) else []
@@ -59,7 +60,7 @@ def hides(file: str, name: str) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A function of a scenario, and a line of it. ``names`` has the values of its names."""
+    """A line in a scenario function, with the values of the names visible there."""
 
     code: CodeType
     line: int
@@ -69,12 +70,12 @@ class Place:
         return shown_line(self.code.co_filename, self.line)
 
     def is_local(self, name: str) -> bool:
-        """Whether a name belongs to the function, and not to its module."""
+        """Return whether a name is local to the function rather than global."""
         code = self.code
         return name in {*code.co_varnames, *code.co_cellvars, *code.co_freevars}
 
     def function(self) -> Function | None:
-        """The source of the function; ``None`` when it cannot be read."""
+        """Return the function's syntax tree, or ``None`` if its source cannot be read."""
         file = self.code.co_filename
         tree = _read[file] if file in _read else read(file)
         for node in ast.walk(tree) if tree is not None else ():
@@ -86,7 +87,7 @@ class Place:
 
 
 def bound_in(node: ast.AST) -> set[str]:
-    """Every name that some part of a node binds."""
+    """Return every name that is assigned, defined or imported anywhere in a syntax tree."""
     found: set[str] = set()
     for part in ast.walk(node):
         match part:
@@ -106,20 +107,20 @@ def bound_in(node: ast.AST) -> set[str]:
 
 
 class Unknown(Exception):
-    """Only a run of the scenario can tell."""
+    """Raised when an expression cannot be evaluated without running the scenario."""
 
 
 class Mistake(Exception):
-    """Python would raise an error here; this is its text."""
+    """Raised when an expression would fail at run time; the message describes the error."""
 
 
 @dataclass
 class Values:
-    """What expressions stand for at some place of a scenario, found without running them.
+    """Evaluates a scenario's expressions statically, without side effects.
 
-    ``drill`` is the drill itself, or whatever stands for it in the names. ``meanwhile`` are names
-    that were bound since, and ``known`` their values. Once something else ``ran``, objects that can
-    be changed are unknown.
+    ``drill`` is the drill object or its placeholder. ``meanwhile`` has the names assigned since
+    ``place``, and ``known`` those of their values that are known. Once other code ``ran``, mutable
+    objects count as unknown.
     """
 
     place: Place
@@ -130,8 +131,8 @@ class Values:
     known: dict[str, object] = field(default_factory=dict)
     ran: bool = False
 
-    def of(self, node: ast.expr) -> object:  # noqa: PLR0911 - a kind of expression each
-        """The value of an expression. Raises ``Unknown`` or ``Mistake``."""
+    def of(self, node: ast.expr) -> object:  # noqa: PLR0911 - one per kind of node
+        """Return the value of an expression. Raises ``Unknown`` or ``Mistake``."""
         match node:
             case ast.Constant():
                 return node.value
@@ -154,10 +155,10 @@ class Values:
         raise Unknown
 
     def all_of(self, nodes: Iterable[ast.expr]) -> Iterator[object]:
-        """The values of arguments or elements, with those behind a ``*``."""
+        """Yield the values of arguments or elements, expanding starred ones."""
         for node in nodes:
             if isinstance(node, COMPREHENSIONS):
-                yield []  # of whatever
+                yield []  # the contents do not matter
                 continue
             if not isinstance(node, ast.Starred):
                 yield self.of(node)
@@ -166,13 +167,13 @@ class Values:
             if isinstance(several, tuple | list | str):
                 yield from several
             elif isinstance(several, Iterable):
-                raise Unknown  # to look would use it up
+                raise Unknown  # iterating would consume it
             else:
                 shown = getattr(several, "__name__", None) or type(several).__name__
                 raise Mistake(f"{shown} cannot be unpacked with *; call it first: *{shown}(...)")
 
     def assign(self, statement: ast.Assign) -> None:
-        """Follow names that get a value."""
+        """Record the names that an assignment binds, with their value if it can be evaluated."""
         names = [it.id for it in statement.targets if isinstance(it, ast.Name)]
         try:
             known = dict.fromkeys(names, self.of(statement.value))
@@ -182,7 +183,7 @@ class Values:
         self.known |= known
 
     def forget(self, node: ast.AST) -> None:
-        """What a part of the source binds is unknown from here on."""
+        """Mark every name that a syntax tree binds as having an unknown value."""
         names = bound_in(node)
         self.meanwhile |= names
         self.known = {name: value for name, value in self.known.items() if name not in names}
@@ -212,7 +213,7 @@ class Values:
                 return getattr(owner, name)
             except AttributeError as error:
                 raise Mistake(str(error)) from None
-        # A property may do anything, a method is only bound.
+        # Reading a property could run any code; looking up a method is safe.
         found = inspect.getattr_static(owner, name, None)
         if isinstance(found, FunctionType):
             return getattr(owner, name)

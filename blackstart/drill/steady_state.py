@@ -1,9 +1,9 @@
-"""Waits for steady state, before a fault and after it.
+"""Wait for all probes to succeed steadily, before a fault and after it.
 
-Recovered means good without interruption for the hold time, not the first good sample. A stopped
-guest whose hypervisor has finished starting its guests does not come back by itself (``startall``
-ends OK even when a guest failed): the wait ends without it and the services on it, instead of using
-up the budget. It goes on for guests under high availability, which are started later.
+A subject has recovered when it stays healthy for the whole hold time, not at its first good sample.
+A guest that is still stopped after its hypervisor has finished starting guests will not come back
+(``startall`` reports OK even if a guest failed), so the wait skips that guest and its services. It
+keeps waiting for guests under high availability, which start later.
 """
 
 from __future__ import annotations
@@ -21,12 +21,16 @@ from blackstart.safety.terms import Note, NoteKind
 POLL_S = 1.0
 TERMINAL_POLL_S = 5.0
 NEARLY_S = 1.5
-"""What lacks no more than this of its hold time may have it with its next sample."""
+"""Poll faster once every subject is within this many seconds of completing its hold time."""
 
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
-    """Result of a wait: ``missing`` had not held, ``lost`` says why a guest will not return."""
+    """The result of waiting for recovery.
+
+    ``missing`` has the subjects that did not recover, and ``lost`` maps each guest that will not
+    come back to the reason.
+    """
 
     missing: tuple[str, ...]
     lost: Mapping[str, str] = field(default_factory=dict)
@@ -34,11 +38,10 @@ class Recovery:
 
 @dataclass
 class RecoveryWait:
-    """One bounded wait until everything that is probed has held for ``hold_s`` seconds.
+    """Waits until every probed subject has been healthy for ``hold_s`` seconds.
 
-    ``deadlines`` (drill's clock, s): a subject that has not held by its own one has failed and is
-    not waited for any longer. ``progress`` is called when the state changes, ``remind`` when it
-    does not.
+    ``deadlines`` maps a subject to the monotonic time at which the wait gives up on it.
+    ``progress`` is called when the status changes, and ``remind`` when it does not.
     """
 
     site: Site
@@ -53,7 +56,7 @@ class RecoveryWait:
     _looked_at: float | None = None
 
     def run(self, bound_s: float) -> Recovery:
-        """Wait at most ``bound_s`` seconds."""
+        """Wait for recovery for at most ``bound_s`` seconds, and return what did not recover."""
         clock = self.site.clock
         deadline = clock.monotonic() + bound_s
         while True:
@@ -104,10 +107,10 @@ class RecoveryWait:
 
 
 def left_to_high_availability(site: Site) -> Callable[[str, str], bool]:
-    """Whether high availability may still start a guest, by its node and its id there.
+    """Return a predicate that says whether high availability may still start ``(node, guest id)``.
 
-    Its local resource managers begin once ``startall`` has ended (pve-ha-lrm(8)). What they
-    manage is asked once, with the first guest; while that is unknown, any may still come.
+    Its local resource managers begin after ``startall`` (pve-ha-lrm(8)). The list of managed guests
+    is read once, on first use; if it is unavailable, any guest may still start.
     """
 
     @cache
@@ -127,10 +130,10 @@ def left_to_high_availability(site: Site) -> Callable[[str, str], bool]:
 
 
 def lost_guests(site: Site, nodes: tuple[str, ...], since_wall: float) -> dict[str, str]:
-    """Stopped guests of rebooted nodes that have finished starting their guests.
+    """Return the guests that are still stopped although their node has finished starting guests.
 
-    An API that does not answer yet says nothing about its guests. A node without guests, such as
-    storage, has no such API and is not asked.
+    Each maps to an explanation. Nodes whose API does not respond yet are skipped, as are nodes
+    without guests, which may have no such API.
     """
     lost: dict[str, str] = {}
     comes_later = left_to_high_availability(site)

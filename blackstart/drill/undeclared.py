@@ -1,7 +1,7 @@
-"""Guests that run on a node which goes down, even those that the inventory does not declare.
+"""Track the running guests that the inventory does not declare through a drill.
 
-They are part of the blast radius, and undeclared ones must also run again afterwards. They have no
-probe, so their node is asked before and after the fault.
+Those on a node that goes down are part of the blast radius, and must be running again afterwards.
+They have no probe, so their node is queried before and after the fault.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ from blackstart.pace import paced
 
 RUNS, DOWN = "runs", "does not run"
 BOUND_S = paced(300.0)
-"""Seconds in which they must run again: the default budget of a guest."""
+"""Seconds that undeclared guests get to come back: the default budget of a guest."""
 POLL_S = 5.0
 UNDECLARED = "undeclared"
-"""The key in a plan's ``prior``; each guest is ``NODE/ID``, with its id at its hypervisor."""
+"""The key in ``Plan.prior`` that lists the undeclared guests, each as ``NODE/ID``."""
 
 
 def with_all_guests(site: Site, plan: Plan) -> Plan:
-    """The plan with all running guests on the nodes that it takes down.
+    """Return the plan with every running guest of its ``nodes_down`` added to the blast radius.
 
-    Guests that its undo starts are included: any of them may go down. Raises ``DriverError`` when a
-    node cannot be asked, or would lose a guest for good.
+    Guests that the undo starts are added too, since any of them may go down. Raises ``DriverError``
+    if a node cannot be queried, or has a transient guest that would be lost.
     """
     inventory = site.inventory
     radius, unknown = list(plan.blast_radius), []
@@ -61,7 +61,7 @@ def with_all_guests(site: Site, plan: Plan) -> Plan:
 
 
 def before_the_fault(inventory: Inventory, facts: SiteFacts, plans: Iterable[Plan]) -> SiteFacts:
-    """The facts with the undeclared guests that run, on any node."""
+    """Return the facts with the running undeclared guests of all nodes recorded."""
     found = {key for plan in plans for key in plan.prior.get(UNDECLARED, ())}
     # The guests of other nodes must survive, too.
     found |= {key for key, it in facts.undeclared_guests.items() if it.status.value == "running"}
@@ -70,7 +70,7 @@ def before_the_fault(inventory: Inventory, facts: SiteFacts, plans: Iterable[Pla
 
 
 def after_the_fault(site: Site, before: SiteFacts, after: SiteFacts) -> SiteFacts:
-    """The facts with the present state of those guests, on any node of the cluster."""
+    """Return ``after`` with the current state of the undeclared guests that ran before."""
     if not before.undeclared:
         return after
     return after.model_copy(update={"undeclared": _look(site, before.undeclared)})
@@ -79,10 +79,10 @@ def after_the_fault(site: Site, before: SiteFacts, after: SiteFacts) -> SiteFact
 def wait_for_undeclared(
     site: Site, before: SiteFacts, tell: Callable[[str], None] = lambda _: None
 ) -> None:
-    """Wait until those that may still come back by themselves have booted, at most 300 s.
+    """Wait up to 300 s for undeclared guests to start and boot again.
 
-    One whose node has ended the start of its guests does not, unless high availability starts
-    it, nor one whose node is silent. ``tell`` hears at each look who is off.
+    The wait skips a guest whose node does not respond, or has finished starting guests, unless high
+    availability may still start it. ``tell`` receives the missing guests at each poll.
     """
     if not before.undeclared:
         return
@@ -111,7 +111,7 @@ def wait_for_undeclared(
 
 
 def _still_booting(before: SiteFacts, now: SiteFacts) -> list[str]:
-    """List the running guests that lack a sign of life that they had before."""
+    """Return the running guests that do not yet report everything they reported before."""
     return [
         key
         for key, guest in now.undeclared_guests.items()
@@ -121,7 +121,7 @@ def _still_booting(before: SiteFacts, now: SiteFacts) -> list[str]:
 
 
 def _starts_guests(site: Site, node: str, since_wall: float) -> bool:
-    """Whether a booted node is still starting its guests; assumed while the API is silent."""
+    """Return whether a node is still starting its guests; assume so if its API is down."""
     try:
         return not site.guests.starts_finished(node, since_wall)
     except DriverError:
@@ -129,7 +129,7 @@ def _starts_guests(site: Site, node: str, since_wall: float) -> bool:
 
 
 def _look(site: Site, keys: Iterable[str]) -> Mapping[str, Observed[str]]:
-    """Guests that run on any node of a cluster: high availability may have moved one."""
+    """Return whether each guest runs on any node of its cluster, since HA may have moved it."""
     inventory = site.inventory
     running: set[tuple[str, str]] = set()
     silent: dict[str, list[str]] = {}
@@ -154,7 +154,7 @@ def _look(site: Site, keys: Iterable[str]) -> Mapping[str, Observed[str]]:
 
 
 def _parts(key: str) -> tuple[str, str]:
-    """Node and id."""
+    """Split a ``NODE/ID`` key into the node and the guest id."""
     node, _, guest = key.partition("/")
     return node, guest
 

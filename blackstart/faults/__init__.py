@@ -1,1 +1,1 @@
-"""Faults: changes that can be undone. One file for each family."""
+"""The faults that drills inject, with one module for each family."""

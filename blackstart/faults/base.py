@@ -1,7 +1,7 @@
 """The interface of every fault: plan, inject, prove active, revert, prove reverted.
 
-The plan is data and is on disk before anything is touched, so that another process can undo it.
-(krkn stores the undo as source code and counts a swallowed failure as done.)
+The plan is plain data and is written to disk before anything is changed, so that another process
+can undo the fault.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from blackstart.model.steps import Undo
 
 
 class Reversibility(StrEnum):
-    """How a fault ends."""
+    """Whether a fault must be reverted, ends by itself, or cannot be reverted."""
 
     REVERSIBLE = "reversible"
     SELF_HEALING = "self-healing"
@@ -35,7 +35,7 @@ class Reversibility(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What a fault will do, and the actions that undo it. ``parameters`` and ``prior`` are data."""
+    """A serializable description of what a fault will do and how to undo it."""
 
     # An unknown field from another version may belong to the undo, so it is an error.
     __pydantic_config__: ClassVar[ConfigDict] = ConfigDict(extra="forbid")
@@ -43,58 +43,60 @@ class Plan:
     fault: str
     """The name of the fault."""
     target: str
-    """Its target."""
+    """The node, guest or site that the fault is applied to."""
     reversibility: Reversibility
-    """Whether it is reverted, or ends by itself."""
+    """Whether the fault is reverted or ends by itself."""
     blast_radius: tuple[str, ...]
     """Everything that is expected to go down."""
     rescue: tuple[str, ...]
-    """Commands for a person, safe to run at any time."""
+    """Commands with which a person can undo the fault by hand; safe to run at any time."""
     needs_out_of_band: bool = False
-    """Whether a management controller must be able to switch the target on again."""
+    """Whether the fault requires out-of-band power control of the target, such as a BMC."""
     nodes_down: tuple[str, ...] = ()
-    """The nodes that will boot."""
+    """The nodes that the fault reboots or switches off."""
     consents: tuple[str, ...] = ()
     """The nodes and guests that must consent; if empty, only the target."""
     parameters: Mapping[str, Any] = field(default_factory=dict)
     """The changes to make, and any other data that the fault needs."""
     prior: Mapping[str, Any] = field(default_factory=dict)
-    """The state before the fault, used to prove that it took effect."""
+    """The state before the fault, used to confirm that the fault took effect."""
     undo: tuple[Annotated[SerializeAsAny[Undo], BeforeValidator(read_undo)], ...] = ()
-    """The actions that undo it, in this order."""
+    """The actions that undo the fault, in order."""
     undo_host: str | None = None
     """The host on which the undo runs; ``None`` means the target."""
     deadman: DeadMan | None = None
     """The timer that runs the undo if blackstart dies."""
     off_s: float = 0.0
-    """Planned downtime in seconds of a fault that ends by itself. Budgets do not count it."""
+    """Planned downtime in seconds of a fault that ends by itself. Budgets do not count this time.
+    """
     later_s: Mapping[str, float] = field(default_factory=dict)
     """Extra planned downtime in seconds for individual subjects, such as ``node/nas1``."""
     unheard_s: float = 0.0
-    """Seconds for which the target may be unreachable. The dead-man waits at least this long."""
+    """Seconds for which the target may be unreachable. The dead-man timer waits at least this long.
+    """
     needs: tuple[str, ...] = ()
     """For a follow-up fault, the subjects (such as ``dhcp/lan``) that must respond first."""
 
 
 PLAN: TypeAdapter[Plan] = TypeAdapter(Plan)
-"""Plans as the journal keeps them; raises ``pydantic.ValidationError`` on anything else."""
+"""Converts plans to and from journal data; invalid data raises ``pydantic.ValidationError``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """Whether something really happened, with the evidence."""
+    """The result of confirming a fault or its revert: whether it ``holds``, and the evidence."""
 
     holds: bool
     detail: str
 
 
 class Final(Proof):
-    """An answer that waiting cannot change: it ends ``until`` even if it does not hold."""
+    """A result that waiting cannot change, so ``until`` stops polling even if it is negative."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stop(Proof):
-    """The effect of a shutdown: the node was off after ``stop_s`` seconds; ``None``: it hangs."""
+    """The result of a shutdown: the node was off after ``stop_s`` seconds, or hung if ``None``."""
 
     stop_s: float | None
 
@@ -107,10 +109,10 @@ def until(
     host: str | None = None,
     otherwise: str = "",
 ) -> Proof:
-    """Ask every second until the answer holds, for at most ``bound_s`` seconds.
+    """Call ``ask`` every second until its proof holds, for at most ``bound_s`` seconds.
 
-    A ``DriverError`` counts as a no, and drops the connection to ``host``. When the time is up,
-    the result is ``otherwise``, followed by the last answer.
+    A ``DriverError`` counts as a negative result and drops the connection to ``host``. On timeout,
+    the detail is ``otherwise`` followed by the last result.
     """
     last = ""
 
@@ -130,7 +132,7 @@ def until(
 
 
 def by_hand(inventory: Inventory, host: str, command: str) -> str:
-    """The line with which a person runs a command on a host, with or without the harness."""
+    """Return the shell command with which a person can run ``command`` on a host."""
     words = shlex.quote(command)
     if inventory.rack is not None:
         return f"{program()} rack ssh {host} -- {words}"
@@ -149,47 +151,50 @@ class Reverter(Protocol):
     """Reverts a fault, also from a process that did not inject it."""
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """Undo only our own change. Safe to repeat."""
+        """Undo the fault's own changes and nothing else. Safe to repeat."""
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """Whether the target is as before."""
+        """Confirm that the target is back in its state before the fault."""
 
 
 class Fault(Reverter, Protocol):
-    """A fault family applied to one target. Every method is bounded in time."""
+    """A fault applied to one target. Every method has a timeout."""
 
     @property
     def name(self) -> str:
-        """The name under which a target consents to it."""
+        """The fault's name, which targets use in ``may_break:`` to consent to it."""
 
     @property
     def target(self) -> str:
-        """The inventory's name of the target."""
+        """The target's name in the inventory."""
 
     def plan(self, site: Site) -> Plan:
-        """Read what the undo needs; changes nothing. Raises ``DriverError``."""
+        """Read the state that the undo needs and return the plan, without changing anything.
+
+        Raises ``DriverError``.
+        """
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Inject the fault. Raises ``DriverError`` when a command was refused."""
+        """Inject the fault. Raises ``DriverError`` if a command is rejected."""
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Whether the fault had an effect: an accepted command proves nothing."""
+        """Confirm by observation that the fault took effect; an accepted command is not enough."""
 
 
 @runtime_checkable
 class Lasting(Protocol):
-    """A fault that can tell whether it lasted; asked once more at the end of its time.
+    """A fault with its own test of whether it is still active at the end of the hold.
 
-    Other faults that must be undone are asked for ``prove_active`` again.
+    For other reversible faults, ``prove_active`` is called again instead.
     """
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
-        """Whether it is still as injected. Raises ``DriverError``."""
+        """Confirm that the fault is still active. Raises ``DriverError``."""
 
 
 @runtime_checkable
 class Healing(Protocol):
-    """A fault from which the site must recover before our undo does that for it."""
+    """A fault from which the site must recover by itself, before the drill's undo runs."""
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
-        """Whether it has, within a time limit; the drill fails otherwise."""
+        """Wait for the site to recover without help; a negative result fails the drill."""

@@ -1,6 +1,6 @@
-"""Set a node's clock wrong: do certificates, tokens and the cluster tolerate it?
+"""The ``clock-step`` fault: shift a node's clock to test certificates, tokens and the cluster.
 
-Time-keeping is paused meanwhile, as it would correct the clock at once.
+Time synchronisation is stopped meanwhile, since it would correct the clock at once.
 """
 
 from __future__ import annotations
@@ -23,22 +23,22 @@ KEEPERS = (
     *("ntp.service", "openntpd.service"),
 )
 LONGEST_STEP_S = 315_360_000
-"""Ten years."""
+"""The largest allowed clock step: ten years, in seconds."""
 CLOSE_S = 2.0
-"""How close the clock must be to the value set: reading it takes time."""
+"""Tolerance in seconds when confirming the step, since reading the clock takes time."""
 CLOCK_FILE = "/run/blackstart/clock"
-"""Holds the host's true boot time, in seconds since 1970, while its clock is wrong."""
+"""The file that holds the host's true boot time, as Unix time, while its clock is shifted."""
 BOOTED_AT = """awk -v now="$(date +%s.%N)" '{printf "%.2f", now - $1}' /proc/uptime"""
-"""Prints when a host booted, by its clock; the time since then cannot be set."""
+"""A command that prints the boot time by the host's clock, using the unaffected uptime."""
 
 
 class SetClockRight(Undo):
-    """Set right a clock that we shifted (date(1)), from the time since the boot, which is fixed."""
+    """Undo step: restore a shifted clock from the saved boot time plus the uptime (date(1))."""
 
     kind: Literal["set-clock-right"] = "set-clock-right"
 
     def command(self) -> str:
-        """The undo, to a hundredth of a second; a clock that is right is left alone."""
+        """Return the command that restores the clock to within 0.01 s, if it is shifted."""
         now = f"""awk -v boot="$(cat {CLOCK_FILE})" '{{printf "%.2f", boot + $1}}' /proc/uptime"""
         return (
             f'if [ -e {CLOCK_FILE} ]; then date -s "@$({now})" >/dev/null && rm {CLOCK_FILE}; fi; '
@@ -59,11 +59,11 @@ class ShiftClock(Change):
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when the host has its own clock and it is not shifted yet."""
+        """Return a test that the host is not a container and its clock is not shifted yet."""
         return f"! [ -e {CLOCK_FILE} ] && ! systemd-detect-virt --quiet --container"
 
     def command(self) -> str:
-        """The change; the true time is saved first."""
+        """Return the command that saves the true boot time and then shifts the clock."""
         return (
             f"mkdir -p /run/blackstart && {BOOTED_AT} >{CLOCK_FILE} && [ -s {CLOCK_FILE} ] && "
             f"date -s '{self.by_s:+d} seconds' >/dev/null"
@@ -82,21 +82,21 @@ class ClockStep(HostFault):
     name: str = "clock-step"
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """Pause time-keeping, then shift the clock."""
+        """Return the steps that stop time synchronisation and then shift the clock."""
         stops = (StopUnit(unit=unit) for unit in KEEPERS)
         paused = (stop for stop in stops if self.succeeds(site, stop.possible()))
         return (*paused, ShiftClock(by_s=self.by_s))
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Nothing goes down; timers that are due by the new time run."""
+        """Return only the target. Nothing goes down, but timers that become due will run."""
         return (self.target,)
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """When the host booted, by the clock before the fault."""
+        """Record the host's boot time according to its clock before the fault."""
         return {"booted_at": self._booted_at(site)}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """The time of the boot has moved by as much as the clock."""
+        """Confirm that the host's apparent boot time has moved by the size of the step."""
         by_s = self._booted_at(site) - float(plan.prior["booted_at"])
         said = (
             f"the clock of {self.target} is {abs(by_s):.0f} s {'ahead' if by_s >= 0 else 'behind'}"
@@ -113,7 +113,7 @@ class ClockStep(HostFault):
 
 
 def step_clock(node: str, by_s: int) -> ClockStep:
-    """Set a node's clock ``by_s`` seconds wrong; negative is back.
+    """Shift a node's clock by ``by_s`` seconds; a negative value sets it back.
 
     Raises ``ScenarioError`` for a step that is too small to detect, fractional, or too large.
     """

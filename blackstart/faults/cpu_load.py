@@ -1,6 +1,6 @@
-"""Keep a host's processors busy, as a runaway job does: do its services still answer?
+"""The ``cpu-load`` fault: keep a host's processors busy, as a runaway job does.
 
-The load is one unit of ordinary weight, so sshd and the dead-man still get their share.
+The load runs in one unit of normal weight, so sshd and the dead-man timer still get their share.
 """
 
 from __future__ import annotations
@@ -21,18 +21,18 @@ from blackstart.pace import paced
 UNIT = "blackstart-cpu-load.service"
 MOST_LOOPS = 4096
 LONGEST_S = 3600
-"""After this systemd ends the load, even without the harness and its dead-man."""
+"""Seconds after which systemd stops the load, even if blackstart and its dead-man timer fail."""
 EFFECT_S = paced(30.0)
 LEAST_BUSY = 0.8
-"""The share of the loaded processors' time that must be in use."""
+"""The share of the loaded processors' time that must be in use for the fault to count."""
 PROCESSORS = "nproc"
 _READING = f"head -n 1 /proc/stat && systemctl show --property=CPUUsageNSec --value {UNIT}"
 USAGE = f"grep -c '^cpu[0-9]' /proc/stat && {_READING} && sleep 0.5 && {_READING}"
-"""The number of processors; then twice their ticks (proc_stat(5)) and the time of our unit."""
+"""A command that prints the CPU count, then two samples of /proc/stat and the unit's CPU time."""
 
 
 class SpinLoops(Change):
-    """Run ``count`` endless loops of the shell in a transient unit (systemd-run(1))."""
+    """Run ``count`` busy shell loops in a transient unit (systemd-run(1))."""
 
     kind: Literal["spin-loops"] = "spin-loops"
     count: Annotated[int, Field(ge=1, le=MOST_LOOPS)]
@@ -41,11 +41,13 @@ class SpinLoops(Change):
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when our unit does not run yet, and systemd-run exists."""
+        """Return a test that the load unit is not running yet and that systemd-run exists."""
         return f"{EndOwnUnit(unit=UNIT).proof()} && command -v systemd-run >/dev/null"
 
     def command(self) -> str:
-        """The change; it returns at once. To systemd, ``$$`` is a ``$``."""
+        """Return the command that starts the loops in the background. systemd reads ``$$`` as
+        ``$``.
+        """
         loops = f"for _ in $$(seq {self.count}); do while :; do :; done & done; wait"
         return (
             f"systemd-run --quiet --collect --unit={UNIT} --property=RuntimeMaxSec={LONGEST_S} "
@@ -58,25 +60,25 @@ class SpinLoops(Change):
 
 @dataclass(frozen=True)
 class CpuLoad(HostFault):
-    """Keep so many ``processors`` of ``target`` busy; all that it has, with ``None``."""
+    """Keep the given number of ``processors`` on ``target`` busy, or all if ``None``."""
 
     target: str
     processors: int | None = None
     name: str = "cpu-load"
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One loop for each processor. Raises ``Rejected`` when the host has too few."""
+        """Return a step with one busy loop per processor. Raises ``Rejected`` if there are too few."""
         answer = self.read(site, PROCESSORS).strip()
         if not answer.isdecimal() or int(answer) < (self.processors or 1):
             raise Rejected(f"{self.target} has too few processors: {PROCESSORS} prints {answer!r}")
         return (SpinLoops(count=self.processors or int(answer)),)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Nothing goes down; the target becomes slow."""
+        """Return only the target, which becomes slow but stays up."""
         return (self.target,)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """That many processors are busy while our unit uses processor time, within 30 s."""
+        """Confirm within 30 s that enough processors are busy and that the load unit uses CPU."""
         count = int(plan.parameters["changes"][0]["count"])
 
         def loaded() -> Proof:
@@ -98,7 +100,10 @@ class CpuLoad(HostFault):
 
 
 def _busy_share(first: str, second: str) -> float:
-    """Between two ``cpu`` lines of /proc/stat. The columns after the eighth repeat others."""
+    """Return the busy share of CPU time between two ``cpu`` lines of /proc/stat.
+
+    Columns after the eighth are skipped, because they are included in earlier ones.
+    """
     columns = zip(first.split()[1:9], second.split()[1:9], strict=True)
     ticks = [int(after) - int(before) for before, after in columns]
     idle, iowait = ticks[3:5]
@@ -106,9 +111,9 @@ def _busy_share(first: str, second: str) -> float:
 
 
 def load_cpu(host: str, processors: int | None = None) -> CpuLoad:
-    """Keep all processors of a node or guest busy, or so many of them; for an hour at most.
+    """Keep all processors of a node or guest busy, or the given number, for at most an hour.
 
-    Raises ``ScenarioError`` unless ``processors`` is a whole number from 1.
+    Raises ``ScenarioError`` unless ``processors`` is a positive integer.
     """
     if processors is not None and (type(processors) is not int or processors < 1):
         raise scenario_error(f"{processors!r} is not a number of processors; write 1 or more")

@@ -1,4 +1,4 @@
-"""Fill a file system: what fails first when a log or a backup has filled it?"""
+"""The ``disk-fill`` fault: fill a file system, as a growing log or a backup does."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ from blackstart.model.steps import ANY, Answers, Change, Simulated, Undo
 
 FILL = ".blackstart-fill"
 LEAST_SEEN = 0.9
-"""The share of the filled space that must be missing: other processes write and delete, too."""
+"""The share of the filler's size by which free space must drop; other processes write too."""
 LAST_MIB = 64
 FillPath = Annotated[str, Field(pattern=r"^/([A-Za-z0-9_-][A-Za-z0-9._-]*/)*\.blackstart-fill$")]
 
 
 class RemoveFill(Undo):
-    """Remove the file with which we filled a file system; the name shows that it is ours."""
+    """Undo step: delete the filler file, whose fixed name identifies it as blackstart's."""
 
     kind: Literal["remove-fill"] = "remove-fill"
     path: FillPath
 
     def command(self) -> str:
-        """The undo; succeeds when the file is already gone."""
+        """Return the command that deletes the file; it succeeds if the file is already gone."""
         return f"rm -f '{self.path}'"
 
     def proof(self) -> str:
@@ -37,9 +37,9 @@ class RemoveFill(Undo):
 
 
 class FillDisk(Change):
-    """Take up ``mib`` of a file system with a file of our own (fallocate(1)).
+    """Occupy ``mib`` MiB of a file system with a filler file (fallocate(1)).
 
-    The last part of a full disk is written, as the file's metadata needs some space too.
+    If that does not fit, the last part is written with ``head``, since metadata needs space too.
     """
 
     kind: Literal["fill-disk"] = "fill-disk"
@@ -51,10 +51,10 @@ class FillDisk(Change):
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when our file does not exist yet and the file system can free its space
-        again.
+        """Return a test that the filler does not exist and the file system is safe to fill.
 
-        A full btrfs or ZFS may refuse to delete; a network file system is another host's disk.
+        A full btrfs or ZFS may refuse to delete files, and a network file system is another host's
+        disk.
         """
         return (
             f"! [ -e '{self.path}' ] && stat -f -c %T \"$(dirname '{self.path}')\" "
@@ -62,7 +62,7 @@ class FillDisk(Change):
         )
 
     def command(self) -> str:
-        """The change; with too little space, the file is removed again."""
+        """Return the command that creates the filler, and removes it again on failure."""
         written = min(self.mib, LAST_MIB)
         rest = f"head -c {written}M /dev/zero >>'{self.path}' 2>/dev/null; [ -s '{self.path}' ]"
         if self.mib > written:
@@ -79,7 +79,7 @@ class FillDisk(Change):
 
 @dataclass(frozen=True)
 class DiskFill(HostFault):
-    """Fill the file system of ``directory`` up to a share (0 to 1) of the space for its users."""
+    """Fill the file system of ``directory`` to ``share`` (0 to 1) of its unreserved space."""
 
     target: str
     directory: str
@@ -87,7 +87,7 @@ class DiskFill(HostFault):
     name: str = "disk-fill"
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One file. Raises ``Rejected`` when that share is already in use."""
+        """Return the step that creates the filler. Raises ``Rejected`` if already that full."""
         used_mib, free_mib = self._space(site)
         missing_mib = round(self.share * (used_mib + free_mib)) - used_mib
         if missing_mib < 1:
@@ -97,15 +97,15 @@ class DiskFill(HostFault):
         return (FillDisk(path=f"{self.directory.rstrip('/')}/{FILL}", mib=missing_mib),)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """What the target serves; the target itself stays up."""
+        """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """The free space before."""
+        """Record the free space before the fault."""
         return {"free_mib": self._space(site)[1]}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """The space is missing: on some file systems a file takes none until it is written."""
+        """Confirm that free space has dropped; some file systems do not reserve unwritten blocks."""
         (fill,) = plan.parameters["changes"]
         before_mib, (_, free_mib) = int(plan.prior["free_mib"]), self._space(site)
         said = (
@@ -115,7 +115,7 @@ class DiskFill(HostFault):
         return Proof(before_mib - free_mib >= LEAST_SEEN * int(fill["mib"]), said)
 
     def _space(self, site: Site) -> tuple[int, int]:
-        """MiB in use and free. Raises ``DriverError``."""
+        """Return the used and free space in MiB. Raises ``DriverError``."""
         result = site.runner.run(self.target, space(self.directory), timeout_s=LOOK_TIMEOUT_S)
         figures = result.stdout.split()[-2:]
         if not result.ok or not all(map(str.isdecimal, figures)) or len(figures) < 2:
@@ -126,15 +126,15 @@ class DiskFill(HostFault):
 
 
 def space(directory: str) -> str:
-    """The command for the MiB in use and free to users in a directory's file system (df(1))."""
+    """Return the df(1) command that prints used and available MiB for a directory."""
     return f"df -B1M --output=used,avail '{directory}'"
 
 
 def fill_disk(host: str, share: str, directory: str = "/") -> DiskFill:
-    """Fill the file system of ``directory`` on a node or guest to ``share`` (as ``"95%"``).
+    """Fill the file system of ``directory`` on a node or guest to ``share``, such as ``"95%"``.
 
-    Raises ``ScenarioError`` for a share outside 1% to 100%, and for a directory that is not
-    absolute or has other characters than letters, digits, ``.``, ``_`` and ``-`` in its names.
+    Raises ``ScenarioError`` for a share outside 1% to 100%, or a directory that is not absolute or
+    contains characters other than letters, digits, ``.``, ``_`` and ``-``.
     """
     match = re.fullmatch(r"(\d{1,3})%", str(share))
     if match is None or not 1 <= int(match[1]) <= 100:

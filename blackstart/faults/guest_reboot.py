@@ -1,7 +1,7 @@
-"""Reboot a guest through its hypervisor: does it come back by itself, whole and in time?
+"""The ``guest-reboot`` fault: reboot a guest through its hypervisor.
 
-The hypervisor does all of it after one call, even without the harness. The proof is the guest's
-uptime as its hypervisor counts it: after a reboot without effect, the start time is unchanged.
+One API call is enough; the hypervisor completes the reboot even if blackstart dies. The reboot is
+confirmed by the guest's uptime as the hypervisor reports it.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from blackstart.model.guest_ids import identity
 from blackstart.pace import paced
 
 REBOOT_S = paced(180.0)
-"""For the task: a guest's shutdown may take ``DefaultTimeoutStopSec`` twice."""
+"""Timeout of the reboot task; a guest's shutdown may take twice ``DefaultTimeoutStopSec``."""
 LATER_S = 3.0
-"""A start later than this is a new one: uptimes are whole seconds and arrive with a delay."""
+"""Seconds by which the start time must move to count as a reboot; uptimes are imprecise."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ class GuestReboot:
     name: str = "guest-reboot"
 
     def plan(self, site: Site) -> Plan:
-        """Remember when it was started. Raises ``Rejected`` when it does not run."""
+        """Record the guest's start time in a plan. Raises ``Rejected`` if it is not running."""
         guest = site.inventory.guests[self.target]
         vitals = site.guests.vitals(self.target)
         if not vitals.running:
@@ -48,13 +48,14 @@ class GuestReboot:
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Call the API and wait for its task. Raises ``DriverError`` when that failed."""
+        """Request the reboot and wait for the hypervisor's task. Raises ``DriverError``."""
         site.guests.reboot(self.target, timeout_s=REBOOT_S)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """It runs and was started later than before, within its budget (seconds).
+        """Confirm within the guest's budget that it has started again.
 
-        A guest that was shut down and stays off is also an effect: the failure is the site's.
+        A guest that shut down and stays off also counts as an effect; an invariant reports that
+        failure.
         """
         before = float(plan.prior["started_at"])
         bound_s = float(plan.parameters["budget_s"])
@@ -62,7 +63,7 @@ class GuestReboot:
 
         def started() -> Proof:
             nonlocal off
-            off = False  # without an answer it is not known to be off
+            off = False  # if the query fails, the guest is not known to be off
             vitals = site.guests.vitals(self.target)
             if off := not vitals.running:
                 return Proof(False, "the guest is off")
@@ -83,10 +84,10 @@ class GuestReboot:
         return proof
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """Nothing to undo: a guest that does not come back by itself is the finding."""
+        """Do nothing: the drill tests whether the guest comes back by itself."""
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """It runs and has booted, within its budget (seconds)."""
+        """Confirm within the guest's budget that it is running and has booted."""
         bound_s = float(plan.parameters["budget_s"])
 
         def booted() -> Proof:
@@ -103,5 +104,5 @@ class GuestReboot:
 
 
 def reboot_guest(guest: str) -> GuestReboot:
-    """A graceful reboot of a guest, by its hypervisor."""
+    """Reboot a guest gracefully through its hypervisor."""
     return GuestReboot(guest)

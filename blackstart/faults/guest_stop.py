@@ -1,9 +1,9 @@
-"""Stop a guest hard, like a power cut; with ``wipe`` its container records are lost as well.
+"""The ``guest-stop`` fault: stop a guest hard, and with ``wipe`` delete its containers first.
 
-After a hard ``qm stop`` an owner's Docker had lost all containers, while all data was there.
-Nothing starts by itself then, whatever the restart policy; only a site that applies its Compose
-definitions at boot recovers. So the drill waits for the *site* to redeploy. If it does not, that is
-the verdict, with the command, and only then does ``recover`` redeploy.
+A hard ``qm stop`` can make Docker lose all containers while their data survives. Restart policies
+do not help then; only a site that applies its Compose definitions at boot recovers. So the drill
+waits for the *site* to redeploy. If it does not, the drill fails and prints the command, and only
+``blackstart recover`` redeploys.
 """
 
 from __future__ import annotations
@@ -27,15 +27,14 @@ from blackstart.pace import paced
 BITE_S = paced(30.0)
 WIPE_TIMEOUT_S = paced(60.0)
 REDEPLOY_S = paced(120.0)
-"""Seconds after the guest's start in which the site must have redeployed, for each attempt of the
-drill to prove the revert."""
+"""Seconds that the site gets to redeploy after the guest starts, per revert attempt."""
 
 
 @dataclass(frozen=True)
 class GuestStop(HostFault):
-    """Stop ``target``; ``wipe`` names a Compose project of the inventory that runs on it.
+    """Stop the guest ``target`` hard; ``wipe`` names a Compose project whose containers are lost.
 
-    The hard stop and the loss of containers each need their own consent.
+    A plain stop (``guest-stop``) and a wipe (``containers-lost``) need separate consent.
     """
 
     target: str
@@ -47,14 +46,14 @@ class GuestStop(HostFault):
             object.__setattr__(self, "name", "containers-lost")
 
     def host(self, site: Site) -> str:
-        """Its hypervisor, which also has the dead-man."""
+        """Return the guest's hypervisor, where the stop and the dead-man timer run."""
         return site.inventory.guests[self.target].node
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One hard stop, of the guest with the declared id on the declared node.
+        """Return the step that stops the guest with the declared id on the declared node.
 
-        The guard ``guest-identity`` checks that it is the intended one; from here on its network
-        card identifies it.
+        The ``guest-identity`` guard checks that it is the intended guest. From then on its MAC
+        address identifies it.
         """
         guest, node = site.inventory.guests[self.target], self.host(site)
         own = identity(site.inventory, self.target)
@@ -66,14 +65,14 @@ class GuestStop(HostFault):
         raise Rejected(f"{self.target} ({own}) is not running on {node}")
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Only the guest."""
+        """Return only the guest."""
         return (self.target,)
 
     def plan(self, site: Site) -> Plan:
-        """The undo starts the guest; the site must then redeploy a wiped project.
+        """Plan the stop, with an undo that starts the guest and can redeploy a wiped project.
 
-        Raises ``Rejected`` when the project is not on this guest, does not run, could not be
-        deployed again as it is, or keeps data that would be lost with its containers.
+        Raises ``Rejected`` if the project is not on this guest, is not running, could not be
+        redeployed unchanged, or keeps data inside its containers.
         """
         plan = super().plan(site)
         if self.wipe is None:
@@ -92,9 +91,9 @@ class GuestStop(HostFault):
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Remove the containers first, then stop the guest: both only with an armed dead-man.
+        """Remove the containers, if wiping, then stop the guest. Both need an armed dead-man timer.
 
-        Raises ``DriverError`` when a command failed or the dead-man has fired.
+        Raises ``DriverError`` if a command fails or the timer has fired.
         """
         for again in _redeployments(plan):
             if plan.deadman is None:
@@ -111,7 +110,7 @@ class GuestStop(HostFault):
         super().inject(site, plan)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """The API shows it stopped, within 30 s."""
+        """Confirm within 30 s that the hypervisor reports the guest as stopped."""
 
         def stopped() -> Proof:
             status = site.guests.status(self.target)
@@ -127,12 +126,12 @@ class GuestStop(HostFault):
         )
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """Start the guest, without redeploying: the site must do that itself."""
+        """Start the guest, but leave redeploying its containers to the site."""
         ours = [action for action in plan.undo if not isinstance(action, Redeploy)]
         run_all(site, plan, ours)
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """The guest runs, and the site has redeployed what was wiped, within 60 s and 120 s."""
+        """Confirm that the guest runs within 60 s, and a wiped project again within 120 s."""
         ours = tuple(action for action in plan.undo if not isinstance(action, Redeploy))
         proof = PlannedUndo.prove_reverted(self, site, replace(plan, undo=ours))
         if not proof.holds:
@@ -162,9 +161,9 @@ def _redeployments(plan: Plan) -> tuple[Redeploy, ...]:
 
 
 def wiping(again: Redeploy) -> str:
-    """The command that removes every container of the project; volumes and images stay.
+    """Return the command that removes a project's containers but keeps volumes and images.
 
-    Containers of ``docker compose run`` belong to no service and stay, too. Exits with 0 when no
+    One-off containers of ``docker compose run`` are kept too. The command succeeds if no service
     container is left.
     """
     found = f"docker ps --all --quiet {again.containers} --filter {COMPOSE}.oneoff=False"
@@ -172,5 +171,5 @@ def wiping(again: Redeploy) -> str:
 
 
 def stop_guest(guest: str, wipe: str | None = None) -> GuestStop:
-    """Stop a guest hard; with ``wipe``, that Compose project's container records are lost too."""
+    """Stop a guest hard; with ``wipe``, also delete that Compose project's containers."""
     return GuestStop(guest, wipe)

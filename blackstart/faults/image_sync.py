@@ -1,9 +1,9 @@
-"""MAAS imports its boot images: does its guest survive that, and does DHCP go on?
+"""The ``image-sync`` fault: make MAAS import its boot images.
 
-An owner's hypervisor was overcommitted: the import used all memory allowed to MAAS, the kernel
-killed the whole guest, and DHCP was gone for every client. MAAS also accepts an import that then
-does nothing, so the proof is its event log, its lock, or an incomplete image. Growing memory proves
-nothing, because a guest's page cache grows with every file that is read.
+On an overcommitted hypervisor an import can use so much memory that the kernel kills the MAAS
+guest, and DHCP with it. MAAS may also accept an import and do nothing, so the import is confirmed
+by its event log, its lock or an incomplete image. Growing memory use is no evidence, because the
+page cache grows with every file read.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ from blackstart.model.guest_ids import identity
 from blackstart.pace import paced
 
 BITE_S = paced(180.0)
-"""Seconds for an import to be seen: MAAS passes it to a worker, which first asks the mirror."""
+"""Seconds to wait for an import to start; MAAS queues it for a worker, which asks the mirror."""
 MIB = 1 << 20
 QUIET_S = 30.0
-"""Seconds without growth of memory after which an unseen import counts as ended."""
+"""Seconds without memory growth after which an import counts as ended if MAAS cannot say."""
 
 
 @dataclass(frozen=True)
@@ -38,10 +38,10 @@ class BootImageSync(PlannedUndo):
     name: str = "image-sync"
 
     def plan(self, site: Site) -> Plan:
-        """The undo starts every guest that the hypervisor's kernel killed meanwhile.
+        """Plan the import, with an undo that starts any guest killed by the OOM killer.
 
-        Raises ``Rejected`` when it is not the guest of MAAS, an import is running, or the kernel
-        might kill the hypervisor's sshd; ``DriverError`` when MAAS does not answer.
+        Raises ``Rejected`` if the target is not the MAAS guest, an import is already running, or
+        the hypervisor's sshd could be killed. Raises ``DriverError`` if MAAS does not respond.
         """
         declared, images = site.inventory.maas, _images(site)
         if declared is None or declared.guest != self.target:
@@ -79,9 +79,9 @@ class BootImageSync(PlannedUndo):
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Start the import, only with an armed dead-man on the hypervisor.
+        """Start the import, provided that the hypervisor's dead-man timer is armed.
 
-        Raises ``DriverError`` when MAAS refused, or the dead-man has fired.
+        Raises ``DriverError`` if MAAS rejects the request or the timer has fired.
         """
         if plan.deadman is None:
             raise Rejected(
@@ -91,7 +91,7 @@ class BootImageSync(PlannedUndo):
         _images(site).start_import()
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """A running import, an incomplete image, or the kernel's record of a kill."""
+        """Confirm the import by MAAS's status, an incomplete image, or an OOM kill of its guest."""
 
         def began() -> Proof:
             details = []
@@ -131,9 +131,10 @@ class BootImageSync(PlannedUndo):
         return False, "MAAS reports no image import"
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """Start killed guests and end the import. Raises ``DriverError`` when a start failed.
+        """Start any killed guests and stop the import. Raises ``DriverError`` if a start fails.
 
-        A MAAS that was just started does not answer yet; the proof checks that no import runs.
+        A freshly started MAAS does not respond yet, so ``prove_reverted`` checks that no import
+        runs.
         """
         super().revert(site, plan)
         try:
@@ -142,9 +143,10 @@ class BootImageSync(PlannedUndo):
             return
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """Every guest runs and no import does, within the guest's budget.
+        """Confirm within the guest's budget that all guests run and the import has ended.
 
-        MAAS reports that; while it does not answer, memory that no longer grows is the proof.
+        If MAAS does not respond, memory use that has stopped growing counts as the end of the
+        import.
         """
         proof = super().prove_reverted(site, plan)
         if not proof.holds:
@@ -169,7 +171,7 @@ class BootImageSync(PlannedUndo):
 
 @dataclass
 class Quiet:
-    """Whether a guest's memory, as its hypervisor sees it, has not grown for 30 s."""
+    """A polled condition: a guest's memory use has not grown for 30 s."""
 
     site: Site
     guest: str
@@ -177,7 +179,7 @@ class Quiet:
     _grew_at: float | None = field(default=None)
 
     def __call__(self) -> bool:
-        """One reading; an unreadable guest is not quiet, a stopped one is."""
+        """Poll once. A stopped guest counts as quiet, and one that cannot be read does not."""
         try:
             vitals = self.site.guests.vitals(self.guest)
         except DriverError:
@@ -190,10 +192,10 @@ class Quiet:
 
 @dataclass
 class ImportEnd:
-    """Whether an import has ended; asked repeatedly while a drill holds its fault.
+    """A ``hold_until`` condition: the MAAS image import has ended.
 
-    MAAS may never report a running import. So it counts as ended when its guest is off, or when
-    memory is quiet, MAAS reports none and every image is as complete as before.
+    MAAS does not always report a running import. So it counts as ended when the guest is off, or
+    when memory use is stable, MAAS reports no import and no further image is incomplete.
     """
 
     site: Site
@@ -204,7 +206,7 @@ class ImportEnd:
         self._quiet = Quiet(self.site, self.plan.target)
 
     def __call__(self) -> bool:
-        """One reading; without an answer the import has not ended."""
+        """Poll once, and return ``False`` if MAAS or the hypervisor does not respond."""
         quiet, images = self._quiet(), _images(self.site)
         try:
             if not self.site.guests.vitals(self.plan.target).running:
@@ -222,5 +224,5 @@ def _images(site: Site) -> ImageSync:
 
 
 def sync_images(guest: str) -> BootImageSync:
-    """An import of boot images on the MAAS in a guest."""
+    """Import boot images on the MAAS that runs in a guest."""
     return BootImageSync(guest)

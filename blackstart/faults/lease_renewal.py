@@ -1,11 +1,10 @@
-"""Have a guest's DHCP client renew its lease: does it get one, and the same address?
+"""The ``lease-renewal`` fault: make a guest's DHCP client renew its lease.
 
-An offer proves little, and a server that lost its host entries gives another address (outage of
-July 2025: three k3s nodes). Only a real request shows that. Where the client has a command to
-renew, it is used: a restart of systemd-networkd would also remove routes, rules and addresses of
-other programs (networkd.conf(5): ``ManageForeignRoutes=``). The guest may come back at another
-address: that is the finding, not a failed fault. The hypervisor's API shows it, and
-``addresses-stable`` judges it.
+A server that has lost its host entries still makes offers, but hands out a different address; only
+a real request shows that. The client's renew command is used if it has one, because restarting
+systemd-networkd would remove other programs' routes, rules and addresses (networkd.conf(5):
+``ManageForeignRoutes=``). A guest that ends up at another address is a finding for
+``addresses-stable``, not a failure of the fault.
 """
 
 from __future__ import annotations
@@ -24,23 +23,21 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.subjects import subject
 from blackstart.pace import paced
 
-# --- Reads how long a guest's address is valid, according to its kernel.
-#
-# A DHCP client gives an address the lifetime of its lease (ip-address(8): ``valid_lft``); a static
-# one has no end. So the end of the lifetime shows whether there is a lease, and whether it was
-# renewed: only a server's answer extends it.
+# A DHCP client sets an address's lifetime to that of its lease (ip-address(8): ``valid_lft``),
+# while a static address never expires. So the expiry time shows whether there is a lease, and
+# whether it was renewed: only a server's reply extends it.
 
 LOOK = "ip -j address show && cut -d' ' -f1 /proc/uptime"
 LOOK_TIMEOUT_S = paced(15.0)
 FOR_EVER = 0xFFFFFFFF
-"""``INFINITY_LIFE_TIME`` of linux/if_addr.h."""
+"""The lifetime of a static address (``INFINITY_LIFE_TIME`` in linux/if_addr.h)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """An address with a lifetime: ``ends_at`` in the guest's uptime, ``left_s`` from now (seconds).
+    """A guest's DHCP address, which expires at uptime ``ends_at``, in ``left_s`` seconds.
 
-    ``device`` is the interface that has it, ``others`` are the card's other IPv4 addresses.
+    ``device`` is its interface, and ``others`` are that interface's other IPv4 addresses.
     """
 
     address: str
@@ -51,15 +48,15 @@ class Lease:
 
 
 def look_at_lease(site: Site, guest: str) -> Lease | None:
-    """The lease on the guest's declared card; ``None`` without one.
+    """Return the longest-lasting lease on the guest's declared NIC, or ``None``.
 
-    Of several, the one that ends last. Raises ``DriverError``.
+    Raises ``DriverError``.
     """
     return read_lease(site, guest, site.runner.run(guest, LOOK, timeout_s=LOOK_TIMEOUT_S).stdout)
 
 
 def read_lease(site: Site, guest: str, said: str) -> Lease | None:
-    """Parse the output of ``LOOK``. Raises ``Rejected`` for an invalid one."""
+    """Parse a lease from the output of ``ip -j address``. Raises ``Rejected`` if it is invalid."""
     mac = site.inventory.guests[guest].mac
     try:
         text, _, uptime = said.strip().rpartition("\n")
@@ -90,45 +87,45 @@ def _ends(item: dict[str, Any]) -> bool:
     return item.get("family") == "inet" and int(item["valid_life_time"]) < FOR_EVER
 
 
-# --- Have a guest's DHCP client renew its lease: does it get one, and the same address?
-
 NETWORKD, IFUPDOWN = "systemd-networkd.service", "networking.service"
 DHCP_CLIENT = (
     *("guest-network.service", NETWORKD, "dhcpcd.service"),
     *("NetworkManager.service", IFUPDOWN),
 )
-"""Units in which a DHCP client runs; ``networking`` (ifupdown(8)) is last, because it also runs
-where another one manages the card."""
+"""The units that may run a DHCP client. ``networking`` (ifupdown(8)) is last, because it is also
+active when another client manages the NIC.
+"""
 RENEWS = {NETWORKD: "networkctl renew", "dhcpcd.service": "dhcpcd --renew"}
-"""Clients with a command that renews the lease of one interface (networkctl(1), dhcpcd(8)). The
-others are restarted: NetworkManager keeps its interfaces up meanwhile; ifupdown takes them down,
-and with them dhclient(8) and busybox' udhcpc."""
+"""The renew command of each client that has one (networkctl(1), dhcpcd(8)). The others are
+restarted: NetworkManager keeps its interfaces up meanwhile, while ifupdown takes them down,
+together with dhclient(8) or udhcpc.
+"""
 FOREIGN = """\
 ip -4 rule show | grep -vE '^(0|32766|32767):'
 ip -4 route show | grep -E ' proto ' | grep -vE ' proto (kernel|boot|dhcp|ra)'
 true"""
-"""Rules and routes of other programs, which ifupdown would not restore."""
+"""A script that lists other programs' routing rules and routes, which ifupdown would lose."""
 RESTART_TIMEOUT_S = paced(20.0)
 LEASE_S = 120.0
-"""For a lease, where the DHCP server has no declared budget."""
+"""Seconds to wait for a lease if no DHCP server declares a budget."""
 MOVED_S = 2.0
-"""Lifetimes are whole seconds: an end later by this much means a new lease."""
+"""Seconds by which the expiry must move to count as a renewal; lifetimes are whole seconds."""
 
 
 @dataclass
 class LeaseRenewal:
-    """A new lease for the guest ``target``."""
+    """Make the guest ``target`` renew its DHCP lease."""
 
     target: str
     name: str = "lease-renewal"
     _held: Lease | None = field(default=None, init=False, repr=False)
-    """The guest's lease when its client was asked: it may have renewed since the plan."""
+    """The lease at the moment of injection; the guest may have renewed since the plan."""
 
     def plan(self, site: Site) -> Plan:
-        """Remember the client's invocation, its lease and the guest's addresses.
+        """Record the client's invocation id and the current lease in a plan.
 
-        Raises ``Rejected`` when no client is active, the address is not from DHCP, or the restart
-        would remove other programs' network settings from the guest.
+        Raises ``Rejected`` if no client is active, the address is static, or restarting the client
+        would remove other programs' network settings.
         """
         guest, inventory = site.inventory.guests[self.target], site.inventory
         if not guest.ssh:
@@ -169,9 +166,9 @@ class LeaseRenewal:
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Read the lease once more, then have the client renew; the connection may break.
+        """Read the lease again and tell the client to renew; the ssh connection may drop.
 
-        Raises ``Rejected`` when the command failed.
+        Raises ``Rejected`` if the command fails.
         """
         command = f"{LOOK} && {plan.parameters['command']}"
         try:
@@ -186,9 +183,9 @@ class LeaseRenewal:
         self._held = read_lease(site, self.target, result.stdout)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """A lease that ends later; or, seen from outside, other addresses.
+        """Confirm that the lease now expires later, or that the hypervisor sees a new address.
 
-        A guest that asks and gets no lease within the bound is also an effect.
+        A guest that is left without an address at the timeout also counts as an effect.
         """
         bound_s = float(plan.parameters["bound_s"])
         outside: Proof | None = None
@@ -210,7 +207,7 @@ class LeaseRenewal:
         return proof
 
     def _from_within(self, site: Site, plan: Plan) -> Proof:
-        """The proof from inside the guest. Raises ``DriverError``."""
+        """Confirm the renewal over ssh. Raises ``DriverError``."""
         unit, before = str(plan.parameters["unit"]), str(plan.prior["invocation"])
         if unit not in RENEWS and invocation(site, self.target, unit) == before:
             return Proof(False, f"{unit} has not restarted (its invocation id is still {before})")
@@ -224,7 +221,10 @@ class LeaseRenewal:
         return Proof(True, f"{said} ({unit})")
 
     def _from_outside(self, site: Site, plan: Plan) -> Proof | None:
-        """The hypervisor's view: another address is a proof, and so is none at the end."""
+        """Check the renewal through the hypervisor; return ``None`` if it shows no change.
+
+        A new address confirms the renewal. No address confirms it only at the timeout.
+        """
         seen = site.guests.observe()[self.target].interfaces
         if seen.value is None:
             return None
@@ -238,10 +238,10 @@ class LeaseRenewal:
         return Proof(bool(addresses), f"{said} ({seen.source})")
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """Nothing to undo: a client without a lease is the finding."""
+        """Do nothing: the drill tests whether the client gets a lease by itself."""
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """Its client runs and has a lease, or its hypervisor sees it with an address."""
+        """Confirm that the guest has a lease, or that its hypervisor reports an address for it."""
         bound_s = float(plan.parameters["bound_s"])
 
         def has_address() -> Proof:
@@ -250,7 +250,7 @@ class LeaseRenewal:
                 if first_active(site, self.target, (plan.parameters["unit"],)) and held:
                     return Proof(True, f"{self.target} has a lease for {held.address}")
                 return Proof(False, "the guest has no DHCP lease")
-            except (Unreachable, TimedOut) as error:  # no login is possible at another address
+            except (Unreachable, TimedOut) as error:  # ssh fails if the address changed
                 site.runner.forget(self.target)
                 cards = site.guests.observe()[self.target].interfaces
                 addresses = _of_card(cards.value or {}, site.inventory.guests[self.target].mac)
@@ -263,7 +263,7 @@ class LeaseRenewal:
 
 
 def _client_of(site: Site, guest: str, held: Lease) -> str:
-    """The unit whose client has the lease. Raises ``Rejected`` for one that must not restart."""
+    """Return the unit that manages the lease. Raises ``Rejected`` if restarting it is unsafe."""
     units: tuple[str, ...] = DHCP_CLIENT
     managed = f"networkctl --no-legend list {shlex.quote(held.device)} | grep -q configur"
     if not site.runner.run(guest, managed, timeout_s=RESTART_TIMEOUT_S).ok:
@@ -293,12 +293,12 @@ def _of_card(interfaces: dict[str, Any], mac: str) -> tuple[str, ...]:
 
 
 def renew_lease(guest: str) -> LeaseRenewal:
-    """Have a guest's DHCP client renew its lease."""
+    """Make a guest's DHCP client renew its lease."""
     return LeaseRenewal(guest)
 
 
 def everyone_renews(inventory: Inventory) -> tuple[LeaseRenewal, ...]:
-    """A renewal for every guest that is meant to run and has opted in to it."""
+    """Return a lease renewal for every guest that should be running and has consented to it."""
     return tuple(
         renew_lease(name)
         for name, guest in inventory.guests.items()

@@ -1,9 +1,9 @@
-"""Memory runs short on a hypervisor or in a guest: until the kernel kills a guest, or to a share.
+"""The ``memory`` faults: fill memory until the kernel kills a guest, or up to a given share.
 
-An owner's DHCP server went down because its hypervisor had no memory left and the kernel killed the
-biggest process, a whole virtual machine. So the first fault goes on until the kernel's OOM killer
-has killed a *guest*, and the kernel's own record is the proof; a kill of our own writer would prove
-nothing. The second holds a share of memory for a time, without a kill.
+When a hypervisor runs out of memory, the kernel kills its biggest process, usually a whole virtual
+machine. The first fault continues until the OOM killer has killed a *guest*, as confirmed by the
+kernel log; killing the filler itself would prove nothing. The second holds a share of memory
+without causing a kill.
 """
 
 from __future__ import annotations
@@ -30,37 +30,39 @@ from blackstart.model.steps import Change, Simulated, Undo
 from blackstart.model.undo import EndOwnUnit, StartGuest
 from blackstart.pace import paced
 
-# --- The writer that fills memory: a shell that needs no other program once it runs.
+# --- The script that fills memory.
 #
-# Near the end the kernel drops pages of programs, which must then be read again. A writer that
-# starts programs (``head``, ``grep``) stalls there with all memory taken: an emulated hypervisor
-# did not answer for more than ten minutes. So this one uses shell builtins only, and gives part of
-# the memory back as soon as the kernel has killed or the writing stalls. It writes the last part
-# with real-time priority (chrt(1)): otherwise other processes read the dropped pages back, the
-# kernel sees progress, and kills no process for minutes.
+# Near the end the kernel evicts program pages, which must then be read again. A script that starts
+# programs (``head``, ``grep``) stalls at that point with all memory taken, for ten minutes or more.
+# So this one uses only shell builtins, and releases some memory as soon as the kernel has killed
+# something or writing stalls. It writes the last part with real-time priority (chrt(1)). Otherwise
+# other processes read the evicted pages back, the kernel sees progress, and nothing is killed for
+# minutes.
 
 FILL_BOUND_S = 600
 OwnPath = Annotated[str, Field(pattern=r"^/run/blackstart/[a-z0-9-]{1,60}$")]
 CHUNK_MIB = 16
 BLOBS_PER_CHUNK = 64
-"""Each of 256 KiB, all zeros: as the format of ``printf`` they are written three times as fast as
-with ``%s`` by dash, the shell of Debian."""
+"""Writes of 256 KiB per chunk. The data is passed as the ``printf`` format, which dash writes three
+times as fast as with ``%s``.
+"""
 BLOBS_PER_LOOK = 16
-"""``read`` reads byte by byte, and the kernel's counters are long."""
+"""Writes between checks for a kill; checks are slow because ``read`` goes byte by byte."""
 LEAST_BACK_CHUNKS = 8
 STUCK_S = 30
-"""Seconds for 256 KiB, after which the machine counts as stalled."""
+"""Seconds that one 256 KiB write may take before the machine counts as stalled."""
 TRIES = 3
 LAST_MIB = 256
-"""MiB left when the real-time part begins on a small machine; a twentieth on a big one."""
+"""Free MiB at which writing switches to real-time priority; a twentieth on large machines."""
 _GROUPS = ("qemu.slice/*", "lxc/*", "system.slice/system-pve*/pve-container@*", "machine.slice/*")
 COUNT_GUESTS = f"""\
   running=0
   for file in {" ".join(f"/sys/fs/cgroup/{group}/cgroup.events" for group in _GROUPS)}; do
     [ -e "$file" ] && read -r name value <"$file" && [ "$value" = 1 ] && running=$((running+1))
   done 2>/dev/null"""
-"""Counts control groups of guests that still have a process (cgroups(7)): a killer other than the
-kernel leaves the kernel's own counter unchanged."""
+"""Shell code that counts the guest cgroups that still have a process (cgroups(7)). It detects kills
+by userspace OOM killers, which the kernel's counter misses.
+"""
 
 _WRITER = """\
 blob=0; while [ ${{#blob}} -lt 262144 ]; do blob=$blob$blob; done
@@ -97,10 +99,10 @@ exec sleep infinity
 
 
 def writer(path: str, mib: int) -> str:
-    """Fills ``mib`` below ``path``, chunk by chunk, until a guest is gone or the kernel has killed.
+    """Return a script that writes ``mib`` MiB below ``path``, stopping at the first OOM kill.
 
-    After that, or when 256 KiB take 30 s, an eighth of it (128 MiB at least) is given back: the
-    drill is to kill one guest, not all of them.
+    After a kill, or if 256 KiB take 30 s, it releases an eighth (at least 128 MiB), so that the
+    drill kills one guest rather than all of them.
     """
     chunks = -(-mib // CHUNK_MIB)
     return _WRITER.format(
@@ -117,13 +119,13 @@ def writer(path: str, mib: int) -> str:
 
 
 class Unmount(Undo):
-    """Unmount our own tmpfs, which frees its memory (umount(8))."""
+    """Undo step: unmount the filler's tmpfs, which frees its memory (umount(8))."""
 
     kind: Literal["unmount"] = "unmount"
     path: OwnPath
 
     def command(self) -> str:
-        """The undo; succeeds when nothing is mounted there."""
+        """Return the unmount command; it succeeds if nothing is mounted."""
         return (
             f"if mountpoint -q {self.path}; then umount {self.path}; fi; "
             f"rmdir {self.path} /run/blackstart 2>/dev/null; true"
@@ -134,10 +136,10 @@ class Unmount(Undo):
 
 
 class FillMemory(Change):
-    """Fill memory with a tmpfs until ``mib`` are held or the OOM killer acted.
+    """Fill a tmpfs until it holds ``mib`` MiB or the OOM killer has acted.
 
-    A tmpfs belongs to no process, so the kernel kills another one (proc(5): ``oom_score``), as in a
-    real shortage.
+    A tmpfs belongs to no process, so the kernel picks another victim (proc(5): ``oom_score``), as
+    in a real shortage.
     """
 
     kind: Literal["fill-memory"] = "fill-memory"
@@ -146,23 +148,23 @@ class FillMemory(Change):
 
     @property
     def path(self) -> OwnPath:
-        """Where the tmpfs is mounted."""
+        """The mount point of the tmpfs."""
         return f"/run/blackstart/{self.name}"
 
     @property
     def unit(self) -> str:
-        """The transient unit that writes."""
+        """The name of the transient unit that fills the tmpfs."""
         return f"blackstart-fill-{self.name}.service"
 
     def cuts_network(self) -> bool:
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when no tmpfs of ours is mounted and systemd-run exists."""
+        """Return a test that the tmpfs is not mounted yet and that systemd-run exists."""
         return f"{Unmount(path=self.path).proof()} && command -v systemd-run >/dev/null"
 
     def command(self) -> str:
-        """The change; it returns at once. The unit goes on writing, for at most 600 s."""
+        """Return the command that mounts the tmpfs and fills it in the background for up to 600 s."""
         # systemd expands $ in a unit's command line before the shell sees it; $$ is its $
         # (systemd.service(5)). systemd-run's --expand-environment=no is newer than Debian 12.
         quoted = shlex.quote(writer(self.path, self.mib).replace("$", "$$"))
@@ -175,7 +177,7 @@ class FillMemory(Change):
         )
 
     def undo(self) -> tuple[Undo, ...]:
-        """The undo, in reverse order: end the writer, then free the memory."""
+        """Return the undo steps: stop the writer, then free the memory."""
         return (EndOwnUnit(unit=self.unit), Unmount(path=self.path))
 
     def simulate(self, host: Simulated) -> None:
@@ -186,18 +188,17 @@ class FillMemory(Change):
 
 CHANGES = (FillMemory(name="example", mib=7351735),)
 
-# --- Finds programs that kill for want of memory before the kernel does.
+# --- Detection of userspace OOM killers.
 #
-# They act at a share of free memory or on pressure, and repeatedly: a fault that fills memory until
-# one guest is killed would cost all of them.
+# They trigger on low free memory or on pressure, and do so repeatedly. A fault that is meant to
+# kill one guest would then kill all of them.
 
 LOOK_TIMEOUT_S = paced(15.0)
 ACTS_BELOW = 0.15
-"""A host with a smaller share of free memory is in their range: earlyoom(1) acts at a tenth by
-default."""
+"""The share of free memory below which a userspace OOM killer may act; earlyoom(1) uses 10%."""
 
-# Only those of this host: one in a container kills only in the container (-ef compares the
-# namespaces). /proc/PID/comm has 15 characters. oomctl(1) names the groups that oomd watches.
+# A killer inside a container only kills there, so -ef compares the PID namespaces. /proc/PID/comm
+# is cut to 15 characters. oomctl(1) lists the cgroups that systemd-oomd watches.
 KILLERS = """\
 for file in /proc/[0-9]*/comm; do
     read -r program 2>/dev/null <"$file" || continue
@@ -214,10 +215,9 @@ true"""
 
 
 def require_only_the_kernel(site: Site, host: str) -> None:
-    """Refuse where another program would kill guests. Raises ``Rejected`` with the remedy.
+    """Raise ``Rejected``, with a fix, if a userspace OOM killer could kill guests on the host.
 
-    systemd-oomd(8) kills in the control groups that it is configured to watch: those of logged-in
-    users are no guests.
+    systemd-oomd(8) is allowed if it only watches the cgroups of logged-in users.
     """
     result = site.runner.run(host, KILLERS, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
@@ -239,21 +239,21 @@ def require_only_the_kernel(site: Site, host: str) -> None:
         )
 
 
-# --- Reads for memory faults: memory, whether sshd would survive, and the kernel's kills.
+# --- Reading memory use, sshd's OOM protection and the kernel's OOM kills.
 #
-# The proof of an OOM kill is the kernel's own record (``/dev/kmsg``: every record has a sequence
-# number, Documentation/ABI/testing/dev-kmsg). At that moment journald may be starved, and times are
-# wrong after a change of the clock; sequence numbers are reliable.
+# Kills are read from ``/dev/kmsg``, where each record has a sequence number
+# (Documentation/ABI/testing/dev-kmsg). journald may be starved at that moment, and timestamps are
+# wrong after a clock change, but sequence numbers are reliable.
 
 SSHD_MUST_BE_BELOW = -900
-"""``oom_score_adj`` (proc_pid_oom_score_adj(5)): -1000 is never killed; Debian's sshd sets it."""
+"""The highest acceptable ``oom_score_adj`` of sshd. Debian sets -1000, which is never killed."""
 
 MEMORY = """\
 grep -E '^(MemTotal|MemAvailable|SwapFree):' /proc/meminfo
 cd /sys/fs/cgroup && [ -r memory.max ] && grep -H . memory.max memory.current &&
     grep -E '^(in)?active_file ' memory.stat
 true"""
-"""A container may have less memory than its kernel: its own limit counts where it is readable."""
+"""A script that prints /proc/meminfo and, in a container, its own lower cgroup limit."""
 
 SSHD = """\
 for unit in ssh sshd; do
@@ -262,23 +262,23 @@ for unit in ssh sshd; do
 done
 systemctl --quiet is-active ssh.socket || systemctl --quiet is-active sshd.socket || exit 1
 echo socket"""
-"""With a socket unit the listener is systemd itself, which the kernel never kills."""
+"""A script that prints sshd's ``oom_score_adj``, or ``socket`` if systemd is the listener."""
 
 KILLS = """\
 cat /proc/sys/kernel/random/boot_id
 dd if=/dev/kmsg iflag=nonblock bs=8192 2>/dev/null | grep -a '^[0-9]' |
     sed -n 's/^[0-9]*,\\([0-9]*\\),[^;]*;/\\1 /; /^[0-9]* oom-kill:/ p; $ p'"""
-"""Boot id, then every OOM kill of this boot, then the newest record, each with its number."""
+"""A script that prints the boot id, each OOM kill, and the newest kernel record, numbered."""
 
 GUESTS = f"{COUNT_GUESTS}\necho $running"
-"""With shell builtins only: another program would need memory when there is none."""
+"""A script that counts running guests with builtins only, so that it works without memory."""
 
 _KILL = re.compile(r"^(\d+) (oom-kill:\S*global_oom,task_memcg=\S+?,task=(.+?),pid=\d+\b.*)")
 
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """A host's MiB: total, available, and free swap."""
+    """A host's total memory, available memory and free swap, in MiB."""
 
     total_mib: int
     available_mib: int
@@ -287,9 +287,9 @@ class Memory:
 
 @dataclass(frozen=True, slots=True)
 class Kill:
-    """One process that the kernel killed because the whole machine was out of memory.
+    """A process that the kernel killed because the whole machine was out of memory.
 
-    ``number`` is that of its record, ``guest`` the id of its guest, if any.
+    ``number`` is the sequence number of the log record, and ``guest`` the id of the guest, if any.
     """
 
     number: int
@@ -298,13 +298,13 @@ class Kill:
     line: str
 
     def took(self, guest: GuestId) -> bool:
-        """Whether the process was this guest's."""
+        """Return whether the killed process belonged to this guest."""
         return self.guest is not None and is_same(self.guest, guest)
 
 
 @dataclass(frozen=True, slots=True)
 class Kernel:
-    """A boot and its kills so far; ``newest`` is the number of the kernel's last record."""
+    """The OOM kills of one boot; ``newest`` is the number of the latest kernel log record."""
 
     boot_id: str
     newest: int
@@ -312,7 +312,7 @@ class Kernel:
 
 
 def look_at_memory(site: Site, host: str) -> Memory:
-    """Memory of a host or guest now. Raises ``DriverError``."""
+    """Read the current memory use of a node or guest. Raises ``DriverError``."""
     result = site.runner.run(host, MEMORY, timeout_s=LOOK_TIMEOUT_S)
     words = (re.split(r"[: ]+", line) for line in result.stdout.splitlines())
     found = {word[0]: word[1] for word in words if len(word) > 1}
@@ -331,7 +331,7 @@ def look_at_memory(site: Site, host: str) -> Memory:
 
 
 def require_protected_sshd(site: Site, host: str) -> None:
-    """Refuse where the kernel may kill sshd. Raises ``Rejected`` with the remedy."""
+    """Raise ``Rejected``, with a fix, if the OOM killer could kill the host's sshd."""
     result = site.runner.run(host, SSHD, timeout_s=LOOK_TIMEOUT_S)
     said = result.stdout.strip()
     if said == "socket":
@@ -352,7 +352,7 @@ def require_protected_sshd(site: Site, host: str) -> None:
 
 
 def look_at_kernel(site: Site, host: str) -> Kernel:
-    """The present boot and its OOM kills. Raises ``DriverError``."""
+    """Read the host's boot id and the OOM kills of this boot. Raises ``DriverError``."""
     result = site.runner.run(host, KILLS, timeout_s=LOOK_TIMEOUT_S)
     lines = result.stdout.splitlines()
     if len(lines) < 2 or not lines[-1].partition(" ")[0].isdigit():
@@ -367,7 +367,7 @@ def _kill(match: re.Match[str]) -> Kill:
 
 
 def count_guests(site: Site, host: str) -> int:
-    """Control groups of guests with a running process. Raises ``DriverError``."""
+    """Count the host's guest cgroups that have a running process. Raises ``DriverError``."""
     result = site.runner.run(host, GUESTS, timeout_s=LOOK_TIMEOUT_S)
     if not result.stdout.strip().isdigit():
         raise Rejected(f"the guests on {host} could not be counted: {result.stderr.strip()}")
@@ -375,9 +375,9 @@ def count_guests(site: Site, host: str) -> int:
 
 
 def starts_of_running(site: Site, node: str) -> tuple[StartGuest, ...]:
-    """The undo of a kill, for every guest that runs on a node now, declared or not.
+    """Return a start action for each guest now running on a node, to undo an OOM kill.
 
-    Raises ``DriverError``, also when no guest runs that the kernel could kill.
+    Undeclared guests are included. Raises ``DriverError``, also if no guest is running.
     """
     guests = running_guests(site, node)
     refuse_transient_guests(node, guests)
@@ -387,43 +387,42 @@ def starts_of_running(site: Site, node: str) -> tuple[StartGuest, ...]:
     return starts
 
 
-# --- Memory runs short on a hypervisor or in a guest: until the kernel kills a guest, or to a
-# share.
+# --- The faults.
 
 NAME = "memory"
 BITE_BASE_S = paced(240.0)
 UNHEARD_S = paced(90.0)
-"""The kernel delays a kill for long: a hypervisor did not answer for 37 s."""
+"""Seconds for which a host may not respond before its kernel kills; 37 s were measured."""
 SLOWEST_FILL_MIB_S = 64.0
-"""With the memory's size, the bound on filling: an emulated machine took 107 s for 1.5 GiB."""
+"""The fill rate from which the timeout is computed; emulated machines took 107 s for 1.5 GiB."""
 LEAST_SEEN = 0.8
-"""The share of the held memory that must be missing from MemAvailable: processes go on."""
+"""The share of the filler's size by which MemAvailable must drop; other processes allocate too."""
 
 
 class _Filling(HostFault):
-    """The common part: a tmpfs of ``mib`` MiB, and an sshd that must survive it."""
+    """Base class of the memory faults, which fill a tmpfs and require a protected sshd."""
 
     @abstractmethod
     def mib(self, site: Site) -> int:
-        """How much to write. Raises ``DriverError``."""
+        """Return how many MiB to fill. Raises ``DriverError``."""
 
     @property
     @abstractmethod
     def left(self) -> float:
-        """The share (0 to 1) of memory that it leaves free."""
+        """The share of memory (0 to 1) that the fault leaves free."""
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One tmpfs and its writer."""
+        """Check that filling is safe, and return the step that fills the tmpfs."""
         require_protected_sshd(site, self.target)
         if self.left < ACTS_BELOW:
             require_only_the_kernel(site, self.target)
         return (FillMemory(name=NAME, mib=self.mib(site)),)
 
     def plan(self, site: Site) -> Plan:
-        """As for every fault on a host; free swap, which fills too and slowly, is noted.
+        """Plan the fault, adding a warning if the host has free swap, which fills slowly.
 
-        Raises ``Rejected`` when the OOM killer might kill the host's sshd, or when another killer
-        than the kernel's would act first.
+        Raises ``Rejected`` if the OOM killer could kill sshd, or a userspace OOM killer would act
+        first.
         """
         plan = super().plan(site)
         swap = look_at_memory(site, self.target).swap_mib
@@ -439,35 +438,35 @@ class _Filling(HostFault):
 
 @dataclass(frozen=True)
 class MemoryUntilOom(_Filling):
-    """Fill a hypervisor until its kernel kills a guest."""
+    """Fill a hypervisor's memory until its kernel kills a guest."""
 
     target: str
     name: str = "memory"
 
     @property
     def left(self) -> float:
-        """It leaves nothing free."""
+        """The share of memory left free, which is none."""
         return 0.0
 
     def mib(self, site: Site) -> int:
-        """All memory and swap: the kernel kills before that is reached."""
+        """Return the size of memory plus swap; the kernel kills before that much is filled."""
         memory = look_at_memory(site, self.target)
         return memory.total_mib + memory.swap_mib
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Any guest: the kernel's choice is unknown in advance."""
+        """Return the node and all its guests, since the kernel may pick any of them."""
         return (self.target, *site.inventory.guests_of(self.target))
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """The boot, the kernel's last record before the fault, and the number of running guests."""
+        """Record the boot id, the latest kernel log record and the number of running guests."""
         kernel, guests = look_at_kernel(site, self.target), count_guests(site, self.target)
         return {"boot_id": kernel.boot_id, "newest": kernel.newest, "guests": guests}
 
     def plan(self, site: Site) -> Plan:
-        """The undo ends the writer, frees the memory and starts the guests that ran before.
+        """Plan the fault, with an undo that frees the memory and restarts killed guests.
 
-        The plan records that the harness starts them, so that it does not count as their own
-        recovery. Raises ``Rejected`` when no guest runs.
+        The plan records that the drill starts them, so that this is not credited to the site.
+        Raises ``Rejected`` if no guest is running.
         """
         plan = super().plan(site)
         starts = starts_of_running(site, self.target)
@@ -481,9 +480,9 @@ class MemoryUntilOom(_Filling):
         )
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """A new OOM record of the kernel names a guest, and that guest is down.
+        """Confirm that the kernel logged a new OOM kill of a guest, and that the guest is down.
 
-        A guest killed by something else ends the wait, before that kills more of them.
+        If something else kills a guest, the wait ends at once so that no more are killed.
         """
         (fill,) = plan.parameters["changes"]
         bound_s = _bound_s(int(fill["mib"]))
@@ -497,9 +496,9 @@ class MemoryUntilOom(_Filling):
                     return Final(False, f"{self.target} has rebooted")
                 kills = [kill for kill in kernel.kills if kill.number > plan.prior["newest"]]
                 taken = [kill for kill in kills if self._is_down(site, plan, kill)]
-                # The kernel's record may be newer than this reading, so the next one decides.
+                # The kernel may log a kill just after this poll, so the next poll decides.
                 was_gone, gone = gone, count_guests(site, self.target) < plan.prior["guests"]
-            except DriverError as error:  # short of memory, it may answer late
+            except DriverError as error:  # a host that is low on memory may respond late
                 raise Unreachable(f"{self.target} is not responding: {error}") from error
             if taken:
                 return self._proof(site, taken)
@@ -519,7 +518,7 @@ class MemoryUntilOom(_Filling):
         return until(site, killed, bound_s=bound_s, host=self.target)
 
     def _is_down(self, site: Site, plan: Plan, kill: Kill) -> bool:
-        """A container may lose one process and go on; only a stopped guest counts."""
+        """Return whether the kill stopped a guest; a container can survive losing a process."""
         for start in plan.undo:
             if isinstance(start, StartGuest) and kill.took(start.vmid):
                 tool = TOOLS[start.tool]
@@ -540,7 +539,7 @@ class MemoryUntilOom(_Filling):
 
 @dataclass(frozen=True)
 class MemoryShare(_Filling):
-    """Raise the memory in use on ``target`` to a share (0 to 1) of all it has, and hold it."""
+    """Raise the memory use of ``target`` to ``share`` (0 to 1) of its total, and hold it there."""
 
     target: str
     share: float
@@ -548,11 +547,11 @@ class MemoryShare(_Filling):
 
     @property
     def left(self) -> float:
-        """What it does not fill."""
+        """The share of memory (0 to 1) that stays free."""
         return 1 - self.share
 
     def mib(self, site: Site) -> int:
-        """The MiB missing to the share. Raises ``Rejected`` when it is in use already."""
+        """Return the MiB needed to reach the share. Raises ``Rejected`` if already reached."""
         memory = look_at_memory(site, self.target)
         used_mib = memory.total_mib - memory.available_mib
         missing = round(self.share * memory.total_mib) - used_mib
@@ -564,15 +563,15 @@ class MemoryShare(_Filling):
         return missing
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Nothing goes down; the target becomes slow."""
+        """Return only the target, which becomes slow but stays up."""
         return (self.target,)
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """The memory available before."""
+        """Record the available memory before the fault."""
         return {"available_mib": look_at_memory(site, self.target).available_mib}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """MemAvailable has fallen by about the amount held, within the bound."""
+        """Confirm that MemAvailable has dropped by about the amount filled."""
         (fill,) = plan.parameters["changes"]
         held_mib, before_mib = int(fill["mib"]), int(plan.prior["available_mib"])
 
@@ -596,14 +595,14 @@ def _bound_s(mib: int) -> float:
 
 
 def memory_until_oom(node: str) -> MemoryUntilOom:
-    """Fill a hypervisor until the kernel kills one of its guests."""
+    """Fill a hypervisor's memory until the kernel kills one of its guests."""
     return MemoryUntilOom(node)
 
 
 def memory_share(host: str, share: str) -> MemoryShare:
-    """Hold ``share`` (as ``"80%"``) of a host's or guest's memory in use.
+    """Keep ``share``, such as ``"80%"``, of a node's or guest's memory in use.
 
-    Raises ``ScenarioError`` for a share outside 1% to 95%: the rest is for sshd.
+    Raises ``ScenarioError`` for a share outside 1% to 95%; sshd needs the rest.
     """
     match = re.fullmatch(r"(\d{1,2})%", str(share))
     if match is None or not 1 <= int(match[1]) <= 95:

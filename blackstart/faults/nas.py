@@ -1,8 +1,8 @@
-"""A NAS goes away: its server stops, its packets are dropped, or its handles go stale.
+"""NAS faults: stop the NFS server, drop its packets, or make its file handles stale.
 
-Clients react differently: with a stopped or silent server a ``hard`` mount hangs (nfs(5)), without
-the export it gives ``ESTALE``. The clients are asked for the effect: the server's own state proves
-nothing about them.
+With a stopped or silent server a ``hard`` mount hangs (nfs(5)); without its export it returns
+``ESTALE``. The effect is confirmed on the clients, because the server's state says nothing about
+them.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ from blackstart.pace import paced, paced_seconds
 
 TABLE = "blackstart_nas_block"
 UNITS = "systemctl show --property=Id,ActiveState nfs-server.service nfs-kernel-server.service"
-"""One of the two is an alias of the other, depending on the distribution; ``Id`` is its name."""
+"""A command that shows the NFS server unit. One name is an alias, so ``Id`` gives the real one."""
 EXPORTS = "exportfs -s"
 DECLARED = "cat /etc/exports /etc/exports.d/*.exports 2>/dev/null; true"
 QUESTION_S = paced_seconds(3)
 BITE_WINDOW_S = paced(20.0)
-"""Seconds in which a client must notice; each test asks its server again."""
+"""Seconds within which clients must show the fault; each mount test contacts the server."""
 _ROOT = re.compile(r"[(,]fsid=(?:0|root)[,)]")
 _EXPORT = re.compile(r"^(\S+)\s+([^\s(]+)\((\S*)\)$")
 ExportPath = Annotated[str, Field(pattern=r"^/[A-Za-z0-9/._-]{1,200}$")]
@@ -44,10 +44,10 @@ ExportOptions = Annotated[str, Field(pattern=r"^[A-Za-z0-9_=,:.@/+-]{1,400}$")]
 
 
 class DropPort(Change):
-    """Drop every packet to a TCP port of the host, so that its clients hang (nft(8)).
+    """Drop every packet to one TCP port of the host, so that its clients hang (nft(8)).
 
-    In a table of our own before all others (priority -300): no other rules are touched, and one
-    deletion removes it.
+    The rule is in a separate table with priority -300, so existing rules are untouched and deleting
+    the table undoes it.
     """
 
     kind: Literal["drop-port"] = "drop-port"
@@ -55,15 +55,15 @@ class DropPort(Change):
     port: Annotated[int, Field(ge=1, le=65535)]
 
     def cuts_network(self) -> bool:
-        """No: interfaces and routes stay, and the dead-man deletes the table."""
+        """Return ``False``: interfaces and routes stay, and the dead-man timer deletes the table."""
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when nft works and the table is not there yet."""
+        """Return a test that nft works and that the table does not exist yet."""
         return DropTable(table=self.table).proof()
 
     def command(self) -> str:
-        """The change, in one transaction."""
+        """Return the command that creates the table and its rule in one transaction."""
         rules = (
             f"table inet {self.table} {{ chain input {{ type filter hook input priority -300; "
             f"tcp dport {self.port} drop; }}; }}"
@@ -78,10 +78,10 @@ class DropPort(Change):
 
 
 class Reexport(Undo):
-    """Export a path to a client again, with its earlier options (exportfs(8), exports(5)).
+    """Undo step: export a path to a client again with its earlier options (exportfs(8)).
 
-    Not with ``exportfs -r``, which removes exports made by hand. ``client`` and ``options`` are as
-    ``exportfs -s`` prints them; read back they give the same export.
+    ``exportfs -r`` is avoided because it removes manual exports. ``client`` and ``options`` are as
+    ``exportfs -s`` prints them, which recreates the same export.
     """
 
     kind: Literal["reexport"] = "reexport"
@@ -91,7 +91,7 @@ class Reexport(Undo):
 
     @property
     def named(self) -> str:
-        """The export as exportfs(8) expects it: an IPv6 client is in brackets."""
+        """The export as ``CLIENT:PATH`` for exportfs(8), with an IPv6 client in brackets."""
         address, slash, prefix = self.client.partition("/")
         client = f"[{address}]{slash}{prefix}" if ":" in address else self.client
         return f"{client}:{self.path}"
@@ -100,7 +100,7 @@ class Reexport(Undo):
         return f"exportfs -i -o '{self.options}' '{self.named}'"
 
     def proof(self) -> str:
-        """Exits with 0 when exactly this export is in the table."""
+        """Return a test that exactly this export is active."""
         return (
             f'exportfs -s | awk \'$1 == "{self.path}" && $2 == "{self.client}({self.options})" '
             "{found = 1} END {exit !found}'"
@@ -129,7 +129,7 @@ class Unexport(Change):
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when the path is exported to the client, with these options."""
+        """Return a test that the path is exported to the client with these options."""
         return self._back.proof()
 
     def command(self) -> str:
@@ -144,17 +144,17 @@ class Unexport(Change):
 
 @dataclass(frozen=True)
 class NasFault(HostFault):
-    """The common part: the affected mounts, and how a client shows the effect."""
+    """Base class of the NAS faults; it finds the affected mounts and tests them on the clients."""
 
     target: str
     expected_states: frozenset[MountState] = field(init=False)
 
     @abstractmethod
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """The changes on the NAS. Raises ``DriverError``."""
+        """Return the changes that inject the fault. Raises ``DriverError``."""
 
     def mounts(self, site: Site) -> dict[str, NfsMount]:
-        """The declared NFS mounts of this server. Raises ``Rejected`` when there is none."""
+        """Return the declared NFS mounts of this server. Raises ``Rejected`` if there is none."""
         declared = mounts_asked(site.inventory)
         mounts = {
             name: mount
@@ -170,7 +170,7 @@ class NasFault(HostFault):
         return mounts
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Its mounts, and the Compose projects that use them."""
+        """Return the affected mounts and the Compose projects that use them."""
         mounts = self.mounts(site)
         projects = [
             f"compose/{name}"
@@ -185,7 +185,7 @@ class NasFault(HostFault):
         return (*(subject("mount", name) for name in mounts), *dict.fromkeys(projects))
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """The state of each mount. Raises ``Rejected`` for one that fails before the fault."""
+        """Record that every mount responds. Raises ``Rejected`` if one fails before the fault."""
         ill = [
             f"{subject('mount', name)} on {mount.host} {seen.state}: {seen.detail}"
             for name, mount in self.mounts(site).items()
@@ -199,12 +199,15 @@ class NasFault(HostFault):
         return {"answering": [subject("mount", name) for name in self.mounts(site)]}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Every client shows the effect, within 20 s; one mount of each client is tested."""
+        """Confirm within 20 s that one mount on each client shows the fault."""
         return self._shown(site, self.expected_states)[0]
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
-        """The same at the end. A client that has booted meanwhile has nothing mounted; the changes
-        must still be there then."""
+        """Confirm that the clients still show the fault.
+
+        A client that rebooted meanwhile has nothing mounted, so then the changes themselves are
+        checked.
+        """
         shown, states = self._shown(site, self.expected_states | {MountState.NOT_MOUNTED})
         if not shown.holds or MountState.NOT_MOUNTED not in states:
             return shown
@@ -216,7 +219,10 @@ class NasFault(HostFault):
         )
 
     def _shown(self, site: Site, states: frozenset[MountState]) -> tuple[Proof, set[MountState]]:
-        """Whether one mount of each connection is in one of these states, within 20 s."""
+        """Wait up to 20 s for one mount per client and server to be in one of ``states``.
+
+        Return the result and the mount states of the last poll.
+        """
         mounts = self.mounts(site).items()
         clients = {(it.host, it.server, it.protocol): (name, it) for name, it in mounts}
 
@@ -255,7 +261,7 @@ class NasFault(HostFault):
 
 @dataclass(frozen=True)
 class NasStop(NasFault):
-    """Stop the server's unit, which also removes all its exports (nfs.systemd(7))."""
+    """Stop the NFS server's unit, which also removes all its exports (nfs.systemd(7))."""
 
     name: str = field(default="nas-stop", init=False)
     expected_states: frozenset[MountState] = field(
@@ -263,9 +269,9 @@ class NasStop(NasFault):
     )
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """Stop the unit and all that stops with it.
+        """Return the steps that stop the NFS server and its dependent units.
 
-        Raises ``Rejected`` when a start would not restore the exports.
+        Raises ``Rejected`` if starting it again would not restore the exports.
         """
         mounts = self.mounts(site)
         shown = self._lines(site, DECLARED)
@@ -297,7 +303,7 @@ class NasStop(NasFault):
 
 @dataclass(frozen=True)
 class NasBlock(NasFault):
-    """Drop all packets to the server's port: it looks healthy to itself, and clients hang."""
+    """Drop all packets to the NFS port, so that the server seems healthy while clients hang."""
 
     name: str = field(default="nas-block", init=False)
     expected_states: frozenset[MountState] = field(
@@ -305,7 +311,7 @@ class NasBlock(NasFault):
     )
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One rule, in a table of our own."""
+        """Return the step that adds the nftables rule."""
         self.mounts(site)
         return (DropPort(table=TABLE, port=PORTS["nfs"]),)
 
@@ -320,7 +326,7 @@ class NasStale(NasFault):
     )
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One change for each client of an export. Raises ``Rejected`` for an unexported path."""
+        """Return a step to remove each export. Raises ``Rejected`` if a path is not exported."""
         mounts = self.mounts(site)
         lines = self._lines(site, EXPORTS)
         shown = [match for line in lines if (match := _EXPORT.match(line))]
@@ -329,7 +335,7 @@ class NasStale(NasFault):
         paths = sorted({str(mount.export) for mount in mounts.values()})
         served = {path: as_served(path, roots, exported) for path in paths}
         for path in [path for path, there in served.items() if there is None]:
-            # exportfs names what a link leads to, and clients may mount the link.
+            # exportfs lists a symlink's target, while clients may mount the link.
             led = next(self._lines(site, f"readlink -f {shlex.quote(path)} || true"), "")
             served[path] = led if led in exported else None
         missing = {path for path, there in served.items() if there is None}
@@ -351,17 +357,16 @@ class NasStale(NasFault):
 
 
 def as_served(export: str, roots: Iterable[str], exported: Container[str]) -> str | None:
-    """The server's path of an export that a client mounts as ``export``; ``None`` for none.
+    """Return the server-side path of the export that a client mounts, or ``None``.
 
-    With ``fsid=0`` (exports(5)) paths of an NFSv4 client are relative to that root, the server's
-    absolute.
+    With ``fsid=0`` (exports(5)), an NFSv4 client's paths are relative to that root.
     """
     below = (f"{root.rstrip('/')}/{export.lstrip('/')}".rstrip("/") for root in roots)
     return next((path for path in (*below, export) if path in exported), None)
 
 
 def ask(site: Site, mount: NfsMount) -> MountAnswer:
-    """Test a mount on its client, within a few seconds. Raises ``DriverError``."""
+    """Test whether a mount responds on its client, within seconds. Raises ``DriverError``."""
     line = question(mount.path, QUESTION_S)
     result = site.runner.run(mount.host, line, timeout_s=LOOK_TIMEOUT_S)
     seen = understand(mount.path, QUESTION_S, result.exit_code, result.stdout, result.stderr)

@@ -1,7 +1,7 @@
-"""A client loses its NAS: its packets for the NFS or SMB port of the server are dropped.
+"""The ``nas-cut-off`` fault: drop a client's packets to the NFS or SMB port of its NAS.
 
-Everything happens on the client, so the NAS needs no login and no consent. All shares of one server
-use the same connection: they are cut off together, and each must be declared.
+Only the client is changed, so the NAS needs no login and no consent. All shares of a server use the
+same connection, so they are cut off together and each must be declared.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ MOUNTED = (
     "--output TARGET,SOURCE,FSTYPE,OPTIONS"
 )
 NEEDED = (HOME, "/etc/systemd/system", "/usr/bin")
-"""What the dead-man reads; a login reads the home directory, too."""
+"""Paths that the dead-man timer reads, which must not be on a share that is cut off."""
 
 
 class DropServer(Change):
     """Drop the host's own packets to and from one port of a server (nft(8)).
 
-    Packets that it forwards for its guests pass, and so does every other port of the server.
+    Packets that it forwards for its guests, and the server's other ports, are unaffected.
     """
 
     kind: Literal["drop-server"] = "drop-server"
@@ -44,15 +44,15 @@ class DropServer(Change):
     port: Annotated[int, Field(ge=1, le=65535)]
 
     def cuts_network(self) -> bool:
-        """No: a login comes in by another port."""
+        """Return ``False``, because ssh uses another port."""
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when nft works and the table is not there yet."""
+        """Return a test that nft works and that the table does not exist yet."""
         return DropTable(table=self.table).proof()
 
     def command(self) -> str:
-        """The change, in one transaction."""
+        """Return the command that creates the table and its rules in one transaction."""
         family = "ip6" if ":" in self.address else "ip"
         chains = " ".join(
             f"chain {hook} {{ type filter hook {hook} priority -300; {family} {end}addr "
@@ -78,7 +78,7 @@ class Share:
 
     @classmethod
     def of(cls, row: dict[str, str]) -> Share:
-        """From a row of findmnt(8). Raises ``KeyError`` or ``ValueError``."""
+        """Parse a row of findmnt(8) output. Raises ``KeyError`` or ``ValueError``."""
         options = dict(option.partition("=")[::2] for option in row["options"].split(","))
         address = str(ip_address(options["addr"].partition("%")[0]))
         usual = PORTS["nfs" if row["fstype"].startswith("nfs") else "smb"]
@@ -89,7 +89,7 @@ class Share:
 
 @dataclass(frozen=True)
 class NasCutOff(NasFault):
-    """Cut the client ``target`` off from ``nas``; from every declared server, with ``None``."""
+    """Cut the client ``target`` off from ``nas``, or from every declared server if ``None``."""
 
     nas: str | None = None
     name: str = field(default="nas-cut-off", init=False)
@@ -98,7 +98,7 @@ class NasCutOff(NasFault):
     )
 
     def mounts(self, site: Site) -> dict[str, NfsMount]:
-        """The declared mounts of this client. Raises ``Rejected`` when there is none."""
+        """Return this client's declared mounts. Raises ``Rejected`` if there is none."""
         mounts = {
             name: mount
             for name, mount in mounts_asked(site.inventory).items()
@@ -112,11 +112,11 @@ class NasCutOff(NasFault):
         return mounts
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """A table for each address and port; it may be another address than the declared one.
+        """Return a drop rule for each server address and port that the kernel actually uses.
 
-        Raises ``Rejected`` when that would cut off an undeclared share, a login or the dead-man.
+        Raises ``Rejected`` if that would cut off an undeclared share, logins or the dead-man timer.
         """
-        self.prior(site)  # refuses a mount that does not answer, and triggers an automount
+        self.prior(site)  # refuses a mount that already fails, and triggers an automount
         paths = {mount.path for mount in self.mounts(site).values()}
         home, shares = self._mounted(site)
         declared = [share for share in shares if share.path in paths]
@@ -141,7 +141,7 @@ class NasCutOff(NasFault):
         )
 
     def _mounted(self, site: Site) -> tuple[str, list[Share]]:
-        """The home directory of our login, and every share. Raises ``DriverError``."""
+        """Return the login's home directory and all mounted shares. Raises ``DriverError``."""
         home, _, table = self.read(site, MOUNTED).partition("\n")
         try:
             return home, [Share.of(row) for row in json.loads(table)["filesystems"]]

@@ -1,6 +1,7 @@
-"""Faults that are changes on one host: planned, guarded by a dead-man, undone by data.
+"""The base class of faults that make changes on one host, protected by a dead-man timer.
 
-A family defines its changes and how it proves their effect; the rest is common.
+A subclass defines its changes and how to confirm their effect. Planning, injecting and undoing are
+shared.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ LOOK_TIMEOUT_S = paced(15.0)
 
 
 class HostFault(PlannedUndo, ABC):
-    """A fault on the host ``host`` (the target itself, unless a family says otherwise)."""
+    """A fault made of changes on one host, which is the target unless ``host`` is overridden."""
 
     target: str
     name: str
@@ -32,30 +33,36 @@ class HostFault(PlannedUndo, ABC):
 
     @abstractmethod
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """The changes on the host. May ask the host. Raises ``DriverError``."""
+        """Return the changes to make; this may query the host. Raises ``DriverError``."""
 
     @abstractmethod
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """The names of everything that is expected to go down."""
+        """Return the names of everything that is expected to go down."""
 
     @abstractmethod
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Whether the fault had an effect."""
+        """Confirm that the fault took effect."""
 
     def host(self, site: Site) -> str:
-        """Where the changes are made."""
+        """Return the host on which the changes are made."""
         return self.target
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """The earlier state that ``prove_active`` needs. Raises ``DriverError``."""
+        """Record the state that ``prove_active`` compares with. Raises ``DriverError``."""
         return {}
 
     def succeeds(self, site: Site, question: str) -> bool:
-        """Whether a line that changes nothing exits with 0 on the host. Raises ``DriverError``."""
+        """Run a read-only command on the host and return whether it exits with 0.
+
+        Raises ``DriverError``.
+        """
         return site.runner.run(self.host(site), question, timeout_s=LOOK_TIMEOUT_S).ok
 
     def read(self, site: Site, question: str) -> str:
-        """What such a line prints. Raises ``DriverError``; ``Rejected`` when it fails."""
+        """Run a read-only command on the host and return its output.
+
+        Raises ``Rejected`` if the command fails, or another ``DriverError``.
+        """
         host = self.host(site)
         result = site.runner.run(host, question, timeout_s=LOOK_TIMEOUT_S)
         if not result.ok:
@@ -64,9 +71,9 @@ class HostFault(PlannedUndo, ABC):
         return result.stdout
 
     def plan(self, site: Site) -> Plan:
-        """Ask the host whether every change is possible; changes nothing.
+        """Check that every change is possible and return the plan, without changing anything.
 
-        Raises ``Rejected`` when one is not, because its undo would not restore the present state.
+        Raises ``Rejected`` if one is not, because its undo would not restore the current state.
         """
         host, changes = self.host(site), self.changes(site)
         for change in changes:
@@ -93,15 +100,15 @@ class HostFault(PlannedUndo, ABC):
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Make every change, each only with an armed dead-man.
+        """Apply every change of the plan, each only while the dead-man timer is armed.
 
-        Raises ``Rejected`` when a command failed or the dead-man has fired.
+        Raises ``Rejected`` if a command fails or the timer has fired.
         """
         for change in changes_of(plan):
             self.apply(site, plan, change)
 
     def apply(self, site: Site, plan: Plan, change: Change) -> None:
-        """Make one change; otherwise as ``inject``."""
+        """Apply one change. Raises ``Rejected`` if it fails or the dead-man timer has fired."""
         if plan.deadman is None:
             raise Rejected(
                 f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
@@ -115,7 +122,7 @@ class HostFault(PlannedUndo, ABC):
             raise Rejected(f"{plan.deadman.host}: {change.kind} failed: {reason}")
 
     make = apply
-    """The earlier name of ``apply``, which an owner's subclass may call or override."""
+    """An alias of ``apply`` that existing subclasses may call or override."""
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()

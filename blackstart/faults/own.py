@@ -1,7 +1,7 @@
-"""An owner's own faults: a few lines of shell, with the same safety as the shipped ones.
+"""Custom faults: a few lines of shell with the same safety as the built-in faults.
 
-The author writes the change, the test for its effect, and the undo. Journal, dead-man, guards and
-``blackstart recover`` use these lines.
+The author writes the change, the test for its effect and the undo. The journal, the dead-man timer,
+the guards and ``blackstart recover`` all use these lines.
 """
 
 from __future__ import annotations
@@ -27,26 +27,26 @@ _KINDS: Mapping[str, Kind] = {"node": "nodes", "guest": "guests"}
 
 @dataclass(frozen=True)
 class OwnFault(HostFault):
-    """An owner's fault on one target."""
+    """A user-defined fault, made by ``own_fault``, applied to one target."""
 
     target: str
     name: str
     step: RunOwn
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """The owner's line."""
+        """Return the step that runs the user's ``breaks`` command."""
         return (self.step,)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """What the target serves; the target itself stays up."""
+        """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """Nothing: the owner's own test shows the effect."""
+        """Record nothing; the user's ``active_if`` test needs no earlier state."""
         return {}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """The owner's test exits with 0, within 60 s."""
+        """Confirm that the user's ``active_if`` command exits with 0 within 60 s."""
 
         def active() -> Proof:
             result = site.runner.run(self.target, self.step.active(), timeout_s=LOOK_TIMEOUT_S)
@@ -60,7 +60,7 @@ class OwnFault(HostFault):
         return until(site, active, bound_s=BITE_S, host=self.target, otherwise=late)
 
 
-def own_fault(  # noqa: PLR0913 - a line each
+def own_fault(  # noqa: PLR0913 - one argument per shell command
     name: str,
     *,
     breaks: str,
@@ -71,18 +71,18 @@ def own_fault(  # noqa: PLR0913 - a line each
     on: Sequence[Literal["node", "guest"]] = ("node", "guest"),
     cuts_network: bool = False,
 ) -> Callable[[str], OwnFault]:
-    """A fault of your own; call what this returns with the target's name.
+    """Define a custom fault, and return a function that applies it to a named target.
 
-    Each is one line of shell, run as the user that the inventory logs in with, and must end by
-    itself: ``breaks`` does it, ``active_if`` exits with 0 once it took effect, ``undo`` leads
-    back and can be repeated, ``undone_if`` exits with 0 once all is as before. ``possible_if``
-    (``undone_if`` without one) is asked first: a no refuses the drill. Targets consent to it
-    under ``name`` in ``may_break:``.
+    Each command is one line of shell that terminates by itself, run as the inventory's login user.
+    ``breaks`` injects the fault, and ``active_if`` exits with 0 once it took effect. ``undo``
+    reverts it and must be safe to repeat, and ``undone_if`` exits with 0 once it is reverted.
+    ``possible_if`` (default: ``undone_if``) runs first, and the drill is refused if it fails.
+    Targets consent by listing ``name`` in ``may_break:``.
 
-    A fault that changes a node's network needs its management controller. The usual commands are
-    recognised; for any other, or for a script, pass ``cuts_network=True``.
+    A fault that changes a node's network requires out-of-band power control. Common network
+    commands are recognised; for any other, or for a script, pass ``cuts_network=True``.
 
-    Raises ``ValueError`` for a name that is taken or no name, and for what is no single line.
+    Raises ``ValueError`` if the name is invalid or taken, or a command is not a single line.
     """
     if not re.fullmatch(r"[a-z][a-z0-9]*(-[a-z0-9]+)*", name):
         raise ValueError(
@@ -109,7 +109,7 @@ def own_fault(  # noqa: PLR0913 - a line each
     add(name, FaultKind(tuple(_KINDS[kind] for kind in on), runs=step.model_dump_json()))
 
     def make(target: str) -> OwnFault:
-        """This fault on one target."""
+        """Return this custom fault for the given node or guest."""
         return OwnFault(target, name, step)
 
     make.__name__ = name.replace("-", "_")

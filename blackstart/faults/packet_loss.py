@@ -1,8 +1,8 @@
-"""A node's uplink loses or delays packets, as a bad cable does: does the site tolerate it?
+"""The ``packet-loss`` fault: drop or delay packets on a node's uplink, as a bad cable does.
 
-The uplink is the card or bond below the node's address, so guests on its bridge are affected too.
-nftables drops incoming packets and leaves the queues alone. netem (tc-netem(8)) acts on outgoing
-ones; it is used for a delay, and where nftables cannot drop.
+The uplink is the NIC or bond that carries the node's address, so guests on its bridge are affected
+too. nftables drops incoming packets and leaves the queues alone. netem (tc-netem(8)) acts on
+outgoing packets; it is used for a delay, or if nftables cannot drop.
 """
 
 from __future__ import annotations
@@ -25,23 +25,23 @@ from blackstart.model.undo import DropTable, OwnTable
 from blackstart.pace import paced
 
 MOST_PERCENT, MOST_DELAY_MS = 50, 1000
-"""The harness needs the same link, to renew the dead-man's lease and to read the proof."""
+"""Upper limits for loss and delay; the same link must carry dead-man renewals and proofs."""
 UNHEARD_S = paced(60.0)
-"""TCP doubles its pause with each lost retry, so a renewal can be very late."""
+"""Seconds that a dead-man renewal may be late, since TCP backs off after each lost retry."""
 EFFECT_S = paced(60.0)
 HANDLE = "b1ac:"
-"""Marks a qdisc as ours."""
+"""The handle that identifies a qdisc as blackstart's."""
 INTERFACE = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,14}$"
 Interface = Annotated[str, Field(pattern=INTERFACE)]
 LINKS = "ip -json -details address show"
 HAS_NETEM = "command -v tc && { [ -d /sys/module/sch_netem ] || modprobe --dry-run sch_netem; }"
 OUTWARD = frozenset({None, "bond", "team", "vlan", "dsa"})
-"""Kinds of bridge ports that lead out of the host; a physical card has no kind."""
+"""The kinds of bridge ports that lead out of the host; a physical NIC has no kind."""
 Link = Mapping[str, Any]
 
 
 class DropSome(Change):
-    """Drop a share of the packets that arrive on an interface, in a table of our own (nft(8))."""
+    """Drop a share of an interface's incoming packets, using a separate nftables table."""
 
     kind: Literal["drop-some-packets"] = "drop-some-packets"
     table: OwnTable
@@ -52,11 +52,11 @@ class DropSome(Change):
         return True
 
     def possible(self) -> str:
-        """Exits with 0 when nft works and the table is not there yet."""
+        """Return a test that nft works and that the table does not exist yet."""
         return DropTable(table=self.table).proof()
 
     def command(self, nft: str = "nft") -> str:
-        """The change, in one transaction. A sender would notice a drop on its way out."""
+        """Return the command that adds the rule, on ingress: a sender would notice egress drops."""
         rules = (
             f"table inet {self.table} {{ chain arriving {{ "
             f'type filter hook ingress device "{self.interface}" priority -500; '
@@ -68,37 +68,37 @@ class DropSome(Change):
         return (DropTable(table=self.table),)
 
     def counters(self) -> str:
-        """Prints the rule with its counter."""
+        """Return the command that prints the rule with its packet counter."""
         return f"nft list table inet {self.table}"
 
     def affected(self, counters: str) -> int | None:
-        """The packets that it has dropped; ``None`` when the rule is gone."""
+        """Parse the number of dropped packets, or return ``None`` if the rule is gone."""
         match = re.search(r"counter packets (\d+)", counters)
         return int(match[1]) if match else None
 
 
 CAN_DROP = DropSome(table="blackstart_trial", interface="lo", percent=1).command("nft --check")
-"""Exits with 0 when the host would accept such a rule: Linux 5.10 and nftables 0.9.7, or later."""
+"""A test that the host accepts the drop rule, which needs Linux 5.10 and nftables 0.9.7."""
 
 
 class RemoveNetem(Undo):
-    """Delete our qdisc, and no other; the kernel puts its default back (tc(8))."""
+    """Undo step: delete blackstart's qdisc, so that the kernel restores its default (tc(8))."""
 
     kind: Literal["remove-netem"] = "remove-netem"
     interface: Interface
 
     def command(self) -> str:
-        """The undo; tc refuses when the root qdisc has another handle."""
+        """Return the delete command; tc leaves a root qdisc with another handle alone."""
         return f"tc qdisc delete dev {self.interface} root handle {HANDLE} 2>/dev/null || true"
 
     def proof(self) -> str:
-        """Exits with 0 when tc works and does not list our qdisc."""
+        """Return a test that tc works and does not list blackstart's qdisc."""
         ours = f" {HANDLE} dev {self.interface} "
         return f"qdiscs=$(tc qdisc show) && ! echo \"$qdiscs\" | grep -qF '{ours}'"
 
 
 class AddNetem(Change):
-    """Delay and drop packets that leave by an interface (tc-netem(8))."""
+    """Delay and drop an interface's outgoing packets (tc-netem(8))."""
 
     kind: Literal["add-netem"] = "add-netem"
     interface: Interface
@@ -109,14 +109,14 @@ class AddNetem(Change):
         return True
 
     def possible(self) -> str:
-        """Exits with 0 when all outgoing queues are the kernel's defaults, which have handle 0."""
+        """Return a test that the interface has only the kernel's default qdiscs (handle 0)."""
         return (
             f"qdiscs=$(tc qdisc show dev {self.interface}) && ! echo \"$qdiscs\" | grep '^qdisc' "
             "| grep -qvE '^qdisc ([a-z0-9_]+ 0:|ingress|clsact) '"
         )
 
     def command(self) -> str:
-        """The change. With the default limit of 1000 packets a delay would lose some, too."""
+        """Return the tc command. The queue limit is raised, or a delay would also drop packets."""
         return (
             f"tc qdisc add dev {self.interface} root handle {HANDLE} netem limit 100000 "
             f"delay {self.delay_ms}ms loss {self.percent}%"
@@ -126,18 +126,18 @@ class AddNetem(Change):
         return (RemoveNetem(interface=self.interface),)
 
     def counters(self) -> str:
-        """Prints the root qdisc with its counters."""
+        """Return the command that prints the root qdisc with its counters."""
         return f"tc -statistics qdisc show dev {self.interface} root"
 
     def affected(self, counters: str) -> int | None:
-        """The packets that it has dropped, or only delayed; ``None`` when the qdisc is gone."""
+        """Parse the number of dropped or delayed packets; return ``None`` if the qdisc is gone."""
         match = re.search(rf" {HANDLE} .*\s+Sent \d+ bytes (\d+) pkt \(dropped (\d+)", counters)
         return int(match[2 if self.percent else 1]) if match else None
 
 
 @dataclass(frozen=True)
 class PacketLoss(HostFault):
-    """Lose ``percent`` of the packets on the uplink of ``target``, and delay the others."""
+    """Drop ``percent`` of the packets on the uplink of ``target``, and delay the others."""
 
     target: str
     percent: int
@@ -146,7 +146,10 @@ class PacketLoss(HostFault):
     name: str = "packet-loss"
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One for each uplink. Raises ``Rejected`` without a tool, or for a qdisc of the owner."""
+        """Return a step for each uplink.
+
+        Raises ``Rejected`` if the needed tool is missing or netem would replace a custom qdisc.
+        """
         uplinks = self._uplinks(site)
         if not self.delay_ms and self.succeeds(site, CAN_DROP):
             return tuple(
@@ -174,7 +177,7 @@ class PacketLoss(HostFault):
         return queues
 
     def _uplinks(self, site: Site) -> tuple[str, ...]:
-        """The interface that was named, or those below the node's address."""
+        """Return the requested interface, or else the NICs that carry the node's address."""
         try:
             links: dict[str, Link] = {it["ifname"]: it for it in json.loads(self.read(site, LINKS))}
         except (ValueError, KeyError, TypeError) as error:
@@ -200,15 +203,15 @@ class PacketLoss(HostFault):
         return uplinks
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """The node and its guests, which share the uplink."""
+        """Return the node and its guests, which share the uplink."""
         return (self.target, *site.inventory.guests_of(self.target))
 
     def plan(self, site: Site) -> Plan:
-        """As for every fault on a host, with a longer lease."""
+        """Plan the fault with a longer dead-man timeout, since renewals may be delayed."""
         return replace(super().plan(site), unheard_s=UNHEARD_S)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """The kernel has counted packets that it dropped or delayed, within 60 s."""
+        """Confirm within 60 s that the kernel has counted dropped or delayed packets."""
         changes = [it for it in changes_of(plan) if isinstance(it, DropSome | AddNetem)]
         verb = "dropped" if self.percent else "delayed"
 
@@ -226,7 +229,7 @@ class PacketLoss(HostFault):
 
 
 def _below(link: Link, links: Mapping[str, Link]) -> Iterator[str]:
-    """The connected cards or bonds that carry the traffic of a bridge or VLAN; else itself."""
+    """Yield the connected NICs or bonds under a bridge or VLAN, or else the link itself."""
     if _kind(link) == "bridge":
         for port in links.values():
             connected = port.get("master") == link["ifname"] and "LOWER_UP" in port["flags"]
@@ -246,9 +249,9 @@ def _kind(link: Link) -> str | None:
 def lose_packets(
     node: str, loss: str = "10%", *, delay_ms: int = 0, interface: str | None = None
 ) -> PacketLoss:
-    """Lose a share of the packets on a node's uplink, or on ``interface``; a delay needs netem.
+    """Drop a share of the packets on a node's uplink, or on ``interface``; a delay needs netem.
 
-    Raises ``ScenarioError`` for more than 50% or 1000 ms, and for neither loss nor delay.
+    Raises ``ScenarioError`` for more than 50% or 1000 ms, or if there is neither loss nor delay.
     """
     match = re.fullmatch(r"(\d{1,2})%", str(loss))
     if match is None or int(match[1]) > MOST_PERCENT:

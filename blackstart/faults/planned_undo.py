@@ -1,4 +1,4 @@
-"""Undoes a fault by the actions in its plan, from any process that has the journal."""
+"""Revert a fault by running the undo actions in its plan, from any process with the journal."""
 
 from __future__ import annotations
 
@@ -14,22 +14,22 @@ from blackstart.pace import paced
 ACTION_TIMEOUT_S = paced(60.0)
 PROOF_TIMEOUT_S = paced(15.0)
 SETTLE_S = paced(60.0)
-"""Seconds in which the proof of an undo must succeed: a unit or a guest takes time to start."""
+"""Seconds to wait for an undo to be confirmed; a unit or a guest takes time to start."""
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedUndo:
-    """``Reverter`` for every fault whose plan contains its undo as actions."""
+    """The ``Reverter`` for every fault whose plan lists its undo actions."""
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """Run every action; a failure does not stop the next one.
+        """Run every undo action; a failure does not stop the next one.
 
-        Raises ``Rejected`` or ``Unreachable`` at the end: see ``run_all``.
+        Raises ``Rejected`` or ``Unreachable`` at the end if any failed.
         """
         run_all(site, plan, plan.undo)
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """Every action's own proof succeeds: within 60 s, or as long as an action is running."""
+        """Confirm each undo action, waiting 60 s, or longer while one is still in progress."""
         waiting = plan.undo
         end = site.clock.monotonic() + START_BOUND_S
 
@@ -50,7 +50,7 @@ class PlannedUndo:
         return any(asked and self._holds(site, plan, asked, action) for asked, action in questions)
 
     def _holds(self, site: Site, plan: Plan, line: str, action: Undo) -> bool:
-        """Whether a proof exits with 0 on the host of its action."""
+        """Return whether a test command exits with 0 on the host of the undo action."""
         host = action.on(undo_host(plan))
         try:
             return site.runner.run(host, line, timeout_s=PROOF_TIMEOUT_S).ok
@@ -60,9 +60,9 @@ class PlannedUndo:
 
 
 def run_all(site: Site, plan: Plan, actions: Iterable[Undo]) -> None:
-    """Run the actions of a plan in order, without those of an unreachable host.
+    """Run undo actions in order, skipping the rest of those for a host that is unreachable.
 
-    At the end raises ``Unreachable`` when the only failures are unreachable hosts, else
+    At the end, raises ``Unreachable`` if only unreachable hosts caused failures, or else
     ``Rejected`` with all failures.
     """
     wrong: list[str] = []
@@ -71,7 +71,7 @@ def run_all(site: Site, plan: Plan, actions: Iterable[Undo]) -> None:
     for action in actions:
         host = action.on(undo_host(plan))
         if host in away:
-            continue  # nothing else can run there either; a retry starts from the beginning
+            continue  # nothing can run on that host; a retry starts from the beginning
         try:
             result = site.runner.run(host, action.command(), timeout_s=ACTION_TIMEOUT_S)
         except DriverError as error:
@@ -91,7 +91,7 @@ def run_all(site: Site, plan: Plan, actions: Iterable[Undo]) -> None:
 
 
 def _answers(site: Site, host: str) -> bool:
-    """Whether a host on which a command did not end can run another one."""
+    """Return whether a host still runs commands after one timed out."""
     try:
         return site.runner.run(host, "true", timeout_s=PROOF_TIMEOUT_S).ok
     except DriverError:
@@ -99,5 +99,5 @@ def _answers(site: Site, host: str) -> bool:
 
 
 def undo_host(plan: Plan) -> str:
-    """Where the plan's undo runs."""
+    """Return the host on which the plan's undo runs."""
     return plan.undo_host or plan.target

@@ -1,8 +1,8 @@
-"""MAAS imports its boot images while its hypervisor is short of memory.
+"""Make MAAS import its boot images while its hypervisor is short of memory.
 
-An overcommitted hypervisor works until a guest uses its share. So memory is filled first, as in
-``memory_share``, and then the import starts; both are undone on the hypervisor, which must consent
-as well.
+An overcommitted hypervisor works until a guest uses all of its allocation. So memory is filled
+first, as in ``memory_share``, and then the import starts. Both are undone on the hypervisor, which
+must consent as well.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from blackstart.faults.memory import MemoryShare, memory_share
 
 @dataclass(frozen=True)
 class PressedImageSync(BootImageSync):
-    """Raise the memory in use on the hypervisor to ``share`` (as ``"75%"``), then import."""
+    """Raise the hypervisor's memory use to ``share``, such as ``"75%"``, then import images."""
 
     share: str = "75%"
 
     def plan(self, site: Site) -> Plan:
-        """The undo ends the writer and frees the memory before it starts a guest.
+        """Plan both faults, with an undo that frees the memory before it starts any guest.
 
-        Raises ``Rejected`` when that share is in use already, and as the import alone.
+        Raises ``Rejected`` if that share is already in use, or if the import cannot be planned.
         """
         plan, pressing = super().plan(site), self._pressing(site)
         filled = pressing.plan(site)
@@ -40,7 +40,7 @@ class PressedImageSync(BootImageSync):
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Fill memory, verify that, and start the import. Raises ``DriverError`` on a failure."""
+        """Fill memory, confirm that, and start the import. Raises ``DriverError`` on failure."""
         pressing = self._pressing(site)
         pressing.inject(site, plan)
         proof = pressing.prove_active(site, plan)
@@ -55,5 +55,5 @@ class PressedImageSync(BootImageSync):
 
 
 def sync_images_pressed(guest: str, share: str) -> PressedImageSync:
-    """An import of boot images with a share (as ``"75%"``) of its hypervisor's memory in use."""
+    """Import MAAS boot images with ``share``, such as ``"75%"``, of the node's memory in use."""
     return PressedImageSync(guest, share=share)

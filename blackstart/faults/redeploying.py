@@ -1,8 +1,8 @@
-"""How to deploy a Compose project again exactly as it runs now, with its data.
+"""Work out how to redeploy a Compose project exactly as it runs now, with its data.
 
 A directory can contain several projects, and a project's name comes from ``-p``, the environment,
-``name:`` or the directory (docker-compose(1)). With another name or other files a redeployment
-would start on other, empty volumes, and look healthy.
+``name:`` or the directory (docker-compose(1)). A redeployment with another name or other files
+would start on new, empty volumes and still look healthy.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from blackstart.model.inventory import ComposeProject
 from blackstart.model.undo import Redeploy
 from blackstart.pace import paced
 
-# --- Reads the containers of all Compose projects from Docker, in one question.
+# --- Reading the containers of all Compose projects with one command.
 #
 # Compose labels each container with its project and service, and with how it was deployed.
 
@@ -41,7 +41,7 @@ _ANONYMOUS = re.compile(r"[0-9a-f]{64}")
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """One container, from ``docker inspect``; times in seconds since the epoch."""
+    """One container as ``docker inspect`` reports it; times are seconds since the epoch."""
 
     id: str
     running: bool
@@ -55,22 +55,22 @@ class Container:
     mounts: tuple[Mapping[str, Any], ...]
 
     def label(self, name: str) -> str:
-        """One of Compose's labels; empty where it is missing."""
+        """Return the label ``com.docker.compose.NAME``, or an empty string."""
         return self.labels.get(f"com.docker.compose.{name}") or ""
 
     @property
     def service(self) -> str:
-        """Its service in the project."""
+        """The Compose service that the container belongs to."""
         return self.label("service")
 
     @property
     def did_its_work(self) -> bool:
-        """Whether it was a job that ended successfully, which a redeployment runs again."""
+        """Whether this is a one-time job that exited successfully; a redeployment reruns it."""
         return not self.running and self.exit_code == 0 and self.restarts in {"", "no"}
 
     @property
     def anonymous(self) -> dict[str, str]:
-        """The host's paths of its anonymous volumes, by their paths in the container."""
+        """Maps the container path of each anonymous volume to its path on the host."""
         return {
             str(mount["Destination"]): str(mount["Source"])
             for mount in self.mounts
@@ -79,15 +79,15 @@ class Container:
 
 
 def containers_question(directory: str) -> str:
-    """The command for the directory's real path and every container of any Compose project.
+    """Return the command that prints the directory's real path and all Compose containers.
 
-    The engine is asked only while it runs: any question would start it.
+    It queries Docker only if it is already running, because a query would start it.
     """
     return compose_question(shlex.quote(directory), _FIELDS)
 
 
 def read_container(line: str) -> Container:
-    """One line of the answer. Raises ``Rejected`` when it is not understood."""
+    """Parse one line of ``docker inspect`` output. Raises ``Rejected`` if it is malformed."""
     try:
         id_, running, pid, code, created, started, restarts, labels, environment, mounts = (
             json.loads(line)
@@ -109,7 +109,7 @@ def read_container(line: str) -> Container:
 
 
 def ask(site: Site, guest: str, question: str, what: str) -> str:
-    """A guest's answer. Raises ``Rejected`` when the command failed there."""
+    """Run a command on a guest and return its output. Raises ``Rejected`` if it fails."""
     result = site.runner.run(guest, question, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
         said = result.stderr.strip() or f"exit {result.exit_code}"
@@ -117,12 +117,13 @@ def ask(site: Site, guest: str, question: str, what: str) -> str:
     return result.stdout
 
 
-# --- Finds data that would be lost with a project's containers: outside named volumes.
+# --- Finding data that would be lost with a project's containers.
 #
-# A container's own layer is deleted with it, and new containers do not use its anonymous volumes.
+# A container's writable layer is deleted with it, and new containers do not reuse its anonymous
+# volumes.
 
 START_S = paced(120.0)
-"""What a container writes in its first seconds, a new one writes again."""
+"""Files written this soon after a start are assumed to be recreated by a new container."""
 # Recreated by every start, or not needed by it.
 _PASSING = re.compile(r"/(tmp|run|dev|proc|sys|var/(run|tmp|cache|log|lock)|root/\.cache)(/|$)")
 _LOOK = """\
@@ -138,7 +139,7 @@ kept() { inside=$(ls -A "$2") || exit 1; [ -z "$inside" ] || echo "$1 volume $2"
 
 
 def data_question(containers: Iterable[Container]) -> str:
-    """The command that lists data in containers' own layers and in their anonymous volumes."""
+    """Return the command that lists files in containers' writable layers and anonymous volumes."""
     lines = []
     for item in containers:
         if item.running:
@@ -150,7 +151,7 @@ def data_question(containers: Iterable[Container]) -> str:
 
 
 def require_no_data(site: Site, guest: str, name: str, containers: tuple[Container, ...]) -> None:
-    """Refuse where files would be lost with the containers. Raises ``Rejected``."""
+    """Raise ``Rejected`` if removing the containers would lose files."""
     what = f"whether {name} keeps data in its containers"
     asked = ask(site, guest, data_question(containers), what)
     said: dict[str, list[str]] = {item.id: [] for item in containers}
@@ -170,7 +171,7 @@ def require_no_data(site: Site, guest: str, name: str, containers: tuple[Contain
 
 
 def _lost(item: Container, said: list[str]) -> tuple[str, ...]:
-    """Paths in a container of what would be lost, of all that was told of it."""
+    """Return the paths that would be lost with a container, given its lines of the listing."""
     full = {line.removeprefix("volume ") for line in said if line.startswith("volume ")}
     inside = [line for line in said if not line.startswith("volume ")]
     written = _written(item, inside) if item.running else _leaves(inside)
@@ -181,7 +182,7 @@ def _lost(item: Container, said: list[str]) -> tuple[str, ...]:
 
 
 def _written(item: Container, said: Iterable[str]) -> Iterator[str]:
-    """Files that a container has written since its start."""
+    """Yield the files that a running container wrote after its startup."""
     for line in said:
         modified, changed, rest = line.split(" ", 2)
         kind, _, path = rest.partition(":")
@@ -193,13 +194,13 @@ def _written(item: Container, said: Iterable[str]) -> Iterator[str]:
 
 
 def _leaves(paths: list[str]) -> Iterator[str]:
-    """Paths below which no other is: a directory is listed for what changed in it."""
+    """Yield the paths without children; ``docker diff`` also lists their parent directories."""
     above = {path.rpartition("/")[0] for path in paths}
     return (path for path in paths if path not in above)
 
 
 def _matters(item: Container, path: str) -> bool:
-    """Whether a path is in the container's own layer, and no passing file."""
+    """Return whether a path is in the container's writable layer and is not temporary."""
     mounted = [str(mount.get("Destination")) for mount in item.mounts]
     over = any(path == it or it.startswith(f"{path}/") for it in mounted)
     under = any(path.startswith(f"{it}/") for it in mounted)
@@ -207,12 +208,12 @@ def _matters(item: Container, path: str) -> bool:
 
 
 def _by_its_start(item: Container, modified: float, changed: float, path: str) -> bool:
-    """Whether a container wrote a file as it began, as a new one does again.
+    """Return whether a file was written during startup, so a new container would recreate it.
 
-    Settings are written at every start; of anything else only what the first one wrote. What is
-    older than the container came with its image, and a start may have changed its owner.
+    Files in /etc count if any start wrote them, and other files only if the first start did. A file
+    older than the container came with its image, although a start may have changed its owner.
     """
-    begun = item.started - 1 <= changed <= item.started + START_S  # files have whole seconds
+    begun = item.started - 1 <= changed <= item.started + START_S  # file times are whole seconds
     if modified < item.created:
         return begun or changed <= item.created + START_S
     return modified <= item.created + START_S or (begun and path.startswith("/etc/"))
@@ -223,16 +224,16 @@ def _some(paths: tuple[str, ...]) -> str:
     return ", ".join(sorted(paths)[:3]) + more
 
 
-# --- How to deploy a Compose project again exactly as it runs now, with its data.
+# --- Building and validating the redeployment.
 
 ONLY_FIRST = "! docker compose version >/dev/null 2>&1 && docker-compose version --short"
-"""Exits with 0 where there is Compose 1 alone, as in Debian's and Ubuntu's own packages."""
+"""A test that only Compose 1 is installed, as with Debian's and Ubuntu's own packages."""
 
 
 def definition_question(again: Redeploy) -> str:
-    """The command for what a redeployment would start; it fails for an invalid definition.
+    """Return the command that prints the project's resolved definition, or fails if invalid.
 
-    Compose 1 shows services with a profile anyway, and knows no JSON.
+    Compose 1 has no JSON output, and includes services with a profile by default.
     """
     if again.program == "docker-compose":
         return f"{again.compose} config"
@@ -240,10 +241,10 @@ def definition_question(again: Redeploy) -> str:
 
 
 def redeployment(site: Site, name: str, declared: ComposeProject) -> Redeploy:
-    """The action that deploys a declared project again as it runs now, with its data.
+    """Return the action that redeploys a declared project as it runs now, with its data.
 
-    Raises ``Rejected``, with the remedy, when the project does not run, cannot be told from another
-    one, cannot be deployed again, or would lose data with its containers.
+    Raises ``Rejected``, with a fix, if the project is not running, is ambiguous, cannot be
+    redeployed, or would lose data with its containers.
     """
     containers = _of_project(site, name, declared)
     again = _as_deployed(name, declared, containers)
@@ -254,7 +255,7 @@ def redeployment(site: Site, name: str, declared: ComposeProject) -> Redeploy:
 
 
 def _of_project(site: Site, name: str, declared: ComposeProject) -> tuple[Container, ...]:
-    """All containers of the only project in the directory that runs the declared services."""
+    """Return the containers of the one project in the directory that runs the declared services."""
     question = containers_question(declared.directory)
     asked = ask(site, declared.guest, question, f"which containers belong to {name}")
     real, *lines = asked.splitlines()
@@ -288,7 +289,7 @@ def _of_project(site: Site, name: str, declared: ComposeProject) -> tuple[Contai
 def _as_deployed(
     name: str, declared: ComposeProject, containers: tuple[Container, ...]
 ) -> Redeploy:
-    """The redeployment that the containers' labels describe."""
+    """Build the redeploy action from the Compose labels of the running containers."""
     first = next(item for item in containers if item.running)
     directory = first.label("project.working_dir")
 
@@ -315,7 +316,7 @@ def _as_deployed(
 
 
 def _definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, Mapping[str, Any]]:
-    """The redeployment, with the Compose that the host has, and what it would start."""
+    """Return the redeploy action adapted to the host's Compose version, and its definition."""
     result = site.runner.run(again.guest, definition_question(again), timeout_s=LOOK_TIMEOUT_S)
     if not result.ok and site.runner.run(again.guest, ONLY_FIRST, timeout_s=LOOK_TIMEOUT_S).ok:
         again = again.model_copy(update={"program": "docker-compose"})
@@ -343,7 +344,7 @@ def _read(again: Redeploy, text: str) -> Any:
 def _require_same_definition(
     name: str, again: Redeploy, containers: tuple[Container, ...], definition: Mapping[str, Any]
 ) -> None:
-    """Refuse where a redeployment would use other data or other settings."""
+    """Raise ``Rejected`` if a redeployment would use different volumes or environment variables."""
     services: Mapping[str, Any] = definition.get("services") or {}
     volumes: Mapping[str, Any] = definition.get("volumes") or {}
     would_have = {
@@ -375,7 +376,7 @@ def _require_same_definition(
 
 
 def _mount(entry: Mapping[str, Any] | str) -> Mapping[str, Any]:
-    """An entry of ``volumes:``; Compose 1 keeps the short form, ``SOURCE:TARGET:MODE``."""
+    """Convert a ``volumes:`` entry to the long form; Compose 1 keeps ``SOURCE:TARGET:MODE``."""
     if not isinstance(entry, str):
         return entry
     source, colon, rest = entry.partition(":")
@@ -386,7 +387,7 @@ def _mount(entry: Mapping[str, Any] | str) -> Mapping[str, Any]:
 
 
 def _source(mount: Mapping[str, Any], volumes: Mapping[str, Any], project: str) -> str:
-    """A volume by its name in the engine, a directory by its path."""
+    """Return a mount's source: Docker's name of the volume, or the path of the directory."""
     source = str(mount.get("source") or "")
     if mount.get("type") != "volume":
         return posixpath.normpath(source)
@@ -394,7 +395,7 @@ def _source(mount: Mapping[str, Any], volumes: Mapping[str, Any], project: str) 
 
 
 def _writable(item: Container) -> Iterator[tuple[str, str]]:
-    """Where a container keeps named data: its volumes and its writable host directories."""
+    """Yield the target and source of a container's named volumes and writable bind mounts."""
     for mount in item.mounts:
         target = str(mount.get("Destination"))
         if mount.get("Type") == "volume" and target not in item.anonymous:

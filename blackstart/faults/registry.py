@@ -1,4 +1,4 @@
-"""Find the changes and the reverter of a plan, in a process that did not inject its fault."""
+"""Reconstruct a fault's changes and its reverter from a plan that was read from a journal."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from blackstart.model.steps import Change
 
 
 def changes_of(plan: Plan) -> tuple[Change, ...]:
-    """The changes of a fault on a host. Raises ``pydantic.ValidationError``."""
+    """Parse the changes stored in a host fault's plan. Raises ``pydantic.ValidationError``."""
     return tuple(map(read_change, plan.parameters["changes"]))
 
 
 def reverter_of(plan: Plan) -> Reverter:
-    """The fault itself, or the actions in its plan.
+    """Return the object that reverts a plan: the fault itself, or a runner of its undo actions.
 
-    Raises ``LookupError`` for a plan that has neither.
+    Raises ``LookupError`` if the plan has neither.
     """
     function = kind_of(plan.fault).reverted_by
     if function is not None:

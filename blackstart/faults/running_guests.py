@@ -1,6 +1,6 @@
-"""Lists the guests that run on a hypervisor, declared or not, with names and cards.
+"""List the running guests of a hypervisor, declared or not, with names and MAC addresses.
 
-From the node itself: an API may show a token only the guests that it may see, and a dead node's as
+The node itself is queried. An API may hide guests from a token, and reports a dead node's guests as
 running for minutes.
 """
 
@@ -18,14 +18,15 @@ from blackstart.model.undo import StartGuest
 from blackstart.pace import paced
 
 LOOK_TIMEOUT_S = paced(30.0)
-"""The lists of Proxmox VE come from Perl programs, which take seconds on a busy node."""
+"""Timeout for listing guests; Proxmox VE's Perl tools take seconds on a busy node."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunningGuest:
-    """One guest as its node has it; ``name`` may be empty. ``ids`` are all by which it is known.
+    """A running guest as its node reports it.
 
-    ``transient``: its hypervisor forgets it when it stops.
+    ``ids`` are all its identifiers, ``cards`` its MAC addresses, and ``name`` may be empty. A
+    ``transient`` guest is forgotten by its hypervisor when it stops.
     """
 
     tool: Tool
@@ -36,17 +37,17 @@ class RunningGuest:
 
     @property
     def id(self) -> GuestId:
-        """The id by which it is started, and called in reports."""
+        """The id that is used to start the guest and to name it in reports."""
         return self.ids[0]
 
     @property
     def start(self) -> StartGuest:
-        """The action that starts this guest again."""
+        """The undo action that starts this guest again."""
         return StartGuest(vmid=self.id, tool=self.tool, mac=next(iter(self.cards), None))
 
 
 def running_guests(site: Site, node: str) -> tuple[RunningGuest, ...]:
-    """Every guest that runs on a node now. Raises ``DriverError``."""
+    """Return every guest that is running on a node. Raises ``DriverError``."""
     script = hypervisor_of(site.inventory, node).running
     result = site.runner.run(node, script, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
@@ -71,7 +72,7 @@ def running_guests(site: Site, node: str) -> tuple[RunningGuest, ...]:
 
 
 def refuse_transient_guests(node: str, guests: Iterable[RunningGuest]) -> None:
-    """Raises ``Rejected`` for guests that nothing could start again once they have stopped."""
+    """Raise ``Rejected`` if a guest is transient, and so could not be started again."""
     lost = [guest for guest in guests if guest.transient]
     if lost:
         names = ", ".join(guest.name or str(guest.id) for guest in lost)

@@ -1,7 +1,6 @@
-"""Restart a service of a node or guest: do its clients recover?
+"""The ``service-restart`` fault, and helpers for inspecting systemd units.
 
-The proof is the unit's invocation id (systemd.exec(5): new at every start), which a command without
-effect leaves unchanged.
+A restart is confirmed by the unit's invocation id, which changes at every start (systemd.exec(5)).
 """
 
 from __future__ import annotations
@@ -30,17 +29,18 @@ MAAS = ("snap.maas.pebble.service", "snap.maas.supervisor.service", "maas-region
 DOCKER = ("docker.service", "snap.docker.dockerd.service")
 COROSYNC = ("corosync.service",)
 LIBVIRT = ("virtqemud.service", "libvirtd.service")
-"""Names of one service in different products and releases, the newest first. From MAAS 3 on a snap
-has one unit for all of MAAS, its DHCP and DNS parts included (``snap.maas.pebble``)."""
+"""Alternative unit names of each service across products and releases, newest first. From MAAS 3
+on, the snap has one unit for everything, including DHCP and DNS (``snap.maas.pebble``).
+"""
 
 UNIT_TYPES = frozenset(
     {"service", "socket", "timer", "mount", "scope"}
     | {"target", "path", "device", "swap", "slice", "automount"}
 )
-"""The suffixes of systemd.unit(5)."""
+"""The unit name suffixes defined in systemd.unit(5)."""
 
 BITE_S = paced(90.0)
-"""A stop may take as long as ``DefaultTimeoutStopSec`` (systemd-system.conf(5))."""
+"""Seconds to wait for a stop or restart: systemd's ``DefaultTimeoutStopSec``."""
 
 
 @dataclass(frozen=True)
@@ -53,21 +53,23 @@ class ServiceRestart(HostFault):
     reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One restart. Raises ``Rejected`` when none of the units is active, or guests would end
-        with it."""
+        """Return the restart step.
+
+        Raises ``Rejected`` if none of the units is active, or the restart would stop guests.
+        """
         return (RestartUnit(unit=restartable(site, self.target, self.units)),)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """What the target serves; the target itself stays up."""
+        """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """The unit and its invocation."""
+        """Record the active unit and its invocation id."""
         unit = first_active(site, self.target, self.units)
         return {"unit": unit, "invocation": invocation(site, self.target, unit)}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Another invocation id, within 90 s."""
+        """Confirm within 90 s that the unit has a new invocation id."""
         unit, before = str(plan.prior["unit"]), str(plan.prior["invocation"])
 
         def restarted() -> Proof:
@@ -85,7 +87,7 @@ class ServiceRestart(HostFault):
 
 
 def first_active(site: Site, host: str, units: tuple[str, ...]) -> str:
-    """The first unit that is active on a host. Raises ``Rejected`` when none is."""
+    """Return the first of the units that is active on a host. Raises ``Rejected`` if none is."""
     for unit in units:
         active = RestartUnit(unit=unit).possible()
         if site.runner.run(host, active, timeout_s=LOOK_TIMEOUT_S).ok:
@@ -94,7 +96,7 @@ def first_active(site: Site, host: str, units: tuple[str, ...]) -> str:
 
 
 def restartable(site: Site, host: str, units: tuple[str, ...]) -> str:
-    """The same, unless its next start would end the guests of its host."""
+    """Return the first active unit. Raises ``Rejected`` if restarting it would stop guests."""
     unit = first_active(site, host, units)
     if unit in LIBVIRT:
         must_survive_a_restart(site.runner, host, connection_of(site.inventory, host))
@@ -102,7 +104,7 @@ def restartable(site: Site, host: str, units: tuple[str, ...]) -> str:
 
 
 def invocation(site: Site, host: str, unit: str) -> str:
-    """The id of a unit's last start. Raises ``Rejected`` while it has none."""
+    """Return a unit's systemd invocation id. Raises ``Rejected`` if it has none."""
     command = f"systemctl show --property=InvocationID --value '{unit}'"
     result = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S)
     found = result.stdout.strip()
@@ -143,11 +145,11 @@ def restart_service(host: str, *units: str) -> ServiceRestart:
     return ServiceRestart(host, named(units))
 
 
-# --- Which units stop with a unit, and which would start it again.
+# --- Finding the units that stop with a unit, and those that would start it again.
 #
-# systemd stops everything that requires, is bound to or is a part of a unit, and a start of the
-# unit starts none of it (systemd.unit(5): Requires=, BindsTo=, PartOf=). A unit that is stopped
-# while its socket, timer or path is active is started again by the next connection (systemctl(1),
+# systemd stops everything that requires, is bound to or is part of a unit, but starting the unit
+# does not start those again (systemd.unit(5): Requires=, BindsTo=, PartOf=). A unit that is stopped
+# while its socket, timer or path unit is active is started again when that triggers (systemctl(1),
 # stop).
 
 FALLING_WITH_IT = ("RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")
@@ -162,9 +164,9 @@ _UNIT: TypeAdapter[str] = TypeAdapter(Unit)
 
 @dataclass(frozen=True, slots=True)
 class UnitState:
-    """One unit in systemd: its state, which units stop with it, which start it.
+    """The state of a systemd unit, the units that stop with it, and those that trigger it.
 
-    A ``transient`` one was made by systemd-run(1) and disappears when it stops.
+    A ``transient`` unit was created by systemd-run(1) and disappears when it stops.
     """
 
     name: str
@@ -176,9 +178,10 @@ class UnitState:
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """The running units to stop with ``unit``:
+    """The running units that must be stopped together with ``unit``.
 
-    ``along``, and ``triggers``, which would start it.
+    ``along`` are its dependents, and ``triggers`` the sockets, timers and paths that would restart
+    it.
     """
 
     unit: str
@@ -187,13 +190,13 @@ class Chain:
 
 
 def question(units: Iterable[str]) -> str:
-    """The command for the state and the dependencies of units, one block each."""
+    """Return the command that prints the state and dependencies of units, one block each."""
     wanted = ",".join(("Id", "ActiveState", *FALLING_WITH_IT, STARTING_IT, MADE_BY_A_COMMAND))
     return f"systemctl show --property={wanted} -- " + " ".join(f"'{unit}'" for unit in units)
 
 
 def look_at_units(site: Site, host: str, units: Iterable[str]) -> Mapping[str, UnitState]:
-    """The units by the requested name. Raises ``DriverError``."""
+    """Read the state and dependencies of units, keyed by the given name. Raises ``DriverError``."""
     asked = tuple(_known(host, unit) for unit in units)
     result = site.runner.run(host, question(asked), timeout_s=LOOK_TIMEOUT_S)
     blocks = [block for block in re.split(r"\n\s*\n", result.stdout.strip()) if block]
@@ -204,10 +207,9 @@ def look_at_units(site: Site, host: str, units: Iterable[str]) -> Mapping[str, U
 
 
 def look_at_chain(site: Site, host: str, unit: str) -> Chain:
-    """The running units that would stop with ``unit``, directly or indirectly.
+    """Find the running units that would stop with ``unit``, directly or indirectly.
 
-    Raises ``Rejected`` for a unit that could not be started again by itself: a target, or one made
-    by systemd-run(1).
+    Raises ``Rejected`` if the undo could not restart one of them: a target, or a transient unit.
     """
     seen: dict[str, UnitState] = {}
     waiting = [unit]
@@ -233,10 +235,10 @@ def look_at_chain(site: Site, host: str, unit: str) -> Chain:
 
 
 def stops(site: Site, host: str, unit: str) -> tuple[StopUnit, ...]:
-    """A stop for each running unit that stops with ``unit``, so that the undo starts each again.
+    """Return a stop step for ``unit`` and each dependent and trigger, so the undo starts them all.
 
-    The undo runs in reverse order, triggers first: systemd starts no socket of a service that is
-    running. Raises ``Rejected`` as ``look_at_chain``.
+    The undo runs in reverse order, triggers first, because systemd does not start the socket of a
+    running service. Raises ``Rejected`` if a unit could not be started again.
     """
     chain = look_at_chain(site, host, unit)
     return tuple(StopUnit(unit=name) for name in (*chain.along, chain.unit, *chain.triggers))
@@ -257,7 +259,7 @@ def _state(host: str, unit: str, block: str) -> UnitState:
 
 
 def _known(host: str, unit: str) -> str:
-    """Raises ``Rejected`` for a unit that our undo could not name."""
+    """Return a unit's name. Raises ``Rejected`` if the undo does not support that kind of unit."""
     try:
         return _UNIT.validate_python(unit)
     except ValidationError:

@@ -1,7 +1,7 @@
-"""Kill the main process of a service, as a crash does: does it come back by itself?
+"""The ``service-kill`` fault: kill a service's main process, as a crash does.
 
-The undo starts it, which would hide the answer. So the drill waits for the site to do that first
-(``prove_healed``), and fails if it does not.
+The undo starts the service, which would hide whether it restarts by itself. So the drill first
+waits for that (``prove_healed``), and fails if it does not happen.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ class KillMainProcess(Change):
         return any(map(is_network_unit, (self.unit, *self.along)))
 
     def possible(self) -> str:
-        """Exits with 0 when the unit has a main process."""
+        """Return a test that the unit has a main process."""
         return f"[ \"$(systemctl show --property=MainPID --value '{self.unit}')\" -gt 0 ]"
 
     def command(self) -> str:
-        """The change. systemd 252 renamed the option to --kill-whom, and accepts both."""
+        """Return the kill command. systemd 252 renamed the option to --kill-whom, but accepts both."""
         return f"systemctl kill --signal=KILL --kill-who=main '{self.unit}'"
 
     def undo(self) -> tuple[Undo, ...]:
@@ -50,7 +50,7 @@ class KillMainProcess(Change):
 
 @dataclass(frozen=True)
 class ServiceKill(HostFault):
-    """Kill the first of ``units`` that is active on ``target``; it has ``within_s`` to return."""
+    """Kill the first active one of ``units`` on ``target``; it must restart within ``within_s``."""
 
     target: str
     units: tuple[str, ...]
@@ -59,21 +59,21 @@ class ServiceKill(HostFault):
     reversibility: Reversibility = field(default=Reversibility.SELF_HEALING, init=False)
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """One signal. Raises ``Rejected`` as a stop of the same unit does."""
+        """Return the kill step. Raises ``Rejected`` if the unit could not be stopped safely."""
         chain = look_at_chain(site, self.target, restartable(site, self.target, self.units))
         return (KillMainProcess(unit=chain.unit, along=chain.along),)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """What the target serves; the target itself stays up."""
+        """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """The unit and its invocation."""
+        """Record the active unit and its invocation id."""
         unit = restartable(site, self.target, self.units)
         return {"unit": unit, "invocation": invocation(site, self.target, unit)}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """The unit is down or has been started anew, within 30 s."""
+        """Confirm within 30 s that the unit is down or has a new invocation id."""
         unit, before = str(plan.prior["unit"]), str(plan.prior["invocation"])
 
         def died() -> Proof:
@@ -88,7 +88,7 @@ class ServiceKill(HostFault):
         return until(site, died, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
-        """The unit, and all that stopped with it, is active again without our help."""
+        """Confirm that the unit and its dependents are active again before the undo runs."""
         units = [action.unit for action in plan.undo if isinstance(action, StartUnit)]
 
         def back() -> Proof:
@@ -103,9 +103,9 @@ class ServiceKill(HostFault):
 
 
 def kill_service(host: str, *units: str, within_s: float = 60) -> ServiceKill:
-    """Kill the main process of the first of ``units`` that is active; it must return by itself.
+    """Kill the main process of the first active one of ``units``; it must restart by itself.
 
-    Raises ``ScenarioError`` unless ``within_s``, the time that it has for that, is above 0.
+    ``within_s`` is the time allowed for that. Raises ``ScenarioError`` unless it is positive.
     """
     if type(within_s) not in (int, float) or not within_s > 0:
         raise scenario_error(f"within_s={within_s!r}: write a number of seconds, such as 60")

@@ -1,8 +1,8 @@
-"""Stop a service and keep it down: what works without it, and do its clients recover?
+"""The ``service-stop`` fault: stop a service and keep it down.
 
-systemd does not undo a stop by the unit's own ``Restart=`` (systemd.service(5)), but other programs
-may: MAAS watches its DHCP server and starts it again. So at the end of the time the fault checks
-once more that the service is down.
+``Restart=`` does not undo an explicit stop (systemd.service(5)), but other programs may: MAAS
+watches its DHCP server and starts it again. So at the end of the hold the fault checks that the
+service is still down.
 """
 
 from __future__ import annotations
@@ -18,22 +18,22 @@ from blackstart.model.steps import Change
 
 @dataclass(frozen=True)
 class ServiceStop(HostFault):
-    """Stop the first of ``units`` that is active on ``target``, and all that would start it."""
+    """Stop the first active one of ``units`` on ``target``, and the units that trigger it."""
 
     target: str
     units: tuple[str, ...]
     name: str = "service-stop"
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """A stop for each affected unit. Raises ``Rejected`` when none of the units is active."""
+        """Return a stop step for each affected unit. Raises ``Rejected`` if no unit is active."""
         return stops(site, self.target, restartable(site, self.target, self.units))
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """What the target serves; the target itself stays up."""
+        """Return only the target, which stays up although its services may fail."""
         return (self.target,)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """systemd reports all of the units as stopped, within 90 s."""
+        """Confirm within 90 s that systemd reports all the units as stopped."""
 
         def all_stopped() -> Proof:
             running, states = self._now(site, plan)
@@ -45,14 +45,17 @@ class ServiceStop(HostFault):
         return until(site, all_stopped, bound_s=BITE_S, host=self.target, otherwise=late)
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
-        """One reading: none of the units was started meanwhile."""
+        """Confirm that none of the units has been started again."""
         running, stopped = self._now(site, plan)
         if running:
             return Proof(False, f"{self.target}: something else restarted {', '.join(running)}")
         return Proof(True, f"{self.target}: {stopped}")
 
     def _now(self, site: Site, plan: Plan) -> tuple[list[str], str]:
-        """Units that are not stopped, and the state of all in words. Raises ``DriverError``."""
+        """Return the units that are not stopped, and a description of all units' states.
+
+        Raises ``DriverError``.
+        """
         units = [str(change["unit"]) for change in plan.parameters["changes"]]
         seen = look_at_units(site, self.target, units)
         running = [name for name, state in seen.items() if state.state not in STOPPED]

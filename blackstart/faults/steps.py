@@ -1,8 +1,7 @@
 """The closed list of changes and undo actions that a journal may contain.
 
-The list is closed so that a journal cannot make the harness run anything else. It consists of the
-shared steps below and those that the table of faults names. Only an owner's own faults bring their
-own command lines.
+The list is closed so that a journal cannot make blackstart run anything else. It consists of the
+shared steps below and those named in the fault table. Only custom faults bring their own commands.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ SHARED: tuple[type[Step], ...] = (
     *(StopGuest, StartGuest, Redeploy),
     *(RunOwn, UndoOwn),
 )
-"""Steps in ``blackstart.model``: several faults, or drivers and invariants, use them."""
+"""The steps defined in ``blackstart.model``, which several faults, drivers or invariants share."""
 
 
 def _modules() -> Iterable[ModuleType]:
@@ -35,21 +34,21 @@ def _modules() -> Iterable[ModuleType]:
 
 
 def examples() -> tuple[Change | Undo, ...]:
-    """Return one instance of each step that a fault's own module defines, and of its undo."""
+    """Return an example instance of each change that a fault module defines, and of its undo."""
     changes: list[Change] = [change for module in _modules() for change in module.CHANGES]
     undo = (action for change in changes for action in change.undo())
     return (*changes, *(action for action in undo if type(action) not in SHARED))
 
 
 def simulated_answers() -> Answers:
-    """Merge the ``ANSWERS`` of all fault modules."""
+    """Merge the simulated command outputs (``ANSWERS``) of all fault modules."""
     every = (getattr(module, "ANSWERS", {}) for module in _modules())
     return {line: answer for answers in every for line, answer in answers.items()}
 
 
 @cache
 def kinds(base: type[Step]) -> Mapping[str, type[Step]]:
-    """Return every subclass of ``Change`` or of ``Undo`` by its name in journals."""
+    """Return every allowed subclass of ``Change`` or ``Undo``, keyed by its name in journals."""
     named = (resolve_name(name) for row in SHIPPED.values() for name in row.steps)
     classes = (it for it in (*SHARED, *named, *map(type, examples())) if issubclass(it, base))
     return {str(it.model_fields["kind"].default): it for it in classes}
