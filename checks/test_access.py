@@ -18,59 +18,62 @@ pytestmark = pytest.mark.check
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_ssh_login_survives_a_reboot(host: str, host_boots: HostBoots) -> None:
-    """sshd's configuration on disk accepts the login through which the host was read.
+    """The sshd configuration on disk still accepts the login that blackstart uses.
 
-    Notes: Evaluates ``sshd -T`` for the login's user and source address, ``Match`` blocks included:
-    listen addresses and ports, ``PermitRootLogin``, allowed and denied users and groups,
-    authentication methods, and the key files with their permissions. Not checked: other users'
+    Notes: Evaluates ``sshd -T`` for the login's user and source address, including ``Match``
+    blocks: listen addresses and ports, ``PermitRootLogin``, allowed and denied users and groups,
+    authentication methods, and the key files and their permissions. Not checked: other users'
     logins, key algorithms, and the ports of a socket unit.
     """
     boot = HostView(host_boots, host)
     login = boot.ssh_login
     if login.state == "absent":
-        boot.skip("the host was not read through an sshd that systemd starts")
+        boot.skip("the host was not reached through an sshd that systemd starts")
     if login.state == "invalid":
-        boot.skip("sshd rejects its configuration, which services_accept_their_settings reports")
+        boot.skip("the sshd configuration is invalid; see services_accept_their_settings")
     if login.state == "unprivileged":
         raise Unproven(f"sshd -T {NEEDS_ROOT}", because=only_root(host))
     boot.expect(
         not login.obstacles,
         f"after a reboot, ssh would refuse {login.user} from {login.source}: "
         + "; ".join(it.problem for it in login.obstacles),
-        fix="in /etc/ssh/sshd_config or sshd_config.d, correct "
-        f"{', '.join(it.setting for it in login.obstacles)}; if the change is intended, "
-        "reload sshd and test the new login while this one is still open",
+        fix=f"correct {', '.join(it.setting for it in login.obstacles)} in /etc/ssh/sshd_config "
+        "or sshd_config.d; if the change is intended, reload sshd and test the new login while a "
+        "session is still open",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_saved_firewall_accepts_the_same_connections(host: str, host_boots: HostBoots) -> None:
-    """The firewall rules that a boot loads accept every connection that the live rules accept: this
-    ssh login, each listening port, and what the host forwards to its uplink.
+    """The firewall rules loaded at boot accept every connection that the live rules accept.
 
-    Notes: Covers nftables, ufw and saved iptables rules; forwarding only with nftables. A file of
-    nftables is loaded into an empty network namespace. Only a certain difference counts: a rule
-    that is not understood may match or not. If a script adds rules too, the result is unproven.
+    This covers blackstart's own ssh login, each listening port, and traffic that the host forwards
+    to its uplink.
+
+    Notes: Supports nftables, ufw and saved iptables rules; forwarding is checked only with
+    nftables. An nftables file is loaded into an empty network namespace. Only definite differences
+    are reported, because a rule that cannot be interpreted may or may not match. If a script also
+    adds rules, the result is unproven.
     """
     boot = HostView(host_boots, host)
     firewalls = boot.firewalls
     if not firewalls:
-        boot.skip("a boot loads no file of firewall rules")
+        boot.skip("no file of firewall rules is loaded at boot")
     wrong = [it for it in firewalls if it.blocked and not it.scripts]
     boot.expect(
         not wrong,
         "; ".join(
-            f"after a reboot, the firewall rules of {it.file} would block {', '.join(it.blocked)}"
+            f"after a reboot, the firewall rules in {it.file} would block {', '.join(it.blocked)}"
             for it in wrong
         ),
-        fix=f"allow that in {', '.join(it.file for it in wrong)}; if the change is intended, load "
-        "the file now, from a console or with a second login open",
+        fix=f"allow that traffic in {', '.join(it.file for it in wrong)}; if the change is "
+        "intended, load the file now, from a console or with a second session open",
     )
     doubts = [
         f"{it.file} was not compared with the live firewall: {it.unchecked}"
         if it.unchecked
         else f"{it.file} would block {', '.join(it.blocked)}, unless {', '.join(it.scripts)} "
-        "allows that at boot"
+        "allows that traffic at boot"
         for it in firewalls
         if it.unchecked or it.blocked
     ]

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.check
 def with_maas(inventory: Inventory) -> None:
     """The DHCP server is known only where the inventory declares MAAS."""
     if inventory.maas is None:
-        pytest.skip("the inventory declares no MAAS")
+        pytest.skip("the inventory does not declare MAAS")
 
 
 def _skip_undeclared(inventory: Inventory, guest: str) -> None:
@@ -31,13 +31,13 @@ def _skip_undeclared(inventory: Inventory, guest: str) -> None:
 
 @pytest.mark.claim(severity="critical", breaks="address", incident="2025-07-27-addresses-moved")
 def test_every_source_agrees(guest: str, facts: SiteFacts, inventory: Inventory) -> None:
-    """All sources give a guest the same address.
+    """All sources of address information agree on the guest's address.
 
-    A guest whose certificate or DNS record has another address is up, but not reachable.
+    A guest whose certificate or DNS record has a different address is running but unreachable.
     """
     _skip_undeclared(inventory, guest)
     if not row_of(inventory, facts, guest).cells:
-        pytest.skip(f"the inventory declares nothing else that knows the address of {guest}")
+        pytest.skip(f"the inventory declares no other source for the address of {guest}")
     addresses_are_well(without_undeclared_guests(inventory), facts, "disagrees", guest)
 
 
@@ -45,17 +45,17 @@ def test_every_source_agrees(guest: str, facts: SiteFacts, inventory: Inventory)
 def test_address_outlives_a_dhcp_restart(
     guest: str, facts: SiteFacts, inventory: Inventory
 ) -> None:
-    """A guest's address survives a restart of DHCP.
+    """The guest keeps its address when the DHCP server restarts.
 
-    Dynamic host entries are gone at MAAS' next start of dhcpd (outage of July 2025).
+    MAAS drops dynamic host entries the next time that it starts dhcpd.
     """
     _skip_undeclared(inventory, guest)
     if inventory.maas is None and not inventory.dhcp:
         pytest.skip("the inventory declares no DHCP server")
     if inventory.guests[guest].address.version == 6:
         raise Unproven(
-            f"whether {guest} has its IPv6 address from a lease was not read; if it sets the "
-            "address itself, say so in not_applicable"
+            f"cannot tell whether {guest} gets its IPv6 address from a DHCP lease; if the address "
+            "is static, add this check to not_applicable in the inventory"
         )
     addresses_are_well(without_undeclared_guests(inventory), facts, "moves", guest)
 
@@ -63,11 +63,12 @@ def test_address_outlives_a_dhcp_restart(
 @pytest.mark.claim(severity="critical", breaks="address")
 @pytest.mark.usefixtures("with_maas")
 def test_no_declared_address_is_in_a_dynamic_range(facts: SiteFacts, inventory: Inventory) -> None:
-    """No fixed address is in a dynamic range.
+    """No fixed address is inside a dynamic DHCP range.
 
-    dhcpd gives it to another client as soon as its owner is off (dhcpd.conf(5), range).
+    dhcpd can give such an address to another client as soon as its owner is off (dhcpd.conf(5),
+    range).
 
-    Notes: Not checked: MAC addresses of guests that the inventory does not have.
+    Notes: Not checked: MAC addresses of guests that are not in the inventory.
     """
     addresses_are_well(without_undeclared_guests(inventory), facts, "in a range")
 
@@ -75,9 +76,9 @@ def test_no_declared_address_is_in_a_dynamic_range(facts: SiteFacts, inventory: 
 @pytest.mark.claim(severity="warning", breaks="address")
 @pytest.mark.usefixtures("with_maas")
 def test_no_record_is_left_over(facts: SiteFacts, inventory: Inventory) -> None:
-    """Every reservation and DNS record has an owner.
+    """Every DHCP reservation and DNS record belongs to a declared machine.
 
-    A reservation or DNS record without an owner blocks its address or misleads clients.
+    An orphaned reservation blocks its address, and an orphaned DNS record misleads clients.
     """
     addresses_are_well(without_undeclared_guests(inventory), facts, "orphan")
 
@@ -85,10 +86,11 @@ def test_no_record_is_left_over(facts: SiteFacts, inventory: Inventory) -> None:
 @pytest.mark.claim(severity="warning", breaks="redundancy", incident="2025-07-29-maas-killed")
 @pytest.mark.usefixtures("with_maas")
 def test_dhcp_has_a_second_server(facts: SiteFacts, inventory: Inventory) -> None:
-    """DHCP has a second server.
+    """There is a second DHCP server.
 
-    With a single server, every lease that ends while it is down is an outage (July 2025).
+    With a single server, every client whose lease expires while that server is down loses its
+    address.
 
-    Notes: Not checked: lease times, which a drill tests, and second ways to MAAS' database.
+    Notes: Not checked: lease times, which a drill tests, and redundant access to the MAAS database.
     """
     addresses_are_well(without_undeclared_guests(inventory), facts, "one server")

@@ -39,12 +39,14 @@ VERIFIED_S = 35 * 86_400.0
 UNDECLARED = Cause(
     "backups",
     "the inventory declares no backup of /etc/pve",
-    "`backups: {etc_pve: {host: HOST, path: /DIRECTORY}}` says where copies lie; a NAS will do",
+    "add `backups: {etc_pve: {host: HOST, path: /DIRECTORY}}` to say where the copies are kept, "
+    "such as on a NAS",
 )
 NO_JOB = Cause(
     "backup jobs",
     "no backup job is enabled",
-    "add one for all guests: pvesh create /cluster/backup --all 1 --schedule 02:30 --storage STORE",
+    "add a job for all guests: pvesh create /cluster/backup --all 1 --schedule 02:30 --storage "
+    "STORE",
 )
 _DEVICE = re.compile(r"(scsi|virtio|ide|sata|efidisk|tpmstate|rootfs|mp|net)[0-9]*")
 """A disk or network card, as qm.conf(5) and pct.conf(5) name them."""
@@ -55,7 +57,7 @@ NEVER_WITHOUT = ("storage.cfg", "user.cfg")
 def declared(inventory: Inventory) -> Backup:
     """Where copies of ``/etc/pve`` are; skips a site without Proxmox VE."""
     if inventory.proxmox is None:
-        pytest.skip("the inventory declares no Proxmox VE")
+        pytest.skip("the inventory does not declare Proxmox VE")
     return _declared(inventory)
 
 
@@ -69,29 +71,31 @@ def copy(declared: Backup, readiness: Readiness) -> tuple[ConfigurationCopy, str
     severity="critical", breaks="data", incident=LOST_CONFIGURATION, harms=("cold-start", "upgrade")
 )
 def test_configuration_copy_is_fresh(declared: Backup, copy: tuple[ConfigurationCopy, str]) -> None:
-    """The copy of ``/etc/pve`` is recent.
+    """The backup of ``/etc/pve`` is recent.
 
-    ``/etc/pve`` is a database on its node: without a copy it is lost with the node's disk.
+    ``/etc/pve`` is a database on the node's own disk. Without a backup, it is lost with that disk.
 
-    Notes: The newest archive must be within ``max_age``, by the clock of its host.
+    Notes: The newest archive must be no older than ``max_age``, by the clock of the host that
+    stores it.
     """
     age_s = copy[0].age_s
     expect(
         copy[0].path != "",
-        "there is no copy of /etc/pve at all",
+        "there is no backup of /etc/pve, so the cluster configuration cannot be restored",
         evidence=copy[1],
-        fix=f"make one: tar -C / -cf FILE etc/pve, and keep it below {declared.path} on "
+        fix=f"create a backup: tar -C / -cf FILE etc/pve, and keep it in {declared.path} on "
         f"{declared.host}",
         touches=(declared.host,),
     )
     expect(
         -CLOCKS_APART_S <= age_s <= declared.max_age,
-        f"the newest copy of /etc/pve is {_days(abs(age_s))} "
-        + ("old" if age_s >= 0 else "from the future")
-        + f" and may be {_days(declared.max_age)} old",
+        f"the newest backup of /etc/pve is {_days(age_s)} old; the limit is "
+        f"{_days(declared.max_age)}"
+        if age_s >= 0
+        else f"the newest backup of /etc/pve is dated {_days(-age_s)} in the future",
         evidence=copy[1],
-        fix=f"make one now, and find out why it was not made; then check the clock of "
-        f"{declared.host}",
+        fix="create a new backup and find out why it was not made on schedule; also check the "
+        f"clock of {declared.host}",
         touches=(declared.host,),
     )
 
@@ -100,16 +104,17 @@ def test_configuration_copy_is_fresh(declared: Backup, copy: tuple[Configuration
     severity="warning", breaks="data", incident=LOST_CONFIGURATION, harms=("cold-start", "upgrade")
 )
 def test_configuration_copy_is_off_the_cluster(declared: Backup, inventory: Inventory) -> None:
-    """The copy of ``/etc/pve`` is outside the cluster.
+    """The backup of ``/etc/pve`` is stored outside the cluster.
 
-    A copy that is stored on the cluster itself is lost with it.
+    A backup that is stored on the cluster is lost with the cluster.
     """
     host = inventory.nodes.get(declared.host)
     expect(
         host is not None and declared.host not in cluster_members(inventory),
-        f"the copy of /etc/pve is on {declared.host}, which is part of the cluster itself",
+        f"the backup of /etc/pve is on {declared.host}, which is part of the cluster that it "
+        "protects",
         evidence="inventory: backups.etc_pve",
-        fix="copy it to a machine outside the cluster",
+        fix="copy the backup to a machine outside the cluster",
         touches=(declared.host,),
     )
 
@@ -120,7 +125,7 @@ def test_configuration_copy_is_off_the_cluster(declared: Backup, inventory: Inve
 def test_configuration_copy_is_complete(
     copy: tuple[ConfigurationCopy, str], proxmox: ProxmoxFacts
 ) -> None:
-    """It has the stores, the users, the votes, and every guest's configuration."""
+    """The backup of ``/etc/pve`` contains the storage, user, corosync and guest configurations."""
     _needs_one(copy[0])
     needed = [*NEVER_WITHOUT]
     if len(value_of(proxmox.votes).nodes) > 1:
@@ -135,9 +140,9 @@ def test_configuration_copy_is_complete(
             lacking.append(f"nodes/{row.node}/{name}")
     expect(
         not lacking,
-        f"the copy of /etc/pve lacks {', '.join(lacking)}",
+        f"the backup of /etc/pve is missing {', '.join(lacking)}",
         evidence=copy[1],
-        fix="make a new one of all of it: tar -C / -cf FILE etc/pve",
+        fix="back up the whole directory again: tar -C / -cf FILE etc/pve",
     )
     shown(proxmox, "/vms")
 
@@ -146,14 +151,14 @@ def test_configuration_copy_is_complete(
     severity="critical", breaks="data", incident=LOST_CONFIGURATION, harms=("cold-start", "upgrade")
 )
 def test_configuration_copy_can_be_read(copy: tuple[ConfigurationCopy, str]) -> None:
-    """It was unpacked completely, and its files have the expected content."""
+    """The backup of ``/etc/pve`` unpacks completely, and its files have the expected content."""
     _needs_one(copy[0])
     empty = [name for name, parts in copy[0].parsed.items() if not parts]
     expect(
         bool(copy[0].parsed) and not empty,
-        f"nothing can be made of {', '.join(empty) or 'any file'} in the copy of /etc/pve",
+        f"the backup of /etc/pve has no usable content in {', '.join(empty) or 'any file'}",
         evidence=copy[1],
-        fix="make a new one, and read it: tar -xOf FILE etc/pve/storage.cfg",
+        fix="create a new backup and test it: tar -xOf FILE etc/pve/storage.cfg",
     )
 
 
@@ -163,9 +168,9 @@ def test_configuration_copy_can_be_read(copy: tuple[ConfigurationCopy, str]) -> 
 def test_configuration_copy_brings_guests_back(
     copy: tuple[ConfigurationCopy, str], proxmox: ProxmoxFacts
 ) -> None:
-    """Each guest in it has the disks and network cards that the guest has today.
+    """The backup of ``/etc/pve`` lists every disk and NIC that each guest has today.
 
-    Notes: Not checked: values, such as the size of a disk; only names leave the copy's host.
+    Notes: Not checked: values such as disk sizes, because only key names are read from the backup.
     """
     _needs_one(copy[0])
     lacking = []
@@ -183,18 +188,21 @@ def test_configuration_copy_brings_guests_back(
                 lacking.append(f"{', '.join(new)} of {row.path}")
     expect(
         not lacking,
-        f"guests have changed since the newest copy of /etc/pve, which lacks {'; '.join(lacking)}",
+        "guests have changed since the newest backup of /etc/pve, which lacks "
+        f"{'; '.join(lacking)}",
         evidence=copy[1],
-        fix="make a new one: tar -C / -cf FILE etc/pve",
+        fix="create a new backup: tar -C / -cf FILE etc/pve",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="data")
 def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: Inventory) -> None:
-    """An enabled job backs it up; the vendor's own list counts disabled ones, too (vzdump(1)).
+    """The guest is covered by an enabled backup job.
 
-    Notes: Each volume of a container must be included (``backup=``). Not checked: single disks of a
-    virtual machine, where ``backup=0`` is the owner's decision.
+    Proxmox VE's own list of covered guests also counts disabled jobs (vzdump(1)).
+
+    Notes: Each volume of a container must be included (``backup=``). Not checked: individual disks
+    of a virtual machine, where ``backup=0`` is a deliberate choice.
     """
     row = row_of(proxmox, inventory, guest)
     covering = [job for job in value_of(proxmox.jobs) if job.covers(row)]
@@ -204,10 +212,10 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
         _must_show_pools(proxmox, row)
     expect(
         covered and row.vmid not in value_of(proxmox.uncovered),
-        f"no job that is enabled backs {guest} up"
-        + (f" ({', '.join(off)} is disabled)" if off else ""),
+        f"no enabled backup job covers {guest}" + (f" (disabled: {', '.join(off)})" if off else ""),
         evidence=(proxmox.jobs.source, proxmox.uncovered.source),
-        fix="pvesh set /cluster/backup/JOB --enabled 1, or add the guest: Datacenter, Backup",
+        fix="pvesh set /cluster/backup/JOB --enabled 1, or add the guest to a job under "
+        "Datacenter > Backup",
         because=_no_job(proxmox),
     )
     if row.kind != "lxc":
@@ -215,12 +223,12 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
     left_out = left_out_of_backups(config_of(proxmox, row))
     expect(
         not left_out,
-        f"no backup of {guest} has {', '.join(left_out)}: its entry does not say backup=1",
+        f"backups of {guest} leave out {', '.join(left_out)}, because backup=1 is not set there",
         evidence=where_configured(proxmox, row),
         fix="; ".join(
             f"pct set {row.vmid} --{key} '{text},backup=1'" for key, text in left_out.items()
         )
-        + " (backup=0 if it is meant)",
+        + " (use backup=0 if leaving it out is intended)",
     )
 
 
@@ -230,9 +238,9 @@ def test_backup_of_the_guest_is_fresh(
 ) -> None:
     """The guest's last backup is recent.
 
-    An enabled job may have failed for weeks; the backups in the store show it.
+    An enabled job may have been failing for weeks, so the backups in the storage are checked.
 
-    Notes: The newest that can be restored must be within the guest's ``rpo``, else
+    Notes: The newest restorable backup must be no older than the guest's ``rpo``, or else
     ``backups.guests_max_age``.
     """
     row = row_of(proxmox, inventory, guest)
@@ -242,16 +250,18 @@ def test_backup_of_the_guest_is_fresh(
     newest = next(iter(restorable(found)), None)
     jobs = proxmox.jobs.value
     if not found and jobs is not None and not any(it.enabled and it.covers(row) for it in jobs):
-        pytest.skip(f"no job makes one; see guest_is_in_a_backup_job ({proxmox.jobs.source})")
+        pytest.skip(
+            f"no backup job covers {guest}; see guest_is_in_a_backup_job ({proxmox.jobs.source})"
+        )
     age_s = None if newest is None else proxmox.taken_at - (newest.made_at or 0.0)
-    kind = "backup" if len(found) == len(restorable(found)) else "backup that can be restored"
+    kind = "backup" if len(found) == len(restorable(found)) else "restorable backup"
     expect(
         age_s is not None and age_s <= allowed,
-        f"the newest {kind} of {guest} is {_days(age_s)} old and may be {_days(allowed)}"
+        f"the newest {kind} of {guest} is {_days(age_s)} old; the limit is {_days(allowed)}"
         if age_s is not None
         else f"there is no {kind} of {guest}",
         evidence=source,
-        fix=f"{_vzdump(proxmox, row, found)}; then look at the job's last task",
+        fix=f"{_vzdump(proxmox, row, found)}; then read the task log of the backup job's last run",
         because=_no_job(proxmox) if not found else None,
     )
 
@@ -262,10 +272,10 @@ def test_backup_of_the_guest_is_whole(
 ) -> None:
     """The guest's last backup was completed.
 
-    A backup that was broken off stays in the list, and nothing can be restored from it.
+    An interrupted backup stays in the list but cannot be restored.
 
-    Notes: The newest must be neither an empty file nor an unfinished snapshot. One that began less
-    than 12 hours ago may still be running.
+    Notes: The newest backup must be neither an empty file nor an unfinished snapshot. A backup that
+    started less than 12 hours ago may still be running.
     """
     row = row_of(proxmox, inventory, guest)
     found, source = backups_of(proxmox, row)
@@ -279,8 +289,8 @@ def test_backup_of_the_guest_is_whole(
         not is_unfinished(newest),
         f"{newest.volid}, the newest backup of {guest}, {damage(newest)}",
         evidence=source,
-        fix=f"{_vzdump(proxmox, row, found)}; the log of the task that made the "
-        "old one says why it ended",
+        fix=f"{_vzdump(proxmox, row, found)}; the task log of the failed backup shows why it "
+        "stopped",
     )
 
 
@@ -288,12 +298,12 @@ def test_backup_of_the_guest_is_whole(
 def test_backup_of_the_guest_is_verified(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """The backup server has verified a recent backup.
+    """Proxmox Backup Server has verified a recent backup of the guest.
 
-    A backup server verifies its snapshots and reports whether they are intact (PBS, verify).
+    A verify job reads the snapshots and reports whether they are intact.
 
-    Notes: The newest that was verified within 35 days must be intact. Not checked: the backup
-    server's own space and garbage collection, which have another API.
+    Notes: The newest verified backup of the last 35 days must be intact. Not checked: the backup
+    server's own free space and garbage collection, which need a different API.
     """
     row = row_of(proxmox, inventory, guest)
     servers = {store.name for store in value_of(proxmox.stores) if store.kind == "pbs"}
@@ -302,24 +312,26 @@ def test_backup_of_the_guest_is_verified(
         pytest.skip(f"there is no Proxmox Backup Server ({proxmox.stores.source})")
     found, source = backups_of(proxmox, row, only=servers)
     if not found:
-        pytest.skip(f"{guest} is not on the backup server ({'; '.join(source)})")
+        pytest.skip(f"{guest} has no backup on the backup server ({'; '.join(source)})")
     # The newest waits for the next run of the verify job.
     since = proxmox.taken_at - VERIFIED_S
     judged = next((it for it in found if it.verified and (it.made_at or 0.0) >= since), found[0])
     expect(
         judged.verified == "ok",
-        f"{judged.volid} is {judged.verified or 'not verified yet, and none before it'}",
+        f"the verification of backup {judged.volid} ended as {judged.verified}"
+        if judged.verified
+        else f"backup {judged.volid} is not verified yet, and neither is any other recent backup",
         evidence=source,
-        fix="on the backup server: proxmox-backup-manager verify DATASTORE, and a verify job",
+        fix="on the backup server: proxmox-backup-manager verify DATASTORE, and schedule a "
+        "verify job",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="data")
 def test_missed_backups_are_made_up_for(proxmox: ProxmoxFacts) -> None:
-    """Backup jobs have ``repeat-missed``.
+    """Backup jobs have ``repeat-missed`` enabled.
 
-    A node that is off at the hour of the backup misses it until the next (vzdump(1),
-    repeat-missed).
+    Otherwise a node that is off at the scheduled time skips that backup (vzdump(1)).
     """
     jobs = value_of(proxmox.jobs)
     if not any(job.enabled for job in jobs):
@@ -327,7 +339,7 @@ def test_missed_backups_are_made_up_for(proxmox: ProxmoxFacts) -> None:
     forgetful = [job.id for job in jobs if job.enabled and not job.repeats_missed]
     expect(
         not forgetful,
-        f"{', '.join(forgetful)} does not make up for a run that it missed",
+        f"backup job {', '.join(forgetful)} does not catch up on a run missed while a node was off",
         evidence=proxmox.jobs.source,
         fix="pvesh set /cluster/backup/JOB --repeat-missed 1",
     )
@@ -337,10 +349,10 @@ def test_missed_backups_are_made_up_for(proxmox: ProxmoxFacts) -> None:
 def test_backup_server_is_not_on_what_it_protects(
     proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """A backup server is outside the cluster.
+    """At least one backup server in use is outside the cluster.
 
-    A backup server that is a guest of this cluster is lost with it, and so are the backups that are
-    on no other server.
+    A backup server that runs on this cluster is lost with it, along with every backup that exists
+    only there.
     """
     if not _servers(proxmox):
         shown(proxmox, "/storage")
@@ -366,9 +378,10 @@ def test_backup_server_is_not_on_what_it_protects(
     }
     expect(
         not inside or bool({store.name for store in servers} & used - inside.keys()),
-        "; ".join(f"{store} is on {where}" for store, where in inside.items()),
+        "; ".join(f"backup storage {store} is on {where}" for store, where in inside.items())
+        + ", inside the cluster that it protects",
         evidence=proxmox.stores.source,
-        fix="sync it to a second backup server that is none of the cluster's",
+        fix="sync the backups to a second backup server outside the cluster",
         touches=tuple(inside.values()),
     )
 
@@ -377,22 +390,24 @@ def test_backup_server_is_not_on_what_it_protects(
 def test_backup_key_is_kept_elsewhere(
     proxmox: ProxmoxFacts, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """The backup key has a copy.
+    """The encryption key of the backups has a copy outside the cluster.
 
-    Encrypted backups whose only key is in ``/etc/pve/priv`` are lost with the cluster.
+    If the only key is in ``/etc/pve/priv``, the backups cannot be decrypted once the cluster is
+    lost.
 
-    Notes: The key must be in the copy of ``/etc/pve``.
+    Notes: The key must be in the backup of ``/etc/pve``.
     """
     encrypting = [store.name for store in _servers(proxmox) if store.key]
     if not encrypting:
         shown(proxmox, "/storage")
-        pytest.skip(f"no store encrypts its backups ({proxmox.stores.source})")
+        pytest.skip(f"no storage encrypts its backups ({proxmox.stores.source})")
     copy, source = _copy(_declared(inventory), readiness)
     there = set(copy.files)
     lacking = [name for name in encrypting if f"priv/storage/{name}.enc" not in there]
     expect(
         not lacking,
-        f"the key of {', '.join(lacking)} is in no copy off the cluster",
+        f"the encryption key of {', '.join(lacking)} is not in the backup of /etc/pve, so it "
+        "would be lost with the cluster",
         evidence=(proxmox.stores.source, source),
         fix="; ".join(
             f"copy {key} off the cluster, and print it: proxmox-backup-client key paperkey {key}"
@@ -420,14 +435,14 @@ def _declared(inventory: Inventory) -> Backup:
 def _copy(declared: Backup, readiness: Readiness) -> tuple[ConfigurationCopy, str]:
     seen = readiness.configuration_copy
     if seen is None:
-        raise Unproven(f"{declared.host}:{declared.path} was not read")
+        raise Unproven(f"the backup directory {declared.host}:{declared.path} was not inspected")
     return value_of(seen), f"{seen.source}: {value_of(seen).path or 'none'}"
 
 
 def _needs_one(copy: ConfigurationCopy) -> None:
     """Skips without a copy: that is one finding, not three."""
     if not copy.path:
-        pytest.skip("there is no copy of /etc/pve; see configuration_copy_is_fresh")
+        pytest.skip("there is no backup of /etc/pve; see configuration_copy_is_fresh")
 
 
 def _days(seconds: float) -> str:
@@ -447,8 +462,8 @@ def _must_show_pools(proxmox: ProxmoxFacts, row: GuestRow) -> None:
         if not (job.enabled and job.pool) or row.pool or "Pool.Audit" in rights(proxmox, path):
             continue
         raise Unproven(
-            f"the token may not see whether {row.path} is in pool {job.pool}, which {job.id} backs "
-            f"up: {grant_for(proxmox, path)}"
+            f"the API token has no permission to see whether {row.path} is in pool {job.pool}, "
+            f"which job {job.id} backs up: {grant_for(proxmox, path)}"
         )
 
 

@@ -20,21 +20,22 @@ MOUNTS = "2026-04-13-nas-mounts-after-power-loss"
 def test_boot_does_not_wait_for_itself(
     machine: str, boot_graph: BootGraph, inventory: Inventory
 ) -> None:
-    """No mount that a hypervisor's boot waits for needs a guest of this hypervisor."""
+    """A hypervisor's boot does not wait for a mount that depends on one of its own guests."""
     if inventory.nodes[machine].role != "hypervisor":
-        pytest.skip(f"{machine} starts no guests (inventory: nodes.{machine}.role)")
+        pytest.skip(f"{machine} is not a hypervisor (inventory: nodes.{machine}.role)")
     boot = f"{PartKind.BOOT}/{machine}"
     found = [cycle for cycle in cycles(boot_graph) if boot in cycle.parts]
-    _none(found, f"the boot of {machine} waits for itself", boot_graph)
+    _none(found, f"the boot of {machine} has a circular dependency", boot_graph)
     all_seen(boot_graph, boot_graph.behind(boot))
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident=MOUNTS)
 @pytest.mark.usefixtures("with_proxmox")
 def test_guest_start_does_not_wait_for_itself(guest: str, boot_graph: BootGraph) -> None:
-    """No store of a guest needs this guest, or one that starts later.
+    """A guest's storage does not depend on that guest, or on a guest that starts later.
 
-    Notes: Not checked: budgets, which drills enforce; ``blackstart graph`` shows the longest chain.
+    Notes: Not checked: recovery time budgets, which drills enforce. ``blackstart graph`` shows the
+    longest dependency chain.
     """
     start = f"{PartKind.START}/{guest}"
     found = [
@@ -42,7 +43,7 @@ def test_guest_start_does_not_wait_for_itself(guest: str, boot_graph: BootGraph)
         for cycle in cycles(boot_graph)
         if start in cycle.parts and not any(_is_boot(part) for part in cycle.parts)
     ]
-    _none(found, f"{guest} needs what starts after it", boot_graph)
+    _none(found, f"{guest} depends on something that starts only after it", boot_graph)
     needed = boot_graph.behind(start)
     boots = [part for part in needed if _is_boot(part)]
     all_seen(boot_graph, needed.difference(*(boot_graph.behind(boot) for boot in boots)))
@@ -71,7 +72,7 @@ def _alone(cycle: Cycle, graph: BootGraph) -> set[str]:
 def _cause(cycle: Cycle) -> Cause:
     """A cycle is one cause for every machine and guest in it."""
     first = min(cycle.parts)
-    return Cause(first, f"{first} waits for itself: {' > '.join(cycle.parts)}", cycle.fix)
+    return Cause(first, f"{first} has a circular dependency: {' > '.join(cycle.parts)}", cycle.fix)
 
 
 def _is_boot(part: str) -> bool:

@@ -49,30 +49,36 @@ def _may_act_at_boot(facts: HostBootFacts) -> list[str]:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_docker_of_a_user_starts_at_boot(host: str, host_boots: HostBoots) -> None:
-    """A user whose own Docker runs (rootless mode) lingers: without it Docker starts at the next
-    login, and ends with the last one (loginctl(1), enable-linger)."""
+    """Every user who runs rootless Docker has lingering enabled.
+
+    Otherwise that Docker starts only when the user logs in, and stops at the last logout
+    (loginctl(1), enable-linger).
+    """
     boot = HostView(host_boots, host)
     users = boot.rootless
     if not users:
-        boot.skip("no user has a Docker of their own")
+        boot.skip("no user runs rootless Docker")
     wrong = [str(user) for user, lingers in users.items() if not lingers]
     boot.expect(
         not wrong,
-        f"Docker of user {', '.join(wrong)} ends with their last login, and no boot starts it",
+        f"rootless Docker of user {', '.join(wrong)} will not start at boot, and stops at the "
+        "last logout: lingering is off",
         fix=f"loginctl enable-linger {' '.join(wrong)}",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> None:
-    """Every iSCSI target whose disk fstab mounts is logged in at boot (``node.startup``): Debian
-    writes ``manual`` for each one that is found. Without ``_netdev`` a boot waits for the disk
-    before it has a network."""
+    """Every iSCSI target with a disk in fstab is logged in to at boot.
+
+    Debian sets ``node.startup`` to ``manual`` for each discovered target. The fstab entry also
+    needs ``_netdev``, or the boot waits for the disk before the network is up.
+    """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     sessions = value_of(facts.iscsi)
     if not sessions:
-        pytest.skip(f"no iSCSI session ({facts.iscsi.source})")
+        pytest.skip(f"there is no iSCSI session ({facts.iscsi.source})")
     links = value_of(facts.links)
     root = mounting.on_top(value_of(facts.mounted), "/")
     # The initrd has logged in to the one that has the root.
@@ -91,7 +97,11 @@ def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> 
                 early.append(line)
     expect(
         not wrong,
-        "; ".join(f"{path} is on {it.target}, a login by hand" for path, (_, it) in wrong.items()),
+        "; ".join(
+            f"{path} will not be mounted at boot: its iSCSI target {it.target} is logged in to by "
+            "hand"
+            for path, (_, it) in wrong.items()
+        ),
         evidence=(
             *(f"ssh {host}: {line.where}" for line, _ in wrong.values()),
             facts.iscsi.source,
@@ -105,9 +115,13 @@ def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> 
     )
     expect(
         not early,
-        "; ".join(f"{line.path} is on an iSCSI disk, and lacks _netdev" for line in early),
+        "; ".join(
+            f"{line.path} is on an iSCSI disk but lacks _netdev, so the boot waits for it before "
+            "the network is up"
+            for line in early
+        ),
         evidence=(*cited(host, early), facts.iscsi.source),
-        fix="add _netdev to its options in /etc/fstab, then: systemctl daemon-reload",
+        fix="add _netdev to the mount options in /etc/fstab, then: systemctl daemon-reload",
     )
 
 
@@ -131,10 +145,11 @@ def _with_the_root(item: Mounted, facts: HostBootFacts) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="data")
 def test_datasets_are_mounted_at_boot(host: str, host_boots: HostBoots) -> None:
-    """No mounted ZFS dataset has ``canmount=noauto`` (zfsprops(7)): it was mounted by hand, and a
-    boot does not.
+    """No mounted ZFS dataset has ``canmount=noauto``.
 
-    Notes: The root is exempt.
+    Such a dataset was mounted by hand and is not mounted at boot (zfsprops(7)).
+
+    Notes: The root file system is exempt.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
@@ -154,10 +169,11 @@ def test_datasets_are_mounted_at_boot(host: str, host_boots: HostBoots) -> None:
         and not _with_the_root(item, facts)
     ]
     if wrong and (scripts := _may_act_at_boot(facts)):
-        raise Unproven(f"whether {', '.join(scripts)} mounts {wrong[0].source} is not seen")
+        raise Unproven(f"cannot tell whether {', '.join(scripts)} mounts {wrong[0].source} at boot")
     expect(
         not wrong,
-        f"mounted by hand: {', '.join(item.source for item in wrong)}",
+        "ZFS datasets that were mounted by hand will not be mounted at boot: "
+        f"{', '.join(item.source for item in wrong)}",
         evidence=(facts.unmounted_datasets.source, facts.mounted.source),
         fix="; ".join(f"zfs set canmount=on {quote(item.source)}" for item in wrong),
     )
@@ -165,8 +181,11 @@ def test_datasets_are_mounted_at_boot(host: str, host_boots: HostBoots) -> None:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_units_that_mounts_require_exist(host: str, host_boots: HostBoots) -> None:
-    """Every unit that fstab names with ``x-systemd.requires=`` exists. mount(8) ignores the option;
-    a boot does not mount what lacks a required unit."""
+    """Every unit that fstab names in ``x-systemd.requires=`` exists.
+
+    mount(8) ignores this option, so mounting by hand works. At boot, systemd skips a mount whose
+    required unit is missing.
+    """
     boot = HostView(host_boots, host)
     needed = [
         (line, option.removeprefix(REQUIRES))
@@ -175,25 +194,30 @@ def test_units_that_mounts_require_exist(host: str, host_boots: HostBoots) -> No
         if option.startswith(REQUIRES) and mounting.at_boot(line)
     ]
     if not needed:
-        pytest.skip(f"no {REQUIRES} in {boot.facts.fstab.source}")
+        pytest.skip(f"no entry in {boot.facts.fstab.source} uses {REQUIRES}")
     gone = {unit.name for unit in boot.units if unit.load == "not-found"}
     wrong = [(line, name) for line, name in needed if name in gone]
     boot.expect(
         not wrong,
-        "; ".join(f"{line.path} requires {name}, which does not exist" for line, name in wrong),
+        "; ".join(
+            f"{line.path} will not be mounted at boot: it requires {name}, which does not exist"
+            for line, name in wrong
+        ),
         lines=[line for line, _ in wrong],
-        fix="write the unit's present name there, then: systemctl daemon-reload",
+        fix="correct the unit name in /etc/fstab, then: systemctl daemon-reload",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_kubelet_starts_without_swap(host: str, host_boots: HostBoots) -> None:
-    """Where kubelet runs without swap space, fstab brings none back: kubelet does not start beside
-    it, unless it is told to (``failSwapOn: false``)."""
+    """If kubelet is running with swap off, fstab does not turn swap on at boot.
+
+    kubelet refuses to start with swap on, unless it has ``failSwapOn: false``.
+    """
     facts = boot_facts(host_boots, host)
     units = {unit.name: unit for unit in value_of(facts.units)}
     if KUBELET not in units or units[KUBELET].active != "active":
-        pytest.skip(f"no {KUBELET} runs ({facts.units.source})")
+        pytest.skip(f"{KUBELET} is not running ({facts.units.source})")
     swaps = [
         unit for name, unit in units.items() if name.endswith(".swap") or name == "swap.target"
     ]
@@ -202,105 +226,112 @@ def test_kubelet_starts_without_swap(host: str, host_boots: HostBoots) -> None:
     on = any(unit.active == "active" for unit in swaps if unit.name != "swap.target")
     expect(
         not lines or off or on or value_of(facts.bears_swap),
-        "swap space is off now and on after a boot, and kubelet does not start beside it",
+        "swap is off now but will be on after a reboot, and kubelet refuses to start with swap on",
         evidence=(*cited(host, lines), facts.bears_swap.source),
-        fix="write noauto into its options there, or: systemctl mask swap.target",
+        fix="add noauto to the swap entry in /etc/fstab, or run: systemctl mask swap.target",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_name_is_the_written_one(host: str, host_boots: HostBoots) -> None:
-    """A host has the name that a boot gives it (hostname(5)). Under another name a node of Proxmox
-    VE has no guests, and Kubernetes takes it for a new one."""
+    """The current hostname is the one that is configured for the next boot.
+
+    Under a different name, a Proxmox VE node loses its guests, and Kubernetes treats the host as a
+    new node (hostname(5)).
+    """
     facts = boot_facts(host_boots, host)
     written, now = value_of(facts.written_name), value_of(facts.own_name).name
     plain = written.partition(".")[0].lower()
     if plain in ("", "localhost"):
         pytest.skip(
-            f"no name of its own is written: DHCP may give one ({facts.written_name.source})"
+            "no static hostname is configured, so DHCP may assign one "
+            f"({facts.written_name.source})"
         )
     expect(
         plain == now.partition(".")[0].lower(),
-        f"it is called {now}, and {written} after a boot",
+        f"the hostname is {now} now, but will be {written} after a reboot",
         evidence=(facts.own_name.source, facts.written_name.source),
-        fix=f"if {now} is right: hostnamectl set-hostname {now}",
+        fix=f"if {now} is the correct name: hostnamectl set-hostname {now}",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_routing_is_written(host: str, host_boots: HostBoots) -> None:
-    """A host that forwards packets does so after a boot: something sets ``ip_forward`` again.
+    """If the host forwards packets now, something enables ``ip_forward`` again at boot.
 
-    Notes: A file in /etc does, a program (containers, guests, firewalld, FRR), or a script that an
-    enabled unit or daemon runs (OpenVPN, WireGuard, strongSwan, tinc, keepalived, pppd,
-    dispatchers), except below /mnt and /media.
+    Notes: This can be a file in /etc, a program (a container engine, a hypervisor, firewalld, FRR),
+    or a script run by an enabled unit or daemon (OpenVPN, WireGuard, strongSwan, tinc, keepalived,
+    pppd, network dispatchers). Scripts under /mnt and /media do not count.
     """
     boot = HostView(host_boots, host)
     routing = boot.routing
     if routing == "off":
-        boot.skip("it forwards no packets")
+        boot.skip("the host does not forward packets")
     boot.expect(
         routing == "written",
-        "it forwards packets, and nothing makes it do so after a boot",
+        "IP forwarding is on now, but nothing turns it on again after a reboot",
         fix="echo net.ipv4.ip_forward=1 >>/etc/sysctl.d/90-forward.conf",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_nothing_serves_from_a_login(host: str, host_boots: HostBoots) -> None:
-    """No server was started by hand.
+    """No server process was started by hand.
 
-    No program that a person started serves others after the login has ended, as with nohup, screen,
-    tmux, PM2 or systemd-run: nothing starts it at boot.
+    A server that was left running with nohup, screen, tmux, PM2 or systemd-run is not started at
+    boot.
     """
     boot = HostView(host_boots, host)
     found = boot.by_hand
     told = ", ".join(f"{item.name} at {item.address}" for item in found.left)
     # A boot may start the same program; its name alone does not tell.
     if found.left and (maybe := [*found.restarters, *_may_act_at_boot(boot.facts)]):
-        raise Unproven(f"whether {', '.join(maybe)} starts {told} at boot is not seen")
+        raise Unproven(f"cannot tell whether {', '.join(maybe)} starts {told} at boot")
     boot.expect(
         not found.left,
-        f"started by hand, and by no boot: {told}",
-        fix="write a unit for it with [Install] WantedBy=multi-user.target, and enable that",
+        f"servers that were started by hand will not start at boot: {told}",
+        fix="write a systemd unit for each server with [Install] WantedBy=multi-user.target, and "
+        "enable it",
     )
 
 
 MADE = ("macvlan", "ipvlan", "vlan", "bond", "dummy", "wireguard")
 SET_AGAIN = {
     "sysctl": "echo {0} >>/etc/sysctl.d/90-{1}.conf",
-    "route": "write the route {0} into the configuration of its interface",
+    "route": "add the route {0} to the configuration of its interface",
     "rule": "{2}",
-    "selinux": "see what it would deny: ausearch -m AVC -ts boot; or write SELINUX=permissive into "
-    "/etc/selinux/config",
+    "selinux": "check what SELinux would deny: ausearch -m AVC -ts boot; or set "
+    "SELINUX=permissive in /etc/selinux/config",
     "nat": "{2}",
-    "address": "write {0} into the configuration of its interface",
-    "card": "write {0} into the network's configuration, with its addresses and routes",
+    "address": "add {0} to the configuration of its interface",
+    "card": "add {0} to the network configuration, with its addresses and routes",
 }
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
-    """Kernel settings on which services depend, routes, NAT and interfaces that were set on the
-    running host stand in a file, too.
+    """Kernel settings, routes, NAT rules and interfaces that were set at run time are also saved in
+    a file.
 
     Notes: Covers ``vm.max_map_count``, ``vm.nr_hugepages``, ``ip_unprivileged_port_start``,
-    addresses, static routes, NAT and opened ports of iptables, interfaces with an address (macvlan,
-    VLAN, bridge, WireGuard) and the mode of SELinux. Scripts count as for ``routing_is_written``;
-    /etc/sysctl.conf counts only with a link in sysctl.d. Not checked: other filter rules, modules
-    and kernel settings, in all of which a healthy host differs from its files.
+    addresses, static routes, NAT rules and ports opened with iptables, interfaces that have an
+    address (macvlan, VLAN, bridge, WireGuard) and the SELinux mode. Scripts count as they do for
+    ``routing_is_written``. /etc/sysctl.conf counts only if sysctl.d links to it. Not checked: other
+    filter rules, modules and kernel settings, because these differ from the files on healthy hosts
+    too.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     found = value_of(facts.unwritten)
     if found and any(it.name == TRUENAS and it.active == "active" for it in value_of(facts.units)):
-        pytest.skip("TrueNAS has its settings in a database, and sets them at boot")
+        pytest.skip("TrueNAS keeps its settings in a database and applies them at boot")
     if any(item.kind == "card" for item in found):
         unwritten = _made_by_hand(facts)
         found = tuple(it for it in found if it.kind != "card" or it.text in unwritten)
     expect(
         not found,
-        f"set by hand, and in no file: {'; '.join(item.text for item in found)}",
+        "settings that were made by hand and not saved will be lost at the next boot: "
+        f"{'; '.join(item.text for item in found)}",
         evidence=facts.unwritten.source,
         fix="; ".join(
             dict.fromkeys(
@@ -331,35 +362,39 @@ def _made_by_hand(facts: HostBootFacts) -> set[str]:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_firewall_lets_the_same_in(host: str, host_boots: HostBoots) -> None:
-    """What firewalld lets in is permanent (firewall-cmd(1), ``--permanent``): all else is closed
-    again after a boot."""
+    """Everything that firewalld allows now is also in its permanent configuration.
+
+    Ports and services that were opened without ``--permanent`` are closed again after a reboot
+    (firewall-cmd(1)).
+    """
     boot = HostView(host_boots, host)
     opened = boot.opened
     boot.expect(
         not opened,
-        f"closed after a boot: {', '.join(it.partition('--add-')[2] for it in opened)}",
+        "firewalld allows these only until the next boot: "
+        f"{', '.join(it.partition('--add-')[2] for it in opened)}",
         fix="; ".join(f"firewall-cmd --permanent {it}" for it in opened),
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_units_of_users_start_at_boot(host: str, host_boots: HostBoots) -> None:
-    """A service that runs in a user's own systemd is enabled there, and its user lingers: otherwise
-    it starts at the next login, or not at all.
+    """Every running systemd user service is enabled, and its user has lingering enabled.
 
-    Podman's containers and Docker of who does not linger have checks of their own.
+    Otherwise the service starts only at the user's next login, or not at all. Separate checks cover
+    Podman containers and rootless Docker.
 
-    Notes: Not checked: users with a desktop, and timers of users.
+    Notes: Not checked: users with a desktop session, and user timers.
     """
     boot = HostView(host_boots, host)
     found = boot.user_units
     if not found:
-        boot.skip("no user has a service of their own")
+        boot.skip("no systemd user service is running")
     told = (it for it in found if it.quadlet or it.name == "docker.service")
     wrong = [it for it in found if not it.starts or not (it.lingers or it in {*told})]
     orders = [f"loginctl enable-linger {it.user}" for it in wrong if not it.lingers]
     orders += [
-        f"write [Install] WantedBy=default.target into {it.name.removesuffix('.service')}.container"
+        f"add [Install] WantedBy=default.target to {it.name.removesuffix('.service')}.container"
         if it.quadlet
         else f"as user {it.user}: systemctl --user enable {it.name}"
         for it in wrong
@@ -368,9 +403,9 @@ def test_units_of_users_start_at_boot(host: str, host_boots: HostBoots) -> None:
     boot.expect(
         not wrong,
         "; ".join(
-            f"{it.name} of user {it.user} is not enabled"
+            f"{it.name} of user {it.user} will not start at boot: it is not enabled"
             if not it.starts
-            else f"{it.name} is of user {it.user}, who does not linger"
+            else f"{it.name} of user {it.user} will not start at boot: the user has lingering off"
             for it in wrong
         ),
         fix="; ".join(dict.fromkeys(orders)),

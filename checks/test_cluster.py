@@ -49,29 +49,30 @@ STARTED_AT_BOOT = ("enabled", "alias", "static", "indirect", "generated")
 def test_quorum_survives_without_it(
     hypervisor: str, proxmox: ProxmoxFacts, facts: SiteFacts
 ) -> None:
-    """A node's reboot makes no other node reset itself.
+    """Rebooting this node does not make the other nodes reset themselves.
 
-    Without quorum, remaining nodes reset themselves if high availability is active on them
-    (ha-manager(1), Fencing).
+    Nodes that lose quorum reset themselves if high availability is active on them (ha-manager(1),
+    Fencing).
 
-    Notes: Counts the votes of the nodes that are online. Without quorum the others just wait where
-    high availability manages no guest, is disarmed, or is idle on them and migrates nothing at a
-    shutdown. Not checked: votes lowered by hand, which look like ``two_node``.
+    Notes: Counts the votes of the nodes that are online. The other nodes just wait without quorum
+    if high availability manages no guest, is disarmed, or is idle on them and migrates nothing at
+    shutdown. Not checked: expected votes that were lowered by hand, which look like ``two_node``.
     """
     votes = value_of(proxmox.votes)
     if len(votes.nodes) < 2:
         pytest.skip(f"{hypervisor} is not part of a cluster ({proxmox.votes.source})")
     if hypervisor not in votes.nodes:
-        raise Unproven(f"{proxmox.votes.source}: {hypervisor} has no votes there")
+        raise Unproven(f"{proxmox.votes.source}: no quorum votes are listed for {hypervisor}")
     left, needed, source = votes_without(hypervisor, proxmox, facts)
     if left < needed and (why := _why_none_resets(hypervisor, proxmox)):
         pytest.skip(
-            f"the others go on without quorum until {hypervisor} is back: high availability "
-            f"{why} ({proxmox.high_availability.source})"
+            f"the other nodes keep running without quorum until {hypervisor} is back: high "
+            f"availability {why} ({proxmox.high_availability.source})"
         )
     expect(
         left >= needed,
-        f"without {hypervisor} {left} votes are left and {needed} are needed",
+        f"the cluster loses quorum while {hypervisor} is down (votes: {left} left, {needed} "
+        "needed), so high availability may reset the other nodes",
         evidence=source,
         fix=_more_votes(votes),
     )
@@ -94,22 +95,21 @@ def _why_none_resets(hypervisor: str, proxmox: ProxmoxFacts) -> str:
 def test_quorum_outlives_the_loss_of_a_node(
     hypervisor: str, proxmox: ProxmoxFacts, facts: SiteFacts
 ) -> None:
-    """The cluster keeps quorum without any one node.
+    """The cluster keeps quorum when any one node is lost.
 
-    While a node is down for long, a cluster without quorum starts no guest and accepts no change.
-
-    A planned reboot of one ends by itself; after a power cut of all, no guest starts until enough
-    nodes are back.
+    A cluster without quorum starts no guest and accepts no change. That is brief during a planned
+    reboot, but after a site-wide power cut no guest starts until enough nodes are back.
     """
     votes = value_of(proxmox.votes)
     if len(votes.nodes) < 2:
         pytest.skip(f"{hypervisor} is not part of a cluster ({proxmox.votes.source})")
     if hypervisor not in votes.nodes:
-        raise Unproven(f"{proxmox.votes.source}: {hypervisor} has no votes there")
+        raise Unproven(f"{proxmox.votes.source}: no quorum votes are listed for {hypervisor}")
     left, needed, source = votes_without(hypervisor, proxmox, facts)
     expect(
         left >= needed,
-        f"if {hypervisor} does not come back, {left} votes are left and {needed} are needed",
+        f"if {hypervisor} does not come back, the cluster has no quorum and starts no guest "
+        f"(votes: {left} left, {needed} needed)",
         evidence=source,
         fix=_more_votes(votes),
     )
@@ -119,8 +119,8 @@ def _more_votes(votes: Votes) -> str:
     """``setup`` is refused while there is a device already (pvecm(1))."""
     before = "pvecm qdevice remove; " if votes.device is not None else ""
     return (
-        f"{before}pvecm qdevice setup ADDRESS, with all nodes online, of a machine that is no "
-        "guest of this cluster"
+        f"{before}pvecm qdevice setup ADDRESS, with all nodes online; ADDRESS must be a machine "
+        "that is not a guest of this cluster"
     )
 
 
@@ -128,16 +128,17 @@ def _more_votes(votes: Votes) -> str:
 def test_quorum_device_is_connected(proxmox: ProxmoxFacts) -> None:
     """The quorum device is connected.
 
-    A declared quorum device that is not connected costs the vote for which it was added.
+    A disconnected quorum device does not provide its vote.
     """
     votes = value_of(proxmox.votes)
     if votes.device is None:
         pytest.skip(f"there is no quorum device ({proxmox.votes.source})")
     expect(
         votes.device.state in QUIET_DEVICE,
-        f"the quorum device is {votes.device.state}",
+        f"the quorum device provides no vote: its state is {votes.device.state}",
         evidence=proxmox.votes.source,
-        fix="systemctl status corosync-qnetd where it runs; corosync-qdevice-tool -s on a node",
+        fix="on the quorum device: systemctl status corosync-qnetd; on a node: "
+        "corosync-qdevice-tool -s",
     )
 
 
@@ -148,18 +149,19 @@ def test_quorum_device_is_no_guest(
     facts: SiteFacts,
     host_boots: HostBoots,
 ) -> None:
-    """The quorum device is outside the cluster.
+    """The quorum device runs outside the cluster.
 
     A quorum device on a guest or node of the cluster is down exactly when it is needed.
 
-    Notes: Its name is resolved by the inventory, the name servers and the nodes' /etc/hosts.
+    Notes: The device's host name is resolved with the inventory, the name servers and the nodes'
+    /etc/hosts.
     """
     votes = value_of(proxmox.votes)
     if votes.device is None:
         pytest.skip(f"there is no quorum device ({proxmox.votes.source})")
     host = votes.device.host
     if not host:
-        raise Unproven(f"{proxmox.votes.source}: it is not said where the quorum device is")
+        raise Unproven(f"{proxmox.votes.source}: the address of the quorum device is not reported")
     tables = {node: host_boots[node] for node in votes.nodes if node in host_boots}
     meant = meanings(host, inventory, facts, tables)
     owners = inside(inventory, facts, proxmox)
@@ -170,18 +172,19 @@ def test_quorum_device_is_no_guest(
     }
     expect(
         not found,
-        f"the quorum device is on {host}, which is {', '.join(found)}",
+        f"the quorum device is on {host}, which is {', '.join(found)}, so it goes down with the "
+        "cluster",
         evidence=(proxmox.votes.source, *dict.fromkeys(found.values())),
-        fix="pvecm qdevice remove; pvecm qdevice setup ADDRESS, of a machine that starts without "
-        "the cluster",
+        fix="pvecm qdevice remove; pvecm qdevice setup ADDRESS, where ADDRESS is a machine that "
+        "starts without the cluster",
         touches=tuple(found),
         harms=_harmed_without(found, inventory, proxmox),
     )
     if not meant:
         read = ", ".join(node for node, boot in tables.items() if boot.hosts_file.known)
         raise Unproven(
-            f"{proxmox.votes.source}: which machine {host} is, neither the inventory says nor a "
-            f"name server that was asked nor /etc/hosts of {read or 'a node: none was read'}"
+            f"{proxmox.votes.source}: the quorum device's host {host} was not found in the "
+            f"inventory, in DNS or in /etc/hosts of {read or 'a node (none could be read)'}"
         )
 
 
@@ -199,42 +202,47 @@ def _harmed_without(
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_cluster_links_are_addresses(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """corosync's links are addresses: a name is resolved only once, when it starts (pvecm(1))."""
+    """corosync's links are IP addresses, not host names.
+
+    corosync resolves a name only once, when it starts (pvecm(1)).
+    """
     votes = value_of(proxmox.votes)
     if len(votes.nodes) < 2:
         pytest.skip(f"{hypervisor} is not part of a cluster ({proxmox.votes.source})")
     if not votes.links.get(hypervisor):
-        raise Unproven(f"{proxmox.votes.source}: {hypervisor} has no link there")
+        raise Unproven(f"{proxmox.votes.source}: no corosync link is listed for {hypervisor}")
     named = [link for link in votes.links[hypervisor] if not is_address(link)]
     expect(
         not named,
-        f"corosync finds {hypervisor} by name: {', '.join(named)}",
+        f"corosync reaches {hypervisor} by name, so it needs name resolution at boot: "
+        f"{', '.join(named)}",
         evidence=proxmox.votes.source,
-        fix="write its address into /etc/pve/corosync.conf (a copy, config_version one more)",
+        fix="replace the name with the IP address in /etc/pve/corosync.conf (edit a copy, and "
+        "increase config_version by one)",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_node_is_online(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """No node is down already.
+    """No cluster node is already down.
 
-    While a node is down, the loss of another one takes quorum and redundancy with it.
+    While one node is down, losing another can cost quorum and redundancy.
     """
     online = value_of(proxmox.online)
     expect(
         online.get(hypervisor, False),
-        f"{hypervisor} is {'offline' if hypervisor in online else 'no node of the cluster'}",
+        f"{hypervisor} is {'offline' if hypervisor in online else 'not a member of the cluster'}",
         evidence=proxmox.online.source,
-        fix=f"look at {hypervisor}: systemctl status corosync pve-cluster",
+        fix=f"on {hypervisor}: systemctl status corosync pve-cluster",
         because=offline(hypervisor) if hypervisor in online else None,
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="visibility")
 def test_certificates_outlive_the_window(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """No node's certificate is about to expire.
+    """No certificate of the node is about to expire.
 
-    An expired certificate locks out every client that verifies it, including this harness.
+    An expired certificate locks out every client that verifies it, including blackstart.
 
     Notes: At least 14 days must be left.
     """
@@ -245,10 +253,10 @@ def test_certificates_outlive_the_window(hypervisor: str, proxmox: ProxmoxFacts)
             raise Unproven(f"{certificates.source}: {certificate.file} has no expiry date")
         days = (certificate.expires_at - proxmox.taken_at) / DAY_S
         if days < CERTIFICATE_DAYS:
-            ending.append(f"{certificate.file} ({days:.0f} days)")
+            ending.append(f"{certificate.file} ({days:.0f} days left)")
     expect(
         not ending,
-        f"certificates of {hypervisor} end: {', '.join(ending)}",
+        f"certificates of {hypervisor} have expired or expire soon: {', '.join(ending)}",
         evidence=certificates.source,
         fix="pvecm updatecerts --force; for ACME: pvenode acme cert renew",
     )
@@ -256,27 +264,29 @@ def test_certificates_outlive_the_window(hypervisor: str, proxmox: ProxmoxFacts)
 
 @pytest.mark.claim(severity="warning", breaks="address")
 def test_clock_is_right(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """The node's clock is right.
+    """The node's clock is correct.
 
-    TLS, DNSSEC and MAAS' keys fail with a wrong clock (compared with this machine's).
+    TLS, DNSSEC and MAAS API keys fail when the clock is wrong.
 
-    Notes: It may differ by 2 s.
+    Notes: The clock may differ by 2 s from that of the machine running blackstart.
     """
     ahead = node_facts(proxmox, hypervisor).clock_ahead_s
     seconds: float = value_of(ahead)
     expect(
         -CLOCK_APART_S <= seconds <= CLOCK_APART_S,
-        f"the clock of {hypervisor} is {seconds:+.0f} s off this machine's",
+        f"the clock of {hypervisor} differs by {seconds:+.0f} s from that of the machine running "
+        "blackstart",
         evidence=ahead.source,
-        fix=f"on {hypervisor}: chronyc tracking, or timedatectl; look at this machine's, too",
+        fix=f"on {hypervisor}: chronyc tracking, or timedatectl; also check the clock of the "
+        "machine running blackstart",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_services_start_with_the_node(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """Services that guests need to start are enabled for the next boot, not only running now.
+    """The Proxmox VE services that start guests are running and enabled for the next boot.
 
-    Notes: Not checked: the order of the vendor's own units.
+    Notes: Not checked: the start order of Proxmox VE's own units.
     """
     services = node_facts(proxmox, hypervisor).services
     found = {item.name: item for item in value_of(services)}
@@ -285,31 +295,32 @@ def test_services_start_with_the_node(hypervisor: str, proxmox: ProxmoxFacts) ->
         needed = (*needed, *HA_NEEDED)
     lacking = [name for name in needed if name not in found]
     if lacking:
-        raise Unproven(f"{services.source} does not tell of {', '.join(lacking)}")
+        raise Unproven(f"{services.source} does not list {', '.join(lacking)}")
     also = [name for name in ("pvescheduler",) if name in found]
-    wrong = [
-        f"{name} ({found[name].enabled}, {found[name].active})"
+    units = [
+        name
         for name in (*needed, *also)
         if found[name].enabled not in STARTED_AT_BOOT or found[name].active != "active"
     ]
-    units = [text.split()[0] for text in wrong]
+    wrong = [f"{name} ({found[name].enabled}, {found[name].active})" for name in units]
     masked = " ".join(name for name in units if found[name].enabled == "masked")
     expect(
         not wrong,
-        f"on {hypervisor}: {', '.join(wrong)}",
+        f"services that {hypervisor} needs are stopped or not enabled at boot: {', '.join(wrong)}",
         evidence=services.source,
         fix=f"systemctl unmask {masked}; "
         * bool(masked)
-        + f"systemctl enable --now {' '.join(units)}; journalctl -u {' -u '.join(units)} says why "
-        "it does not run",
+        + f"systemctl enable --now {' '.join(units)}; if that fails, read the log: journalctl -u "
+        f"{' -u '.join(units)}",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="delay")
 def test_high_availability_is_at_work(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """High availability is armed, and no node is in maintenance.
+    """High availability is armed, and the node is not in maintenance mode.
 
-    Maintenance outlasts a reboot, and while disarmed it starts no guest (ha-manager(1)).
+    Maintenance mode persists across reboots, and disarmed high availability starts no guest
+    (ha-manager(1)).
     """
     ha = proxmox.high_availability
     seen = value_of(ha)
@@ -317,7 +328,7 @@ def test_high_availability_is_at_work(hypervisor: str, proxmox: ProxmoxFacts) ->
         pytest.skip(f"high availability manages no guest ({ha.source})")
     wrong = {"high availability is disarmed": "arm-ha"} if seen.disarmed else {}
     if hypervisor in seen.maintenance:
-        wrong[f"{hypervisor} is in maintenance"] = f"node-maintenance disable {hypervisor}"
+        wrong[f"{hypervisor} is in maintenance mode"] = f"node-maintenance disable {hypervisor}"
     expect(
         not wrong,
         " and ".join(wrong),
@@ -328,15 +339,18 @@ def test_high_availability_is_at_work(hypervisor: str, proxmox: ProxmoxFacts) ->
 
 @pytest.mark.claim(severity="warning", breaks="redundancy")
 def test_managed_guest_can_move(guest: str, proxmox: ProxmoxFacts, inventory: Inventory) -> None:
-    """A guest under high availability can fail over.
+    """A guest that high availability manages can fail over to another node.
 
-    A guest tied to its node cannot fail over, and with policy migrate it blocks the shutdown.
+    A guest that is tied to its node cannot fail over, and under the shutdown policy ``migrate`` it
+    blocks the node's shutdown.
 
-    Notes: It needs shared or replicated stores, and no device that only its node has.
+    Notes: The guest needs shared or replicated storage, and no device that only its node has.
     """
     row = row_of(proxmox, inventory, guest)
     if not managed(proxmox, row):
-        pytest.skip(f"{guest} is not managed ({proxmox.high_availability.source})")
+        pytest.skip(
+            f"{guest} is not managed by high availability ({proxmox.high_availability.source})"
+        )
     used = [item for item in opened_by(proxmox, row) if not item.is_made_by_start(row.vmid)]
     stores = known_stores(proxmox, (item.store for item in used))
     local = [item for item in used if item.store not in stores or not stores[item.store].shared]
@@ -347,9 +361,11 @@ def test_managed_guest_can_move(guest: str, proxmox: ProxmoxFacts, inventory: In
     policy = value_of(proxmox.shutdown_policy)
     expect(
         not tied,
-        f"{guest} is tied to {row.node} by {', '.join(tied)} (shutdown policy {policy})",
+        f"{guest} cannot fail over: it is tied to {row.node} by {', '.join(tied)} (shutdown "
+        f"policy {policy})",
         evidence=(proxmox.high_availability.source, proxmox.shutdown_policy.source),
-        fix=f"put it on a shared store, replicate it, or take it out: ha-manager remove {row.sid}",
+        fix="move the guest to shared storage, replicate it, or remove it from high "
+        f"availability: ha-manager remove {row.sid}",
     )
 
 
@@ -376,31 +392,30 @@ def _devices_of_one_node(proxmox: ProxmoxFacts, row: GuestRow) -> list[str]:
 
 @pytest.mark.claim(severity="warning", breaks="data")
 def test_replication_is_fresh(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """Replication is enabled and recent.
+    """Replication jobs are enabled and have run recently.
 
-    A job that fails or is disabled leaves only an old copy for a failover (pvesr(1)).
+    A failing or disabled job leaves only an old copy for a failover (pvesr(1)).
 
-    Notes: The last copy may be 26 h old.
+    Notes: A job may be up to 2 h late. Without a scheduled time, the last copy may be 26 h old.
     """
     jobs = node_facts(proxmox, hypervisor).replication
     if not value_of(jobs):
         pytest.skip(f"{hypervisor} replicates no guest ({jobs.source})")
     off = value_of(proxmox.disabled_replication)
-    wrong = []
+    wrong = {}
     for job in value_of(jobs):
         due = job.next_sync or job.last_sync + DAY_S
         late = proxmox.taken_at - due > SYNC_LATE_S
         if job.failures or job.error:
-            wrong.append(f"{job.id} failed {job.failures} times: {job.error or 'no reason given'}")
+            wrong[job.id] = f"failed {job.failures} times: {job.error or 'no reason given'}"
         elif job.id in off:
-            wrong.append(f"{job.id} is disabled")
+            wrong[job.id] = "is disabled"
         elif late:
-            wrong.append(f"{job.id} was not copied when it was due")
-    names = (text.split()[0] for text in wrong)
-    steps = (f"pvesr {'enable' if name in off else 'schedule-now'} {name}" for name in names)
+            wrong[job.id] = "is overdue"
+    steps = (f"pvesr {'enable' if name in off else 'schedule-now'} {name}" for name in wrong)
     expect(
         not wrong,
-        f"on {hypervisor}: {'; '.join(wrong)}",
+        "; ".join(f"replication job {name} on {hypervisor} {why}" for name, why in wrong.items()),
         evidence=(jobs.source, proxmox.disabled_replication.source),
         fix=f"pvesr status; {'; '.join(steps)}",
     )

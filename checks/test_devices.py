@@ -44,8 +44,11 @@ def _users(facts: HostBootFacts) -> Iterator[tuple[str, str]]:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_devices_keep_their_drivers(host: str, host_boots: HostBoots) -> None:
-    """No rule written into modprobe.d since the boot takes away a device that containers or the
-    network use: by blacklisting its driver, or by giving its id to vfio-pci."""
+    """No modprobe.d rule added since the last boot removes a device that a container or the network
+    uses.
+
+    A rule removes a device by blacklisting its driver or by assigning its id to vfio-pci.
+    """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     changes = value_of(facts.driver_changes)
@@ -65,7 +68,10 @@ def test_devices_keep_their_drivers(host: str, host_boots: HostBoots) -> None:
             wrong.append((user, path, taken[names[0]]))
     expect(
         not wrong,
-        "; ".join(f"{user} loses {path} at the next boot: {it.text}" for user, path, it in wrong),
+        "; ".join(
+            f"{user} loses {path} at the next boot because of this modprobe rule: {it.text}"
+            for user, path, it in wrong
+        ),
         evidence=tuple(dict.fromkeys(f"ssh {host}: {rule.where}" for _, _, rule in wrong)),
-        fix=f"stop using the device, or take that line out, then: {new_initrd(facts)}",
+        fix=f"stop using the device, or remove that rule, then: {new_initrd(facts)}",
     )

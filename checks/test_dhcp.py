@@ -14,7 +14,7 @@ pytestmark = pytest.mark.check
 
 def _offers(facts: SiteFacts, interface: str) -> Observed[tuple[str, ...]]:
     if interface not in facts.offers:
-        raise Unproven(f"no DHCP server was asked on {interface}")
+        raise Unproven(f"no DHCP request was sent on {interface}")
     return facts.offers[interface]
 
 
@@ -27,21 +27,21 @@ def _declared(inventory: Inventory, interface: str) -> set[str]:
 def test_dhcp_server_offers(dhcp_server: str, facts: SiteFacts, inventory: Inventory) -> None:
     """The declared DHCP server offers addresses.
 
-    Without it every guest loses its address when its lease ends.
+    Otherwise every client loses its address when its lease expires.
     """
     declared = inventory.dhcp[dhcp_server]
     offers = _offers(facts, declared.interface)
     partners = sorted({*value_of(offers)} & _declared(inventory, declared.interface))
     if partners and str(declared.address) not in partners:
         raise Unproven(
-            f"{declared.address} leaves new clients to {', '.join(partners)}, as a failover "
-            f"partner may; whether it is there is not seen ({offers.source})"
+            f"DHCP server {declared.address} left the request to {', '.join(partners)}, as a "
+            f"failover partner may, so it is unknown whether it is running ({offers.source})"
         )
     expect(
         str(declared.address) in value_of(offers),
-        f"{dhcp_server} ({declared.address}) offers no address",
+        f"DHCP server {dhcp_server} ({declared.address}) offers no address",
         evidence=offers.source,
-        fix="check that it runs, and that its pool is not full",
+        fix="check that the DHCP server is running and that its address pool is not full",
         touches=(declared.guest,) if declared.guest else (),
     )
 
@@ -50,16 +50,16 @@ def test_dhcp_server_offers(dhcp_server: str, facts: SiteFacts, inventory: Inven
 def test_nobody_else_offers(dhcp_server: str, facts: SiteFacts, inventory: Inventory) -> None:
     """No undeclared DHCP server offers addresses.
 
-    A second server that does not know of the first gives its clients other addresses.
+    A second server that does not know about the first gives its clients different addresses.
 
-    Notes: Not checked: relays of MAAS.
+    Notes: Not checked: MAAS DHCP relays.
     """
     interface = inventory.dhcp[dhcp_server].interface
     offers = _offers(facts, interface)
     strangers = sorted({*value_of(offers)} - _declared(inventory, interface))
     expect(
         not strangers,
-        f"{', '.join(strangers)} offers addresses too",
+        f"an undeclared DHCP server also offers addresses: {', '.join(strangers)}",
         evidence=offers.source,
-        fix="switch its DHCP off, or declare it in dhcp of the inventory",
+        fix="turn off that DHCP server, or declare it under `dhcp:` in the inventory",
     )

@@ -46,8 +46,10 @@ MAY_VANISH = re.compile(
 def test_volumes_have_their_containers(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """An engine with volumes or declared projects has containers: a restart policy restores none
-    once their records are lost."""
+    """If Docker has volumes or declared Compose projects, it also has containers.
+
+    Restart policies cannot bring containers back once Docker has lost its records of them.
+    """
     boot = HostView(host_boots, host)
     docker = engine_of(boot)
     declared = touched(inventory, host)
@@ -55,9 +57,9 @@ def test_volumes_have_their_containers(
     kept += [f"project {name}" for name in declared]
     boot.expect(
         bool(docker.containers) or not kept,
-        f"no container at all, with {', '.join(kept)}",
-        fix="apply the definitions again, in each project's directory: docker compose up -d "
-        "(Compose 1: docker-compose up -d)",
+        f"Docker has no containers at all, although it has {', '.join(kept)}",
+        fix="recreate the containers by running this in each project's directory: docker compose "
+        "up -d (Compose 1: docker-compose up -d)",
         touches=declared,
     )
 
@@ -66,12 +68,13 @@ def test_volumes_have_their_containers(
 def test_engine_accepts_its_settings(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Docker accepts ``daemon.json``.
+    """Docker accepts its current ``daemon.json``.
 
-    Docker reads ``daemon.json`` when it starts, and does not start with one that it refuses.
+    Docker reads that file only when it starts, and does not start if it is invalid.
 
-    Notes: The options of Docker's unit count, too. Before Docker 23 Python reads the file, and
-    unknown keys are not seen. Not checked: Docker's Snap, whose settings are elsewhere.
+    Notes: The options in Docker's unit count too. Before Docker 23 the file is parsed with Python,
+    so unknown keys are not detected. Not checked: the Docker snap, which keeps its settings
+    elsewhere.
     """
     facts = boot_facts(host_boots, host)
     running(engine(facts))
@@ -80,23 +83,28 @@ def test_engine_accepts_its_settings(
         not value_of(refused),
         f"Docker would not start: {refused.value}",
         evidence=refused.source,
-        fix="correct /etc/docker/daemon.json; what is an option of its unit, too (systemctl cat "
-        "docker), may be only in one of them",
+        fix="correct /etc/docker/daemon.json; an option must not be set both there and in "
+        "Docker's unit (systemctl cat docker)",
         touches=touched(inventory, host),
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_engine_keeps_its_directory(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """Docker has its data where ``daemon.json`` says (``data-root``): with a directory that was
-    written there later, it starts without its containers."""
+    """Docker's data directory is the ``data-root`` that ``daemon.json`` specifies.
+
+    If the setting changed after Docker started, Docker starts without its containers at the next
+    boot.
+    """
     facts = boot_facts(host_boots, host)
     docker = engine(facts)
     expect(
         not docker.home or docker.next_home in ("", docker.home),
-        f"Docker's data is in {docker.home}, and after a boot it looks in {docker.next_home}",
+        f"Docker's data is in {docker.home}, but after a reboot Docker will use "
+        f"{docker.next_home} and not find its containers",
         evidence=(facts.docker.source, f"ssh {host}: /etc/docker/daemon.json"),
-        fix="write the present directory there, or stop Docker and copy the data before it starts",
+        fix="set data-root in /etc/docker/daemon.json to the current directory, or stop Docker "
+        "and copy the data to the new one",
         touches=touched(inventory, host),
     )
 
@@ -116,9 +124,9 @@ def _in_its_directory(containers: Iterable[EngineContainer], facts: HostBootFact
 def _restarting(item: EngineContainer) -> str:
     """How a container gets a restart policy. Docker refuses one beside ``--rm``."""
     if item.project:
-        return f"write restart: unless-stopped into its definition, then: {compose_up([item])}"
+        return f"add restart: unless-stopped to the Compose file, then: {compose_up([item])}"
     if item.removed:
-        return f"run {item.name} with --restart=unless-stopped in place of --rm"
+        return f"run {item.name} with --restart=unless-stopped instead of --rm"
     return f"docker update --restart=unless-stopped {item.name}"
 
 
@@ -126,14 +134,14 @@ def _restarting(item: EngineContainer) -> str:
 def test_containers_start_with_the_engine(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Every running container has a restart policy for boot, or a systemd unit that starts it.
+    """Every running container is started at boot, by its restart policy or by a systemd unit.
 
-    Docker itself ignores ``depends_on``. A container that starts too early and exits is started
-    again only by its restart policy.
+    Docker itself ignores ``depends_on``. A container that starts too early and exits is restarted
+    only by its restart policy.
 
-    Notes: The policy is ``always`` or ``unless-stopped``. A unit or script may use ``docker run``,
-    ``docker start`` or Compose; Home Assistant's supervisor, Umbrel and Nomad start their own. A
-    command in the foreground needs neither.
+    Notes: The policy must be ``always`` or ``unless-stopped``. A unit or script may use ``docker
+    run``, ``docker start`` or Compose. Home Assistant's supervisor, Umbrel and Nomad start their
+    own containers. A one-off command in the foreground is exempt.
     """
     facts = boot_facts(host_boots, host)
     left = [
@@ -149,11 +157,11 @@ def test_containers_start_with_the_engine(
     programs = ("docker", "docker-compose")
     script = unclear(value_of(facts.acts), value_of(facts.units), *programs) if wrong else ""
     if wrong and (script := script or _in_its_directory(running(engine(facts)), facts)):
-        text = f"{'; '.join(wrong)}; whether {script} starts it at boot is not seen"
+        text = f"{'; '.join(wrong)}; cannot tell whether {script} starts the container at boot"
         raise Unproven(text, because=behind(script, host))
     expect(
         not wrong,
-        "; ".join(wrong),
+        f"Docker will not start these containers at boot: {'; '.join(wrong)}",
         evidence=facts.docker.source,
         fix="; ".join(dict.fromkeys(map(_restarting, left))),
         touches=touched(inventory, host),
@@ -166,10 +174,12 @@ def test_containers_start_with_the_engine(
 def test_definitions_cover_what_runs(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Every running container of a Compose project is a service of an existing Compose file:
-    volumes alone are not enough to recreate it.
+    """Every running Compose container is defined in a Compose file that still exists.
 
-    Notes: Its ``env_file`` must exist, too. A file that Portainer keeps in its volume counts.
+    Volumes alone are not enough to recreate a container.
+
+    Notes: The service's ``env_file`` must exist too. A file that Portainer keeps in its volume
+    counts.
     """
     facts = boot_facts(host_boots, host)
     docker = engine(facts)
@@ -178,28 +188,28 @@ def test_definitions_cover_what_runs(
     unread: list[str] = []
     of_projects = [item for item in running(docker) if item.project]
     if not of_projects:
-        pytest.skip(f"no container of a Compose project runs ({facts.docker.source})")
+        pytest.skip(f"no Compose container is running ({facts.docker.source})")
     for item in of_projects:
         definition = definitions.get(item.project)
         if definition is None and (has_its_unit(item, facts) or has_its_master(item, docker)):
             continue
         if definition is None:
-            wrong.append(f"{item.name} has no definition")
+            wrong.append(f"{item.name} has no Compose file")
         elif emptied := [file for file in item.files if file.startswith(EMPTIED)]:
-            wrong.append(f"{item.name} was made from {emptied[0]}, which a boot removes")
+            wrong.append(f"{item.name} was created from {emptied[0]}, which is deleted at boot")
         elif definition.missing:
             wrong.append(
-                f"{item.name} was made from {', '.join(definition.missing)}, which is gone"
+                f"{item.name} was created from {', '.join(definition.missing)}, which is gone"
             )
         elif definition.services is None:
             unread.append(item.project)
         elif item.service not in definition.services:
-            wrong.append(f"{item.name} is not a service of {', '.join(item.files)} any more")
+            wrong.append(f"{item.name} is no longer a service in {', '.join(item.files)}")
     expect(
         not wrong,
-        "; ".join(wrong),
+        f"containers could not be recreated: {'; '.join(wrong)}",
         evidence=(facts.docker.source, f"ssh {host}: docker compose config"),
-        fix="write it into a Compose file, or bring the file back from your backup",
+        fix="define the container in a Compose file, or restore the file from your backup",
         touches=touched(inventory, host),
     )
     if unread:
@@ -211,8 +221,11 @@ def test_definitions_cover_what_runs(
 def test_containers_can_be_made_again(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Something says how each running container is made. One of ``docker run`` comes back with
-    Docker; its options are lost with Docker's records."""
+    """Every running container has a definition from which it can be recreated.
+
+    A container from a plain ``docker run`` restarts with Docker, but its options are lost if Docker
+    loses its records.
+    """
     boot = HostView(host_boots, host)
     docker = engine_of(boot)
     wrong = [
@@ -222,8 +235,9 @@ def test_containers_can_be_made_again(
     ]
     boot.expect(
         not wrong,
-        f"only Docker knows how {', '.join(wrong)} was made",
-        fix="write it into a Compose file; its options are shown by: docker inspect CONTAINER",
+        f"no Compose file or unit defines {', '.join(wrong)}, so the options would be lost with "
+        "Docker's data",
+        fix="define the container in a Compose file; to see its options: docker inspect CONTAINER",
         touches=touched(inventory, host),
     )
 
@@ -232,10 +246,12 @@ def test_containers_can_be_made_again(
 def test_next_up_makes_the_same_containers(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Every variable of a Compose file has a value. Without its ``.env``, the next ``up`` recreates
-    the containers with empty passwords and paths.
+    """Every variable in a Compose file has a value.
 
-    Notes: Applies where Compose's hash of the service differs from the container's.
+    If ``.env`` is missing, the next ``docker compose up`` recreates the containers with empty
+    passwords and paths.
+
+    Notes: Applies if Compose's hash of the service differs from that of the running container.
     """
     facts = boot_facts(host_boots, host)
     docker = engine(facts)
@@ -253,10 +269,12 @@ def test_next_up_makes_the_same_containers(
     expect(
         not wrong,
         "; ".join(
-            f"{project}: no value for {', '.join(names)}" for project, names in wrong.items()
+            f"Compose project {project} has no value for {', '.join(names)}, so the next `up` "
+            "would recreate its containers with empty values"
+            for project, names in wrong.items()
         ),
         evidence=(facts.docker.source, f"ssh {host}: docker compose config"),
-        fix="restore the project's .env; its values are shown by: docker inspect --format "
+        fix="restore the project's .env file; to see the current values: docker inspect --format "
         "'{{json .Config.Env}}' CONTAINER",
         touches=touched(inventory, host),
     )
@@ -266,10 +284,10 @@ def test_next_up_makes_the_same_containers(
 def test_no_stopped_container_takes_a_port(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """No stopped container takes a running one's port at boot.
+    """No stopped container competes for a running container's port at boot.
 
-    No container that was stopped by hand has a port of a running one and ``restart: always``:
-    Docker starts it with the others at boot, and the port is the first one's.
+    Docker starts a container with ``restart: always`` at boot even if it was stopped by hand, and
+    whichever container starts first gets the port.
     """
     boot = HostView(host_boots, host)
     docker = engine_of(boot)
@@ -285,7 +303,8 @@ def test_no_stopped_container_takes_a_port(
     boot.expect(
         not wrong,
         "; ".join(
-            f"{old.name} is stopped, and starts at boot with port {port} of {new.name}"
+            f"{old.name} is stopped now, but starts at boot and may take port {port} from "
+            f"{new.name}"
             for old, new, port in wrong
         ),
         fix="; ".join(
@@ -306,13 +325,17 @@ def _is_same(port: str, other: str) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_swarm_wants_no_key(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """A swarm starts its services without a person: with ``--autolock`` each manager wants its key
-    typed after a start of Docker (docker-swarm-unlock(1))."""
+    """Docker Swarm starts its services without an unlock key.
+
+    With ``--autolock``, someone must enter the key on each manager whenever Docker starts
+    (docker-swarm-unlock(1)).
+    """
     facts = boot_facts(host_boots, host)
     docker = engine(facts)
     expect(
         not docker.locked,
-        "its swarm is locked after a boot until its key is typed",
+        "Docker Swarm has autolock on, so after a reboot it stays locked until someone enters "
+        "the key",
         evidence=f"ssh {host}: docker info",
         fix="docker swarm update --autolock=false",
         touches=touched(inventory, host),
@@ -336,10 +359,11 @@ def _lost(places: Mapping[str, str], facts: HostBootFacts) -> Iterator[str]:
 
 @pytest.mark.claim(severity="critical", breaks="data")
 def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """No container has its data or settings in /tmp or in memory (tmpfs), which a boot empties.
+    """No container keeps data or settings in /tmp or on tmpfs, which are emptied at boot.
 
-    Places for temporary files, caches and sockets do not count. A file there or below /run, such as
-    a secret, is written before Docker starts: Docker makes a directory in place of a missing one.
+    Temporary files, caches and sockets are exempt. A file in these places or under /run, such as a
+    secret, must be written before Docker starts, because Docker creates a directory in place of a
+    missing file.
     """
     facts = boot_facts(host_boots, host)
     containers = running(engine(facts))
@@ -353,9 +377,12 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
     ]
     expect(
         not wrong,
-        "; ".join(f"{name} has {path}, which a boot empties" for name, path in wrong),
+        "; ".join(
+            f"container {name} keeps data in {path}, which is emptied at boot"
+            for name, path in wrong
+        ),
         evidence=(facts.docker.source, facts.mounted.source),
-        fix="copy it to a disk, write that path into the container's definition, then: "
+        fix="copy the data to a disk, use that path in the container's definition, then: "
         + compose_up(containers),
         touches=touched(inventory, host),
     )
@@ -363,14 +390,18 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
     expect(
         not late,
         "; ".join(
-            f"{it.container} has {it.path}, which a boot removes, and "
-            + (f"Docker does not wait for {it.writer}" if it.writer else "nothing writes first")
+            f"container {it.container} mounts {it.path}, which is deleted at boot, and "
+            + (
+                f"Docker does not wait for {it.writer} to write it"
+                if it.writer
+                else "nothing recreates it before Docker starts"
+            )
             for it in late
         ),
         evidence=(facts.docker.source, facts.units.source, facts.volatile.source),
-        fix="keep it on a disk, or let the unit that writes it finish before Docker starts: "
-        "Before= in place of After= for Docker's unit",
+        fix="keep the file on a disk, or order the unit that writes it before Docker's unit "
+        "(Before= instead of After=)",
         touches=touched(inventory, host),
     )
     if unknown := next((it for it in inputs if it.order == "unknown"), None):
-        raise Unproven(f"whether {unknown.writer} writes {unknown.path} at boot is not seen")
+        raise Unproven(f"cannot tell whether {unknown.writer} writes {unknown.path} at boot")

@@ -100,7 +100,7 @@ def _late(facts: HostBootFacts) -> list[Late]:
             by_unit.setdefault(unit, []).append(item)
     by_engine = [item for item in running(docker) if item.restart_policy in LASTING]
     if not by_engine and not by_unit:
-        pytest.skip("neither the engine nor a unit starts a container at boot (docker inspect)")
+        pytest.skip("neither Docker nor a systemd unit starts a container at boot (docker inspect)")
     paths = _paths(by_engine, facts)
     if docker.home:
         paths[docker.home] = ["all containers"]
@@ -120,10 +120,10 @@ def _expect_none(
     """Report these mounts. Raises ``Unproven`` when the owner's own units may wait for them."""
     targets = [item.mount.target for item in wrong]
     if wrong and (unknown := other_waits(facts)):
-        raise Unproven(f"{unknown}: it is not known whether Docker waits for {', '.join(targets)}")
+        raise Unproven(f"cannot tell whether {unknown} makes Docker wait for {', '.join(targets)}")
     waits = [unit_waits(item.starter, facts) if item.starter else "" for item in wrong]
     if wrong and all(waits):
-        raise Unproven(f"{waits[0]}: it is not known whether {wrong[0].who} waits for {targets[0]}")
+        raise Unproven(f"cannot tell whether {waits[0]} makes {wrong[0].who} wait for {targets[0]}")
     wrong = [item for item, may_wait in zip(wrong, waits, strict=True) if not may_wait]
     lines = [line.where for line in value_of(facts.fstab) if line.path in targets] if wrong else []
     expect(
@@ -131,7 +131,8 @@ def _expect_none(
         "; ".join(
             f"{item.who} does not wait for {item.mount.target}, used by {', '.join(item.names)}"
             for item in wrong
-        ),
+        )
+        + ", so containers may start on an empty directory",
         evidence=(
             *(f"ssh {host}: {line}" for line in lines),
             facts.docker.source,
@@ -173,11 +174,13 @@ def _were_first(wrong: list[Late], facts: HostBootFacts) -> bool:
 def test_containers_wait_for_network_mounts(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Docker starts only after the network mounts that its containers use. Otherwise containers
-    write into the empty mount point, and do not see what is mounted over it later.
+    """Docker starts only after the network mounts that its containers use.
 
-    Notes: Includes mounts below a directory that a container gets without ``rslave``. Not checked:
-    stores below /mnt/pve and maps of autofs, which no unit orders.
+    Otherwise containers write into the empty mount point and never see the share that is mounted
+    later.
+
+    Notes: Includes mounts below a directory that is bind-mounted without ``rslave``. Not checked:
+    storage under /mnt/pve and autofs maps, which have no unit to order against.
     """
     facts = boot_facts(host_boots, host)
     wrong = [item for item in _late(facts) if mounting.is_network(item.mount.fstype)]
@@ -190,8 +193,11 @@ def test_containers_wait_for_network_mounts(
 def test_containers_wait_for_local_mounts(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Docker starts only after the disks that it and its containers use. The boot does not wait for
-    a ``nofail`` disk, so one that spins up slowly is mounted too late."""
+    """Docker starts only after the local disks that it and its containers use are mounted.
+
+    The boot does not wait for a ``nofail`` disk, so a disk that spins up slowly is mounted too
+    late.
+    """
     facts = boot_facts(host_boots, host)
     wrong = [item for item in _late(facts) if not mounting.is_network(item.mount.fstype)]
     paths: dict[str, list[str]] = {}
@@ -245,14 +251,13 @@ def _was_in_time(address: str, card: Card | None, facts: HostBootFacts) -> bool:
 def test_published_addresses_are_up_first(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Addresses of published ports are up before Docker.
+    """Every host address on which a container publishes a port is up before Docker starts.
 
-    Where a container publishes a port at one host address, that address is up before Docker starts,
-    or the kernel allows binding to it earlier (``ip_nonlocal_bind``). Otherwise the start fails and
-    is not retried.
+    Otherwise the container fails to start and is not retried. ``ip_nonlocal_bind``, which allows
+    binding to an address before it is up, also passes.
 
-    Notes: For a card with ``allow-hotplug``, the last boot shows whether it is in time. A tunnel
-    counts if the network's configuration makes it.
+    Notes: For a NIC with ``allow-hotplug``, the last boot shows whether it comes up in time. A
+    tunnel counts if the network configuration creates it.
     """
     facts = boot_facts(host_boots, host)
     published = {
@@ -262,7 +267,7 @@ def test_published_addresses_are_up_first(
         if not address.startswith(("127.", "::1"))
     }
     if not published:
-        pytest.skip(f"no port is published at a single address ({facts.docker.source})")
+        pytest.skip(f"no port is published on a specific address ({facts.docker.source})")
     allowed = value_of(facts.nonlocal_bind)
     cards = {address: card for card in value_of(facts.cards) for address in card.addresses}
     wrong = [
@@ -279,19 +284,20 @@ def test_published_addresses_are_up_first(
         and not is_awaited(facts, address)
     ]
     if wrong and (unknown := other_waits(facts)):
-        raise Unproven(f"{unknown}: it is not known whether Docker waits for {', '.join(wrong)}")
+        raise Unproven(f"cannot tell whether {unknown} makes Docker wait for {', '.join(wrong)}")
     versions = sorted({"ipv6" if ":" in address else "ipv4" for address in wrong})
-    settings = " and, on a line of its own, ".join(
+    settings = " and, on a separate line, ".join(
         f"net.{version}.ip_nonlocal_bind=1" for version in versions
     )
     expect(
         not wrong,
         "; ".join(
-            f"{published[it]} publishes a port at {it}, which may not be up when Docker starts"
+            f"{published[it]} may fail to start at boot: it publishes a port on {it}, which may "
+            "not be up when Docker starts"
             for it in wrong
         ),
         evidence=(facts.docker.source, facts.cards.source, facts.nonlocal_bind.source),
-        fix=f"write {settings} into /etc/sysctl.d/90-docker.conf, then: sysctl --system",
+        fix=f"add {settings} to /etc/sysctl.d/90-docker.conf, then: sysctl --system",
         touches=touched(inventory, host),
     )
 
@@ -300,22 +306,23 @@ def test_published_addresses_are_up_first(
 def test_shared_network_is_there_first(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """A container that joins another one's network (``network_mode: service:vpn``) starts after it.
+    """A container that shares another container's network starts after that container.
 
-    Docker itself keeps that order since version 29. ``depends_on`` applies only to
-    ``docker compose up``.
+    This concerns settings such as ``network_mode: service:vpn``. Docker keeps that order only since
+    version 29, and ``depends_on`` applies only to ``docker compose up``.
 
-    Notes: A unit that runs Compose is enough, or that the last boot has started it. Not checked:
-    whether a program survives a database that starts later; its restart policy starts it again.
+    Notes: Also passes if a unit runs Compose, or if the container started at the last boot. Not
+    checked: whether a program tolerates a database that starts later, because its restart policy
+    restarts it.
     """
     boot = HostView(host_boots, host)
     docker = engine_of(boot)
     sharing = [item for item in started_by_engine(docker) if item.network_of]
     if not sharing:
-        boot.skip("no container joins another one's network")
+        boot.skip("no container shares another container's network")
     number = docker.version.partition(".")[0]
     if not number.isdigit():
-        raise Unproven(f"{boot.facts.docker.source}: the engine's version is not known")
+        raise Unproven(f"{boot.facts.docker.source}: the Docker version could not be read")
     wrong = [
         item for item in sharing if int(number) < IN_ORDER and not has_its_unit(item, boot.facts)
     ]
@@ -325,9 +332,9 @@ def test_shared_network_is_there_first(
     boot.expect(
         not wrong,
         f"Docker {docker.version} may start {', '.join(item.name for item in wrong)} before the "
-        "container whose network is joined",
-        fix=f"upgrade Docker to {IN_ORDER}, or let a unit after docker.service run, in the "
-        f"project's directory: {compose_up(wrong)}",
+        "container whose network it shares, and that start would fail",
+        fix=f"upgrade Docker to {IN_ORDER}, or add a unit that starts after docker.service and "
+        f"runs this in the project's directory: {compose_up(wrong)}",
         touches=touched(inventory, host),
     )
 
@@ -348,10 +355,11 @@ def _device_entry(name: str, path: str) -> str:
 def test_containers_get_devices_by_a_lasting_name(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """A container gets a device by its persistent name where one exists. /dev/ttyUSB0 or
-    /dev/dri/card1 can be another device after a reboot, or none.
+    """Devices are passed to containers by a persistent name, where one exists.
 
-    Notes: Persistent names are below ``by-id`` or ``by-path``. A single device of /dev/bus/usb has
+    After a reboot, /dev/ttyUSB0 or /dev/dri/card1 may be a different device, or missing.
+
+    Notes: Persistent names are in ``by-id`` or ``by-path``. A single device under /dev/bus/usb has
     none.
     """
     boot = HostView(host_boots, host)
@@ -362,7 +370,7 @@ def test_containers_get_devices_by_a_lasting_name(
         if path.startswith("/dev/")
     ]
     if not given:
-        boot.skip("no container gets a device")
+        boot.skip("no device is passed to a container")
     lasting = {
         path: name
         for name, path in sorted(boot.links.items(), reverse=True)
@@ -381,13 +389,16 @@ def test_containers_get_devices_by_a_lasting_name(
         and (mounting.is_numbered_device(path) or (RENDERER in path and len(renderers) > 1))
     ]
     places = [
-        f"{_device_entry(lasting[path], path)} in place of {path}"
+        f"{_device_entry(lasting[path], path)} instead of {path}"
         for path in dict.fromkeys(path for _, path in wrong)
     ]
     boot.expect(
         not wrong,
-        "; ".join(f"{name} gets {path}" for name, path in wrong),
-        fix=f"write {', '.join(places)} into its definition, then: "
+        "; ".join(
+            f"{name} uses {path}, which may be a different device after a reboot"
+            for name, path in wrong
+        ),
+        fix=f"use {', '.join(places)} in the container's definition, then: "
         + compose_up(engine_of(boot).containers),
         touches=touched(inventory, host),
     )

@@ -66,7 +66,7 @@ DATABASES = (
 
 def _due(host_dues: HostDues, host: str) -> HostDue:
     if host not in host_dues:
-        raise Unproven(f"what is due on {host} was not read")
+        raise Unproven(f"the pending upgrades of {host} were not inspected")
     return host_dues[host]
 
 
@@ -90,8 +90,8 @@ def _plan(host_dues: HostDues, host: str) -> tuple[Plan, str]:
 
 def _repair(plan: Plan) -> str:
     if plan.manager == "dnf":
-        return "see which source lacks what is needed: dnf --assumeno upgrade --nobest"
-    return "see what would repair it: apt-get -s --fix-broken install"
+        return "find the repository that lacks a required package: dnf --assumeno upgrade --nobest"
+    return "preview a repair: apt-get -s --fix-broken install"
 
 
 def _hold(plan: Plan, names: Iterable[str]) -> str:
@@ -112,7 +112,7 @@ def test_upgrade_can_be_planned(host: str, host_dues: HostDues) -> None:
     fact = _due(host_dues, host).plan
     plan = value_of(fact)
     if not plan.manager:
-        raise Unproven(f"{UNMANAGED}; see what is due with its own tools")
+        raise Unproven(f"{UNMANAGED}; review pending upgrades with the host's own tools")
     expect(
         not plan.error,
         f"{plan.manager} cannot plan the upgrade: {plan.error}",
@@ -123,26 +123,32 @@ def test_upgrade_can_be_planned(host: str, host_dues: HostDues) -> None:
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
 def test_no_package_is_half_installed(host: str, host_dues: HostDues) -> None:
-    """No earlier installation was interrupted: the upgrade would stop at what it left."""
+    """No earlier package installation was interrupted.
+
+    The upgrade would stop at the half-installed packages.
+    """
     plan, source = _managed(host_dues, host)
     fix = "dpkg --configure -a" if plan.manager == "apt" else "dnf check --duplicates"
     expect(
         not plan.unfinished,
-        f"an installation has not finished: {listed(plan.unfinished)}",
+        f"a package installation has not finished: {listed(plan.unfinished)}",
         evidence=source,
-        fix=f"wait for it if it still runs; otherwise: {fix}",
+        fix=f"if the installation is still running, wait for it; otherwise: {fix}",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="visibility", harms=("upgrade",))
 def test_every_package_source_has_a_list(host: str, host_dues: HostDues) -> None:
-    """apt could read every source: nothing comes from one that refuses the host or is gone."""
+    """apt has a package list for every configured source.
+
+    No upgrades come from a source that is gone or that refuses this host.
+    """
     plan, source = _managed(host_dues, host)
     expect(
         not plan.unlisted,
-        f"there is no package list of {listed(plan.unlisted)}",
+        f"apt has no package list for {listed(plan.unlisted)}, so upgrades from there are missed",
         evidence=source,
-        fix="apt-get update; correct or remove each source that it cannot read",
+        fix="apt-get update; correct or remove each source that fails",
     )
 
 
@@ -160,7 +166,7 @@ def _removed(plan: Plan, boot: HostBootFacts) -> tuple[dict[str, str], list[str]
             if it.kernel and not plan.kernels and it.kernel == value_of(boot.kernels).running:
                 vital[it.name] = f"{it.name} (the running kernel)"
         elif units := () if it.successor else plan.units_of(it.name, _running(boot)):
-            vital[it.name] = f"{it.name} ({listed(units)} runs)"
+            vital[it.name] = f"{it.name} (running: {listed(units)})"
         elif VITAL.fullmatch(it.name) or any(
             kind.fullmatch(it.name) and not any(map(kind.fullmatch, added)) for kind in ONE_OF
         ):
@@ -174,10 +180,10 @@ def _removed(plan: Plan, boot: HostBootFacts) -> tuple[dict[str, str], list[str]
 def test_upgrade_removes_nothing_vital(
     host: str, host_dues: HostDues, host_boots: HostBoots
 ) -> None:
-    """The upgrade keeps Proxmox VE, the kernel, the boot loader, ssh, and the package of every
-    service that runs.
+    """The upgrade does not remove Proxmox VE, the kernel, the boot loader, ssh or the package of a
+    running service.
 
-    Notes: A package that a new one replaces is not lost.
+    Notes: A package that is replaced by a new one does not count as removed.
     """
     plan, source = _plan(host_dues, host)
     vital, _ = _removed(plan, boot_facts(host_boots, host))
@@ -185,7 +191,7 @@ def test_upgrade_removes_nothing_vital(
         not vital,
         f"the upgrade would remove {listed(vital.values())}",
         evidence=source,
-        fix="see whether a source is missing or of another release; until then: "
+        fix="check whether a package source is missing or points to another release; until then: "
         + _hold(plan, vital),
     )
 
@@ -194,22 +200,23 @@ def test_upgrade_removes_nothing_vital(
 def test_upgrade_removes_nothing_else(
     host: str, host_dues: HostDues, host_boots: HostBoots
 ) -> None:
-    """The upgrade removes no other package, except old kernels and what has a new name."""
+    """The upgrade removes no other packages, except old kernels and renamed packages."""
     plan, source = _plan(host_dues, host)
     _, others = _removed(plan, boot_facts(host_boots, host))
     expect(
         not others,
         f"the upgrade would remove {listed(others)}",
         evidence=source,
-        fix=f"keep what is still needed, for example: {_hold(plan, others[:1])}",
+        fix=f"hold the packages that you still need, for example: {_hold(plan, others[:1])}",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("upgrade",))
 def test_upgrade_holds_nothing_back(host: str, host_dues: HostDues) -> None:
-    """No package stays at its old version while the others move on.
+    """The upgrade holds no package back at its old version.
 
-    Notes: Phased updates do not count. Not seen: what dnf's ``exclude`` and ``versionlock`` hide.
+    Notes: Phased updates do not count. Not checked: packages hidden by dnf's ``exclude`` and
+    ``versionlock``.
     """
     plan, source = _plan(host_dues, host)
     why = "dnf --assumeno upgrade --best"
@@ -219,20 +226,23 @@ def test_upgrade_holds_nothing_back(host: str, host_dues: HostDues) -> None:
         not plan.held,
         f"the upgrade would hold back {listed(plan.held)}",
         evidence=source,
-        fix=f"see whether that is meant: {why}",
+        fix=f"check whether that is intended: {why}",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="data", harms=("upgrade",))
 def test_upgrade_downgrades_nothing(host: str, host_dues: HostDues) -> None:
-    """No package goes back to an older version, which may not read what the newer one wrote."""
+    """The upgrade downgrades no package.
+
+    An older version may not be able to read data that the newer one wrote.
+    """
     plan, source = _plan(host_dues, host)
     older = plan.to("downgrade")
     expect(
         not older,
         f"the upgrade would downgrade {listed(f'{it.name} to {it.new}' for it in older)}",
         evidence=source,
-        fix="correct the pin or the priority of its source; until then: "
+        fix="correct the package pin or the priority of the source; until then: "
         + _hold(plan, (it.name for it in older)),
     )
 
@@ -267,20 +277,24 @@ def _sources(plan: Plan) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
 def test_due_packages_are_of_one_release(host: str, host_dues: HostDues) -> None:
-    """The base system does not skip a release, nor move to another while some sources stay behind.
+    """The upgrade neither skips a distribution release nor mixes two releases.
 
-    Notes: Ubuntu may go to the next LTS, Fedora two releases on. Only sources of Debian, Ubuntu,
-    Proxmox and Raspbian count. With dnf, the tag in a package's version (``el9``, ``fc42``) tells
-    its release.
+    Releases are mixed when the base system moves to a new release while some sources stay on the
+    old one.
+
+    Notes: Ubuntu may move to the next LTS, and Fedora two releases ahead. Only Debian, Ubuntu,
+    Proxmox and Raspbian sources count. With dnf, the tag in a package's version (``el9``, ``fc42``)
+    identifies its release.
     """
     plan, source = _plan(host_dues, host)
     if _is_mixed(plan):
         expect(
             False,
-            f"the sources mix the releases {listed(plan.releases)}: {_from_where(_foreign(plan))}",
+            f"the package sources mix the releases {listed(plan.releases)}: "
+            f"{_from_where(_foreign(plan))}",
             evidence=source,
-            fix=f"name one release in {_sources(plan)} (the host has {plan.release}), and refresh "
-            "the package lists",
+            fix=f"use a single release in {_sources(plan)} (the host has {plan.release}), and "
+            "refresh the package lists",
         )
     if skipped := _skipped(plan):
         expect(
@@ -288,15 +302,18 @@ def test_due_packages_are_of_one_release(host: str, host_dues: HostDues) -> None
             f"the upgrade from {plan.release} would skip release {skipped}, which is not "
             f"supported: {_from_where(_foreign(plan))}",
             evidence=source,
-            fix=f"name release {skipped} in {_sources(plan)}, upgrade and reboot; then go on to "
-            "the next one",
+            fix=f"use release {skipped} in {_sources(plan)}, upgrade and reboot; then move to the "
+            "next release",
         )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("upgrade",))
 def test_upgrade_keeps_the_release(host: str, host_dues: HostDues) -> None:
-    """No package comes from another release of the distribution, as from Debian 13 to a host with
-    Debian 12. A source that names ``stable`` changes its release by itself."""
+    """No package comes from a different release of the distribution.
+
+    An example is a Debian 13 package on a Debian 12 host. A source that uses ``stable`` moves to
+    each new release automatically.
+    """
     plan, source = _plan(host_dues, host)
     foreign = _foreign(plan)
     if foreign and not _is_mixed(plan) and not _skipped(plan):
@@ -305,35 +322,35 @@ def test_upgrade_keeps_the_release(host: str, host_dues: HostDues) -> None:
             False,
             f"the host has release {plan.release}, not {releases}: {_from_where(foreign)}",
             evidence=source,
-            fix=f"if that is meant, follow the release notes of {releases}; otherwise name "
+            fix=f"if that is intended, follow the release notes of {releases}; otherwise use "
             f"{plan.release} in {_sources(plan)}",
         )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
 def test_release_checker_finds_no_obstacle(host: str, host_dues: HostDues) -> None:
-    """Before the change from Proxmox VE 8 to 9, ``pve8to9`` reports no failure.
+    """``pve8to9`` reports no failure before an upgrade from Proxmox VE 8 to 9.
 
-    Notes: It is run once a source names trixie, without ``--full``, and with the host's files
+    Notes: It runs once a package source uses trixie, without ``--full``, and with the host's files
     read-only. Its warnings are not reported.
     """
     due = _due(host_dues, host)
     checker = value_of(due.checker)
     if not checker:
-        pytest.skip(f"no change of release that a checker knows ({due.checker.source})")
+        pytest.skip(f"no pending release upgrade has a known checker ({due.checker.source})")
     obstacles = value_of(due.obstacles)
     expect(
         not obstacles,
-        f"{checker} fails: {'; '.join(obstacles)}",
+        f"{checker} reports failures: {'; '.join(obstacles)}",
         evidence=due.obstacles.source,
-        fix=f"do what it advises, until it reports no failure: {checker} --full",
+        fix=f"follow the checker's advice until it reports no failure: {checker} --full",
     )
 
 
 def _due_kernel(plan: Plan, boot: HostBootFacts) -> str:
     """The new kernel that would boot next. Skips the check where there is none."""
     if not plan.kernels:
-        pytest.skip("no kernel is due")
+        pytest.skip("no kernel upgrade is pending")
     has_own_kernel(boot)
     if replacing := [it.kernel for it in plan.incoming if it.in_place]:
         return replacing[0]
@@ -425,12 +442,13 @@ def _dropped(plan: Plan, release: str) -> list[str]:
 def test_due_kernel_has_the_modules_in_use(
     host: str, host_dues: HostDues, host_boots: HostBoots
 ) -> None:
-    """The kernel that is due gets the loaded drivers and the modules that services use: DKMS and
-    akmods have its headers, and packages of modules come with it.
+    """The pending kernel will have the drivers and modules that are in use now.
 
-    Notes: The kernel's own modules are looked up in its .deb where that is downloaded
-    (``apt-get -d dist-upgrade``), and are otherwise taken to be there. Whether DKMS can compile a
-    module is seen only after the upgrade, by ``next_kernel_has_the_modules_in_use``.
+    DKMS and akmods need its headers, and module packages must be upgraded along with it.
+
+    Notes: The kernel's own modules are looked up in its .deb if that is already downloaded
+    (``apt-get -d dist-upgrade``), and are otherwise assumed to exist. Whether DKMS can compile a
+    module shows only after the upgrade, in ``next_kernel_has_the_modules_in_use``.
     """
     plan, source = _plan(host_dues, host)
     boot = boot_facts(host_boots, host)
@@ -440,29 +458,29 @@ def test_due_kernel_has_the_modules_in_use(
     install = ["apt-get" if plan.manager == "apt" else "dnf", "install", *packages]
     expect(
         not packages,
-        f"{release} is due without {listed(packages)}, so it would have no "
-        + listed(name for name, package in needs.items() if package),
+        f"kernel {release} would be installed without {listed(packages)}, so it would have no "
+        "module " + listed(name for name, package in needs.items() if package),
         evidence=source,
         fix=f"before the reboot: {shlex.join(install)}",
     )
     dropped = _dropped(plan, release)
     expect(
         not dropped,
-        f"the downloaded kernel {release} has no {listed(dropped)}",
+        f"the downloaded kernel {release} has no module {listed(dropped)}, which is in use now",
         evidence=source,
-        fix=f"keep booting {now} until there is a kernel with it: "
+        fix=f"keep booting {now} until a new kernel has the module: "
         + _hold(plan, (it.name for it in plan.incoming if it.kernel == release)),
     )
     if unsure := [name for name, package in needs.items() if package is None]:
         raise Unproven(
-            f"{source}: no package is known to bring {listed(unsure)} for {release}; verify again "
-            "between the upgrade and the reboot"
+            f"{source}: no known package provides the module {listed(unsure)} for {release}; "
+            "verify again between the upgrade and the reboot"
         )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
 def test_due_kernel_gets_an_initrd(host: str, host_dues: HostDues, host_boots: HostBoots) -> None:
-    """Where the running kernel has an initrd, something makes one for the kernel that is due."""
+    """If the running kernel has an initrd, the upgrade builds one for the pending kernel."""
     plan, source = _plan(host_dues, host)
     boot, ground = boot_facts(host_boots, host), _due(host_dues, host).ground
     release, kernels = _due_kernel(plan, boot), value_of(boot.kernels)
@@ -470,13 +488,13 @@ def test_due_kernel_gets_an_initrd(host: str, host_dues: HostDues, host_boots: H
     # A Raspberry Pi's firmware loads a kernel that is not among the images.
     seen = kernels.running in kernels.images or package.name.startswith("raspberrypi")
     if seen and kernels.running not in kernels.initrds:
-        pytest.skip(f"{kernels.running} has no initrd ({boot.kernels.source})")
+        pytest.skip(f"the running kernel {kernels.running} has no initrd ({boot.kernels.source})")
     makers = {*value_of(ground).initrd_makers} - {it.name for it in plan.to("remove")}
     makers |= {it.name for it in plan.to("install")} & {"initramfs-tools", "dracut"}
     command = "update-initramfs -c -k" if plan.manager == "apt" else "dracut --kver"
     expect(
         bool(makers),
-        f"{release} is due, and no hook below /etc/kernel would make its initrd",
+        f"kernel {release} would be installed, but no hook in /etc/kernel would build its initrd",
         evidence=(source, ground.source),
         fix="restore the hook of initramfs-tools or dracut; or, before the reboot: "
         + f"{command} {'all' if ' ' in release else shlex.quote(release)}",
@@ -485,10 +503,10 @@ def test_due_kernel_gets_an_initrd(host: str, host_dues: HostDues, host_boots: H
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
 def test_upgrade_has_room(host: str, host_dues: HostDues) -> None:
-    """There is room for the downloads, the packages, and each new kernel with its initrd.
+    """There is enough disk space for the downloads, the packages, and each new kernel and initrd.
 
-    Notes: A new kernel is taken to be a tenth larger than the running one. dnf 4 does not tell by
-    how much packages grow. Not checked: partitions of proxmox-boot-tool, which are not mounted.
+    Notes: A new kernel is assumed to be 10% larger than the running one. dnf 4 does not report how
+    much packages grow. Not checked: proxmox-boot-tool partitions, which are not mounted.
     """
     plan, source = _plan(host_dues, host)
     fact = _due(host_dues, host).ground
@@ -515,23 +533,25 @@ def test_upgrade_has_room(host: str, host_dues: HostDues) -> None:
         not full,
         "; ".join(full.values()),
         evidence=(source, fact.source),
-        fix=f"make room; for old kernels that could go, see: {old}",
+        fix=f"free up space; to list old kernels that could be removed: {old}",
     )
     devices = {it.path: it.device for it in ground.spaces}
     if plan.kernels and not image and devices.get("/boot") not in (None, devices.get("/usr")):
         raise Unproven(
-            "the running kernel is not in /boot, so the size of the new one is not known; see "
-            "whether it fits: df -h /boot"
+            "the running kernel is not in /boot, so the size of the new one cannot be estimated; "
+            "check the free space: df -h /boot"
         )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("upgrade",))
 def test_upgrade_keeps_changed_configuration(host: str, host_dues: HostDues) -> None:
-    """No package brings a new version of a configuration file that the owner has changed: dpkg
-    would stop and ask, also about a deleted one, and rpm would move the owner's file to
+    """The upgrade brings no new version of a configuration file that you have changed.
+
+    dpkg would stop and prompt, even for a deleted file, and rpm would rename your file to
     ``.rpmsave``.
 
-    Notes: This is certain only where the .deb is downloaded, and never for files of ucf or rpm.
+    Notes: The result is definite only if the .deb is already downloaded, and never for files
+    managed by ucf or rpm.
     """
     plan, source = _plan(host_dues, host)
     certain = [f"{it.path} ({it.package})" for it in plan.edited if it.certain]
@@ -539,18 +559,19 @@ def test_upgrade_keeps_changed_configuration(host: str, host_dues: HostDues) -> 
         not certain,
         f"the upgrade would ask whether to replace your {listed(certain)}",
         evidence=source,
-        fix="keep yours, and merge each .dpkg-dist afterwards: "
+        fix="keep your versions, and merge each .dpkg-dist file afterwards: "
         "apt-get -o Dpkg::Options::=--force-confold dist-upgrade",
     )
     if plan.edited:
         files = listed(f"{it.path} ({it.package})" for it in plan.edited)
         advice = (
-            "a downloaded package may tell: apt-get -d dist-upgrade"
+            "download the packages so that they can be compared: apt-get -d dist-upgrade"
             if plan.manager == "apt"
             else "look for .rpmsave files after the upgrade"
         )
         raise Unproven(
-            f"you have changed or deleted {files}, and the upgrade may bring another; {advice}"
+            f"you have changed or deleted {files}, and the upgrade may bring a new version; "
+            f"{advice}"
         )
 
 
@@ -558,11 +579,13 @@ def test_upgrade_keeps_changed_configuration(host: str, host_dues: HostDues) -> 
 def test_upgrade_restarts_nothing_that_others_need(
     host: str, host_dues: HostDues, host_boots: HostBoots
 ) -> None:
-    """No service that the upgrade restarts takes along others that require it, and no restart of
-    systemd-networkd removes the routing policy rules of a tunnel or another program.
+    """Services that the upgrade restarts do not interrupt other services or remove routing rules.
 
-    Notes: The scripts of the installed version tell whether a package restarts its services. Not
-    checked: restarts by needrestart.
+    A restart also restarts every service that requires the restarted one. Restarting
+    systemd-networkd can remove the routing policy rules of a tunnel or another program.
+
+    Notes: The maintainer scripts of the installed version show whether a package restarts its
+    services. Not checked: restarts by needrestart.
     """
     plan, source = _plan(host_dues, host)
     boot = boot_facts(host_boots, host)
@@ -577,10 +600,11 @@ def test_upgrade_restarts_nothing_that_others_need(
     expect(
         not along,
         "; ".join(
-            f"the upgrade restarts {name}, and so {listed(it)}" for name, it in along.items()
+            f"the upgrade restarts {name}, which also restarts {listed(it)}"
+            for name, it in along.items()
         ),
         evidence=(source, boot.units.source),
-        fix="upgrade at a time when these may be interrupted",
+        fix="upgrade at a time when these services may be interrupted",
     )
     if NETWORKD not in restarted or any(
         it.name == "systemd" and series(it.new, 1) in KEEP_FOREIGN_RULES for it in plan.incoming
@@ -592,10 +616,10 @@ def test_upgrade_restarts_nothing_that_others_need(
     whose = f"of {listed(tunnels)}" if tunnels else f"with priority {listed(rules.priorities)}"
     expect(
         not (rules.removed and (tunnels or rules.priorities)),
-        f"the upgrade restarts {NETWORKD}, which removes the routing policy rules {whose}: that "
-        "traffic then takes the main routing table",
+        f"the upgrade restarts {NETWORKD}, which removes the routing policy rules {whose}; that "
+        "traffic would then use the main routing table",
         evidence=(source, fact.source),
-        fix="before the upgrade, write ManageForeignRoutingPolicyRules=no under [Network] into "
+        fix="before the upgrade, set ManageForeignRoutingPolicyRules=no under [Network] in "
         "/etc/systemd/networkd.conf.d/keep-rules.conf (needs systemd 249)",
     )
 
@@ -604,7 +628,10 @@ def test_upgrade_restarts_nothing_that_others_need(
 def test_upgrade_keeps_containers_up(
     host: str, host_dues: HostDues, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Docker is not due, or has ``live-restore``: otherwise its restart stops every container."""
+    """Docker has no pending upgrade, or has ``live-restore`` enabled.
+
+    Otherwise the upgrade restarts Docker, which stops every container.
+    """
     plan, source = _plan(host_dues, host)
     due = [it.name for it in plan.incoming if it.name in ENGINES and it.name in plan.restarting]
     if not due:
@@ -614,7 +641,7 @@ def test_upgrade_keeps_containers_up(
     down = [it.name for it in containers if it.restart_policy not in LASTING]
     expect(
         value_of(ground).live_restore,
-        f"{due[0]} is due, and its restart stops {listed(it.name for it in containers)}"
+        f"upgrading {due[0]} restarts Docker, which stops {listed(it.name for it in containers)}"
         + f"; Docker would not start {listed(down)} again" * bool(down),
         evidence=(source, ground.source),
         fix='set "live-restore": true in /etc/docker/daemon.json, then: systemctl reload docker',
@@ -630,15 +657,18 @@ def _format(version: str, numbers: int) -> str:
 def test_upgrade_keeps_the_database_format(
     host: str, host_dues: HostDues, host_boots: HostBoots
 ) -> None:
-    """No running PostgreSQL, MariaDB, MySQL or MongoDB changes its major version: it would refuse
-    its data, or convert it with no way back.
+    """The upgrade does not change the major version of a running database server.
 
-    Notes: Debian installs a new PostgreSQL beside the old one, which counts only if it is removed.
+    After such a change, PostgreSQL, MariaDB, MySQL or MongoDB rejects its data or converts it
+    irreversibly.
+
+    Notes: Debian installs a new PostgreSQL alongside the old one, which is a finding only if the
+    old one is removed.
     """
     plan, source = _plan(host_dues, host)
     units = _running(boot_facts(host_boots, host))
     changing = {
-        it.name: f"{it.name} would be removed while its cluster runs"
+        it.name: f"{it.name} would be removed while its database cluster is running"
         for it in plan.to("remove")
         if (match := re.fullmatch(r"postgresql-([\d.]+)", it.name))
         and any(unit.startswith(f"postgresql@{match[1]}-") for unit in units)
@@ -649,7 +679,10 @@ def test_upgrade_keeps_the_database_format(
         new = {_format(it.new, numbers) for it in changes if it.new} - {*old}
         if new and any(re.fullmatch(service, it) for it in units):
             newest = max(new, key=version_key)
-            changing |= {it: f"{it} would go from {now} to {newest}" for now, it in old.items()}
+            changing |= {
+                it: f"{it} would go from {now} to {newest}, which changes its data format"
+                for now, it in old.items()
+            }
     expect(
         not changing,
         "; ".join(changing.values()),

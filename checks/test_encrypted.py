@@ -27,13 +27,13 @@ pytestmark = pytest.mark.check
 
 UNCLEAR_KEYS = {
     "keyscript=": "a keyscript",
-    "fido2-device=": "a security token without a person",
-    "pkcs11-uri=": "a smart card without a person",
+    "fido2-device=": "an unattended security token",
+    "pkcs11-uri=": "an unattended smart card",
     "try-empty-password": "an empty passphrase",
 }
 """Options of crypttab(5) whose key may come by itself or from a person."""
 CLEVIS_TOO = (
-    "the initrd opens the root alone; for other volumes: {} clevis-systemd, then: "
+    "the initrd unlocks only the root volume; for other volumes: {} clevis-systemd, then: "
     "systemctl enable clevis-luks-askpass.path"
 )
 BY_CLEVIS = (
@@ -41,8 +41,8 @@ BY_CLEVIS = (
     "update-initramfs -u"
 )
 BY_SYSTEMD = (
-    "systemd-cryptenroll --tpm2-device=auto {}, and tpm2-device=auto as its option there; then "
-    "make the initrd anew (dracut --force, mkinitcpio -P)"
+    "systemd-cryptenroll --tpm2-device=auto {}, and add the option tpm2-device=auto in "
+    "/etc/crypttab; then rebuild the initrd (dracut --force, mkinitcpio -P)"
 )
 ASKING = ("dhcp", "on", "any", "bootp", "rarp", "both")
 YES = ("yes", "true", "on", "1")
@@ -79,8 +79,8 @@ def _opening(wrong: list[CryptLine], facts: HostBootFacts) -> str:
         how = BY_CLEVIS if any(entry.debian for entry in wrong) else BY_SYSTEMD
         return how.format(wrong[0].device.replace("UUID=", "/dev/disk/by-uuid/"))
     return (
-        "bind it to a TPM or a Tang server (systemd-cryptenroll, clevis), or add nofail if nothing "
-        "needs it"
+        "bind the volume to a TPM or a Tang server (systemd-cryptenroll, clevis), or add nofail "
+        "if nothing needs it"
     )
 
 
@@ -183,14 +183,15 @@ def _may_open(facts: HostBootFacts) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots) -> None:
-    """Every encrypted volume has a key that loads without a typed passphrase (crypttab(5)), and
-    each that fstab mounts is opened at boot.
+    """Every encrypted volume that is needed at boot is unlocked without a typed passphrase.
 
-    Notes: A key may be a file, also on a USB stick; a TPM without a PIN, named in crypttab or in
-    the volume's header (which initramfs-tools ignores); or Clevis, where the header has a binding.
-    Clevis in the initrd alone opens only what the root, /usr and swap space are built on, and
-    volumes with the option ``initramfs``. A key from the network or a Tang server needs ``_netdev``
-    or ``nofail``, unless systemd-networkd or the initrd has the network up before. ``_netdev``
+    Each encrypted volume that fstab mounts must also be listed in crypttab(5).
+
+    Notes: The key may be a file, including one on a USB stick; a TPM without a PIN, named in
+    crypttab or in the volume's header (which initramfs-tools ignores); or Clevis, if the header has
+    a binding. Clevis in the initrd unlocks only the volumes under the root, /usr and swap, and
+    those with the option ``initramfs``. A key from the network or a Tang server needs ``_netdev``
+    or ``nofail``, unless systemd-networkd or the initrd brings the network up first. ``_netdev``
     needs ``remote-cryptsetup.target``, which Debian 12 does not enable. A security token is
     unproven.
     """
@@ -203,15 +204,19 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
     if by_hand:
         names = ", ".join(name for _, name in by_hand)
         if others := _may_open(facts):
-            raise Unproven(f"{facts.crypttab.source}: no {names}; {others} may open it")
+            raise Unproven(
+                f"{facts.crypttab.source}: there is no entry for {names}, but {others} may unlock "
+                "it at boot"
+            )
         expect(
             False,
-            f"opened by hand, and not in crypttab: {names}",
+            "encrypted volumes that were unlocked by hand and are not in crypttab will stay "
+            f"locked at boot: {names}",
             evidence=(*cited(host, [line for line, _ in by_hand]), facts.crypttab.source),
-            fix="write it into /etc/crypttab with a key that is there at boot, and nofail",
+            fix="add the volume to /etc/crypttab, with nofail and a key that is available at boot",
         )
     if not entries:
-        pytest.skip(f"no entry in {facts.crypttab.source}")
+        pytest.skip(f"no encrypted volume is listed in {facts.crypttab.source}")
     # Clevis answers in place of a person (clevis-luks-unlockers(7)).
     clevis = value_of(facts.unit_files).get("clevis-luks-askpass.path") == "enabled"
     wrong = [
@@ -240,7 +245,11 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
     unclear = {it: how for it, how in unclear.items() if not (_is_derived(it) and it.key in names)}
     expect(
         not wrong,
-        "; ".join(f"{entry.name} waits for {entry.key or 'a passphrase'}" for entry in wrong),
+        "; ".join(
+            f"at boot, encrypted volume {entry.name} waits for "
+            f"{f'the missing key {entry.key}' if entry.key else 'a passphrase'}"
+            for entry in wrong
+        ),
         evidence=cited(host, wrong),
         fix=_opening(wrong, facts),
     )
@@ -251,26 +260,30 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
     expect(
         not early,
         "; ".join(
-            f"{it.name} is opened before the network with {it.key or 'its Tang server'} is there"
+            f"encrypted volume {it.name} needs the network to reach "
+            f"{it.key or 'its Tang server'}, but is unlocked before the network is up"
             for it in early
         ),
         evidence=cited(host, early),
-        fix="add _netdev to its options there and in /etc/fstab, then: systemctl daemon-reload; "
-        f"systemctl enable {REMOTE_CRYPT}",
+        fix="add _netdev to the volume's options in /etc/crypttab and /etc/fstab, then: "
+        f"systemctl daemon-reload; systemctl enable {REMOTE_CRYPT}",
     )
     closed = [entry for entry in entries if _is_left_out(entry, facts)]
     expect(
         not closed,
-        f"nothing opens {', '.join(it.name for it in closed)} at boot: {REMOTE_CRYPT} is disabled",
+        f"nothing unlocks {', '.join(it.name for it in closed)} at boot: {REMOTE_CRYPT} is "
+        "disabled",
         evidence=cited(host, closed),
         fix=f"systemctl enable {REMOTE_CRYPT}",
     )
     if unseen:
         names = ", ".join(entry.name for entry in unseen)
-        raise Unproven(f"{facts.crypttab.source}: {names} may ask its Tang server too early")
+        raise Unproven(
+            f"{facts.crypttab.source}: {names} may contact its Tang server before the network is up"
+        )
     if unclear:
-        told = ", ".join(f"{how} opens {entry.name}" for entry, how in unclear.items())
-        raise Unproven(f"{facts.crypttab.source}: it is not known whether {told}")
+        told = ", ".join(f"{how} unlocks {entry.name}" for entry, how in unclear.items())
+        raise Unproven(f"{facts.crypttab.source}: cannot tell whether {told} at boot")
 
 
 def _asks_by_dhcp(setting: str) -> bool:
@@ -285,15 +298,17 @@ def _asks_by_dhcp(setting: str) -> bool:
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_remote_unlock_has_its_own_address(host: str, host_boots: HostBoots) -> None:
-    """An initrd in which a passphrase is typed over ssh has a static address. It asks DHCP for less
-    than five minutes and never again, and after a power cut the router may be later.
+    """An initrd that is unlocked over ssh has a static IP address.
 
-    Notes: Applies to Dropbear; the initrd asks DHCP for 265 s.
+    The initrd gives up on DHCP after less than five minutes and never retries. After a power cut,
+    the router may take longer than that.
+
+    Notes: Applies to Dropbear. The initrd tries DHCP for 265 s.
     """
     facts = boot_facts(host_boots, host)
     settings = value_of(facts.unlock_address)
     if not settings:
-        pytest.skip(f"no Dropbear in the initrd ({facts.unlock_address.source})")
+        pytest.skip(f"the initrd does not include Dropbear ({facts.unlock_address.source})")
     typed = [
         it.name
         for it in value_of(facts.crypttab)
@@ -305,9 +320,10 @@ def test_remote_unlock_has_its_own_address(host: str, host_boots: HostBoots) -> 
     static = "ADDRESS::GATEWAY:NETMASK::INTERFACE:off"
     expect(
         not (typed and _asks_by_dhcp(last.text)),
-        f"{', '.join(typed)} is opened over ssh, and the initrd gives up on a late DHCP server",
+        f"{', '.join(typed)} is unlocked over ssh, but the initrd gets no address if the DHCP "
+        "server starts late",
         evidence=(*cited(host, [last] if last.text else []), facts.unlock_address.source),
-        fix=f"write ip={static} into the kernel's command line"
+        fix=f"add ip={static} to the kernel command line"
         if last.file == "/proc/cmdline"
-        else f"write IP={static} into {last.file}, then: update-initramfs -u",
+        else f"set IP={static} in {last.file}, then: update-initramfs -u",
     )

@@ -50,7 +50,7 @@ def _network_lines(facts: HostBootFacts) -> list[FstabLine]:
     """Network mounts of fstab. Skips the check without any."""
     found = [line for line in value_of(facts.fstab) if mounting.is_from_network(line)]
     if not found:
-        pytest.skip(f"no network mount in {facts.fstab.source}")
+        pytest.skip(f"there is no network mount in {facts.fstab.source}")
     return found
 
 
@@ -58,7 +58,7 @@ def _device_lines(facts: HostBootFacts) -> list[FstabLine]:
     """Entries of fstab that name a block device. Skips the check without any."""
     found = [line for line in value_of(facts.fstab) if mounting.names_a_device(line)]
     if not found:
-        pytest.skip(f"no block device in {facts.fstab.source}")
+        pytest.skip(f"there is no block device in {facts.fstab.source}")
     value_of(facts.devices)
     value_of(facts.links)
     return found
@@ -102,7 +102,7 @@ def _needs_its_guest(inventory: Inventory, host: str, lines: Iterable[FstabLine]
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_fstab_is_understood(host: str, host_boots: HostBoots) -> None:
-    """Every line of fstab has its fields, and no option contains a carriage return.
+    """Every fstab line has all required fields, and no option contains a carriage return.
 
     Notes: Other files are not searched for carriage returns.
     """
@@ -110,21 +110,21 @@ def test_fstab_is_understood(host: str, host_boots: HostBoots) -> None:
     wrong = boot.misread
     boot.expect(
         not wrong,
-        "; ".join(f"{line.where} is misread: {line.text}" for line in wrong),
+        "; ".join(f"{line.where} is malformed: {line.text}" for line in wrong),
         lines=wrong,
-        fix="mend the line, then: findmnt --verify",
+        fix="correct the line, then: findmnt --verify",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_mount_options_are_valid(host: str, host_boots: HostBoots) -> None:
-    """The kernel accepts the options of each fstab entry that the boot requires or that is in use.
+    """The kernel accepts the mount options of every fstab entry that is required at boot or in use.
 
     Notes: The kernel parses the options of local file systems without mounting anything, which
     needs root, Perl and a driver with the fsconfig(2) interface. Without these, an option that the
-    present mount does not show is unproven if fstab changed since the boot. A misspelled common
-    option, such as ``defualts``, fails in any case, also for NFS. Not checked: options of CIFS and
-    FUSE, and options that conflict with each other or with the file system on the disk.
+    current mount does not show is unproven if fstab changed since the boot. A misspelled common
+    option, such as ``defualts``, always fails, also for NFS. Not checked: CIFS and FUSE options,
+    and options that conflict with each other or with the file system on the disk.
     """
     boot = HostView(host_boots, host)
     lines = [
@@ -145,8 +145,8 @@ def test_mount_options_are_valid(host: str, host_boots: HostBoots) -> None:
     ]
     if unchecked:
         raise Unproven(
-            f"the kernel could not be asked whether it accepts {', '.join(unchecked)}; that needs "
-            "root, Perl and a recent driver"
+            f"could not test whether the kernel accepts the mount option {', '.join(unchecked)}; "
+            "that needs root, Perl and a recent driver"
         )
 
 
@@ -165,7 +165,7 @@ def _expect_valid(boot: HostView, invalid: Mapping[FstabLine, list[str]]) -> Non
             for line in lines
         ),
         lines=lines,
-        fix="correct or remove the option there, then: systemctl daemon-reload",
+        fix="correct or remove the option in /etc/fstab, then: systemctl daemon-reload",
     )
 
 
@@ -175,12 +175,12 @@ def _expect_valid(boot: HostView, invalid: Mapping[FstabLine, list[str]]) -> Non
 def test_network_mount_names_its_server_by_address(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """A network mount names its server by address, or by a name in /etc/hosts.
+    """A network mount refers to its server by IP address, or by a name in /etc/hosts.
 
-    Any other name needs a resolver, which may be a guest that waits for this mount. A line that
-    cloud-init takes out of that file at each boot (``manage_etc_hosts``) does not count.
+    Any other name needs a DNS server, which may be a guest that is itself waiting for this mount.
+    An /etc/hosts line that cloud-init removes at each boot (``manage_etc_hosts``) does not count.
 
-    Notes: Lines with ``noauto`` do not count.
+    Notes: Entries with ``noauto`` are exempt.
     """
     facts = boot_facts(host_boots, host)
     lines = [line for line in _network_lines(facts) if mounting.at_boot(line)]
@@ -200,14 +200,20 @@ def test_network_mount_names_its_server_by_address(
     wrong = [line for line, names in named.items() if names]
     expect(
         not wrong,
-        "; ".join(f"{line.path} is mounted from {', '.join(named[line])}" for line in wrong),
+        "; ".join(
+            f"{line.path} is mounted from {', '.join(named[line])}, so the mount fails if DNS is "
+            "not up yet at boot"
+            for line in wrong
+        ),
         evidence=cited(host, wrong),
-        fix="write the server's address there in place of its name",
+        fix="replace the server's name with its IP address in /etc/fstab",
         touches=_touched(inventory, host, wrong),
         harms=("cold-start",) if resolves_meanwhile(facts, inventory, host) else None,
     )
     if unclear:
-        raise Unproven(f"whose server is not understood: {', '.join(cited(host, unclear))}")
+        raise Unproven(
+            f"cannot identify the server in these fstab lines: {', '.join(cited(host, unclear))}"
+        )
 
 
 @pytest.mark.claim(
@@ -216,11 +222,12 @@ def test_network_mount_names_its_server_by_address(
 def test_network_mount_is_not_required(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """A network mount is ``nofail``: a NAS that is down must not keep a host from booting. The same
-    goes for what is mounted from there to a second place (``bind``, ``loop``), or only together
-    with it (``x-systemd.requires``).
+    """Network mounts have ``nofail``, so the host boots even if the NAS is down.
 
-    Notes: ``noauto``, ``x-systemd.automount`` and NFS's ``bg`` are as good as ``nofail``.
+    This also applies to ``bind`` and ``loop`` mounts from a network mount, and to mounts that
+    depend on one through ``x-systemd.requires``.
+
+    Notes: ``noauto``, ``x-systemd.automount`` and the NFS option ``bg`` also pass.
     """
     boot = HostView(host_boots, host)
     _network_lines(boot.facts)
@@ -229,7 +236,8 @@ def test_network_mount_is_not_required(
     wrong = [line for line, source in sources.items() if mounting.is_from_network(source)]
     boot.expect(
         not wrong,
-        f"required at boot: {', '.join(line.path for line in wrong)}",
+        "network mounts are required at boot, so the boot hangs or fails if their server is "
+        f"down: {', '.join(line.path for line in wrong)}",
         lines=wrong,
         fix=mounting.remedy(wrong, boot.facts),
         touches=_touched(inventory, host, wrong),
@@ -244,19 +252,19 @@ def test_network_mount_is_not_required(
     severity="warning", breaks="delay", incident="2026-04-13-nas-mounts-after-power-loss"
 )
 def test_network_mount_is_bounded(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """A network mount waits for the network, and a boot does not wait long for it: it is mounted on
-    demand (``x-systemd.automount``) or has a timeout.
+    """Network mounts wait for the network, and have a timeout or are mounted on demand.
 
-    Otherwise a dead server delays the boot by 90 s for each mount.
+    Otherwise an unreachable server delays the boot by 90 s for each mount. ``x-systemd.automount``
+    mounts on demand.
 
-    Notes: ``_netdev`` is needed only where systemd does not know the type as a network file system.
-    Not checked: the server's grace period, which drills on the NAS measure.
+    Notes: ``_netdev`` is needed only if systemd does not recognise the type as a network file
+    system. Not checked: the server's grace period, which NAS drills measure.
     """
     boot = HostView(host_boots, host)
     lacking = {
         line: [
             *(["_netdev"] * (not ("_netdev" in line.options or mounting.waits_by_itself(line)))),
-            *(["a bound"] * (not mounting.is_bounded(line))),
+            *(["a mount timeout"] * (not mounting.is_bounded(line))),
         ]
         for line in _network_lines(boot.facts)
         if mounting.at_boot(line) and not mounting.on_demand(line)
@@ -265,8 +273,8 @@ def test_network_mount_is_bounded(host: str, host_boots: HostBoots, inventory: I
     boot.expect(
         not wrong,
         "; ".join(
-            f"{line.path} lacks {' and '.join(lacking[line])}"
-            + ", and stays away when its server boots later"
+            f"network mount {line.path} lacks {' and '.join(lacking[line])}"
+            + ", and stays unmounted if its server boots later than this host"
             * ("nofail" in line.options and not mounting.is_bounded(line))
             for line in wrong
         ),
@@ -286,10 +294,12 @@ def _for(seconds: float) -> str:
 def test_network_mount_outlasts_the_boot_of_its_server(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """After a power cut, a network mount is tried for as long as its server takes to boot
-    (``boot_budget``), or on each access. Otherwise it has to be mounted by hand.
+    """After a power cut, a network mount is retried until its server has had time to boot.
 
-    Notes: ``x-systemd.automount`` and ``bg`` try long enough.
+    That time is the server's ``boot_budget``. A mount that gives up earlier has to be mounted by
+    hand.
+
+    Notes: ``x-systemd.automount`` and ``bg`` retry long enough.
     """
     facts = boot_facts(host_boots, host)
     lines = [line for line in _network_lines(facts) if mounting.at_boot(line)]
@@ -306,13 +316,13 @@ def test_network_mount_outlasts_the_boot_of_its_server(
         if (address := names.get(server.lower(), server)) in budgets
     }
     if not waits:
-        pytest.skip("no boot_budget is declared for the servers of its mounts (inventory: nodes)")
+        pytest.skip("no server of this host's network mounts has a boot_budget (inventory: nodes)")
     wrong = [line for line, needed_s in waits.items() if mounting.tries_s(line) < needed_s]
     expect(
         not wrong,
         "; ".join(
-            f"{line.path} is tried {_for(mounting.tries_s(line))}, and its server may take "
-            f"{format_duration(waits[line])} to boot"
+            f"mounting {line.path} is tried only {_for(mounting.tries_s(line))}, but its server "
+            f"may take {format_duration(waits[line])} to boot"
             for line in wrong
         ),
         evidence=(*cited(host, wrong), "inventory: boot_budget"),
@@ -323,11 +333,13 @@ def test_network_mount_outlasts_the_boot_of_its_server(
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="hypervisor-down")
 def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
-    """Disks are named by UUID, label or id: /dev/sdb may be another disk after a reboot, and so may
-    /dev/md0 without an entry in ``mdadm.conf``.
+    """Disks are identified by UUID, label or id, not by kernel name.
 
-    Notes: Covers fstab and crypttab, and /dev/dm-1 and /dev/bcache1 as well. Lines with ``noauto``
-    do not count.
+    /dev/sdb may be a different disk after a reboot, and so may /dev/md0 if it has no entry in
+    ``mdadm.conf``.
+
+    Notes: Covers fstab and crypttab, including names such as /dev/dm-1 and /dev/bcache1. Entries
+    with ``noauto`` are exempt.
     """
     facts = boot_facts(host_boots, host)
     volumes = value_of(facts.crypttab)
@@ -357,13 +369,13 @@ def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
     ]
     if (arrays or below) and not value_of(facts.declared_arrays):
         lines, locked = lines + arrays, locked + below
-    found = [f"{line.path} is {', '.join(mounting.disks(line))}" for line in lines]
-    found += [f"{entry.name} is {entry.device}" for entry in locked]
+    found = [f"{line.path} uses {', '.join(mounting.disks(line))}" for line in lines]
+    found += [f"{entry.name} uses {entry.device}" for entry in locked]
     expect(
         not found,
-        "; ".join(found),
+        f"device names may refer to other disks after a reboot: {'; '.join(found)}",
         evidence=cited(host, (*lines, *locked)),
-        fix="write UUID=... as shown by: lsblk -o NAME,UUID,LABEL",
+        fix="replace the device name with UUID=..., as shown by: lsblk -o NAME,UUID,LABEL",
     )
 
 
@@ -377,9 +389,11 @@ def _is_made_anew(spec: str, facts: HostBootFacts) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="hypervisor-down")
 def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
-    """Devices that a boot waits for exist now: a missing one delays the boot by 90 s and fails it.
+    """Every device that the boot requires exists now.
 
-    Notes: Includes swap devices. Mount units are only checked for whether something starts them.
+    A missing device delays the boot by 90 s and then makes it fail.
+
+    Notes: Includes swap devices. For mount units, only whether something starts them is checked.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
@@ -393,9 +407,10 @@ def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
     ]
     expect(
         not wrong,
-        f"no such device: {', '.join(f'{spec} ({line.path})' for line, spec in wrong)}",
+        "the next boot will wait for a device that does not exist: "
+        f"{', '.join(f'{spec} ({line.path})' for line, spec in wrong)}",
         evidence=(*cited(host, (line for line, _ in wrong)), facts.devices.source),
-        fix="correct the line (swap space with a new key at each boot is /dev/mapper/NAME), or add "
+        fix="correct the fstab line (for swap with a random key, use /dev/mapper/NAME), or add "
         "nofail to it, then: systemctl daemon-reload",
     )
 
@@ -404,7 +419,10 @@ def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
     severity="critical", breaks="boot", incident="2026-04-13-nas-mounts-after-power-loss"
 )
 def test_declared_type_is_the_real_one(host: str, host_boots: HostBoots) -> None:
-    """The declared type of a file system is the real one: otherwise it is not mounted."""
+    """The file system type in fstab matches the type on the disk.
+
+    Otherwise the mount fails.
+    """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     wrong, unknown = [], []
@@ -417,10 +435,13 @@ def test_declared_type_is_the_real_one(host: str, host_boots: HostBoots) -> None
             wrong.append((line, found.fstype))
     expect(
         not wrong,
-        "; ".join(f"{line.path} is {real}, declared as {line.fstype}" for line, real in wrong),
+        "; ".join(
+            f"{line.path} will not be mounted: it is {real}, but fstab says {line.fstype}"
+            for line, real in wrong
+        ),
         evidence=(*cited(host, (line for line, _ in wrong)), facts.devices.source),
-        fix="write the real type there, then: systemctl daemon-reload",
+        fix="correct the file system type in /etc/fstab, then: systemctl daemon-reload",
     )
     if unknown:
         specs = ", ".join(line.spec for line in unknown)
-        raise Unproven(f"{facts.devices.source}: no type is known of {specs}")
+        raise Unproven(f"{facts.devices.source}: no file system type is reported for {specs}")

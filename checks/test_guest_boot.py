@@ -41,15 +41,15 @@ def _tool(inventory: Inventory, guest: str) -> str:
 def test_guest_starts_with_its_node(
     guest: str, facts: SiteFacts, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """A running guest is ``onboot``, unless high availability starts it (qm(1)).
+    """A running guest has ``onboot`` set, unless high availability starts it.
 
-    Notes: Not checked: tasks of the last boot; the drill of a reboot counts every guest.
+    Notes: Not checked: the start tasks of the last boot. A reboot drill counts every guest.
     """
     onboot = guest_facts(facts, guest).onboot
     declared = inventory.guests[guest]
     expect(
         value_of(onboot) or managed(proxmox, row_of(proxmox, inventory, guest)),
-        f"{guest} would stay off",
+        f"{guest} would stay off after its node reboots: onboot is not set",
         evidence=onboot.source,
         fix=f"{_tool(inventory, guest)} set {declared.vmid} --onboot 1",
     )
@@ -59,20 +59,24 @@ def test_guest_starts_with_its_node(
 def test_guest_is_started_by_high_availability(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """High availability starts guests that are requested ``started`` and not in error
-    (ha-manager(1)).
+    """A guest that high availability manages has the requested state ``started`` and no error.
+
+    Otherwise high availability does not start it (ha-manager(1)).
     """
     row = row_of(proxmox, inventory, guest)
     services = {item.sid: item for item in value_of(proxmox.high_availability).managed}
     if row.sid not in services:
-        pytest.skip(f"{guest} is not managed ({proxmox.high_availability.source})")
+        pytest.skip(
+            f"{guest} is not managed by high availability ({proxmox.high_availability.source})"
+        )
     service = services[row.sid]
     expect(
         service.requested not in NOT_STARTED and service.state not in (*NOT_STARTED, *AILING),
-        f"{guest} is requested {service.requested} and is {service.state}",
+        f"high availability will not start {guest}: the requested state is {service.requested} "
+        f"and the current state is {service.state}",
         evidence=proxmox.high_availability.source,
-        fix=f"ha-manager set {row.sid} --state disabled; mend it, then ha-manager set {row.sid} "
-        "--state started",
+        fix=f"ha-manager set {row.sid} --state disabled; fix the cause, then ha-manager set "
+        f"{row.sid} --state started",
     )
 
 
@@ -81,12 +85,12 @@ def test_guest_is_started_by_high_availability(
 def test_node_reports_the_status_of_the_guest(
     guest: str, facts: SiteFacts, inventory: Inventory
 ) -> None:
-    """The guest's node answers a query for its current status.
+    """The guest's node answers a query for the guest's current status.
 
-    A node whose guest tools are broken, as after a bad upgrade, cannot stop or start the guest,
-    while ``cluster/resources`` goes on showing the last status that it heard.
+    A node with broken guest management tools, as after a bad upgrade, cannot stop or start the
+    guest, although ``cluster/resources`` keeps showing the last known status.
 
-    Notes: Only an internal error (HTTP 500) fails; a timeout or a missing privilege is unproven.
+    Notes: Only an internal error (HTTP 500) fails. A timeout or a missing privilege is unproven.
     """
     seen, declared = guest_facts(facts, guest), inventory.guests[guest]
     value_of(seen.config)  # a guest that does not exist has the same error
@@ -104,14 +108,17 @@ def test_node_reports_the_status_of_the_guest(
 @pytest.mark.claim(severity="warning", breaks="boot")
 @pytest.mark.usefixtures("with_proxmox")
 def test_guest_is_running(guest: str, facts: SiteFacts, inventory: Inventory) -> None:
-    """A guest that is declared as running runs now; otherwise its last start may have failed."""
+    """A guest that is declared as running is running now.
+
+    If it is not, its last start may have failed.
+    """
     seen, declared = guest_facts(facts, guest), inventory.guests[guest]
     status = value_of(seen.status)
     expect(
         status == "running",
-        f"{guest} is {status}",
+        f"{guest} is {status}, but the inventory declares it as running",
         evidence=seen.status.source,
-        fix=f"declare it with `running: false`, or on {seen.node.value or declared.node}: "
+        fix=f"declare the guest with `running: false`, or on {seen.node.value or declared.node}: "
         f"{_tool(inventory, guest)} start {declared.vmid}",
     )
 
@@ -119,28 +126,35 @@ def test_guest_is_running(guest: str, facts: SiteFacts, inventory: Inventory) ->
 @pytest.mark.claim(severity="critical", breaks="boot")
 @pytest.mark.usefixtures("with_proxmox")
 def test_guest_is_not_locked(guest: str, facts: SiteFacts, inventory: Inventory) -> None:
-    """No lock on the guest survives a boot; a ``backup`` lock is removed by it, and a guest
-    ``suspended`` to disk resumes (PVE::QemuServer, vm_start)."""
+    """The guest has no lock that would block its start after a reboot.
+
+    A ``backup`` lock is removed at boot, and a guest that is ``suspended`` to disk resumes
+    (PVE::QemuServer, vm_start).
+    """
     config = guest_facts(facts, guest).config
     lock = value_of(config).get("lock")
     expect(
         lock in (None, "backup", "suspended"),
-        f"{guest} is locked ({lock})",
+        f"{guest} is locked ({lock}) and would not start after a reboot",
         evidence=config.source,
-        fix=f"if no {lock} runs: {_tool(inventory, guest)} unlock {inventory.guests[guest].vmid}",
+        fix=f"if no {lock} task is running: {_tool(inventory, guest)} unlock "
+        f"{inventory.guests[guest].vmid}",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 @pytest.mark.usefixtures("with_proxmox")
 def test_guest_runs_once_it_is_started(guest: str, facts: SiteFacts, inventory: Inventory) -> None:
-    """``freeze`` starts a guest paused, and a template is never started (qm.conf(5))."""
+    """The guest is not a template and does not have ``freeze`` set.
+
+    ``freeze`` starts a guest paused, and a template is never started (qm.conf(5)).
+    """
     config = guest_facts(facts, guest).config
     values, vmid = value_of(config), inventory.guests[guest].vmid
     holding = [key for key in ("freeze", "template") if values.get(key) == "1"]
     expect(
         not holding,
-        f"{guest} is set to {' and '.join(holding)}",
+        f"{guest} has {' and '.join(holding)} set, so it would not run after a reboot",
         evidence=config.source,
         fix=f"{_tool(inventory, guest)} set {vmid} --delete freeze"
         if holding == ["freeze"]
@@ -152,10 +166,10 @@ def test_guest_runs_once_it_is_started(guest: str, facts: SiteFacts, inventory: 
 def test_guest_boots_from_a_disk_that_it_has(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """A disk is in the boot order, and no disc before it (qm(1), Device Boot Order).
+    """The guest's boot order includes one of its disks, with no CD-ROM image before it.
 
-    Notes: A network before it does no harm: firmware goes on where no server answers. Not checked:
-    what is on the disk.
+    Notes: A network device earlier in the order is harmless, because the firmware moves on if no
+    server answers. Not checked: the content of the disk.
     """
     row = row_of(proxmox, inventory, guest)
     config = config_of(proxmox, row)
@@ -166,7 +180,9 @@ def test_guest_boots_from_a_disk_that_it_has(
     better = dict.fromkeys((*own, *order))
     expect(
         first is not None and "media=cdrom" not in config[first],
-        f"{guest} would boot {first or 'none of its disks'} (boot: {config.get('boot', 'cdn')})",
+        f"{guest} would boot from "
+        f"{first or 'none of its disks'}{', a CD-ROM image' * bool(first)} (boot: "
+        f"{config.get('boot', 'cdn')})",
         evidence=where_configured(proxmox, row),
         fix=f"qm set {row.vmid} --boot 'order={';'.join(better)}'",
     )
@@ -174,21 +190,27 @@ def test_guest_boots_from_a_disk_that_it_has(
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_pinned_machine_is_known(guest: str, proxmox: ProxmoxFacts, inventory: Inventory) -> None:
-    """QEMU on the guest's node still has the machine version to which it is pinned: old ones are
-    removed, and a running guest does not show it (qm(1), Machine Type).
+    """QEMU on the guest's node still supports the machine version to which the guest is pinned.
 
-    Notes: Not checked: CPU types, as those on the vendor's list stay, and other nodes.
+    QEMU drops old machine versions, and a running guest is unaffected until its next start (qm(1),
+    Machine Type).
+
+    Notes: Not checked: other nodes, and CPU types, which Proxmox VE does not drop.
     """
     row = row_of(proxmox, inventory, guest)
     pinned = pinned_machine(config_of(proxmox, row))
     if pinned is None:
-        pytest.skip(f"{guest} takes any machine ({where_configured(proxmox, row)})")
+        pytest.skip(
+            f"{guest} is not pinned to a machine version ({where_configured(proxmox, row)})"
+        )
     machines = node_facts(proxmox, row.node).machines
     expect(
         pinned in {name.partition("+")[0] for name in value_of(machines)},
-        f"{row.node} has no machine {pinned}, and {guest} starts on no other",
+        f"{guest} would not start: it is pinned to machine version {pinned}, which QEMU on "
+        f"{row.node} does not have",
         evidence=(where_configured(proxmox, row), machines.source),
-        fix=f"qm set {row.vmid} --machine NEWER; of Windows see to its network cards afterwards",
+        fix=f"qm set {row.vmid} --machine NEWER; in a Windows guest, check the NIC settings "
+        "afterwards",
     )
 
 
@@ -196,12 +218,12 @@ def test_pinned_machine_is_known(guest: str, proxmox: ProxmoxFacts, inventory: I
 def test_no_change_waits_for_the_next_start(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """A guest has no pending changes.
+    """The guest has no pending configuration changes.
 
-    The next reboot applies a pending change, even a forgotten one (qm(1), pending).
+    The next start applies every pending change, including forgotten ones (qm(1), pending).
 
-    Notes: Not checked: cloud-init's own list, which takes a request for each guest;
-    ``every_source_agrees`` compares addresses.
+    Notes: Not checked: pending cloud-init changes, which take one more request for each guest.
+    ``every_source_agrees`` compares the addresses.
     """
     row = row_of(proxmox, inventory, guest)
     config_of(proxmox, row)
@@ -212,9 +234,9 @@ def test_no_change_waits_for_the_next_start(
     ]
     expect(
         not waiting,
-        f"the next start of {guest} changes {'; '.join(waiting)}",
+        f"the next start of {guest} applies pending changes: {'; '.join(waiting)}",
         evidence=pending.source,
-        fix=f"if it is not meant: {_tool(inventory, guest)} set {row.vmid} --revert "
+        fix=f"if that is not intended: {_tool(inventory, guest)} set {row.vmid} --revert "
         f"{','.join(change.key for change in value_of(pending))}",
     )
 
@@ -223,7 +245,9 @@ def test_no_change_waits_for_the_next_start(
 def test_guest_lives_where_it_is_declared(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """The inventory must have the guest's real node, as it decides what a reboot takes down.
+    """The guest is on the node that the inventory declares.
+
+    blackstart uses the declared node to work out what a reboot takes down.
 
     Notes: A guest that high availability has moved passes.
     """
@@ -233,11 +257,13 @@ def test_guest_lives_where_it_is_declared(
     if row is None:
         shown(proxmox, f"/vms/{declared.vmid}")
     if row is not None and row.node != declared.node and managed(proxmox, row):
-        pytest.skip(f"{guest} moves by itself ({proxmox.high_availability.source})")
+        pytest.skip(
+            f"high availability moves {guest} between nodes ({proxmox.high_availability.source})"
+        )
     expect(
         row is not None and row.node == declared.node,
-        f"{guest} is declared on {declared.node} and is on {row.node if row else 'no node'}",
+        f"{guest} is declared on {declared.node} but is on {row.node if row else 'no node'}",
         evidence=proxmox.guests.source,
-        fix=f"correct guests.{guest}.node in the inventory, or migrate it back",
+        fix=f"correct guests.{guest}.node in the inventory, or migrate the guest back",
         touches=(declared.node, row.node if row else declared.node),
     )

@@ -25,15 +25,16 @@ def test_guest_has_its_bridges(
     host_boots: HostBoots,
     inventory: Inventory,
 ) -> None:
-    """Each card's bridge exists, is configured for the next boot, and passes the card's VLAN.
+    """The bridge of each guest NIC exists, is configured for the next boot, and carries the NIC's
+    VLAN.
 
-    Without the bridge the start fails (qm(1)); without the VLAN on a VLAN-aware bridge the guest
-    runs without a network (bridge-vids of interfaces(5)).
+    Without the bridge the guest fails to start (qm(1)). If a VLAN-aware bridge lacks the VLAN, the
+    guest runs without a network (interfaces(5), bridge-vids).
     """
     row = row_of(proxmox, inventory, guest)
     cards = bridged(config_of(proxmox, row))
     if not cards:
-        pytest.skip(f"{guest} is on no bridge ({where_configured(proxmox, row)})")
+        pytest.skip(f"{guest} is not connected to a bridge ({where_configured(proxmox, row)})")
     facts = boot_facts(host_boots, row.node)
     there = {card.name for card in value_of(facts.cards)}
     declared = {stanza.name: stanza for stanza in value_of(facts.interfaces)}
@@ -41,22 +42,25 @@ def test_guest_has_its_bridges(
     for key, (bridge, tag) in cards.items():
         stanza = declared.get(bridge)
         if bridge not in there:
-            wrong.append(f"{key}: there is no {bridge} on {row.node}")
+            wrong.append(f"{key}: there is no bridge {bridge} on {row.node}")
         elif declared and stanza is None:
-            wrong.append(f"{key}: {bridge} was made by hand, no boot makes it again")
+            wrong.append(f"{key}: {bridge} was created by hand and is gone after a reboot")
         elif stanza is not None and stanza.vlan_aware and tag is not None:
             # The untagged one passes without being written.
             passed = read_vlans(stanza.vlans) | {stanza.vlan_default or DEFAULT}
             if tag not in passed:
-                wrong.append(f"{key}: {bridge} passes VLAN {stanza.vlans or 'none'} and not {tag}")
+                wrong.append(
+                    f"{key}: {bridge} does not carry VLAN {tag} (it carries "
+                    f"{stanza.vlans or 'none'})"
+                )
     if not declared and not wrong:
         raise Unproven(
-            f"{facts.interfaces.source}: no interface is configured there, so whether a boot makes "
-            "the bridges again is unknown"
+            f"{facts.interfaces.source}: no interface is configured there, so it is unknown "
+            "whether the bridges are recreated at boot"
         )
     expect(
         not wrong,
-        f"{guest}: {'; '.join(wrong)}",
+        f"{guest} would not start or would have no network: {'; '.join(wrong)}",
         evidence=(where_configured(proxmox, row), facts.interfaces.source, facts.cards.source),
-        fix=f"write bridge or VLAN into /etc/network/interfaces of {row.node}, then: ifreload -a",
+        fix=f"add the bridge or VLAN to /etc/network/interfaces on {row.node}, then: ifreload -a",
     )

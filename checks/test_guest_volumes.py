@@ -72,17 +72,25 @@ _USB_BY_ID = re.compile(r"^(0x)?[0-9a-fA-F]{4}:(0x)?[0-9a-fA-F]{4}$")
 def test_uefi_guest_has_its_efi_disk(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """A guest with UEFI firmware has an EFI disk, and its file: it contains the boot entries."""
+    """A UEFI guest has an EFI disk, and that disk's volume exists.
+
+    The EFI disk holds the guest's boot entries.
+    """
     row = row_of(proxmox, inventory, guest)
     config, source = config_of(proxmox, row), where_configured(proxmox, row)
     if config.get("bios") != "ovmf":
-        pytest.skip(f"{guest} has no UEFI firmware ({source})")
+        pytest.skip(f"{guest} does not use UEFI firmware ({source})")
     again = f"qm set {row.vmid} --efidisk0 STORE:0,efitype=4m"
-    expect(EFI in config, f"{guest} has no {EFI}", evidence=source, fix=again)
+    expect(
+        EFI in config,
+        f"{guest} uses UEFI but has no {EFI} to keep its boot entries",
+        evidence=source,
+        fix=again,
+    )
     disk = [item for item in opened_by(proxmox, row) if item.key == EFI]
     expect(
         not gone(proxmox, row, disk),
-        f"{config[EFI].split(',')[0]} does not exist",
+        f"{guest} would not start: its EFI disk {config[EFI].split(',')[0]} does not exist",
         evidence=(source, _listed(proxmox, row.node, disk[0].store if disk else None)),
         fix=f"qm set {row.vmid} --delete {EFI} && {again}",
     )
@@ -92,23 +100,26 @@ def test_uefi_guest_has_its_efi_disk(
 def test_secure_boot_knows_the_certificates_of_2023(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """A guest with Secure Boot has Microsoft's certificates of 2023: after an update, a loader
-    signed only with them is refused at the next start (qm(1), Certificate Expiration).
+    """A guest with Secure Boot has Microsoft's 2023 certificates.
 
-    Notes: ``pre-enrolled-keys=1`` needs ``ms-cert=2023k``. Not checked: who signed the guest's
-    loader, which only the guest shows.
+    Otherwise an update that installs a boot loader signed only with those certificates makes the
+    next start fail (qm(1), Certificate Expiration).
+
+    Notes: ``pre-enrolled-keys=1`` needs ``ms-cert=2023k``. Not checked: who signed the guest's boot
+    loader, which is visible only inside the guest.
     """
     row = row_of(proxmox, inventory, guest)
     config, source = config_of(proxmox, row), where_configured(proxmox, row)
     disk = properties(config.get(EFI, ""), "volume")
     if config.get("bios") != "ovmf" or disk.get("pre-enrolled-keys") != "1":
-        pytest.skip(f"{guest} has no Secure Boot ({source})")
+        pytest.skip(f"{guest} does not use Secure Boot ({source})")
     expect(
         disk.get("ms-cert") == "2023k",
-        f"{guest} knows the certificates of {disk.get('ms-cert', '2011')} alone",
+        f"{guest} has only the Secure Boot certificates of {disk.get('ms-cert', '2011')}, so it "
+        "may not boot after a boot loader update",
         evidence=source,
-        fix=f"with Proxmox VE 9.1 or later, and the guest off: qm enroll-efi-keys {row.vmid}; of "
-        "Windows see to BitLocker first",
+        fix=f"with Proxmox VE 9.1 or later, and the guest off: qm enroll-efi-keys {row.vmid}; in "
+        "a Windows guest, suspend BitLocker first",
     )
 
 
@@ -116,11 +127,11 @@ def test_secure_boot_knows_the_certificates_of_2023(
 def test_every_volume_is_on_its_store(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """Every volume that a guest's start opens exists.
+    """Every volume that the guest needs in order to start exists.
 
-    Disks, TPM state, cloud-init, ISO images, snippets: a missing one fails the start.
+    A missing disk, TPM state, cloud-init drive, ISO image or snippet makes the start fail.
 
-    Notes: Includes hook scripts. The start makes the cloud-init image itself.
+    Notes: Includes hook scripts. Proxmox VE generates the cloud-init image itself at each start.
     """
     row = row_of(proxmox, inventory, guest)
     others = [item for item in opened_by(proxmox, row) if item.key != EFI]
@@ -141,9 +152,11 @@ def test_every_volume_is_on_its_store(
 def test_every_store_of_the_guest_is_usable(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """Each store that the start needs exists, is enabled, active on the node, and has space.
+    """Every storage that the guest needs exists, is enabled and active on its node, and has free
+    space.
 
-    Notes: It must also be for this node and this content. Space counts only where images grow.
+    Notes: The storage must also be allowed for that node and content type. Free space matters only
+    where images can grow.
     """
     row = row_of(proxmox, inventory, guest)
     troubles = {
@@ -172,18 +185,18 @@ def test_host_paths_of_the_guest_are_there(
     inventory: Inventory,
     host_boots: HostBoots,
 ) -> None:
-    """Passed-through disks and devices and bind mounts exist: the start opens them.
+    """Every host disk, device and bind mount that is passed to the guest exists.
 
-    Notes: A path below /run, /tmp or /dev/shm must be created at each boot, by tmpfiles.d, a unit
-    or a boot script. Not checked: whether their mount comes before the guests, which the boot graph
-    shows.
+    Notes: A path under /run, /tmp or /dev/shm must be created at each boot by tmpfiles.d, a unit or
+    a boot script. Not checked: whether these paths are mounted before the guests start, which the
+    boot graph shows.
     """
     row = row_of(proxmox, inventory, guest)
     paths = [item for item in opened(config_of(proxmox, row)) if item.is_path]
     if not paths:
-        pytest.skip(f"{guest} opens no path of its host ({where_configured(proxmox, row)})")
+        pytest.skip(f"{guest} uses no path on its host ({where_configured(proxmox, row)})")
     if row.node not in readiness.files:
-        raise Unproven(f"the files of {row.node} were not read")
+        raise Unproven(f"the files on {row.node} were not inspected")
     files = readiness.files[row.node]
     there = value_of(files).there
     missing = [item for item in paths if not there.get(item.volid, False)]
@@ -192,7 +205,7 @@ def test_host_paths_of_the_guest_are_there(
         f"{guest} would not start: "
         + ", ".join(f"{item.key} {item.volid} is not on {row.node}" for item in missing),
         evidence=(where_configured(proxmox, row), files.source),
-        fix=f"mount or plug it in on {row.node}, or take the entry out: "
+        fix=f"mount or plug in what is missing on {row.node}, or remove the entry: "
         + "; ".join(dict.fromkeys(_without(row, item.key) for item in missing)),
     )
     if volatile := [item for item in paths if _real_path(item).startswith(EMPTIED)]:
@@ -211,13 +224,18 @@ def _expect_recreated(
     lost = [item for item in paths if not is_made(_real_path(item), starter, facts)]
     config = config_of(proxmox, row)
     if lost and ("hookscript" in config or "lxc.hook.pre-start" in config.get("lxc", "")):
-        raise Unproven(f"a boot removes {lost[0].volid}; the hook script of {guest} may create it")
+        raise Unproven(
+            f"{lost[0].volid} is deleted at boot, but the hook script of {guest} may recreate it"
+        )
     expect(
         not lost,
         f"{guest} would not start: "
-        + ", ".join(f"a boot removes {it.key} {it.volid}, and nothing creates it" for it in lost),
+        + ", ".join(
+            f"{it.key} {it.volid} is deleted at boot, and nothing recreates it" for it in lost
+        ),
         evidence=(where_configured(proxmox, row), facts.volatile.source),
-        fix=f"on {row.node}, keep it on a disk, or write into a .conf file in /etc/tmpfiles.d: "
+        fix=f"on {row.node}, move the path to a disk, or add this to a .conf file in "
+        "/etc/tmpfiles.d: "
         + " and ".join(f"d {_real_path(item)} 0755 USER GROUP" for item in lost),
     )
 
@@ -226,11 +244,12 @@ def _expect_recreated(
 def test_devices_are_passed_through_by_a_lasting_name(
     guest: str, proxmox: ProxmoxFacts, inventory: Inventory
 ) -> None:
-    """Passed-through devices have persistent names.
+    """Passed-through devices are identified by persistent names.
 
-    ``/dev/sdX``, a PCI address or a USB port may change its device with new hardware (qm(1)).
+    ``/dev/sdX``, a PCI address or a USB port may refer to a different device after a hardware
+    change (qm(1)).
 
-    Notes: A container's ``lxc.cgroup2.devices.allow`` must not name a dynamic major number, such as
+    Notes: A container's ``lxc.cgroup2.devices.allow`` must not use a dynamic major number, such as
     that of /dev/nvidia-uvm.
     """
     row = row_of(proxmox, inventory, guest)
@@ -248,27 +267,29 @@ def test_devices_are_passed_through_by_a_lasting_name(
             moving.append(f"{key} {host}")
     expect(
         not moving,
-        f"{guest} is given {', '.join(moving)}",
+        f"{guest} uses device names that may change after a reboot or a hardware change: "
+        f"{', '.join(moving)}",
         evidence=where_configured(proxmox, row),
-        fix="name it as below /dev/disk/by-id, /dev/dri/by-path or /dev/serial/by-id; map PCI and "
-        f"USB devices (Datacenter, Resource Mappings), then qm set {row.vmid} --KEY mapping=NAME",
+        fix="use the name in /dev/disk/by-id, /dev/dri/by-path or /dev/serial/by-id; map PCI and "
+        f"USB devices (Datacenter > Resource Mappings), then qm set {row.vmid} --KEY mapping=NAME",
     )
     rules = dynamic_majors(config)
     expect(
         not rules,
-        f"{guest} is allowed devices by a major number that may change at each boot: "
+        f"{guest} gets access to devices by a major number that may change at each boot: "
         + ", ".join(rules),
         evidence=where_configured(proxmox, row),
-        fix="replace that rule and its lxc.mount.entry by the device's path, with a free number N: "
-        f"pct set {row.vmid} --devN /dev/DEVICE",
+        fix="replace that rule and its lxc.mount.entry with the device's path (N is an unused "
+        f"number): pct set {row.vmid} --devN /dev/DEVICE",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_mapped_devices_are_there(guest: str, proxmox: ProxmoxFacts, inventory: Inventory) -> None:
-    """A mapped device or directory exists on its guest's node, unchanged (Resource Mapping).
+    """Every mapped device or directory of the guest exists, unchanged, on its node.
 
-    Notes: Not checked: IOMMU groups of unmapped devices, as only a mapping records what they were.
+    Notes: Applies to Proxmox VE resource mappings. Not checked: IOMMU groups of unmapped devices,
+    because only a mapping records the earlier group.
     """
     row = row_of(proxmox, inventory, guest)
     used = mapped_devices(config_of(proxmox, row))
@@ -281,27 +302,27 @@ def test_mapped_devices_are_there(guest: str, proxmox: ProxmoxFacts, inventory: 
         entry = next((item for item in found.get(kind, ()) if item.id == name), None)
         if entry is None:
             shown(proxmox, f"/mapping/{kind}/{name}")
-            wrong.append(f"{key}: there is no mapping {name}")
+            wrong.append(f"{key}: there is no resource mapping {name}")
         else:
             wrong += [f"{key}: {name}: {problem}" for problem in entry.problems]
     expect(
         not wrong,
         f"{guest} would not start: {'; '.join(wrong)}",
         evidence=(where_configured(proxmox, row), mappings.source),
-        fix=f"correct the mapping for {row.node}: Datacenter, Resource Mappings",
+        fix=f"correct the mapping for {row.node} under Datacenter > Resource Mappings",
     )
 
 
 def _without(row: GuestRow, key: str) -> str:
     """How an entry is taken out; pct(1) changes none of a container's own (``lxc.``)."""
     if key.startswith("lxc."):
-        return f"delete its {key} in /etc/pve/lxc/{row.vmid}.conf"
+        return f"delete the {key} line in /etc/pve/lxc/{row.vmid}.conf"
     return f"{'qm' if row.kind == 'qemu' else 'pct'} set {row.vmid} --delete {key}"
 
 
 def _listed(proxmox: ProxmoxFacts, node: str, store: str | None) -> str:
     seen = proxmox.content.get(f"{node}/{store}")
-    return seen.source if seen is not None else f"no list of {store}"
+    return seen.source if seen is not None else f"no content list of storage {store}"
 
 
 def _remedy(kind: str, vmid: int, key: str, cdrom: bool, volid: str) -> str:
@@ -311,7 +332,7 @@ def _remedy(kind: str, vmid: int, key: str, cdrom: bool, volid: str) -> str:
     if cdrom:
         return f"qm set {vmid} --{key} none,media=cdrom"
     if key in ("hookscript", "cicustom"):
-        return f"put it back, or {tool} set {vmid} --delete {key}"
+        return f"restore the file, or {tool} set {vmid} --delete {key}"
     return (
         f"restore {key} from a backup, or point it at the volume that holds the data: {tool} "
         f"rescan --vmid {vmid}"

@@ -52,13 +52,17 @@ and Fedora CoreOS has an overlay of images."""
 def test_own_name_is_an_address_of_its_own(
     machine: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """The name of a Proxmox VE node resolves to an address that is up on its own interface, never
-    127.*: otherwise pmxcfs hangs, and the boot with it."""
+    """The hostname of a Proxmox VE node resolves to an address on one of its active interfaces.
+
+    With 127.* or any other address, pmxcfs hangs and blocks the boot.
+    """
     if inventory.nodes[machine].role != "hypervisor":
-        pytest.skip("no hypervisor (inventory: role)")
+        pytest.skip(f"{machine} is not a hypervisor (inventory: role)")
     facts = boot_facts(host_boots, machine)
     if machine not in cluster_members(inventory) and PMXCFS not in value_of(facts.unit_files):
-        pytest.skip(f"no {PMXCFS}: no node of Proxmox VE ({facts.unit_files.source})")
+        pytest.skip(
+            f"{machine} is not a Proxmox VE node: it has no {PMXCFS} ({facts.unit_files.source})"
+        )
     own = value_of(facts.own_name)
     up = {address for card in value_of(facts.cards) if card.up for address in card.addresses}
     plain = [address.partition("%")[0] for address in own.addresses]
@@ -70,10 +74,10 @@ def test_own_name_is_an_address_of_its_own(
     ]
     expect(
         bool(plain) and not wrong,
-        f"{own.name} resolves to {', '.join(wrong) or 'nothing'}, which is not an address of an "
-        "interface of its own that is up",
+        f"{own.name} resolves to {', '.join(wrong) or 'nothing'} instead of an address on one of "
+        "its active interfaces, so the next boot would hang in pmxcfs",
         evidence=(*lines, facts.own_name.source, facts.cards.source),
-        fix=f"write this line alone for it into /etc/hosts: "
+        fix="make this the only line for the node in /etc/hosts: "
         f"{inventory.nodes[machine].address} {own.name}.{inventory.domain} {own.name}",
     )
 
@@ -88,14 +92,22 @@ def _kernels(boot: HostView) -> Kernels:
     if kernels.images:
         return kernels
     if kernels.firmware:
-        pytest.skip(f"its loader takes one of {', '.join(kernels.firmware)}")
+        pytest.skip(
+            f"the boot loader uses an unversioned kernel file: {', '.join(kernels.firmware)}"
+        )
     away = [line for line in facts.fstab.value or () if line.path in SEPARATE]
     away = [it for it in away if mounting.on_top(value_of(facts.mounted), it.path) is None]
     if away:
-        raise Unproven(f"{away[0].path} is not mounted ({away[0].where}), and has the kernels")
+        raise Unproven(
+            f"the kernels cannot be inspected because {away[0].path} is not mounted "
+            f"({away[0].where})"
+        )
     loader = value_of(facts.loader)
     if not loader.named and not loader.grub:
-        raise Unproven(f"no kernel in /boot, and no boot loader is known ({facts.loader.source})")
+        raise Unproven(
+            "there is no kernel in /boot, and no boot loader was identified "
+            f"({facts.loader.source})"
+        )
     return kernels
 
 
@@ -110,20 +122,20 @@ def _keeping(release: str) -> str:
         return f"proxmox-boot-tool kernel pin {release}"
     if RED_HAT.search(release):
         return f"grubby --set-default=/boot/vmlinuz-{release}"
-    return "GRUB_DEFAULT=saved in /etc/default/grub, then: update-grub; grub-set-default ENTRY"
+    return "set GRUB_DEFAULT=saved in /etc/default/grub, then: update-grub; grub-set-default ENTRY"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
-    """The next kernel to boot has its modules, and an image and initrd that are not truncated or
-    corrupt.
+    """The kernel that boots next has its modules, an intact image and an intact initrd.
 
-    One that has the drivers of its root built in needs no initrd, as the running one may show.
+    A kernel with built-in drivers for the root file system needs no initrd. The running kernel
+    shows whether that is the case.
 
-    Notes: The next one is the pinned one, else GRUB's default, else the newest (on a Raspberry Pi,
-    the newest for its board). Compressed data is decompressed at low priority; a file in an unknown
-    format passes. Not checked: GRUB's own one-shot entries, copies on an EFI or firmware partition,
-    and corruption within data that has no checksum (uncompressed, legacy LZ4).
+    Notes: The next kernel is the pinned one, else GRUB's default, else the newest (on a Raspberry
+    Pi, the newest for the board). Compressed data is test-decompressed at low priority, and a file
+    in an unknown format passes. Not checked: GRUB's one-shot entries, copies on an EFI or firmware
+    partition, and corruption in data without a checksum (uncompressed, legacy LZ4).
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
@@ -134,15 +146,17 @@ def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
     bare = lacking == ["initrd"] and kernels.bare
     boot.expect(
         bare or not lacking,
-        f"{wanted or 'no kernel is in /boot'}: no {', no '.join(lacking)}",
-        fix=f"{INITRD[bool(RED_HAT.search(wanted or ''))]} {wanted or 'RELEASE'}, or install its "
-        "package again",
+        f"kernel {wanted} boots next, but has no {', no '.join(lacking)}"
+        if wanted
+        else "there is no kernel in /boot, so the host would not boot",
+        fix=f"{INITRD[bool(RED_HAT.search(wanted or ''))]} {wanted or 'RELEASE'}, or reinstall "
+        "the kernel package",
     )
     _expect_intact(boot, wanted)
     if bare and kernels.initrds and wanted != kernels.running:
         raise Unproven(
-            f"{boot.facts.kernels.source}: {wanted} has no initrd; {kernels.running} runs "
-            f"without one, {', '.join(kernels.initrds)} has one"
+            f"{boot.facts.kernels.source}: cannot tell whether {wanted} boots without an initrd; "
+            f"{kernels.running} runs without one, but {', '.join(kernels.initrds)} has one"
         )
 
 
@@ -152,7 +166,9 @@ def _expect_intact(boot: HostView, release: str | None) -> None:
     damaged = [item for item in files if item.state == "damaged"]
     boot.expect(
         not damaged,
-        "; ".join(f"the next boot loads {it.path}, and {it.reason}" for it in damaged),
+        "; ".join(
+            f"the next boot loads {it.path}, which is damaged: {it.reason}" for it in damaged
+        ),
         fix="check for free space (df -h /boot), then "
         + "; ".join(_rebuilding(item) for item in damaged),
     )
@@ -175,19 +191,19 @@ def _rebuilding(item: BootFile) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_grub_image_matches_its_modules(host: str, host_boots: HostBoots) -> None:
-    """On a BIOS host, GRUB's core image on the boot disk is of the same build as its modules.
+    """On a BIOS host, GRUB's core image on the boot disk matches the GRUB modules in /boot.
 
-    An upgrade that writes the image to the wrong disk, or to none, ends the next boot in GRUB's
+    If an upgrade writes the image to the wrong disk, or to none, the next boot stops in GRUB's
     rescue shell with a missing symbol.
 
-    Notes: Applies where the modules in /boot were written after the last boot. If only some disks
-    have an old image the result is unproven, because the BIOS chooses among them.
+    Notes: Applies if the modules in /boot changed after the last boot. If only some disks have an
+    old image, the result is unproven because the BIOS chooses the disk.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
     images = boot.grub_images
     if not images:
-        boot.skip("no GRUB for BIOS was installed or upgraded since the boot")
+        boot.skip("GRUB for BIOS was not installed or upgraded since the last boot")
     states = {item.state for item in images}
     stale = ", ".join(item.disk for item in images if item.state == "stale")
     directory = images[0].directory
@@ -195,26 +211,33 @@ def test_grub_image_matches_its_modules(host: str, host_boots: HostBoots) -> Non
     fix = "run grub2-install DISK" if "grub2" in directory else "run grub-install DISK"
     fix += " for each disk that boots this host"
     if "grub2" not in directory:
-        fix += "; on Debian and Ubuntu select them for upgrades, too: dpkg-reconfigure grub-pc"
-    boot.expect(states != {"stale"}, problem, fix=fix)
+        fix += (
+            "; on Debian and Ubuntu, also select those disks for upgrades: dpkg-reconfigure grub-pc"
+        )
+    boot.expect(
+        states != {"stale"}, f"{problem}, so the next boot may stop in GRUB's rescue shell", fix=fix
+    )
     if "unreadable" in states:
         disks = ", ".join(item.disk for item in images if item.state == "unreadable")
         raise Unproven(f"GRUB's core image on {disks} is not readable", because=only_root(host))
     if stale:
-        raise Unproven(f"{problem}, and the BIOS may boot from there; {fix}")
+        raise Unproven(f"{problem}, and the BIOS may boot from that disk; {fix}")
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_reboot_keeps_the_kernel(host: str, host_boots: HostBoots) -> None:
-    """The next kernel to boot is the running one: another one has not been tested here."""
+    """The kernel that boots next is the one that is running now.
+
+    Any other kernel is untested on this host.
+    """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
     kernels = _kernels(boot)
     wanted = next_kernel(kernels)
     boot.expect(
         wanted == kernels.running,
-        f"{kernels.running} runs, {wanted or 'none of /boot'} boots next",
-        fix=f"mean it, or keep the old one: {_keeping(kernels.running)}",
+        f"kernel {kernels.running} is running, but {wanted or 'no kernel in /boot'} boots next",
+        fix=f"if that is not intended, keep the running kernel: {_keeping(kernels.running)}",
     )
 
 
@@ -237,25 +260,25 @@ def _providing(name: str, release: str, facts: HostBootFacts) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_next_kernel_has_the_modules_in_use(host: str, host_boots: HostBoots) -> None:
-    """The kernel that boots next has the loaded drivers and the modules that services use, as files
-    or built in.
+    """The kernel that boots next has the drivers and modules that are in use now.
 
-    DKMS and akmods need that kernel's headers, and packaged modules a package for it. Without them
-    ZFS, a network card or the network of containers is missing after the boot.
+    DKMS and akmods need that kernel's headers, and packaged modules need a package for it.
+    Otherwise ZFS, a NIC or container networking can be missing after the reboot.
 
-    Notes: Services use modules such as ``vxlan`` and ``ip_tables``. The drivers of mounted file
-    systems, of disks and of network interfaces count, too.
+    Notes: A module may be a file or built in. Covers modules that services use, such as ``vxlan``
+    and ``ip_tables``, and the drivers of mounted file systems, disks and network interfaces.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
     built = boot.built_modules
     if not built:
-        boot.skip("no module in use to compare between kernels")
+        boot.skip("no module in use needs comparing between kernels")
     wanted = next_kernel(_kernels(boot))
     lacking = [name for name, releases in built.items() if wanted not in releases]
     boot.expect(
         not lacking,
-        f"{wanted or 'the next kernel'} has no {', '.join(lacking)}",
+        f"{wanted or 'the next kernel'} has no module {', '.join(lacking)}, which is in use now "
+        "and would be missing after a reboot",
         fix="; ".join(
             dict.fromkeys(_providing(name, wanted or "RELEASE", boot.facts) for name in lacking)
         ),
@@ -264,23 +287,25 @@ def test_next_kernel_has_the_modules_in_use(host: str, host_boots: HostBoots) ->
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_grub_reads_the_pool_with_the_kernels(host: str, host_boots: HostBoots) -> None:
-    """Where GRUB loads the kernel from ZFS, it can read that pool. ``zpool upgrade`` enables
-    features that GRUB does not support, and they cannot be disabled again.
+    """If the kernel is on ZFS, GRUB can read that pool.
 
-    Notes: Applies where proxmox-boot-tool copies no kernels. Not checked: features that are enabled
-    and not yet in use.
+    ``zpool upgrade`` enables features that GRUB does not support, and they cannot be disabled
+    again.
+
+    Notes: Applies unless proxmox-boot-tool copies the kernels to another partition. Not checked:
+    features that are enabled but not yet active.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     said = value_of(facts.boot_pool)
     if said == "none":
-        pytest.skip(f"GRUB loads no kernel from ZFS ({facts.boot_pool.source})")
+        pytest.skip(f"GRUB does not load the kernel from ZFS ({facts.boot_pool.source})")
     loader = value_of(facts.loader)
     if loader.named and "GRUB" not in loader.named:
-        pytest.skip(f"{loader.named} loaded this kernel ({facts.loader.source})")
+        pytest.skip(f"the boot loader is {loader.named}, not GRUB ({facts.loader.source})")
     expect(
         said == "read",
-        "GRUB cannot read the pool that it loads the kernel from",
+        "GRUB cannot read the ZFS pool that holds the kernel, so the host would not boot",
         evidence=facts.boot_pool.source,
         fix="do not reboot; move /boot to ext4 or to a pool made with: zpool create -o "
         "compatibility=grub2, then: grub-install, update-grub (Proxmox VE: proxmox-boot-tool init)",
@@ -289,20 +314,26 @@ def test_grub_reads_the_pool_with_the_kernels(host: str, host_boots: HostBoots) 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_every_boot_partition_is_there(host: str, host_boots: HostBoots) -> None:
-    """Every partition on which proxmox-boot-tool keeps kernels exists: a replaced disk that was not
-    initialised cannot boot. With one of two a node boots, until that disk fails as well.
+    """Every boot partition that proxmox-boot-tool manages exists.
 
-    Notes: Not checked: its content, because ``proxmox-boot-tool status`` mounts each one.
+    A replacement disk that was not initialised is not bootable. With one of two partitions left,
+    the node boots until that disk fails too.
+
+    Notes: Not checked: the content of the partitions, because ``proxmox-boot-tool status`` mounts
+    each one.
     """
     boot = HostView(host_boots, host)
     wanted = boot.boot_partitions
     if not wanted:
-        pytest.skip(f"nothing in {boot.facts.boot_partitions.source}: it is not in use")
+        pytest.skip(
+            "proxmox-boot-tool is not in use: nothing is listed in "
+            f"{boot.facts.boot_partitions.source}"
+        )
     there = {device.uuid.lower() for device in boot.devices}
     gone = [uuid for uuid in wanted if uuid.lower() not in there]
     boot.expect(
         not gone,
-        f"no partition with UUID {', '.join(gone)}",
+        f"proxmox-boot-tool expects a boot partition that does not exist: UUID {', '.join(gone)}",
         fix="proxmox-boot-tool status; after a disk was replaced: proxmox-boot-tool init ESP",
         harms=("cold-start",) if len(gone) < len(wanted) else None,
     )
@@ -310,67 +341,69 @@ def test_every_boot_partition_is_there(host: str, host_boots: HostBoots) -> None
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> None:
-    """GRUB's menu ends by itself, even after a failed boot (with ``set timeout=-1`` it does not),
-    and its first entry wants no password and starts no rescue shell.
+    """GRUB boots its first entry without waiting for input, even after a failed boot.
 
-    On Ubuntu ``GRUB_RECORDFAIL_TIMEOUT=-1`` causes that after every power cut.
+    The menu must have a timeout, and the entry must neither ask for a password nor start a rescue
+    shell. On Ubuntu, ``GRUB_RECORDFAIL_TIMEOUT=-1`` makes the menu wait after every power cut.
 
-    Notes: Not checked: the rest of GRUB's configuration, which is a program, and systemd-boot's
+    Notes: Not checked: the rest of GRUB's configuration, which is a script, and the systemd-boot
     menu (``timeout menu-force``), whose partition is not mounted.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     loader = value_of(facts.loader)
     if loader.named and "GRUB" not in loader.named:
-        pytest.skip(f"{loader.named} loaded this kernel ({facts.loader.source})")
+        pytest.skip(f"the boot loader is {loader.named}, not GRUB ({facts.loader.source})")
     menus = value_of(facts.menus)
     if not menus and not loader.grub:
-        pytest.skip(f"no GRUB is installed ({facts.loader.source})")
+        pytest.skip(f"GRUB is not installed ({facts.loader.source})")
     if not menus:
         # Without a timeout it waits for a key; the setting may also be on an unmounted /boot.
         raise Unproven(
-            f"{facts.menus.source}: nothing sets a timeout, and GRUB is there "
+            f"{facts.menus.source}: no menu timeout was found, although GRUB is installed "
             f"({', '.join(loader.grub)})"
         )
     stops = value_of(facts.menu_stops)
     expect(
         not stops,
         "; ".join(
-            f"the first entry wants a password: {line.text}"
+            f"GRUB's first entry asks for a password at boot: {line.text}"
             if "superusers" in line.text
-            else f"the first entry boots with {line.text}"
+            else f"GRUB's first entry starts a rescue shell instead of a normal boot: {line.text}"
             for line in stops
         ),
         evidence=cited(host, stops),
-        fix="take that word out of GRUB_CMDLINE_LINUX in /etc/default/grub; with a password, write "
-        "--unrestricted into CLASS= of /etc/grub.d/10_linux; then: " + _new_menu(menus[0].file),
+        fix="remove that parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; for a password, "
+        "add --unrestricted to CLASS= in /etc/grub.d/10_linux; then: " + _new_menu(menus[0].file),
     )
     waits = [line for line in menus if line.seconds < 0]
     expect(
         not waits,
-        f"GRUB waits for a key: {', '.join(line.text for line in waits)}",
+        f"GRUB waits for a key press at boot: {', '.join(line.text for line in waits)}",
         evidence=cited(host, waits),
-        fix="GRUB_TIMEOUT=5 and GRUB_RECORDFAIL_TIMEOUT=5 in /etc/default/grub, then: "
+        fix="set GRUB_TIMEOUT=5 and GRUB_RECORDFAIL_TIMEOUT=5 in /etc/default/grub, then: "
         + _new_menu(menus[0].file),
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_corosync_starts_with_the_clusters_file(machine: str, host_boots: HostBoots) -> None:
-    """The node's corosync.conf is the cluster's.
+    """The node's local corosync.conf matches the cluster's.
 
-    corosync reads its own copy at boot: if it differs from the cluster's, no other node is found.
+    corosync reads the local copy at boot. If it differs, the node does not find the other nodes.
     """
     boot = HostView(host_boots, machine)
     compared = boot.cluster_file
     if compared == "none":
-        boot.skip("no corosync.conf: no part of a cluster")
+        boot.skip("the host is not in a cluster: it has no corosync.conf")
     if compared == "alone":
-        boot.skip("no /etc/pve: no node of Proxmox VE")
+        boot.skip("the host is not a Proxmox VE node: it has no /etc/pve")
     boot.expect(
         compared == "same",
-        "corosync's own configuration is not the cluster's",
-        fix="systemctl restart pve-cluster, which copies the cluster's; then compare them again",
+        "the local corosync.conf differs from the cluster's, so the node may not rejoin after a "
+        "reboot",
+        fix="systemctl restart pve-cluster, which copies the cluster's file; then compare the "
+        "files again",
     )
 
 
@@ -386,7 +419,7 @@ def _is_meant_read_only(facts: HostBootFacts) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_boot_has_room(host: str, host_boots: HostBoots) -> None:
-    """File systems to which a boot writes have space and inodes left.
+    """The file systems that are written during boot have free space and free inodes.
 
     Notes: These are /, /var, /var/lib/docker, /boot and /boot/efi.
     """
@@ -401,36 +434,39 @@ def test_boot_has_room(host: str, host_boots: HostBoots) -> None:
             wrong.append(f"{room.path} has {room.inodes_free} inodes left")
     boot.expect(
         not wrong,
-        "; ".join(wrong),
-        fix="see what fills it: du -xh --max-depth 2 / | sort -h | tail",
+        f"{'; '.join(wrong)}, so services or upgrades may fail to write there",
+        fix="find out what uses the space: du -xh --max-depth 2 / | sort -h | tail",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_root_is_writable(host: str, host_boots: HostBoots) -> None:
-    """The root file system is not read-only: the kernel makes it so when it finds damage. It may be
-    so by design, or because fstab says ``ro``.
+    """The root file system is writable, unless it is read-only on purpose.
 
-    Notes: Fedora CoreOS, which is made of images, is read-only by design.
+    The kernel remounts it read-only when it finds damage.
+
+    Notes: ``ro`` in fstab passes, and so do image-based systems such as Fedora CoreOS.
     """
     boot = HostView(host_boots, host)
     root = mounting.on_top(boot.mounted, "/")
     boot.expect(
         root is not None and ("rw" in root.options or _is_meant_read_only(boot.facts)),
-        "the root file system is read-only",
-        fix="see why: journalctl -k | grep -i remount; check its disk before anything else",
+        "the root file system is read-only, which usually means that it is damaged",
+        fix="find the cause: journalctl -k | grep -i remount; check the disk before you do "
+        "anything else",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", incident="hypervisor-down")
 def test_somebody_can_log_in_when_a_mount_fails(host: str, host_boots: HostBoots) -> None:
-    """If a boot waits for a mount, root can log in to the emergency shell in which it ends.
+    """If a required mount fails at boot, root can log in to the emergency shell.
 
-    This does not forbid an act: it matters only after another failure. What the machine has been
-    booted from does not count: installers (Ubuntu's, Raspberry Pi OS's, Fedora's) lock root
-    although the boot waits for ``/boot``, or for ``/home`` on the root's own btrfs.
+    This is only a warning, because it matters only after another failure. Mounts on the boot disk
+    are exempt: the installers of Ubuntu, Raspberry Pi OS and Fedora lock root although the boot
+    requires ``/boot``, or ``/home`` on the root's btrfs.
 
-    Notes: Not checked: a serial console, as ``console=`` says nothing about a cable.
+    Notes: Not checked: a serial console, because ``console=`` does not show that a cable is
+    connected.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
@@ -444,11 +480,12 @@ def test_somebody_can_log_in_when_a_mount_fails(host: str, host_boots: HostBoots
         and not (mounting.is_swap(line) or f"{line.path}/".startswith(BOOTED_FROM))
     ]
     if not required:
-        pytest.skip(f"no boot waits for a mount of {boot.facts.fstab.source}")
+        pytest.skip(f"the boot requires no additional mount from {boot.facts.fstab.source}")
     shell = boot.emergency
     boot.expect(
         shell.forced or not shell.root_locked,
-        f"a boot waits for {', '.join(line.path for line in required)}, and root is locked",
+        f"if {', '.join(line.path for line in required)} fails to mount at boot, nobody can log "
+        "in to the emergency shell: root is locked",
         lines=required,
         fix="give root a password, or: systemctl edit emergency.service, with "
         "[Service] Environment=SYSTEMD_SULOGIN_FORCE=1",
@@ -457,14 +494,17 @@ def test_somebody_can_log_in_when_a_mount_fails(host: str, host_boots: HostBoots
 
 @pytest.mark.claim(severity="warning", breaks="address")
 def test_clock_is_in_sync(host: str, host_boots: HostBoots) -> None:
-    """The clock follows a time server: certificates and DNSSEC fail with a wrong one.
+    """The clock is synchronised with a time server.
 
-    Notes: Not checked: the clock's battery, which only a cold start shows.
+    Certificate validation and DNSSEC fail when the clock is wrong.
+
+    Notes: Not checked: the clock's battery, which only a cold start tests.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
     boot.expect(
         boot.clock_in_sync,
         "the clock is not in sync with any time server",
-        fix="timedatectl status; chronyc sources, or timedatectl timesync-status",
+        fix="check the time service: timedatectl status; chronyc sources, or timedatectl "
+        "timesync-status",
     )

@@ -83,7 +83,7 @@ def _applying(stanza: Stanza) -> str:
     """The command with which the program of this file applies it."""
     name = quote(stanza.name)
     if "netplan-" in stanza.file:
-        return "netplan apply (its file is in /etc/netplan)"
+        return "netplan apply (the file to edit is in /etc/netplan)"
     if stanza.by == NETWORK_MANAGER:
         up = f"nmcli connection reload; nmcli connection up filename {quote(stanza.file)}"
         return up + " (and the profiles of its ports)" * bool(stanza.ports)
@@ -91,7 +91,7 @@ def _applying(stanza: Stanza) -> str:
         return f"networkctl reload; networkctl reconfigure {join((stanza.name, *stanza.ports))}"
     if stanza.ifupdown2:
         return "ifreload -a"
-    return f"ifdown {name}; ifup {name} (guests on it lose their link until they start again)"
+    return f"ifdown {name}; ifup {name} (attached guests lose their link until they restart)"
 
 
 def _coming_up(stanza: Stanza) -> str:
@@ -102,10 +102,10 @@ def _coming_up(stanza: Stanza) -> str:
             "connection.permissions ''"
         )
     if "netplan-" in stanza.file:
-        return f"take activation-mode of {stanza.name} out of its file in /etc/netplan"
+        return f"remove activation-mode of {stanza.name} from its file in /etc/netplan"
     if stanza.by == NETWORKD:
-        return "take ActivationPolicy= out there"
-    return f"add there: auto {stanza.name}"
+        return f"remove ActivationPolicy= from {stanza.file}"
+    return f"add this line to {stanza.file}: auto {stanza.name}"
 
 
 def _declared(facts: HostBootFacts) -> tuple[Stanza, ...]:
@@ -116,8 +116,8 @@ def _declared(facts: HostBootFacts) -> tuple[Stanza, ...]:
         found += tuple(stanza for stanza in managed if stanza.by in active)
     if not found:
         pytest.skip(
-            f"no interface is configured in {facts.interfaces.source}, nor in "
-            f"{facts.managed.source}: another program does"
+            "another program manages the network: no interface is configured in "
+            f"{facts.interfaces.source} or {facts.managed.source}"
         )
     # A host without bridges needs no list of its cards.
     real = {other: card.name for card in facts.cards.value or () for other in card.other_names}
@@ -136,7 +136,7 @@ def _bridge_ports(facts: HostBootFacts) -> list[tuple[Stanza, str]]:
     found = [(stanza, port) for stanza in _declared(facts) for port in stanza.ports]
     if not found:
         pytest.skip(
-            f"no bridge or bond with ports in {facts.interfaces.source}, nor in "
+            f"no bridge or bond with ports is configured in {facts.interfaces.source} or "
             f"{facts.managed.source}"
         )
     return found
@@ -152,33 +152,37 @@ def _is_left_over(stanza: Stanza, facts: HostBootFacts) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_no_network_change_is_staged(host: str, host_boots: HostBoots) -> None:
-    """No untested network configuration waits for the next boot: Proxmox VE's interfaces.new
-    (pvenetcommit.service), or a file of netplan that was changed and not applied."""
+    """No untested network change is waiting to be applied at the next boot.
+
+    This covers Proxmox VE's interfaces.new (pvenetcommit.service), and netplan files that were
+    changed but not applied.
+    """
     boot = HostView(host_boots, host)
     boot.expect(
         not boot.staged_network,
-        "a changed network configuration would be applied by the next boot",
-        fix="apply it while you watch, or discard it: System, Network in the node's GUI"
+        "the next boot would apply a changed, untested network configuration",
+        fix="apply the change while you are present, or revert it, under System > Network in the "
+        "node's web interface"
         if _is_proxmox(boot.facts)
-        else "apply it while you watch: netplan try"
+        else "apply the change while you are present: netplan try"
         if any("netplan-" in it.file for it in boot.facts.managed.value or ())
-        else "compare the changed file with what runs, and apply it while you watch",
+        else "compare the changed file with the live network, and apply it while you are present",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_generated_network_is_read(host: str, host_boots: HostBoots) -> None:
-    """A boot reads the cluster's configuration of software-defined networks (pvesdn(1)).
+    """The cluster's software-defined network (SDN) configuration is loaded at boot.
 
-    Notes: Not checked: pending changes, whose lists need a privilege of their own.
+    Notes: Not checked: pending SDN changes, which need an additional privilege to list (pvesdn(1)).
     """
     facts = boot_facts(host_boots, host)
     generated = value_of(facts.generated_network)
     if generated == "none":
-        pytest.skip(f"nothing was generated ({facts.generated_network.source})")
+        pytest.skip(f"no SDN configuration was generated ({facts.generated_network.source})")
     expect(
         generated == "read",
-        "networks that the cluster generated are not made at boot, and guests on them do not start",
+        "the cluster's SDN networks are not created at boot, so guests on them would not start",
         evidence=(facts.generated_network.source, facts.interfaces.source),
         fix="add to /etc/network/interfaces: source /etc/network/interfaces.d/*",
     )
@@ -249,9 +253,9 @@ def _is_brought_up(name: str, file: str, facts: HostBootFacts) -> bool:
         if act.program in BRING_UP and any(word in said for word in wanted):
             return True
         if act.program in BRING_UP and {*act.words} <= BRING_UP[act.program]:
-            raise Unproven(f"whether {act.file} brings {name} up at boot is not seen")
+            raise Unproven(f"cannot tell whether {act.file} brings {name} up at boot")
     if by_daemon is None:
-        raise Unproven(f"whether a daemon or its script brings {name} up at boot is not seen")
+        raise Unproven(f"cannot tell whether a daemon or its script brings {name} up at boot")
     return False
 
 
@@ -286,7 +290,7 @@ def _only_in_run(declared: tuple[Stanza, ...], facts: HostBootFacts) -> list[Sta
 def _keeping(stanza: Stanza) -> str:
     """What makes a file below /run last."""
     if "netplan-" in stanza.file:
-        return f"write {stanza.name} into a .yaml file of /etc/netplan, then: netplan try"
+        return f"add {stanza.name} to a .yaml file in /etc/netplan, then: netplan try"
     place = PurePosixPath("/etc", *PurePosixPath(stanza.file).parts[2:-1])
     virtual = stanza.by == NETWORKD and (stanza.ports or stanza.vlan_id is not None)
     return f"cp -pn {quote(stanza.file)} {place}/" + " (and its .netdev file)" * bool(virtual)
@@ -294,26 +298,29 @@ def _keeping(stanza: Stanza) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -> None:
-    """Every interface that is up now comes up at boot, or belongs to one that does.
+    """Every interface that is up now also comes up at boot, by itself or with its parent.
 
-    A file below /run counts only if a boot generates it again, as netplan does from /etc/netplan.
+    A configuration file under /run counts only if it is generated again at boot, as netplan does
+    from /etc/netplan.
 
-    Notes: ifupdown needs ``auto`` or ``allow-ovs`` for it, its bridge or its VLAN; NetworkManager a
-    profile that connects by itself; systemd-networkd no ``ActivationPolicy=manual``. Where these
-    files alone configure the network, each card with an address needs one. A boot script (``ifup``,
-    ``nmcli connection up``, ``ip link set``), FRR, Quagga, a unit for that NIC that a boot or udev
-    starts, or dhcpcd (unless dhcpcd.conf excludes it) may bring it up instead. The kernel's command
-    line generates files below /run, too. Not checked: networks of wicked and connman.
+    Notes: ifupdown needs ``auto`` or ``allow-ovs`` for the interface, its bridge or its VLAN.
+    NetworkManager needs a profile with autoconnect. systemd-networkd must not have
+    ``ActivationPolicy=manual``. If only these programs configure the network, each NIC with an
+    address needs a file. Instead, the interface may be brought up by a boot script (``ifup``,
+    ``nmcli connection up``, ``ip link set``), FRR, Quagga, a unit for that NIC that starts at boot
+    or from udev, or dhcpcd (unless dhcpcd.conf excludes it). The kernel command line also generates
+    files under /run. Not checked: networks managed by wicked or connman.
     """
     facts = boot_facts(host_boots, host)
     for card in _by_hand(facts):
         expect(
             _is_brought_up(card.name, card.name, facts),
-            f"{card.name} has {card.addresses[0]}, and no file configures it"
-            + "".join(f"; {name} is configured, and does not exist" for name in _misnamed(facts)),
+            f"{card.name} will lose {card.addresses[0]} at the next boot: no file configures it"
+            + "".join(f"; {name} is configured but does not exist" for name in _misnamed(facts)),
             evidence=(facts.cards.source, facts.interfaces.source, facts.managed.source),
-            fix="write it into a file that is read at boot: source-directory (interfaces(5)) reads "
-            "no name with a dot, [Match] (systemd.network(5)) wants the present name or MAC",
+            fix="configure the interface in a file that is read at boot; source-directory "
+            "(interfaces(5)) skips file names with a dot, and [Match] (systemd.network(5)) needs "
+            "the current name or MAC address",
         )
     declared = _declared(facts)
     up = {card.name for card in value_of(facts.cards) if card.up}
@@ -335,7 +342,8 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
     ]
     expect(
         not wrong,
-        f"up now and not after a boot: {', '.join(stanza.name for stanza in wrong)}",
+        "interfaces that are up now will stay down after a reboot: "
+        f"{', '.join(stanza.name for stanza in wrong)}",
         evidence=cited(host, wrong),
         fix="; ".join(dict.fromkeys(map(_coming_up, wrong))),
     )
@@ -343,27 +351,28 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
     gone = [stanza for stanza in passing if stanza.fate == "gone"]
     expect(
         not gone,
-        f"configured only below /run, which a boot empties: {', '.join(it.name for it in gone)}",
+        "interfaces are configured only under /run, which is emptied at boot: "
+        f"{', '.join(it.name for it in gone)}",
         evidence=cited(host, gone),
         fix="; ".join(dict.fromkeys(map(_keeping, gone))),
     )
     if passing:
-        raise Unproven(f"whether a boot generates {passing[0].file} again is not seen")
+        raise Unproven(f"cannot tell whether {passing[0].file} is generated again at boot")
 
 
 def _users(host: str, facts: HostBootFacts, inventory: Inventory) -> dict[str, str]:
     """Map each address that something depends on to a description of that."""
     active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
     machine = inventory.nodes.get(host) or inventory.guests.get(host)
-    users = {it: "a server listens at it" for card in value_of(facts.cards) for it in card.served}
+    users = {it: "a server listens on it" for card in value_of(facts.cards) for it in card.served}
     users |= {str(machine.address): f"it is the address of {host}"} if machine else {}
-    users |= {line.text: "sshd listens at it" for line in value_of(facts.ssh_addresses)}
+    users |= {line.text: "sshd listens on it" for line in value_of(facts.ssh_addresses)}
     for item in value_of(facts.docker).containers:
         if item.state == "running":
-            users |= dict.fromkeys(item.addresses, f"{item.name} publishes a port at it")
+            users |= dict.fromkeys(item.addresses, f"{item.name} publishes a port on it")
     for line in value_of(facts.bound):
         if line.unit in active:
-            users[line.address] = f"{line.unit} listens at it ({line.where})"
+            users[line.address] = f"{line.unit} listens on it ({line.where})"
     return {canonical(address): user for address, user in users.items()}
 
 
@@ -371,10 +380,10 @@ def _users(host: str, facts: HostBootFacts, inventory: Inventory) -> dict[str, s
 def test_addresses_in_use_are_configured(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """No server depends on an address that was added by hand, which a boot removes.
+    """No service depends on an IP address that was added by hand and is lost at boot.
 
-    Notes: The address must be in the network's configuration, or be added by a boot script or a
-    failover daemon; a mention in any other file does not count. An unused one is only a warning
+    Notes: The address must be in the network configuration, or be added by a boot script or a
+    failover daemon. A mention in any other file does not count. An unused address is only a warning
     (``settings_are_written``).
     """
     boot = HostView(host_boots, host)
@@ -387,19 +396,21 @@ def test_addresses_in_use_are_configured(
     boot.expect(
         not any(lost.values()),
         "; ".join(
-            f"{text} was added by hand and is gone after a boot, but {user}"
+            f"{text} was added by hand and will be gone after a reboot, but {user}"
             for text, user in lost.items()
             if user
         ),
-        fix="add the address to that interface in the network's configuration "
+        fix="add the address to that interface in the network configuration "
         "(/etc/network/interfaces, netplan, systemd-networkd or NetworkManager)",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_bridge_ports_exist(host: str, host_boots: HostBoots) -> None:
-    """Every port of a bridge or bond exists: without it the bridge comes up, but is not
-    connected."""
+    """Every port of a bridge or bond exists.
+
+    With a missing port, the bridge comes up but is not connected.
+    """
     boot = HostView(host_boots, host)
     ports = _bridge_ports(boot.facts)
     there = {card.name for card in boot.cards}
@@ -418,25 +429,32 @@ def test_bridge_ports_exist(host: str, host_boots: HostBoots) -> None:
     ]
     boot.expect(
         not wrong,
-        "; ".join(f"{stanza.name} has port {port}, which is not there" for stanza, port in wrong),
+        "; ".join(
+            f"{stanza.name} is configured with port {port}, which does not exist and will not "
+            "connect it after a reboot"
+            for stanza, port in wrong
+        ),
         lines=[stanza for stanza, _ in wrong],
-        fix="write the card's name as ip -br link shows it",
+        fix="correct the port in the network configuration; to list the NIC names: ip -br link",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_bridge_ports_are_pinned(machine: str, host_boots: HostBoots) -> None:
-    """A ``.link`` file fixes the name of every card in a bridge or bond (systemd.link(5)).
+    """The name of every NIC in a bridge or bond is pinned by a ``.link`` file.
 
-    Otherwise the name depends on the card's slot, which memory, firmware or a kernel may change.
-    In a virtual machine the hypervisor keeps each card in its slot.
+    Otherwise the name depends on the NIC's slot, and can change with new memory, firmware or a new
+    kernel (systemd.link(5)). Virtual machines are exempt, because the hypervisor keeps each NIC in
+    its slot.
 
-    Notes: A udev rule, or a configuration that chooses the card by its MAC address, does as well.
+    Notes: A udev rule also passes, and so does a configuration that selects the NIC by MAC address.
     Not checked: the copy in the initrd, which takes seconds to unpack.
     """
     facts = boot_facts(host_boots, machine)
     if facts.virtual.value:
-        pytest.skip(f"a virtual machine, whose cards keep their slots ({facts.virtual.source})")
+        pytest.skip(
+            f"this is a virtual machine, whose NICs keep their slots ({facts.virtual.source})"
+        )
     ports = {port.partition(".")[0] for _, port in _bridge_ports(facts)}
     pinned = {*value_of(facts.pinned_names)}
     pinned |= {stanza.name for stanza in _declared(facts) if stanza.by_mac}
@@ -444,7 +462,8 @@ def test_bridge_ports_are_pinned(machine: str, host_boots: HostBoots) -> None:
     loose = sorted(it for it in (ports & hardware) - pinned if not FIXED.fullmatch(it))
     expect(
         not loose,
-        f"not pinned: {', '.join(loose)}",
+        "NIC names in a bridge or bond are not pinned, and may change with new hardware or a new "
+        f"kernel: {', '.join(loose)}",
         evidence=(facts.pinned_names.source, facts.interfaces.source),
         fix=_pinning(loose, facts),
     )
@@ -455,9 +474,9 @@ def _pinning(names: list[str], facts: HostBootFacts) -> str:
     # The kernel may have given its own kind of name to another card by then (systemd.link(5)).
     new = {name: re.sub("^eth", "lan", name) for name in names}
     files = "; ".join(
-        f"write [Match] PermanentMACAddress={macs[name] or 'MAC'} and [Link] Name={new[name]} into "
+        f"put [Match] PermanentMACAddress={macs[name] or 'MAC'} and [Link] Name={new[name]} in "
         f"/etc/systemd/network/10-{new[name]}.link"
-        + f", and {new[name]} for {name} into the network's configuration"
+        + f", and rename {name} to {new[name]} in the network configuration"
         * (new[name] != name)
         for name in names
     )
@@ -469,9 +488,11 @@ def _pinning(names: list[str], facts: HostBootFacts) -> str:
     severity="critical", breaks="address", incident="2026-04-13-nas-mounts-after-power-loss"
 )
 def test_vlans_are_as_written(host: str, host_boots: HostBoots) -> None:
-    """Bridges pass the configured VLANs now: manual changes are lost at a boot.
+    """The VLANs on each bridge match the network configuration.
 
-    Notes: Ports are compared where their own configuration names VLANs.
+    Changes that were made by hand are lost at boot.
+
+    Notes: Ports are compared only if their own configuration lists VLANs.
     """
     facts = boot_facts(host_boots, host)
     declared = _declared(facts)
@@ -491,8 +512,8 @@ def test_vlans_are_as_written(host: str, host_boots: HostBoots) -> None:
             facts.cards.source,
             facts.bridging.source,
         ),
-        fix="write what is meant into the file, then, with a console at hand: "
-        + ", ".join(dict.fromkeys(_applying(stanza) for stanza, _ in wrong)),
+        fix="put the intended VLANs in the network configuration, then, with console access at "
+        "hand: " + ", ".join(dict.fromkeys(_applying(stanza) for stanza, _ in wrong)),
     )
 
 
@@ -500,21 +521,24 @@ def test_vlans_are_as_written(host: str, host_boots: HostBoots) -> None:
     severity="warning", breaks="redundancy", incident="2026-04-13-nas-mounts-after-power-loss"
 )
 def test_links_are_free_of_errors(machine: str, host_boots: HostBoots) -> None:
-    """Network cards show only a few errors: more mean a bad cable, plug or port.
+    """No NIC has more than a few errors.
 
-    Notes: At most 10 for each card since it came up.
+    Many errors indicate a bad cable, connector or switch port.
+
+    Notes: The limit is 10 for each NIC since it came up.
     """
     boot = HostView(host_boots, machine)
     boot.skip_in_container()
     wrong = [
-        f"{card.name} has {card.errors} errors"
+        f"NIC {card.name} has {card.errors} errors"
         for card in boot.cards
         if not card.kind and card.errors > MOST_ERRORS
     ]
     boot.expect(
         not wrong,
         "; ".join(wrong),
-        fix="change cable or port, then see whether it grows: ip -s -s link",
+        fix="change the cable or switch port, then check whether the count still grows: ip -s -s "
+        "link",
     )
 
 
@@ -522,21 +546,24 @@ def test_links_are_free_of_errors(machine: str, host_boots: HostBoots) -> None:
 def test_resolver_is_not_a_guest_of_its_own(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """At least one of a host's resolvers is neither the host itself nor one of its guests.
+    """The host has a DNS resolver that is neither the host itself nor one of its guests.
 
-    A service of the host that a boot starts is enough if it needs no other resolver, or if the host
-    is the router.
+    A DNS server on the host that starts at boot also passes if it needs no upstream resolver, or if
+    the host is the router.
 
-    Notes: BIND, Unbound, Knot and PowerDNS need no other resolver.
+    Notes: BIND, Unbound, Knot and PowerDNS need no upstream resolver.
     """
     facts = boot_facts(host_boots, host)
     servers = value_of(facts.resolvers)
     value_of(facts.cards)
     expect(
         resolves_meanwhile(facts, inventory, host) or _resolves_for_itself(facts),
-        f"every resolver is its own: {', '.join(servers) or 'there is none'}",
+        "the host cannot resolve names while it boots: its only DNS resolvers are itself or its "
+        f"own guests ({', '.join(servers)})"
+        if servers
+        else "the host has no DNS resolver configured, so it cannot resolve names",
         evidence=facts.resolvers.source,
-        fix="name one that is up while this host boots, such as the router, as second",
+        fix="add a resolver that is up while this host boots, such as the router",
     )
 
 
@@ -572,10 +599,10 @@ def _is_router(facts: HostBootFacts) -> bool:
 
 @pytest.mark.claim(severity="warning", breaks="redundancy")
 def test_host_has_a_second_resolver(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """A host whose resolver is a machine of this site has a second one: with one, it finds no name
-    while that machine reboots.
+    """A host whose DNS resolver is a machine of this site has a second resolver.
 
-    Nothing here takes a router or a provider's resolver down, so one of these is enough.
+    Otherwise it cannot resolve names while that machine reboots. A router or a provider's resolver
+    is enough by itself, because blackstart never takes these down.
     """
     boot = HostView(host_boots, host)
     servers = {canonical(server) for server in boot.resolvers}
@@ -585,10 +612,12 @@ def test_host_has_a_second_resolver(host: str, host_boots: HostBoots, inventory:
     ours = [names[server] for server in servers if server in names]
     if len(servers) < 2 and not ours:
         told = f"{boot.facts.resolvers.source}: {', '.join(servers) or 'none'}"
-        pytest.skip(f"its resolver is not another machine of the site ({told})")
+        pytest.skip(f"the host does not use another machine of the site as its resolver ({told})")
     boot.expect(
         len(servers) > 1,
-        f"the only resolver is {', '.join(ours)} ({', '.join(servers)})",
-        fix="add a second nameserver where this file is made (interfaces, netplan, DHCP)",
+        f"the only DNS resolver is {', '.join(ours)} ({', '.join(servers)}), so name resolution "
+        "fails while that machine is down",
+        fix="add a second nameserver to whatever generates /etc/resolv.conf (interfaces, "
+        "netplan, DHCP)",
         touches=tuple(ours),
     )

@@ -27,10 +27,10 @@ pytestmark = pytest.mark.check
 KEEPS = "--clear-needs-check-flag"
 BY_UUID = "/dev/disk/by-id/md-uuid-"
 REPLACE = {
-    "zfs": "zpool status -x; replace the disk that it names: zpool replace {} OLD NEW",
-    "btrfs": "btrfs filesystem show; replace what is missing: btrfs replace start DEVID /dev/NEW "
+    "zfs": "zpool status -x; replace the disk that it reports: zpool replace {} OLD NEW",
+    "btrfs": "btrfs filesystem show; replace the missing disk: btrfs replace start DEVID /dev/NEW "
     "PATH",
-    "lvm": "lvs -a -o +devices,lv_health_status; with a new disk in the group: "
+    "lvm": "lvs -a -o +devices,lv_health_status; after adding a new disk to the volume group: "
     "lvconvert --repair {}",
 }
 KEYS = "zfs-load-key"
@@ -40,30 +40,30 @@ NFS_SERVERS = ("nfs-server.service", "nfs-kernel-server.service")
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_arrays_are_whole(host: str, host_boots: HostBoots) -> None:
-    """Every array runs with all of its disks.
+    """Every software RAID array is active with all of its disks.
 
-    One that works with the disks that are left is started with them by a reboot. After a power cut
-    it may not be: disks often fail at spin-up, and RAID 5 is not started when it was also written.
+    A degraded array starts again after a reboot. After a power cut it may not: disks often fail at
+    spin-up, and a RAID 5 array that is both degraded and dirty is not started.
 
-    Notes: Containers of firmware RAID (``external:imsm``) are not arrays. Not checked: how long a
-    resync takes; a guard refuses drills while one runs.
+    Notes: Firmware RAID containers (``external:imsm``) do not count as arrays. Not checked: how
+    long a resync takes. A guard refuses drills while one is running.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
     arrays = boot.arrays
     if not arrays:
-        boot.skip("no array")
+        boot.skip("there is no software RAID array")
     works = all(item.works for item in arrays)
-    wrong = [f"{item.name} is {item.state}" for item in arrays if item.state != "active"]
-    wrong += [f"{item.name} has a failed disk" for item in arrays if item.failed]
+    wrong = [f"array {item.name} is {item.state}" for item in arrays if item.state != "active"]
+    wrong += [f"array {item.name} has a failed disk" for item in arrays if item.failed]
     wrong += [
-        f"{item.name} has {item.present} of {item.disks} disks"
+        f"array {item.name} has {item.present} of {item.disks} disks"
         for item in arrays
         if item.disks is not None and item.present != item.disks
     ]
     boot.expect(
         not wrong,
-        "works, and bears no further loss: " * works + "; ".join(wrong),
+        "degraded but still working: " * works + "; ".join(wrong),
         fix="; ".join(
             f"mdadm --detail /dev/{it.name}; replace the disk, then: "
             f"mdadm --add /dev/{it.name} /dev/DISK"
@@ -92,11 +92,11 @@ def _shown(pool: Pool, facts: HostBootFacts) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_pools_have_their_disks(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """Every pool of ZFS, RAID volume of LVM and file system of btrfs has all of its disks.
+    """Every ZFS pool, LVM RAID volume and btrfs file system has all of its disks.
 
-    A reboot starts a degraded pool of ZFS or volume of LVM with the disks that are left; a further
-    one may fail at spin-up after a power cut. btrfs with a missing disk is not mounted without the
-    option ``degraded``.
+    A degraded ZFS pool or LVM volume starts again after a reboot, but another disk may fail at
+    spin-up after a power cut. btrfs does not mount with a missing disk unless it has the option
+    ``degraded``.
 
     Notes: On Proxmox VE, ``zfs_pools_are_healthy`` covers ZFS.
     """
@@ -107,12 +107,12 @@ def test_pools_have_their_disks(host: str, host_boots: HostBoots, inventory: Inv
     # Of a node of Proxmox VE the API tells the pools: zfs_pools_are_healthy.
     pools = [item for item in boot.pools if item.kind != "zfs" or not by_api]
     if not pools:
-        boot.skip("no pool to look at here")
+        boot.skip("there is no ZFS pool, LVM RAID volume or btrfs file system to check here")
     wrong = [item for item in pools if item.health not in ("ONLINE", "UNKNOWN")]
     works = all(item.kind != "btrfs" and item.health == "DEGRADED" for item in wrong)
     boot.expect(
         not wrong,
-        "works, and bears no further loss: " * works
+        "degraded but still working: " * works
         + "; ".join(f"{_shown(item, boot.facts)} is {item.health}" for item in wrong),
         fix="; ".join(dict.fromkeys(map(_replacing, wrong))),
         harms=("cold-start",) if works else None,
@@ -120,17 +120,19 @@ def test_pools_have_their_disks(host: str, host_boots: HostBoots, inventory: Inv
     if unknown := [item for item in pools if item.health == "UNKNOWN"]:
         told = ", ".join(_shown(item, boot.facts) for item in unknown)
         raise Unproven(
-            f"{boot.facts.pools.source}: this kernel does not say whether {told} is whole"
+            f"{boot.facts.pools.source}: this kernel does not report whether {told} has all of "
+            "its disks"
         )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_arrays_are_declared(host: str, host_boots: HostBoots) -> None:
-    """``mdadm.conf`` names exactly the running arrays: an unknown one comes up as /dev/md127, and a
-    boot waits for a missing one.
+    """``mdadm.conf`` lists exactly the RAID arrays that are running.
 
-    Notes: Applies where it names any array or forbids others (``AUTO -all``). Not checked: the copy
-    in the initrd, which takes seconds to unpack.
+    An unlisted array comes up as /dev/md127, and the boot waits for a listed array that is missing.
+
+    Notes: Applies if the file lists any array or forbids others (``AUTO -all``). Not checked: the
+    copy in the initrd, which takes seconds to unpack.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
@@ -141,47 +143,59 @@ def test_arrays_are_declared(host: str, host_boots: HostBoots) -> None:
         if path.startswith(BY_UUID) and "-part" not in path
     }
     if not declared:
-        pytest.skip(f"{boot.facts.declared_arrays.source} names no array: all are taken as found")
+        pytest.skip(
+            f"{boot.facts.declared_arrays.source} lists no array, so all arrays are assembled "
+            "automatically"
+        )
     declared.discard("-all")
-    wrong = [f"{uuid} runs and is not declared" for uuid in sorted(running - declared)]
-    wrong += [f"{uuid} is declared and does not run" for uuid in sorted(declared - running)]
+    wrong = [
+        f"array {uuid} is running but is not in mdadm.conf" for uuid in sorted(running - declared)
+    ]
+    wrong += [
+        f"array {uuid} is in mdadm.conf but is not running" for uuid in sorted(declared - running)
+    ]
     boot.expect(
         not wrong,
         "; ".join(wrong),
-        fix=f"write what mdadm --detail --scan shows into it, then: {new_initrd(boot.facts)}",
+        fix="update mdadm.conf with the output of mdadm --detail --scan, then: "
+        f"{new_initrd(boot.facts)}",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("cold-start",))
 def test_thin_pools_start_after_an_unclean_stop(host: str, host_boots: HostBoots) -> None:
-    """Custom options of thin_check include the one without which a thin pool stays off after an
-    unclean stop (lvm.conf(5), thin_check_options)."""
+    """Custom ``thin_check_options`` in lvm.conf include ``--clear-needs-check-flag``.
+
+    Without that option, a thin pool stays inactive after an unclean shutdown (lvm.conf(5)).
+    """
     boot = HostView(host_boots, host)
     own = boot.thin_checks
     if not own:
-        boot.skip("no options of its own: LVM's keep it")
+        boot.skip("thin_check_options is not customised, and LVM's default is safe")
     wrong = [line for line in own if KEEPS not in line.text]
     boot.expect(
         not wrong,
-        "; ".join(f"{line.where}: {line.text}" for line in wrong),
+        f"thin pools may stay inactive after a power cut, because {KEEPS} is missing in "
+        + "; ".join(f"{line.where}: {line.text}" for line in wrong),
         lines=wrong,
-        fix=f'add "{KEEPS}" there, or take the line out, then: {new_initrd(boot.facts)}',
+        fix=f'add "{KEEPS}" to that line, or remove the line, then: {new_initrd(boot.facts)}',
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_no_encrypted_dataset_waits_for_a_person(host: str, host_boots: HostBoots) -> None:
-    """Every ZFS dataset with its own key has it in an existing file, and a boot loads it from there
-    (zfs-load-key(8)): ``zfs-mount.service`` mounts only what is open.
+    """Every encrypted ZFS dataset has its key in an existing file, and the key is loaded at boot.
 
-    Notes: A unit, a script or the initrd may load it. A backup that was received without its key
-    needs none.
+    ``zfs-mount.service`` mounts only datasets whose key is already loaded (zfs-load-key(8)).
+
+    Notes: Applies to datasets with a key of their own. A unit, a script or the initrd may load the
+    key. A backup that was received without its key is exempt.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     datasets = value_of(facts.datasets)
     if not datasets:
-        pytest.skip(f"no encrypted dataset ({facts.datasets.source})")
+        pytest.skip(f"there is no encrypted ZFS dataset ({facts.datasets.source})")
     fetched = [item for item in datasets if item.key.startswith(("http://", "https://"))]
     wrong = [item for item in datasets if not item.key_there and item not in fetched]
     if any(not item.typed for item in wrong):
@@ -190,22 +204,27 @@ def test_no_encrypted_dataset_waits_for_a_person(host: str, host_boots: HostBoot
         wrong = [item for item in wrong if item.typed or not by_maker]
     expect(
         not wrong,
-        "; ".join(f"{item.name} waits for {item.key}" for item in wrong),
+        "; ".join(
+            f"encrypted dataset {item.name} stays locked at boot: it waits for its key ({item.key})"
+            for item in wrong
+        ),
         evidence=facts.datasets.source,
-        fix=f"zfs set keylocation=file:///PATH {join(it.name for it in wrong)}, of a file that is "
-        "there before the NAS and any guest, and a unit that runs zfs load-key -a",
+        fix=f"zfs set keylocation=file:///PATH {join(it.name for it in wrong)}, with a key file "
+        "that does not depend on the NAS or a guest, and add a unit that runs zfs load-key -a",
     )
     closed = [item for item in datasets if item.key_there and _stays_closed(item, facts)]
     expect(
         not closed,
-        "; ".join(f"nothing loads the key of {item.name} at boot" for item in closed),
+        "; ".join(
+            f"nothing loads the key of {item.name} at boot, so it stays locked" for item in closed
+        ),
         evidence=(facts.datasets.source, facts.units.source, facts.acts.source),
-        fix="systemctl edit zfs-mount.service, and write there: [Service] ExecStartPre=-/sbin/zfs "
+        fix="systemctl edit zfs-mount.service, and add: [Service] ExecStartPre=-/sbin/zfs "
         "load-key -a",
     )
     if fetched:
         told = ", ".join(f"{item.name} from {item.key}" for item in fetched)
-        raise Unproven(f"whether a boot can fetch the key is not seen: {told}")
+        raise Unproven(f"cannot tell whether the dataset key can be fetched at boot: {told}")
 
 
 def _stays_closed(dataset: Dataset, facts: HostBootFacts) -> bool:
@@ -237,19 +256,19 @@ def _loads_keys(act: BootAct) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_zfs_pools_are_imported_at_boot(host: str, host_boots: HostBoots) -> None:
-    """Where ZFS is mounted, a unit that imports pools and the one that mounts them are enabled.
+    """Every ZFS pool with a mounted dataset is imported and mounted at boot.
 
-    Notes: fstab or a unit for each dataset may replace ``zfs-mount.service``. Each pool must be in
-    /etc/zfs/zpool.cache, unless a boot script or a Proxmox VE storage imports it; the scan runs
-    only while that file is empty. No earlier unit may empty it. Not checked: the host id in the
-    initrd, which takes seconds to unpack.
+    Notes: fstab entries or per-dataset units may replace ``zfs-mount.service``. Each pool must be
+    in /etc/zfs/zpool.cache, unless a boot script or a Proxmox VE storage imports it, because the
+    import scan runs only if that file is empty. No earlier unit may empty the file. Not checked:
+    the host id in the initrd, which takes seconds to unpack.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     files = value_of(facts.unit_files)
     mounted = [item.source for item in value_of(facts.mounted) if item.fstype == "zfs"]
     if not mounted:
-        pytest.skip(f"no ZFS is mounted ({facts.mounted.source})")
+        pytest.skip(f"no ZFS dataset is mounted ({facts.mounted.source})")
     units = [unit for unit in value_of(facts.units) if unit.enabled == "enabled"]
     if any(unit.name in ZFS_BY_MAKER for unit in units):
         return
@@ -261,7 +280,8 @@ def test_zfs_pools_are_imported_at_boot(host: str, host_boots: HostBoots) -> Non
         lacking.append(ZFS_MOUNTS)
     expect(
         not lacking,
-        f"{mounted[0]} is mounted, and not enabled: {', '.join(lacking)}",
+        f"{mounted[0]} will not be mounted at boot because a unit is not enabled: "
+        f"{', '.join(lacking)}",
         evidence=(facts.unit_files.source, facts.mounted.source),
         fix="systemctl enable zfs-import-cache.service zfs-mount.service zfs-import.target",
     )
@@ -295,8 +315,8 @@ def _expect_imported(host: str, facts: HostBootFacts, mounted: set[str]) -> None
     fixes = [f"zpool set cachefile={CACHE} {quote(it)}" for it in missing if it in uncached]
     expect(
         not missing,
-        f"no boot imports {', '.join(missing)}: "
-        + (f"not in {CACHE}" if by_cache else f"{ZFS_IMPORTS[0]} is not enabled")
+        f"nothing imports ZFS pool {', '.join(missing)} at boot: "
+        + (f"it is not in {CACHE}" if by_cache else f"{ZFS_IMPORTS[0]} is not enabled")
         + f", and {ZFS_IMPORTS[1]} runs only while the cache is empty" * by_scan,
         evidence=(f"ssh {host}: zpool list, {CACHE}", facts.unit_files.source),
         fix="; ".join([*fixes, *[f"systemctl enable {ZFS_IMPORTS[0]}"] * (not by_cache)]),
@@ -342,10 +362,10 @@ def _mounted_by_zfs(facts: HostBootFacts) -> bool:
     severity="critical", breaks="boot", incident="2026-04-13-nas-mounts-after-power-loss"
 )
 def test_exports_survive_a_reboot(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """An NFS server's active exports and its configured ones are the same (exportfs(8)).
+    """The NFS server's active exports match its configured exports.
 
-    Notes: Not checked: whether the data is mounted before it is exported;
-    ``every_entry_is_mounted`` shows that afterwards.
+    Notes: Not checked: whether the data is mounted before it is exported.
+    ``every_entry_is_mounted`` shows that after the boot.
     """
     facts = boot_facts(host_boots, host)
     exports = value_of(facts.exports)
@@ -355,17 +375,17 @@ def test_exports_survive_a_reboot(host: str, host_boots: HostBoots, inventory: I
         if unit.name in NFS_SERVERS and unit.active == "active"
     ]
     if not runs:
-        pytest.skip(f"no NFS server runs ({facts.units.source})")
+        pytest.skip(f"no NFS server is running ({facts.units.source})")
     by_hand = [path for path in exports.now if path not in exports.written]
     missing = [path for path in exports.written if path not in exports.now]
-    told = [f"exported by hand: {', '.join(by_hand)}"] * bool(by_hand)
-    told += [f"written and not exported: {', '.join(missing)}"] * bool(missing)
+    told = [f"exported by hand, and lost at the next boot: {', '.join(by_hand)}"] * bool(by_hand)
+    told += [f"configured but not exported now: {', '.join(missing)}"] * bool(missing)
     mounts = inventory.mounts.items()
     expect(
         not told,
         "; ".join(told),
         evidence=(facts.exports.source, f"ssh {host}: /etc/exports, /etc/exports.d"),
-        fix="write what is meant into /etc/exports, then: exportfs -ra",
+        fix="put the intended exports in /etc/exports, then: exportfs -ra",
         touches=tuple(
             name
             for name, item in mounts
@@ -376,17 +396,19 @@ def test_exports_survive_a_reboot(host: str, host_boots: HostBoots, inventory: I
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_volumes_are_activated_at_boot(host: str, host_boots: HostBoots) -> None:
-    """Each volume of LVM that fstab mounts is activated at boot, where ``lvm.conf`` lists the only
-    ones that are (``auto_activation_volume_list``). The initrd activates the root.
+    """Every LVM volume that fstab mounts is activated at boot.
 
-    Notes: Tags are unproven. Not checked: flags of a single volume (``--setactivationskip``,
+    If ``lvm.conf`` sets ``auto_activation_volume_list``, only the listed volumes are activated. The
+    initrd activates the root volume.
+
+    Notes: A list with tags is unproven. Not checked: per-volume flags (``--setactivationskip``,
     ``--setautoactivation``).
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     listed = value_of(facts.active_volumes)
     if "*" in listed:
-        pytest.skip(f"a boot activates every volume ({facts.active_volumes.source})")
+        pytest.skip(f"LVM activates every volume at boot ({facts.active_volumes.source})")
     found = {}
     for line in value_of(facts.fstab):
         item = mounting.on_top(value_of(facts.mounted), line.path)
@@ -394,12 +416,18 @@ def test_volumes_are_activated_at_boot(host: str, host_boots: HostBoots) -> None
         if named and line.path != "/" and not {named[0], "/".join(named)} & {*listed}:
             found[line.path] = "/".join(named)
     if found and any(name.startswith("@") for name in listed):
-        raise Unproven(f"{facts.active_volumes.source}: whether a tag covers {', '.join(found)}")
+        raise Unproven(
+            f"{facts.active_volumes.source}: cannot tell whether a listed tag covers the volume "
+            f"of {', '.join(found)}"
+        )
     expect(
         not found,
-        "; ".join(f"{path} is on {name}, which no boot activates" for path, name in found.items()),
+        "; ".join(
+            f"{path} is on LVM volume {name}, which is not activated at boot"
+            for path, name in found.items()
+        ),
         evidence=(facts.active_volumes.source, facts.fstab.source),
-        fix="add its volume group to auto_activation_volume_list in /etc/lvm/lvm.conf",
+        fix="add the volume group to auto_activation_volume_list in /etc/lvm/lvm.conf",
     )
 
 

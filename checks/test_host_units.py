@@ -42,7 +42,7 @@ pytestmark = pytest.mark.check
 MOST_NAMED = 6
 RESOLVED = "systemd-resolved.service"
 LIBVIRT = ("libvirtd.service", "virtqemud.service")
-OTHER = "the program that has it now"
+OTHER = "the program that uses it now"
 DESKTOP = "graphical.target"
 NO_BOOT = {
     f"{name}.target"
@@ -105,21 +105,23 @@ def _after_a_failure(name: str, facts: HostBootFacts) -> str:
     )
     verb = "reset-failed" if over or name.endswith(".scope") else "restart"
     name = shlex.quote(name)
-    return f"journalctl -b -u {name}; mend it, then: systemctl {verb} {name}"
+    return f"journalctl -b -u {name}; fix the cause, then: systemctl {verb} {name}"
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_no_unit_has_failed(host: str, host_boots: HostBoots) -> None:
-    """No unit of systemd is in a failed state: a reboot rarely repairs it.
+    """No systemd unit is in a failed state.
 
-    Notes: Not checked: ``systemd-analyze``, which shows what was slow and not what was wrong, and
-    ``named-checkconf -z``, which costs more than asking for the names.
+    A reboot rarely repairs a failed unit.
+
+    Notes: Not checked: ``systemd-analyze``, which shows slow units rather than broken ones, and
+    ``named-checkconf -z``, which costs more than querying the names.
     """
     boot = HostView(host_boots, host)
     failed = [*boot.failed]
     boot.expect(
         not failed,
-        f"failed: {_listed(failed)}",
+        f"systemd units have failed: {_listed(failed)}",
         fix=_after_a_failure(failed[0], boot.facts) if failed else "",
     )
 
@@ -186,12 +188,12 @@ def _starting(wrong: list[Unit], late: list[Unit]) -> Iterator[str]:
     """What makes a boot start these units; ``late`` are enabled for a target that it leaves out."""
     gone = [unit.name for unit in wrong if unit.load == "not-found"]
     if gone:
-        yield f"bring the unit file of {_listed(gone)} back, or stop it if it is not needed"
+        yield f"restore the unit file of {_listed(gone)}, or stop the service if it is not needed"
     enabled, wanted = [], [unit.name for unit in late]
     for unit in (it for it in wrong if it.name not in gone):
         if _has_no_install(unit):
             yield (
-                f"write [Install] WantedBy=multi-user.target into {unit.source or unit.file}, "
+                f"add [Install] WantedBy=multi-user.target to {unit.source or unit.file}, "
                 "then: systemctl daemon-reload"
             )
         elif unit.file.startswith("/run/systemd/system/") or unit.enabled == "linked-runtime":
@@ -209,12 +211,13 @@ def _starting(wrong: list[Unit], late: list[Unit]) -> Iterator[str]:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_what_runs_is_enabled(host: str, host_boots: HostBoots) -> None:
-    """Every service and timer that runs now is started at boot: enabled, or started by something
-    that is. None is in an ordering cycle.
+    """Every service and timer that is running now is also started at boot.
 
-    Docker and libvirt must be enabled themselves: their sockets start them only for a client.
+    It must be enabled or pulled in by an enabled unit, and must not be in an ordering cycle. Docker
+    and libvirt must be enabled themselves, because their sockets start them only when a client
+    connects.
 
-    Notes: An enabled socket counts. A quadlet of Podman and a unit of the owner need an
+    Notes: For other services, an enabled socket is enough. Podman quadlets and custom units need an
     ``[Install]`` section.
     """
     facts = boot_facts(host_boots, host)
@@ -230,11 +233,12 @@ def test_what_runs_is_enabled(host: str, host_boots: HostBoots) -> None:
         acts = value_of(facts.acts)
         wrong = [unit for unit in wrong if not starts(acts, units.values(), unit.name)]
         if wrong and (script := unclear(acts, units.values(), "systemctl", "service")):
-            text = f"whether {script} starts {wrong[0].name} at boot is not seen"
+            text = f"cannot tell whether {script} starts {wrong[0].name} at boot"
             raise Unproven(text, because=behind(script, host))
     expect(
         not (wrong or late),
-        f"runs and would not be started: {_listed([unit.name for unit in (*wrong, *late)])}",
+        "running now, but will not start at boot: "
+        f"{_listed([unit.name for unit in (*wrong, *late)])}",
         evidence=(facts.units.source, facts.runtime_only.source),
         fix="; ".join(_starting(wrong, late)),
     )
@@ -258,14 +262,14 @@ def _serves_names(inventory: Inventory, host: str) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="hypervisor-down")
 def test_no_needed_unit_is_masked(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """None of the services that a host exists for is masked, as after an emergency boot.
+    """No essential service is masked, as can happen after an emergency boot.
 
-    Except when another one replaces it: ifupdown's unit is masked where systemd has the network,
-    Docker's where Podman has the containers.
-    Hardening guides mask the servers for NFS, DNS, guests and clusters where the host is none.
+    A masked service passes if another one replaces it, such as systemd-networkd for ifupdown or
+    Podman for Docker. So do NFS, DNS, virtualisation and cluster services that the host does not
+    use, which hardening guides often mask.
 
-    Notes: Such as pve-cluster and ssh; libvirt only where it has guests, corosync only in a
-    cluster.
+    Notes: Essential services include pve-cluster and ssh. libvirt counts only if it has guests, and
+    corosync only in a cluster.
     """
     facts = boot_facts(host_boots, host)
     states = value_of(facts.unit_files)
@@ -290,7 +294,7 @@ def test_no_needed_unit_is_masked(host: str, host_boots: HostBoots, inventory: I
         wrong.remove("named.service")
     expect(
         not wrong,
-        f"masked: {_listed(wrong)}",
+        f"essential services are masked and will not start at boot: {_listed(wrong)}",
         evidence=facts.unit_files.source,
         fix=f"systemctl unmask {' '.join(wrong)}",
     )
@@ -298,25 +302,30 @@ def test_no_needed_unit_is_masked(host: str, host_boots: HostBoots, inventory: I
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_no_unit_file_waits_for_a_reload(host: str, host_boots: HostBoots) -> None:
-    """systemd has read the present unit files: a reboot would apply untested changes."""
+    """systemd has loaded the current version of every unit file.
+
+    Otherwise a reboot would apply untested changes.
+    """
     boot = HostView(host_boots, host)
     stale = [unit.name for unit in boot.units if unit.stale]
     boot.expect(
         not stale,
-        f"changed and not reloaded: {_listed(stale)}",
-        fix="systemctl daemon-reload, then restart what changed while you watch it",
+        "unit files changed and were not reloaded, so a reboot would apply untested changes: "
+        f"{_listed(stale)}",
+        fix="systemctl daemon-reload, then restart the changed services and check that they work",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
-    """Conditions of running services hold (systemd.unit(5)), and their programs, directories and
-    files of variables are there: a boot leaves a service out without a word where the file that it
-    wants is gone, or one that it does not want has come. What they need below /run is made at each
-    boot: by the unit, an earlier one, or tmpfiles.d.
+    """The start conditions of running services still hold, and the paths that they need exist.
 
-    Notes: Covers ``ConditionPathExists=`` and similar, ``WorkingDirectory=``, ``EnvironmentFile=``
-    and ``LoadCredential=``. Not checked: conditions on anything but files.
+    systemd silently skips a service if a required file is gone or a forbidden one has appeared
+    (systemd.unit(5)). Paths under /run must be created at each boot by the unit itself, an earlier
+    unit or tmpfiles.d.
+
+    Notes: Covers programs, ``ConditionPathExists=`` and similar settings, ``WorkingDirectory=``,
+    ``EnvironmentFile=`` and ``LoadCredential=``. Not checked: conditions that are not about files.
     """
     facts = boot_facts(host_boots, host)
     failing = value_of(facts.conditions)
@@ -335,9 +344,10 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
     ]
     expect(
         not wrong,
-        "; ".join(f"{item.unit} would not start: {item.text}" for item in wrong),
+        "; ".join(f"{item.unit} would not start: {item.text} is not satisfied" for item in wrong),
         evidence=tuple(f"ssh {host}: {item.file}" for item in wrong),
-        fix="bring that file back (with ! before its path: take it away), or take the line out",
+        fix="restore that file (or remove it, if its path begins with !), or delete the line "
+        "from the unit",
     )
     missing = [
         (name, *it) for name, unit in units.items() for it in never_made(unit, facts).items()
@@ -345,7 +355,7 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
     expect(
         not missing,
         "; ".join(
-            f"{name} would not start: no boot makes {path} before {use.key}= needs it"
+            f"{name} would not start: nothing creates {path} at boot before {use.key}= needs it"
             for name, path, use in missing
         ),
         evidence=tuple(dict.fromkeys(f"ssh {host}: {use.file}" for _, _, use in missing)),
@@ -355,31 +365,35 @@ def test_conditions_of_units_hold(host: str, host_boots: HostBoots) -> None:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_services_ask_for_no_password(host: str, host_boots: HostBoots) -> None:
-    """No running service has asked a person for a password: OpenVPN without a file for it, a web
-    server whose key is encrypted."""
+    """No running service prompts for a password when it starts.
+
+    Examples are OpenVPN without a password file, and a web server with an encrypted key.
+    """
     facts = boot_facts(host_boots, host)
     found = value_of(facts.typed_keys)
     running = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
     wrong = [item for item in found if item.unit in running]
     expect(
         not wrong,
-        "; ".join(f"{item.unit} waits for a password ({item.file})" for item in wrong),
+        "; ".join(
+            f"at boot, {item.unit} waits for a password to be typed ({item.file})" for item in wrong
+        ),
         evidence=facts.typed_keys.source,
-        fix="write it into a file that root alone can read, and name that: auth-user-pass FILE, "
-        "askpass FILE (openvpn), ssl_password_file FILE (nginx), SSLPassPhraseDialog exec:PROGRAM "
-        "(apache2)",
+        fix="store the password in a file that only root can read, and configure that file: "
+        "auth-user-pass FILE, askpass FILE (openvpn), ssl_password_file FILE (nginx), "
+        "SSLPassPhraseDialog exec:PROGRAM (apache2)",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> None:
-    """Active services accept their present configuration, according to their own checkers.
+    """Every active service accepts its current configuration, according to its own syntax checker.
 
     Notes: Covers sshd, nginx, Apache, Caddy, lighttpd, HAProxy, PHP-FPM, PostgreSQL, MariaDB,
-    Redis, Mosquitto, Samba, Dovecot, BIND, Unbound, dnsmasq, chrony, WireGuard, nftables and
-    saved iptables rules. A checker gets the user, environment and options of its unit. One that
-    writes files runs only in a read-only mount namespace. A checker that lacks privileges or times
-    out leaves the result unproven. Not checked: units with a root directory, bind mounts,
+    Redis, Mosquitto, Samba, Dovecot, BIND, Unbound, dnsmasq, chrony, WireGuard, nftables and saved
+    iptables rules. Each checker runs with the user, environment and options of its unit. A checker
+    that writes files runs only in a read-only mount namespace. If a checker lacks privileges or
+    times out, the result is unproven. Not checked: units with a root directory, bind mounts,
     credentials or a dynamic user.
     """
     facts = boot_facts(host_boots, host)
@@ -391,13 +405,16 @@ def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> Non
         not wrong,
         "; ".join(f"{unit} would not start: {why}" for unit, why in wrong.items()),
         evidence=facts.refused.source,
-        fix="correct that while the service still runs, then: systemctl restart "
+        fix="correct the configuration while the service is still running, then: systemctl restart "
         + shlex.join(min(same.get(unit, {unit}) & active) for unit in wrong),
     )
     unchecked = {unit: why for unit, why in value_of(facts.unchecked).items() if unit in active}
     if unchecked:
         raise Unproven(
-            "; ".join(f"{unit} was not checked: {why}" for unit, why in unchecked.items()),
+            "; ".join(
+                f"the configuration of {unit} was not checked: {why}"
+                for unit, why in unchecked.items()
+            ),
             because=only_root(host) if {*unchecked.values()} == {NEEDS_ROOT} else None,
         )
 
@@ -425,13 +442,13 @@ def _has_room(port: int, other: str, facts: HostBootFacts) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_no_stopped_service_takes_a_port(host: str, host_boots: HostBoots) -> None:
-    """No stopped service takes a running one's port at boot.
+    """No stopped service competes for a running service's port at boot.
 
-    No service that was stopped and is still enabled has the port of a running one, as Ubuntu's
-    systemd-resolved has that of Pi-hole: after a boot, the port is the first one's.
+    A stopped service that is still enabled starts at boot, and whichever service starts first gets
+    the port. A common case is systemd-resolved and Pi-hole on Ubuntu.
 
-    Notes: Covers web and name servers. systemd-resolved conflicts only with a program that has port
-    53 at every address.
+    Notes: Covers web and DNS servers. systemd-resolved conflicts only with a program that listens
+    on port 53 of all addresses.
     """
     facts = boot_facts(host_boots, host)
     files = value_of(facts.unit_files)
@@ -449,7 +466,7 @@ def test_no_stopped_service_takes_a_port(host: str, host_boots: HostBoots) -> No
     expect(
         not wrong,
         "; ".join(
-            f"{name} is stopped, and starts at boot with port {port} of {other}"
+            f"{name} is stopped now, but starts at boot and may take port {port} from {other}"
             for name, port, other in wrong
         ),
         evidence=(facts.unit_files.source, facts.units.source, facts.listening_wide.source),

@@ -42,7 +42,7 @@ class Obstacle(NamedTuple):
 
 def _facts(readiness: Readiness, host: str) -> IncusFacts:
     if host not in readiness.incus:
-        raise Unproven(f"Incus on {host} was not asked")
+        raise Unproven(f"Incus on {host} was not queried")
     return readiness.incus[host]
 
 
@@ -77,15 +77,15 @@ def _expect_none(
 def _require_seen(facts: IncusFacts, paths: Iterable[str]) -> None:
     hidden = [path for path in dict.fromkeys(paths) if value_of(facts.paths).get(path) is None]
     if hidden:
-        raise Unproven(f"this login may not see {', '.join(hidden)}")
+        raise Unproven(f"the login user has no permission to inspect {', '.join(hidden)}")
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_incus_starts_at_boot(incus_host: str, readiness: Readiness, inventory: Inventory) -> None:
-    """A boot starts Incus where it has instances to start: ``incus-startup.service`` or the daemon
-    itself is enabled, and neither the daemon nor its socket is masked.
+    """Incus starts at boot if it has instances to start.
 
-    The socket alone starts it only for the first client.
+    ``incus-startup.service`` or the daemon itself must be enabled, and neither the daemon nor its
+    socket may be masked. The socket alone starts Incus only when a client connects.
     """
     facts = _facts(readiness, incus_host)
     units = {unit.name: unit for unit in value_of(facts.units)}
@@ -96,13 +96,13 @@ def test_incus_starts_at_boot(incus_host: str, readiness: Readiness, inventory: 
     starts = at_boot & {DAEMON, STARTUP} and not {DAEMON, SOCKET} & {*masked}
     guests = [name for name, guest in inventory.guests_of(incus_host).items() if guest.running]
     if not starts and not guests and not _wanted(facts, inventory, incus_host):
-        pytest.skip(f"no instance is meant to run ({facts.instances.source})")
+        pytest.skip(f"no Incus instance is expected to run ({facts.instances.source})")
     starter = STARTUP if STARTUP in units and units[STARTUP].state else DAEMON
     fixes = [f"systemctl unmask {' '.join(masked)}"] if masked else []
     why = f"masked: {', '.join(masked)}" if masked else f"{starter} is not enabled"
     expect(
         bool(starts),
-        f"no boot starts Incus, so its instances would stay off ({why})",
+        f"Incus does not start at boot, so its instances would stay off ({why})",
         evidence=facts.units.source,
         fix="; ".join([*fixes, f"systemctl enable {starter}"]),
         touches=(incus_host, *guests),
@@ -113,11 +113,13 @@ def test_incus_starts_at_boot(incus_host: str, readiness: Readiness, inventory: 
 def test_incus_starts_after_a_power_cut(
     incus_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """The copy of Incus' database by which a boot decides to start it is newer than one of the
-    instances to start: Incus writes it only at an orderly stop, and a power cut is none.
+    """Incus also starts after a power cut.
 
-    Notes: Not needed where the daemon itself is enabled, or has ``core.https_address``. The copy's
-    age is read, not its content.
+    At boot, a saved copy of the Incus database decides whether the daemon starts. Incus writes that
+    copy only at a clean shutdown, so it must be newer than at least one instance that should start.
+
+    Notes: Not needed if the daemon itself is enabled or has ``core.https_address``. Only the age of
+    the copy is read, not its content.
     """
     facts = _facts(readiness, incus_host)
     if any(unit.at_boot and unit.name in (DAEMON, TRUENAS) for unit in value_of(facts.units)):
@@ -129,8 +131,8 @@ def test_incus_starts_after_a_power_cut(
     names = (declared_guest(inventory, incus_host, it.id) for it in starting)
     expect(
         any(int(it.created_at) <= dumped_at for it in starting) and dumped_at > 0,
-        f"after a power cut nothing starts Incus: {STARTUP} reads a copy of its database that "
-        + ("is older than its instances" if dumped_at else "it has never written"),
+        f"Incus would not start after a power cut: {STARTUP} relies on a copy of the Incus "
+        "database that " + ("is older than the instances" if dumped_at else "was never written"),
         evidence=facts.dumped_at.source,
         fix="incus admin sql global .sync",
         touches=(incus_host, *filter(None, names)),
@@ -141,8 +143,11 @@ def test_incus_starts_after_a_power_cut(
 def test_instances_start_with_their_host(
     incus_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """Incus starts every instance that runs or is declared to: none is ephemeral, and each has
-    ``boot.autostart``, or runs now and leaves it unset, which restores the last state."""
+    """Every Incus instance that is running, or declared as running, starts at boot.
+
+    It must not be ephemeral. It needs ``boot.autostart``, or must be running now with that key
+    unset, in which case Incus restores its last state.
+    """
     facts = _facts(readiness, incus_host)
     obstacles = []
     for instance in _wanted(facts, inventory, incus_host):
@@ -153,7 +158,7 @@ def test_instances_start_with_their_host(
             setting = instance.boot.get(AUTOSTART, "last-state")
             why = "it is stopped now" if setting == "last-state" else f"{AUTOSTART} is {setting}"
             fix = _on(instance, "config set", f"{AUTOSTART}=true")
-            obstacles.append(Obstacle(instance, f"would stay off: {why}", fix))
+            obstacles.append(Obstacle(instance, f"would stay off after a reboot: {why}", fix))
     _expect_none(obstacles, inventory, incus_host, facts.instances.source)
 
 
@@ -161,10 +166,12 @@ def test_instances_start_with_their_host(
 def test_instances_have_their_storage_pools(
     incus_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """Every storage pool with a disk of such an instance is available, and a ``dir`` pool still has
-    its directory.
+    """Every storage pool that an Incus instance needs at boot is available.
 
-    Notes: Not checked: free space, and the volumes in a pool.
+    A ``dir`` pool must still have its directory.
+
+    Notes: Applies to instances that are running or declared as running. Not checked: free space,
+    and the volumes in a pool.
     """
     facts = _facts(readiness, incus_host)
     pools = {pool.name: pool for pool in value_of(facts.pools)}
@@ -174,9 +181,15 @@ def test_instances_have_their_storage_pools(
             pool = pools.get(name)
             if pool is None or pool.status != "Created":
                 state = pool.status.lower() if pool else "not defined"
-                fix = f"restore what the pool lies on: incus storage show {shlex.quote(name)}"
+                fix = (
+                    "restore the pool's backing storage; for its settings: incus storage show "
+                    f"{shlex.quote(name)}"
+                )
             elif pool.directory and value_of(facts.paths).get(pool.directory) is False:
-                state, fix = f"without {pool.directory}", f"mount or restore {pool.directory}"
+                state, fix = (
+                    f"missing its directory {pool.directory}",
+                    f"mount or restore {pool.directory}",
+                )
             else:
                 directories += filter(None, [pool.directory])
                 continue
@@ -191,10 +204,10 @@ def test_instances_have_their_storage_pools(
 def test_instances_have_their_networks(
     incus_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """Every network card of such an instance has its managed network available, and its parent
-    bridge or interface on the host.
+    """Every NIC of an Incus instance has its managed network and its parent interface on the host.
 
-    Notes: Whether that interface comes back after a boot is checked with the host's network.
+    Notes: Applies to instances that are running or declared as running. The host network checks
+    cover whether that interface comes back after a reboot.
     """
     facts = _facts(readiness, incus_host)
     obstacles = [
@@ -217,14 +230,17 @@ def _missing_for(
         if network is None or network.status != "Created":
             state = network.status.lower() if network else "not defined"
             project = shlex.quote(instance.project)
-            fix = f"restore what it needs: incus network show {name} --project {project}"
+            fix = (
+                "restore what the network depends on; for its settings: incus network show "
+                f"{name} --project {project}"
+            )
             yield f"the network {name} is {state}", fix
             return
         kind, parent = network.kind, network.parent
     # A physical card leaves the host while the instance has it.
     taken = kind == "physical" and instance.status != "stopped"
     if parent and not taken and parent not in value_of(facts.interfaces):
-        fix = f"write {parent} into the host's network configuration and bring it up"
+        fix = f"add {parent} to the host's network configuration and bring it up"
         yield f"the host has no interface {parent}", fix
 
 
@@ -232,10 +248,12 @@ def _missing_for(
 def test_instances_have_their_device_sources(
     incus_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """The source of every required disk or Unix device of such an instance exists on the host: it
-    runs on when one is removed, and its next start is refused.
+    """The host has the source path of every required disk or Unix device of an Incus instance.
 
-    Notes: Not checked: whether a boot mounts it before Incus starts; GPU, PCI and USB devices.
+    A running instance is unaffected when the path is removed, but its next start fails.
+
+    Notes: Applies to instances that are running or declared as running. Not checked: whether the
+    path is mounted before Incus starts, and GPU, PCI and USB devices.
     """
     facts = _facts(readiness, incus_host)
     needs = [
@@ -247,7 +265,7 @@ def test_instances_have_their_device_sources(
         Obstacle(
             instance,
             f"would not start without {path} (device {device})",
-            f"mount or restore {path}, or give the device {device} required=false",
+            f"mount or restore {path}, or set required=false on the device {device}",
         )
         for instance, device, path in needs
         if value_of(facts.paths).get(path) is False

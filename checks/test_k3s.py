@@ -12,7 +12,7 @@ from blackstart.model.k3s_facts import K3sNode, K3sServer
 
 pytestmark = pytest.mark.check
 
-FIX = "reserve {address} for its MAC at the DHCP server and let it renew"
+FIX = "reserve {address} for the server's MAC address in DHCP, and renew its lease"
 
 
 def _server(facts: SiteFacts, name: str) -> K3sServer:
@@ -28,9 +28,9 @@ def _node(facts: SiteFacts, name: str) -> K3sNode:
     names = ", ".join(node.name for node in nodes) or "none"
     expect(
         bool(found),
-        f"no node is named {name} or known at {address}",
+        f"k3s has no node named {name} and no node with the address {address}",
         evidence=f"{k3s.nodes.source}: {names}",
-        fix="join it again, or correct k3s.servers in the inventory",
+        fix="join the server to the cluster again, or correct k3s.servers in the inventory",
     )
     return found[0]
 
@@ -39,44 +39,48 @@ def _node(facts: SiteFacts, name: str) -> K3sNode:
 def test_k3s_node_is_ready(k3s_server: str, facts: SiteFacts) -> None:
     """The k3s server is ready.
 
-    A node that is not ready before a reboot is not repaired by it.
+    A reboot does not repair a node that is not ready.
     """
     failing = _server(facts, k3s_server).failing
-    look = "journalctl -u k3s on it"
-    problem = f"{k3s_server} fails {', '.join(value_of(failing))}"
+    look = f"on {k3s_server}: journalctl -u k3s"
+    problem = f"{k3s_server} fails these k3s readiness checks: {', '.join(value_of(failing))}"
     expect(not value_of(failing), problem, evidence=failing.source, fix=look)
     node, source = _node(facts, k3s_server), k3s_facts(facts, k3s_server).nodes.source
-    expect(node.ready, f"{node.name} is not ready: {node.why}", evidence=source, fix=look)
+    expect(node.ready, f"k3s node {node.name} is not ready: {node.why}", evidence=source, fix=look)
     expect(
         not node.full,
-        f"{node.name} is short of disk space: it evicts pods, and takes none after a boot",
+        f"k3s node {node.name} is short of disk space: it evicts pods, and will accept none after "
+        "a reboot",
         evidence=source,
-        fix="on it: df -h /var/lib/rancher; k3s crictl rmi --prune",
+        fix=f"on {node.name}: df -h /var/lib/rancher; k3s crictl rmi --prune",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="redundancy")
 def test_every_k3s_node_takes_pods(facts: SiteFacts, inventory: Inventory) -> None:
-    """No node is cordoned or down.
+    """No k3s node, server or agent, is cordoned or down.
 
-    A cordon outlasts a reboot (``kubectl cordon``), and pods of a node that is away find no other:
-    agents are nodes, too.
+    A cordon (``kubectl cordon``) persists across reboots, so the pods of a rebooting node may have
+    nowhere to go.
     """
     if inventory.k3s is None:
-        pytest.skip("the inventory declares nothing that serves k3s")
+        pytest.skip("the inventory does not declare k3s")
     if facts.k3s is None:
-        raise Unproven("k3s was not asked")
+        raise Unproven("k3s was not queried")
     nodes = value_of(facts.k3s.nodes)
-    away = [f"{node.name} is not ready: {node.why}" for node in nodes if not node.ready]
+    away = [f"k3s node {node.name} is not ready: {node.why}" for node in nodes if not node.ready]
     cordoned = [node.name for node in nodes if node.cordoned]
     expect(
         not away and not cordoned,
-        "; ".join([*away, *(f"{name} is cordoned" for name in cordoned)]),
+        "; ".join(
+            [*away, *(f"k3s node {name} is cordoned and accepts no pods" for name in cordoned)]
+        ),
         evidence=facts.k3s.nodes.source,
         fix="; ".join(
             [
                 *(f"kubectl uncordon {name}" for name in cordoned),
-                *["start what is away, or take it out: kubectl delete node NAME"] * bool(away),
+                *["start the node that is down, or remove it: kubectl delete node NAME"]
+                * bool(away),
             ]
         ),
     )
@@ -84,7 +88,7 @@ def test_every_k3s_node_takes_pods(facts: SiteFacts, inventory: Inventory) -> No
 
 @pytest.mark.claim(severity="critical", breaks="address", incident="2025-07-27-addresses-moved")
 def test_k3s_node_is_known_at_its_declared_address(k3s_server: str, facts: SiteFacts) -> None:
-    """k3s knows the server at its declared address.
+    """k3s has registered the server under its declared address.
 
     A member of embedded etcd cannot change its address (k3s-io/k3s issue 11778).
     """
@@ -92,7 +96,7 @@ def test_k3s_node_is_known_at_its_declared_address(k3s_server: str, facts: SiteF
     source = k3s_facts(facts, k3s_server).nodes.source
     expect(
         address in node.addresses,
-        f"{node.name} is known at {', '.join(node.addresses) or 'no address'}, "
+        f"k3s has registered {node.name} with {', '.join(node.addresses) or 'no address'}, but "
         f"the inventory declares {address}",
         evidence=source,
         fix=FIX.format(address=address),
@@ -101,9 +105,9 @@ def test_k3s_node_is_known_at_its_declared_address(k3s_server: str, facts: SiteF
 
 @pytest.mark.claim(severity="critical", breaks="address", incident="2025-07-27-addresses-moved")
 def test_k3s_certificate_is_for_its_declared_address(k3s_server: str, facts: SiteFacts) -> None:
-    """The server's certificate has its declared address.
+    """The k3s server's certificate is valid for its declared address.
 
-    Peers refuse a server whose certificate names other addresses (outage of July 2025).
+    Peers reject a server whose certificate lists only other addresses.
     """
     server = _server(facts, k3s_server)
     carried, address = value_of(server.carried), server.address
@@ -116,7 +120,7 @@ def test_k3s_certificate_is_for_its_declared_address(k3s_server: str, facts: Sit
     )
     expect(
         value_of(server.verified),
-        f"{k3s_server}'s certificate fails",
+        f"{k3s_server}'s certificate fails verification",
         evidence=server.verified.source,
-        fix="renew it, or correct ca of k3s in the inventory",
+        fix="renew the certificate, or correct k3s.ca in the inventory",
     )

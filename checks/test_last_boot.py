@@ -14,62 +14,69 @@ pytestmark = pytest.mark.check
 
 SHOWN = 2
 KEEP = (
-    "write [Journal] Storage=persistent into /etc/systemd/journald.conf.d/50-keep.conf, then: "
+    "put [Journal] Storage=persistent in /etc/systemd/journald.conf.d/50-keep.conf, then: "
     "systemctl restart systemd-journald; journalctl --flush"
 )
 """Raspberry Pi OS has a file there that forbids it, and is read before this one."""
-KEEP_IN_MEMORY = "/var/log is in memory: mount a disk there, or say in not_applicable why it is"
+KEEP_IN_MEMORY = (
+    "/var/log is on tmpfs: mount a disk there, or add this check to not_applicable in the inventory"
+)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", incident="2025-07-29-maas-killed")
 def test_nothing_was_killed_for_memory(host: str, host_boots: HostBoots) -> None:
-    """Since its boot a host has killed nothing for want of memory, and no scope has failed.
+    """Since the last boot, no process was killed for lack of memory and no systemd scope has
+    failed.
 
-    A guest is a scope: starting together with all others after a boot needs more memory.
+    Each guest runs in a scope. Guests need even more memory when they all start together after a
+    reboot.
 
-    Notes: Where the journal was cut, ``oom_kill`` of /proc/vmstat counts.
+    Notes: If the journal was truncated, ``oom_kill`` in /proc/vmstat is used.
     """
     boot = HostView(host_boots, host)
     lines = boot.killed
     boot.expect(
         not lines,
-        f"{len(lines)} lines, the last: {'; '.join(lines[-SHOWN:])}",
-        fix="give the guests less memory than the host has; this clears at the next boot",
+        f"out-of-memory kills or failed scopes since the boot (log lines: {len(lines)}), most "
+        f"recently: {'; '.join(lines[-SHOWN:])}",
+        fix="assign less memory to the guests than the host has; this finding clears at the next "
+        "boot",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="data")
 def test_last_boot_ended_in_order(machine: str, host_boots: HostBoots) -> None:
-    """The previous boot ended with a shutdown, not abruptly.
+    """The previous boot ended with a clean shutdown.
 
-    Notes: Also fails where the journal does not survive a boot.
+    Notes: Also fails if the journal is not persistent.
     """
     boot = HostView(host_boots, machine)
     boot.skip_in_container()
     end = boot.last_end
     if end == "no earlier boot":
-        pytest.skip(f"{boot.facts.last_end.source}: the journal begins with this boot")
+        pytest.skip(f"{boot.facts.last_end.source}: the journal has no earlier boot")
     boot.expect(
         end != "abrupt",
-        "the boot before this one just stopped: power, a hang or a reset",
-        fix="journalctl -b -1 -e; look at arrays and file systems; a shutdown in order clears it",
+        "the previous boot ended without a shutdown, because of a power cut, a hang or a reset",
+        fix="journalctl -b -1 -e; check RAID arrays and file systems; a clean shutdown clears "
+        "this finding",
     )
     log = mounting.on_top(boot.facts.mounted.value or (), "/var/log")
     boot.expect(
         end != "nothing kept",
-        "the journal does not survive a boot, so it will not show how this one ended",
+        "the journal is not persistent, so after a reboot it will not show how this boot ended",
         fix=KEEP_IN_MEMORY if log is not None and log.fstype == "tmpfs" else KEEP,
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_no_crash_is_on_record(machine: str, host_boots: HostBoots) -> None:
-    """The kernel has left no record of a crash in the machine's persistent memory."""
+    """The kernel has left no crash record in the machine's persistent store (pstore)."""
     boot = HostView(host_boots, machine)
     boot.skip_in_container()
     records = boot.crash_records
     boot.expect(
         not records,
-        f"the kernel crashed: {', '.join(records[:SHOWN])}",
-        fix="read them, then move them elsewhere: ls -l /var/lib/systemd/pstore",
+        f"the kernel has crashed and left these records: {', '.join(records[:SHOWN])}",
+        fix="read the crash records, then move them elsewhere: ls -l /var/lib/systemd/pstore",
     )

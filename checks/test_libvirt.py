@@ -43,23 +43,23 @@ SHUTDOWN_S = 900.0
 MOST_TAGS = 12
 """VLANs of one port that are written out in a fix."""
 BRING_BACK = {
-    "program": "install {}, executable",
-    "socket": "start what listens at {}",
-    "interface": "write {} into the host's network configuration and bring it up",
-    "address": "give the host {} again",
-    "pci": "see that the device is at {} and can be passed through (IOMMU, vfio-pci)",
+    "program": "install {} and make it executable",
+    "socket": "start the program that listens on {}",
+    "interface": "add {} to the host's network configuration and bring it up",
+    "address": "assign {} to the host again",
+    "pci": "check that the device is at {} and can be passed through (IOMMU, vfio-pci)",
     "usb": "plug in exactly one device {}",
     "mdev": "create {} with mdevctl(8)",
     "secret": "define the secret {} and set its value",
     "filter": "define the filter {}",
-    "machine": "install a QEMU that has {}",
+    "machine": "install a QEMU version that supports {}",
     "path": "mount or restore {}",
 }
 
 
 def _facts(readiness: Readiness, host: str) -> DomainFacts:
     if host not in readiness.domains:
-        raise Unproven(f"libvirt on {host} was not asked")
+        raise Unproven(f"libvirt on {host} was not queried")
     return readiness.domains[host]
 
 
@@ -98,9 +98,10 @@ def _needs(facts: DomainFacts, inventory: Inventory, host: str) -> list[tuple[Do
 def test_domains_start_with_their_host(
     libvirt_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """Every domain that runs, or is declared to, has ``autostart`` (virsh(1)).
+    """Every libvirt domain that is running, or declared as running, has ``autostart``.
 
-    libvirt-guests.service starts others only after an orderly shutdown, if it is set to.
+    libvirt-guests.service starts other domains only after a clean shutdown, and only if it is
+    configured to.
     """
     facts = _facts(readiness, libvirt_host)
     staying = [it for it in _wanted(facts, inventory, libvirt_host) if not it.autostart]
@@ -108,13 +109,13 @@ def test_domains_start_with_their_host(
     fixes = [
         f"{virsh} autostart {domain_id(it.name, it.uuid)}"
         if it.persistent
-        else f"define {it.name}, which exists only while it runs: {virsh} dumpxml --inactive "
+        else f"make the transient domain {it.name} persistent: {virsh} dumpxml --inactive "
         f"--security-info {it.uuid} | {virsh} define /dev/stdin; {virsh} autostart {it.uuid}"
         for it in staying
     ]
     expect(
         not staying,
-        f"{', '.join(it.name for it in staying)} would stay off: no autostart",
+        f"{', '.join(it.name for it in staying)} would stay off after a reboot: no autostart",
         evidence=facts.domains.source,
         fix="; ".join(fixes),
         touches=(libvirt_host, *_names(inventory, libvirt_host, staying)),
@@ -127,13 +128,17 @@ def test_domains_start_with_their_host(
 def test_images_are_on_the_host_itself(
     libvirt_host: str, readiness: Readiness, facts: SiteFacts, inventory: Inventory
 ) -> None:
-    """No image of such a domain, nor another file that it needs, is on a network mount: libvirt
-    tries each start once a boot, and the NAS may boot later."""
+    """No disk image or other file that a libvirt domain needs is on a network mount.
+
+    libvirt tries to start each domain only once per boot, and the NAS may boot later.
+
+    Notes: Applies to domains that are running or declared as running.
+    """
     asked = _facts(readiness, libvirt_host)
     wanted = {it.uuid: it for it in _wanted(asked, inventory, libvirt_host)}
     disks = [it for it in known(asked.disks) if it.device == "disk" and it.domain in wanted]
     if libvirt_host not in facts.hosts:
-        raise Unproven(f"{libvirt_host} was not read")
+        raise Unproven(f"host {libvirt_host} was not inspected")
     mounts = facts.hosts[libvirt_host].mounts
     remote = []
     for disk in disks:
@@ -152,26 +157,31 @@ def test_images_are_on_the_host_itself(
                 remote.append((domain, f"{need.real} ({mount.source})"))
     volumes = [f"{wanted[it.domain].name}: {it.path}" for it in disks if it.kind == "volume"]
     if volumes and not remote:
-        raise Unproven(f"where volumes of storage pools are is not read: {', '.join(volumes)}")
+        raise Unproven(
+            f"cannot tell whether these storage pool volumes are local: {', '.join(volumes)}"
+        )
     names = dict.fromkeys(domain.name for domain, _ in remote)
     expect(
         not remote,
-        f"{', '.join(names)} would start from {', '.join(path for _, path in remote)}",
+        f"{', '.join(names)} would stay off if network storage is not up when libvirt starts: "
+        f"{', '.join(path for _, path in remote)}",
         evidence=(asked.disks.source, mounts.source),
-        fix="with the guest off, copy the image to a disk of the host and name it there "
-        f"({_edits(inventory, libvirt_host, [it for it, _ in remote])}); or start it once the "
-        "mount is there, from a unit of its own",
+        fix="with the guest off, copy the image to a local disk and update its path "
+        f"({_edits(inventory, libvirt_host, [it for it, _ in remote])}); or start the guest from "
+        "a systemd unit that waits for the mount",
         touches=(libvirt_host, *_names(inventory, libvirt_host, [it for it, _ in remote])),
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_images_are_there(libvirt_host: str, readiness: Readiness, inventory: Inventory) -> None:
-    """Every file or device of such a domain's drives exists, with its whole backing chain: a start
-    without one is refused, and a guest runs on when its image is deleted under it.
+    """Every disk image or device of a libvirt domain exists, along with its whole backing chain.
 
-    Notes: Unproven where the login may not read an image. Not checked: parents of VMDK and QED
-    images, disks on servers (RBD, NBD, iSCSI).
+    A running guest is unaffected when its image is deleted, but its next start fails.
+
+    Notes: Applies to domains that are running or declared as running. Unproven if the login user
+    cannot read an image. Not checked: parents of VMDK and QED images, and network disks (RBD, NBD,
+    iSCSI).
     """
     asked = _facts(readiness, libvirt_host)
     wanted = {it.uuid: it for it in _wanted(asked, inventory, libvirt_host)}
@@ -183,14 +193,14 @@ def test_images_are_there(libvirt_host: str, readiness: Readiness, inventory: In
         gone = {(it.domain, it.real): it.told for it in parts if it.there is False} | gone
         unseen += [it.told for it in parts if it.there is None and it.real not in unseen]
     if unseen and not gone:
-        raise Unproven(f"this login may not see {', '.join(unseen)}")
+        raise Unproven(f"the login user has no permission to inspect {', '.join(unseen)}")
     domains = list({uuid: wanted[uuid] for uuid, _ in gone}.values())
     expect(
         not gone,
         f"{', '.join(it.name for it in domains)} would not start without "
         f"{', '.join(gone.values())}",
         evidence=(asked.disks.source, asked.needs.source),
-        fix="mount or restore what is missing, or take the drive out of the domain "
+        fix="mount or restore what is missing, or remove the drive from the domain "
         f"({_edits(inventory, libvirt_host, domains)})",
         touches=(libvirt_host, *_names(inventory, libvirt_host, domains)),
     )
@@ -200,11 +210,13 @@ def test_images_are_there(libvirt_host: str, readiness: Readiness, inventory: In
 def test_needs_of_domains_are_there(
     libvirt_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """The host has everything else that the definition of such a domain names: kernel, firmware,
-    emulator and machine type, shared directories, devices, bridges, secrets, filters.
+    """The host has every resource, apart from disks, that a libvirt domain's definition refers to.
 
-    Notes: Not checked: permissions and security labels, free memory and huge pages, CPU features,
-    damaged files.
+    This covers the kernel, firmware, emulator, machine type, shared directories, devices, bridges,
+    secrets and filters.
+
+    Notes: Applies to domains that are running or declared as running. Not checked: permissions and
+    security labels, free memory and huge pages, CPU features, and damaged files.
     """
     asked = _facts(readiness, libvirt_host)
     needs = _needs(asked, inventory, libvirt_host)
@@ -217,13 +229,15 @@ def test_needs_of_domains_are_there(
         if need.there is None:
             unseen.append(f"{need.told} of {domain.name} {need.why}")
         elif not need.there and (hooks := run_by_hooks(need.named_in, asked)):
-            unseen.append(f"whether {hooks[0]} provides {need.told} of {domain.name} is not seen")
+            unseen.append(f"cannot tell whether {hooks[0]} provides {need.told} for {domain.name}")
         elif not need.there:
             fix = BRING_BACK[need.kind].format(need.name)
             gone.append((domain, f"{need.told} {need.why or 'is missing'}", fix))
         elif need.kind in ("pci", "usb", "mdev") and owners.setdefault(need.name, domain) != domain:
             other = owners[need.name].name
-            gone.append((domain, f"{other} has {need.told}, too", f"take it out of {other}"))
+            gone.append(
+                (domain, f"{other} also uses {need.told}", f"remove the device from {other}")
+            )
     if unseen and not gone:
         raise Unproven("; ".join(unseen))
     virsh = connection_of(inventory, libvirt_host).by_hand
@@ -246,10 +260,13 @@ def test_needs_of_domains_come_back(
     host_boots: Mapping[str, HostBootFacts],
     inventory: Inventory,
 ) -> None:
-    """What such a domain needs is there again when a boot starts libvirt: it was not made or
-    mounted by hand, is not in memory, and not on a network mount that libvirt does not wait for.
+    """Everything that a libvirt domain needs is available again when libvirt starts at boot.
 
-    Notes: What a hook, tmpfiles.d, udev or an earlier unit makes comes back.
+    It must not be created or mounted by hand, kept in memory, or on a network mount that libvirt
+    does not wait for.
+
+    Notes: Applies to domains that are running or declared as running. Anything that a hook,
+    tmpfiles.d, udev or an earlier unit creates passes.
     """
     _expect_at_boot(libvirt_host, readiness, host_boots, inventory, certain=True)
 
@@ -261,8 +278,11 @@ def test_needs_of_domains_come_in_order(
     host_boots: Mapping[str, HostBootFacts],
     inventory: Inventory,
 ) -> None:
-    """The start of such a domain does not depend on what is first in a boot: a ``nofail`` disk or a
-    script that libvirt does not wait for, a disk or USB device that is named by its number."""
+    """The start of a libvirt domain does not depend on a race during boot.
+
+    Examples are a ``nofail`` disk or a script that libvirt does not wait for, and a disk or USB
+    device that is identified by its number.
+    """
     _expect_at_boot(libvirt_host, readiness, host_boots, inventory, certain=False)
 
 
@@ -301,8 +321,12 @@ def _expect_at_boot(
 def test_networks_and_pools_start_before_their_domains(
     libvirt_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """Every network and storage pool of libvirt that such a domain names has ``autostart`` and is
-    active: a start is refused without."""
+    """Every libvirt network and storage pool that a domain uses is active and has ``autostart``.
+
+    Otherwise the domain fails to start.
+
+    Notes: Applies to domains that are running or declared as running.
+    """
     asked = _facts(readiness, libvirt_host)
     wanted = {it.uuid: it for it in _wanted(asked, inventory, libvirt_host)}
     down = [
@@ -343,31 +367,33 @@ def _started(needed: Needed, virsh: str) -> str:
 def test_hooks_of_domains_can_run(
     libvirt_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """libvirt can execute every script that it has for the start of a guest (hooks(5)).
+    """libvirt can execute every hook script that runs when a guest starts.
 
-    It skips one that is not executable, silently, and starts no guest when another cannot be run.
+    libvirt silently skips a hook that is not executable, and starts no guest if an executable hook
+    cannot be run (hooks(5)).
 
-    Notes: Not checked: what the hooks do, and a hook that nothing names.
+    Notes: Not checked: what the hooks do, and a missing hook that nothing refers to.
     """
     asked = _facts(readiness, libvirt_host)
     wanted = _wanted(asked, inventory, libvirt_host)
     wrong = [it for it in known(asked.hooks) if it.state != "runs"] if wanted else []
     told = {
-        "skipped": "{path} is not executable, and is skipped",
-        "missing": "{path} is a link to nothing, and is skipped",
-        "broken": "{path} cannot be executed (interpreter: {interpreter}), and no guest starts",
+        "skipped": "hook {path} is not executable, so libvirt skips it",
+        "missing": "hook {path} is a broken link, so libvirt skips it",
+        "broken": "hook {path} cannot be executed (interpreter: {interpreter}), so no guest "
+        "would start",
     }
     fixes = {
-        "skipped": "chmod +x {path}, or remove it if it is meant to be off",
-        "missing": "restore what {path} links to, or remove the link",
-        "broken": "name an interpreter that is there in the first line of {path}",
+        "skipped": "chmod +x {path}, or remove the hook if it is not needed",
+        "missing": "restore the target of {path}, or remove the link",
+        "broken": "put an existing interpreter in the first line of {path}",
     }
     expect(
         not wrong,
         "; ".join(told[it.state].format(**it.model_dump()) for it in wrong),
         evidence=asked.hooks.source,
         fix="; ".join(fixes[it.state].format(path=shlex.quote(it.path)) for it in wrong)
-        + "; then restart libvirt's daemon, which looks for hooks only when it starts",
+        + "; then restart the libvirt daemon, which looks for hooks only when it starts",
         touches=(libvirt_host, *_names(inventory, libvirt_host, wanted)),
     )
 
@@ -379,12 +405,12 @@ def test_guests_get_their_vlans_again(
     host_boots: Mapping[str, HostBootFacts],
     inventory: Inventory,
 ) -> None:
-    """What a VLAN-aware bridge passes to a running guest, it passes after the guest's next start.
+    """A guest on a VLAN-aware bridge gets the same VLANs after its next start.
 
-    VLANs that were set by hand (bridge(8)) are gone with the port, which each start makes anew.
+    Each start creates a new bridge port, so VLANs that were set by hand with bridge(8) are lost.
 
-    Notes: A hook that can run, a udev rule or a unit that sets VLANs counts, too. Unproven where
-    VLANs that a network of libvirt sets differ.
+    Notes: A working hook, a udev rule or a unit that sets VLANs also passes. Unproven if the VLANs
+    differ and a libvirt network may set them.
     """
     boot, asked = boot_facts(host_boots, libvirt_host), _facts(readiness, libvirt_host)
     cards = known(boot.cards)
@@ -412,10 +438,10 @@ def test_guests_get_their_vlans_again(
             lost.append((domains[card.domain], port.name, card, passes, spans(vlans)))
     files = known(asked.vlan_scripts) if lost else ()
     if scripts := [*run_by_hooks(files, asked), *(it for it in files if not it.startswith(HOOKS))]:
-        pytest.skip(f"{', '.join(scripts)} sets VLANs of guests")
+        pytest.skip(f"the guests' VLANs are set by {', '.join(scripts)}")
     by_network = [card.network for _, _, card, _, _ in lost if card.network and not card.vlans]
     if by_network and len(by_network) == len(lost):
-        raise Unproven(f"whether the network {by_network[0]} of libvirt sets VLANs is not read")
+        raise Unproven(f"cannot tell whether the libvirt network {by_network[0]} sets VLANs")
     lost = [it for it in lost if not it[2].network or it[2].vlans]
     connection = connection_of(inventory, libvirt_host)
     expect(
@@ -429,7 +455,7 @@ def test_guests_get_their_vlans_again(
             _written(connection.by_hand, domain, card, passes)
             for domain, _, card, passes, _ in lost
         )
-        + "; libvirt takes that from release 11 on: before, set them in "
+        + "; this needs libvirt 11 or later; with older versions, set the VLANs in "
         + f"{HOOKS}{connection.driver}",
         touches=(libvirt_host, *_names(inventory, libvirt_host, [it for it, *_ in lost])),
     )
@@ -439,17 +465,20 @@ def _written(virsh: str, domain: Domain, card: GuestCard, passes: Bridging) -> s
     """Where the VLANs of a port are to be written."""
     where = f"{virsh} edit {domain_id(domain.name, domain.uuid)}"
     if len(passes.vlans) > MOST_TAGS:
-        return f"{where}: a <vlan trunk='yes'> in the interface with {card.mac}, a <tag> for each"
-    return f"{where}: {as_xml(passes)} in the interface with {card.mac}"
+        return (
+            f"{where}, and add <vlan trunk='yes'> with a <tag> for each VLAN to the interface "
+            f"with MAC {card.mac}"
+        )
+    return f"{where}, and add {as_xml(passes)} to the interface with MAC {card.mac}"
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", incident=NAS_AFTER_POWER_LOSS)
 def test_guests_that_ran_run_again(
     libvirt_host: str, readiness: Readiness, inventory: Inventory
 ) -> None:
-    """No guest that ran until its host went down, or that has crashed since, is off now.
+    """No guest is off that was running when its host went down, or that has crashed since.
 
-    One that was shut down while its host stayed up is meant to be off.
+    A guest that was shut down while its host stayed up is assumed to be off on purpose.
     """
     asked = _facts(readiness, libvirt_host)
     declared_off = {
@@ -467,7 +496,10 @@ def test_guests_that_ran_run_again(
     fell = [(it, why) for it, why in stopped if why]
     unclear = [it.name for it, why in stopped if why is None]
     if unclear and not fell:
-        said = "the journal of the boot before is not kept, so whether these ran then is not known"
+        said = (
+            "the previous boot's journal was not kept, so it is unknown whether these guests "
+            "were running then"
+        )
         raise Unproven(f"{said}: {', '.join(unclear)}")
     names = [domain_id(it.name, it.uuid) for it, _ in fell]
     virsh = connection_of(inventory, libvirt_host).by_hand
@@ -476,7 +508,7 @@ def test_guests_that_ran_run_again(
         "; ".join(f"{it.name} is off and {why}" for it, why in fell),
         evidence=(asked.ends.source, *(ends.guests[it.name].line for it, _ in fell)),
         fix="; ".join(f"{virsh} start {name}" for name in names)
-        + "; or declare what is meant to be off with `running: false`",
+        + "; or declare guests that should stay off with `running: false`",
         touches=(libvirt_host, *_names(inventory, libvirt_host, [it for it, _ in fell])),
     )
 
@@ -491,11 +523,15 @@ def _why_off(end: GuestEnd | None, ends: GuestEnds) -> str | None:
         return ""
     earlier = end.at < ends.booted_at
     if not end.reason:
-        return "ran when its host went down" if earlier else ""
+        return "was running when its host went down" if earlier else ""
     if end.reason in ("crashed", "failed") and not earlier:
         return f"has {end.reason} since the boot ({end.line})"
     if not earlier:
         return ""
     if ends.before is None:
         return None
-    return f"ran until its host went down ({end.line})" if end.at > ends.before - SHUTDOWN_S else ""
+    return (
+        f"was running until its host went down ({end.line})"
+        if end.at > ends.before - SHUTDOWN_S
+        else ""
+    )

@@ -22,7 +22,7 @@ ILL = ("dead", "degraded")
 def maas(facts: SiteFacts, inventory: Inventory) -> MaasFacts:
     """The facts from MAAS; skips without one."""
     if inventory.maas is None:
-        pytest.skip("the inventory declares no MAAS")
+        pytest.skip("the inventory does not declare MAAS")
     return maas_facts(facts)
 
 
@@ -37,15 +37,16 @@ def _its_restarts(inventory: Inventory) -> tuple[str, ...] | None:
 
 @pytest.mark.claim(severity="warning", breaks="visibility")
 def test_maas_shows_everything(maas: MaasFacts) -> None:
-    """The API key is an administrator's.
+    """The MAAS API key belongs to an administrator.
 
-    MAAS hides data from other users than administrators without an error (docs/maas.md).
+    MAAS silently hides data from other users (docs/maas.md).
     """
     expect(
         value_of(maas.administrator),
-        "the key's owner is not an administrator",
+        "the MAAS API key does not belong to an administrator, so MAAS may hide data from "
+        "blackstart",
         evidence=maas.administrator.source,
-        fix="take the key of one: maas apikey --username NAME",
+        fix="use an administrator's key: maas apikey --username NAME",
     )
 
 
@@ -57,11 +58,11 @@ def _is_away(rack: RackController) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="address", incident="2025-07-29-maas-killed")
 def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
-    """The services of MAAS run.
+    """All MAAS services are running.
 
-    A service that is dead before a restart may stay dead (outage of July 2025).
+    A service that is dead before a restart may stay dead afterwards.
 
-    Notes: Not checked: the state of its database, and ``dhcpd -t``, which shows no more than a
+    Notes: Not checked: the state of the MAAS database, and ``dhcpd -t``, which shows no more than a
     running server does.
     """
     racks, source = value_of(maas.racks), maas.racks.source
@@ -69,7 +70,8 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
         bool(racks),
         "MAAS has no rack controller, so there is no DHCP server",
         evidence=source,
-        fix="add one: maas-rack register --url http://REGION:5240/MAAS --secret SECRET",
+        fix="add a rack controller: maas-rack register --url http://REGION:5240/MAAS --secret "
+        "SECRET",
     )
     services = {
         f"{name} of {rack.hostname}": service
@@ -79,30 +81,29 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
     hostnames = {rack.system_id: rack.hostname for rack in racks}
     serving = [rack for subnet in value_of(maas.subnets) if subnet.dhcp_on for rack in subnet.racks]
     wanted = {f"dhcpd of {hostnames.get(rack, rack)}" for rack in serving}
-    wrong = [
-        f"{name} is {service.status}: {service.info}"
-        for name, service in services.items()
-        if service.status in ILL and not service.unheard
-    ]
+    unhealthy = {name: it for name, it in services.items() if it.status in ILL and not it.unheard}
+    wrong = [f"{name} is {service.status}: {service.info}" for name, service in unhealthy.items()]
     wrong += [
-        f"rackd of {rack.hostname} has no connection to MAAS, which knows no state of its services"
+        f"rackd of {rack.hostname} has no connection to MAAS, so the state of its services is "
+        "unknown"
         for rack in racks
         if _is_away(rack)
     ]
     wrong += [
-        f"{name} is off, and a subnet is to have its DHCP from there"
+        f"{name} is off, although it should serve DHCP for a subnet"
         for name in sorted(wanted & services.keys())
         if services[name].status == "off"
     ]
     # Its old number may be another program's after a power cut, and no earlier look shows that.
-    stale = any(text.startswith("dhcpd") and " is dead" in text for text in wrong)
+    stale = any(name.startswith("dhcpd") and it.status == "dead" for name, it in unhealthy.items())
     expect(
         not wrong,
         "; ".join(wrong),
         evidence=source,
-        fix="on it: snap logs -n=200 maas; of MAAS' packages: journalctl -u 'maas-*'"
-        + "; where dhcpd says that a server runs already: find /var/snap/maas -name 'dhcpd*.pid' "
-        "-delete" * stale,
+        fix="on the MAAS host: snap logs -n=200 maas; if MAAS is installed from packages: "
+        "journalctl -u 'maas-*'"
+        + "; if dhcpd reports that a server is already running: find /var/snap/maas -name "
+        "'dhcpd*.pid' -delete" * stale,
         harms=_its_restarts(inventory),
     )
     unsaid = {
@@ -115,16 +116,16 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
     unsaid |= {f"any service of {rack.hostname}" for rack in racks if mute}
     if unsaid:
         raise Unproven(
-            f"{source}: no state is reported for {', '.join(sorted(unsaid))}; MAAS knows them a "
-            "minute after its start, so look again"
+            f"{source}: no state is reported for {', '.join(sorted(unsaid))}; MAAS needs a minute "
+            "after it starts, so try again"
         )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_subnets_do_not_overlap(maas: MaasFacts, inventory: Inventory) -> None:
-    """No subnets of MAAS overlap.
+    """No MAAS subnets overlap.
 
-    Two overlapping subnets define one reverse zone twice, and named does not start with that.
+    Overlapping subnets define the same reverse zone twice, which keeps named from starting.
     """
     subnets = [(item.name, ip_network(item.cidr)) for item in value_of(maas.subnets)]
     wrong = [
@@ -134,18 +135,18 @@ def test_subnets_do_not_overlap(maas: MaasFacts, inventory: Inventory) -> None:
     ]
     expect(
         not wrong,
-        f"overlapping: {'; '.join(wrong)}",
+        f"MAAS subnets overlap, so named would not start again: {'; '.join(wrong)}",
         evidence=maas.subnets.source,
-        fix="take away the one that is not used: maas ADMIN subnet delete ID",
+        fix="delete the unused subnet: maas ADMIN subnet delete ID",
         harms=_its_restarts(inventory),
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="delay", incident="2025-07-29-maas-killed")
 def test_boot_images_are_whole(maas: MaasFacts) -> None:
-    """Boot images are complete.
+    """All MAAS boot images are complete.
 
-    Incomplete images are fetched again at the next import, all at once (July 2025).
+    The next import downloads all incomplete images again at once.
     """
     lacking = [
         f"{image.name} {image.architecture} {image.version or 'without a version'}"
@@ -154,22 +155,25 @@ def test_boot_images_are_whole(maas: MaasFacts) -> None:
     ]
     expect(
         bool(value_of(maas.images)) and not lacking,
-        f"not whole: {', '.join(lacking)}" if lacking else "there is no boot image at all",
+        f"MAAS boot images are incomplete: {', '.join(lacking)}"
+        if lacking
+        else "MAAS has no boot image",
         evidence=maas.images.source,
-        fix="import them while nothing else goes on: maas ADMIN boot-resources import",
+        fix="import the images at a quiet time: maas ADMIN boot-resources import",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="address", incident="2025-07-29-maas-killed")
 def test_image_import_keeps_a_quiet_window(maas: MaasFacts) -> None:
-    """MAAS does not import images by itself.
+    """MAAS does not import boot images automatically.
 
-    MAAS imports images hourly, at any time; one import had its machine killed (July 2025).
+    Automatic imports run every hour, regardless of load, and can get the MAAS machine killed for
+    lack of memory.
     """
     expect(
         not value_of(maas.syncs_by_itself),
-        "MAAS imports boot images by itself, every hour",
+        "MAAS imports boot images automatically every hour, which can exhaust memory at a bad time",
         evidence=maas.syncs_by_itself.source,
         fix="maas ADMIN maas set-config name=boot_images_auto_import value=false, "
-        "and a timer of your own at night: maas ADMIN boot-resources import",
+        "and run this from your own timer at night: maas ADMIN boot-resources import",
     )

@@ -28,12 +28,13 @@ of its 16 GiB away, and its kernel killed the guest that served DHCP."""
 def test_guests_fit_their_host(
     hypervisor: str, proxmox: ProxmoxFacts, readiness: Readiness
 ) -> None:
-    """All guests that start with a node fit beside the memory for the host and ZFS.
+    """The node has enough memory for all guests that start with it, plus the host and the ZFS
+    cache.
 
-    Notes: A virtual machine counts with its ballooning minimum, a container with what it uses, ZFS
-    with the size to which its cache shrinks (unproven without ssh). The host keeps a tenth, 0.5 to
-    4 GiB. What KSM saves does not count: after a boot it has to be found again. Not checked: huge
-    pages, as fragmentation shows only at the start.
+    Notes: A virtual machine counts with its ballooning minimum, a container with its current usage,
+    and ZFS with its minimum cache size (unproven without ssh). The host reserves a tenth, between
+    0.5 and 4 GiB. KSM savings do not count, because pages must be merged again after a boot. Not
+    checked: huge pages, because fragmentation shows only when a guest starts.
     """
     starting = [row for row in _of(proxmox, hypervisor) if _starts(proxmox, row)]
     memory = node_facts(proxmox, hypervisor).memory
@@ -42,10 +43,12 @@ def test_guests_fit_their_host(
     merged = value_of(memory).merged
     expect(
         needed <= room,
-        f"{len(starting)} guests need {_gib(needed)} and {hypervisor} has {_gib(room)} for them"
-        + (f" (KSM saves {_gib(merged)} now, and nothing right after a boot)" if merged else ""),
+        f"the guests that start with {hypervisor} ({len(starting)}) need {_gib(needed)} of "
+        f"memory, but only {_gib(room)} is available"
+        + (f" (KSM saves {_gib(merged)} now, but nothing right after a boot)" if merged else ""),
         evidence=(memory.source, proxmox.guests.source),
-        fix="give guests less (qm set VMID --memory MIB), or one of them another node",
+        fix="give the guests less memory (qm set VMID --memory MIB), or move a guest to another "
+        "node",
     )
     shown(proxmox, "/vms")
 
@@ -60,7 +63,10 @@ def test_guests_of_a_lost_node_fit_elsewhere(
     """
     moving = [row for row in _of(proxmox, hypervisor) if managed(proxmox, row)]
     if not moving:
-        pytest.skip(f"no guest of {hypervisor} moves ({proxmox.high_availability.source})")
+        pytest.skip(
+            f"high availability manages no guest on {hypervisor} "
+            f"({proxmox.high_availability.source})"
+        )
     others = [node for node in value_of(proxmox.online) if node != hypervisor]
     left = {
         node: _room(proxmox, readiness, node)
@@ -81,9 +87,9 @@ def test_guests_of_a_lost_node_fit_elsewhere(
     names = {(guest.kind, guest.vmid): name for name, guest in inventory.guests.items()}
     expect(
         not homeless,
-        f"without {hypervisor} no node has room for {', '.join(homeless)}",
+        f"if {hypervisor} is lost, no other node has enough memory for {', '.join(homeless)}",
         evidence=(proxmox.guests.source, proxmox.high_availability.source),
-        fix="give a survivor more memory, or take a guest out of high availability",
+        fix="add memory to another node, or remove a guest from high availability",
         touches=tuple(names[key] for row in moving if (key := (row.kind, row.vmid)) in names),
     )
     shown(proxmox, "/vms")
@@ -123,7 +129,9 @@ def _cache(proxmox: ProxmoxFacts, readiness: Readiness, node: str) -> int:
         return value_of(readiness.files[node]).arc_least
     pools = node_facts(proxmox, node).pools
     if value_of(pools):
-        raise Unproven(f"{node} has ZFS ({pools.source}) and its cache was not read")
+        raise Unproven(
+            f"{node} uses ZFS ({pools.source}), but the size of its cache could not be read"
+        )
     return 0
 
 

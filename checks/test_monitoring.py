@@ -33,10 +33,12 @@ def _runs(facts: HostBootFacts, names: tuple[str, ...]) -> bool:
 
 @pytest.mark.claim(severity="warning", breaks="visibility", incident="hypervisor-down")
 def test_disks_are_watched(machine: str, host_boots: HostBoots) -> None:
-    """smartd watches the disks of every node: they often fail at spin-up after a power loss.
+    """smartd monitors the node's disks.
 
-    Notes: Memory cards, zvols, and virtual or remote disks have no SMART. SMART itself is not read,
-    because that wakes sleeping disks.
+    Failing disks often do not spin up again after a power cut.
+
+    Notes: Memory cards, zvols, and virtual or remote disks have no SMART data. The SMART data
+    itself is not read, because that wakes sleeping disks.
     """
     facts = boot_facts(host_boots, machine)
     has_own_kernel(facts)
@@ -50,11 +52,11 @@ def test_disks_are_watched(machine: str, host_boots: HostBoots) -> None:
     ]
     if not real:
         told = ", ".join(f"{device.path} {device.transport}" for device in disks) or "no disk"
-        pytest.skip(f"no disk with SMART ({facts.devices.source}: {told})")
+        pytest.skip(f"no disk supports SMART ({facts.devices.source}: {told})")
     how = installing(facts)
     expect(
         _runs(facts, SMARTD),
-        f"smartd does not run, so {', '.join(real)} is not watched",
+        f"smartd is not running, so nothing monitors the health of {', '.join(real)}",
         evidence=(facts.units.source, facts.devices.source),
         fix=f"{how} smartmontools; systemctl enable --now "
         f"{'smartmontools' if how == APT else 'smartd'}",
@@ -63,10 +65,10 @@ def test_disks_are_watched(machine: str, host_boots: HostBoots) -> None:
 
 @pytest.mark.claim(severity="warning", breaks="visibility", incident="hypervisor-down")
 def test_node_is_measured(machine: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """Where an owner measures nodes, this one is measured, too: a node exporter listens on its
-    port. Graphs and alerts that lack a node look as if all were well with it.
+    """If any node has a Prometheus node exporter, this node has one too.
 
-    Nothing depends on it where no node has an exporter. TrueNAS measures itself.
+    A node that is missing from graphs and alerts looks healthy. TrueNAS has its own monitoring and
+    is exempt.
     """
     facts = boot_facts(host_boots, machine)
     listens = EXPORTER_PORT in value_of(facts.listening)
@@ -90,26 +92,30 @@ def test_node_is_measured(machine: str, host_boots: HostBoots, inventory: Invent
             pytest.skip(f"no node has an exporter on port {EXPORTER_PORT} ({seen_in})")
     expect(
         listens or by_maker,
-        f"nothing listens on port {EXPORTER_PORT}"
-        + (", though the exporter is installed" if installed else ", and other nodes have it"),
+        f"no node exporter listens on port {EXPORTER_PORT}"
+        + (", although one is installed" if installed else ", although other nodes have one"),
         evidence=(facts.listening.source, facts.units.source),
-        fix=f"systemctl restart {installed}; see what it listens on: ss -ltnp"
+        fix=f"systemctl restart {installed}; check which port it listens on: ss -ltnp"
         if installed
-        else "install prometheus-node-exporter, or say in not_applicable why none is meant",
+        else "install prometheus-node-exporter, or add this check to not_applicable in the "
+        "inventory",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="visibility", incident="hypervisor-down")
 def test_controller_events_are_told(machine: str, host_boots: HostBoots) -> None:
-    """Where a machine has a management controller, its events (power, fans, disks) are read."""
+    """If the machine has a BMC, ipmievd logs its power, fan and disk events."""
     facts = boot_facts(host_boots, machine)
     if not value_of(facts.controller_device):
-        pytest.skip(f"no {facts.controller_device.source.partition(': ')[2]}: no IPMI controller")
+        pytest.skip(
+            "the machine has no IPMI BMC: there is no "
+            f"{facts.controller_device.source.partition(': ')[2]}"
+        )
     how = installing(facts)
     package = "ipmievd" if how.startswith("dnf") else "ipmitool"
     expect(
         _runs(facts, EVENTS),
-        "ipmievd does not run, so the controller's events are not read",
+        "ipmievd is not running, so hardware events from the BMC are not logged",
         evidence=(facts.units.source, facts.controller_device.source),
         fix=f"{how} {package}; systemctl enable --now ipmievd",
     )

@@ -52,11 +52,12 @@ def _touched(inventory: Inventory, host: str, lines: Iterable[FstabLine]) -> tup
 
 @pytest.mark.claim(severity="critical", breaks="data", incident="hypervisor-down")
 def test_every_entry_is_mounted(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """Everything that fstab mounts at boot is mounted now: else services write into the empty
-    directory.
+    """Everything that fstab mounts at boot is mounted now.
 
-    Notes: Includes what is mounted with a running unit (``x-systemd.wanted-by``). Links in a path
-    are followed.
+    Otherwise services write into the empty mount point.
+
+    Notes: Includes entries that are mounted with a running unit (``x-systemd.wanted-by``). Symbolic
+    links in a path are followed.
     """
     boot = HostView(host_boots, host)
     mounted = boot.mounted
@@ -66,7 +67,7 @@ def test_every_entry_is_mounted(host: str, host_boots: HostBoots, inventory: Inv
         if mounting.at_boot(line) and not mounting.is_swap(line) and line.path.startswith("/")
     ]
     if not expected:
-        pytest.skip(f"nothing is mounted by {boot.facts.fstab.source}")
+        pytest.skip(f"{boot.facts.fstab.source} mounts nothing at boot")
     wrong = [
         line
         for line in expected
@@ -74,9 +75,9 @@ def test_every_entry_is_mounted(host: str, host_boots: HostBoots, inventory: Inv
     ]
     boot.expect(
         not wrong,
-        f"not mounted: {', '.join(line.path for line in wrong)}",
+        f"listed in fstab but not mounted: {', '.join(line.path for line in wrong)}",
         lines=wrong,
-        fix=f"mount {quote(wrong[0].path) if wrong else ''}, and see why: "
+        fix=f"mount {quote(wrong[0].path) if wrong else ''}, and find out why it was not mounted: "
         "journalctl -b -u '*.mount'",
         touches=_touched(inventory, host, wrong),
     )
@@ -97,15 +98,14 @@ def _is_away_on_purpose(line: FstabLine, facts: HostBootFacts) -> bool:
 
 @pytest.mark.claim(severity="critical", breaks="data", incident="hypervisor-down")
 def test_what_is_mounted_comes_back(host: str, host_boots: HostBoots) -> None:
-    """Every mounted disk or network file system is mounted again at boot, by fstab, by a unit or by
-    a script that is started then.
+    """Every mounted disk or network file system is mounted again at boot.
 
-    One with ``noauto`` in fstab may stay away, unless a boot starts what needs it. No mount is in
-    an ordering cycle of units.
+    fstab, a unit or a boot script may do this. An entry with ``noauto`` is exempt, unless something
+    that starts at boot needs it. No mount may be in an ordering cycle.
 
-    Notes: The initrd (with the root), Docker on btrfs and libvirt (for a pool with autostart) mount
-    their own. A container, an export or another mount may need a ``noauto`` mount. A unit below
-    /run/systemd/system does not last.
+    Notes: The initrd (for the root), Docker on btrfs and libvirt (for a pool with autostart) handle
+    their own mounts. A container, an NFS export or another mount may need a ``noauto`` mount. A
+    unit in /run/systemd/system does not survive a reboot.
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
@@ -130,18 +130,20 @@ def test_what_is_mounted_comes_back(host: str, host_boots: HostBoots) -> None:
     }
     by_hand = {path: names for path, names in by_hand.items() if names or path not in left_out}
     if by_hand and (script := unclear(value_of(facts.acts), value_of(facts.units), "mount")):
-        text = f"whether {script} mounts {', '.join(by_hand)} at boot is not seen"
+        text = f"cannot tell whether {script} mounts {', '.join(by_hand)} at boot"
         raise Unproven(text, because=behind(script, host))
     if by_hand and (program := _has_a_list(by_hand, facts)):
-        raise Unproven(f"whether {program} mounts {', '.join(by_hand)} at boot is not seen")
+        raise Unproven(f"cannot tell whether {program} mounts {', '.join(by_hand)} at boot")
     needed = [f"{path} (needed by {', '.join(names)})" for path, names in by_hand.items() if names]
     expect(
         not by_hand,
-        f"mounted by hand: {', '.join([*(it for it in by_hand if not by_hand[it]), *needed])}",
+        "mounted by hand, and will not be mounted after a reboot: "
+        f"{', '.join([*(it for it in by_hand if not by_hand[it]), *needed])}",
         evidence=(facts.mounted.source, facts.fstab.source, facts.units.source),
-        fix="take noauto out of its options in /etc/fstab, then: systemctl daemon-reload"
+        fix="remove noauto from the mount options in /etc/fstab, then: systemctl daemon-reload"
         if by_hand and all(by_hand.values())
-        else "add it to /etc/fstab (findmnt shows source, type and options), or enable its unit",
+        else "add the mount to /etc/fstab (findmnt shows source, type and options), or enable "
+        "its mount unit",
     )
 
 
@@ -235,9 +237,11 @@ def _is_a_desktops(item: Mounted, facts: HostBootFacts) -> bool:
     severity="warning", breaks="data", incident="2026-04-13-nas-mounts-after-power-loss"
 )
 def test_mount_holds_something(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """Every file system that fstab mounts has content: an empty one may be the wrong one.
+    """No file system that fstab mounts is empty.
 
-    Notes: Each has 5 s to answer.
+    An empty one may be the wrong disk or share.
+
+    Notes: Each mount has 5 s to respond.
     """
     facts = boot_facts(host_boots, host)
     content, mounted = value_of(facts.content), value_of(facts.mounted)
@@ -257,25 +261,27 @@ def test_mount_holds_something(host: str, host_boots: HostBoots, inventory: Inve
     ]
     expect(
         not empty,
-        f"nothing is in {', '.join(line.path for line in empty)}",
+        "mounted but empty, so possibly the wrong disk or share: "
+        f"{', '.join(line.path for line in empty)}",
         evidence=(*cited(host, empty), facts.content.source),
-        fix="look on its server or disk whether it is the right one",
+        fix="check on the server or disk that the right file system is mounted",
         touches=_touched(inventory, host, empty),
     )
     if mute:
         raise Unproven(
-            f"{facts.content.source}: no answer of {', '.join(line.path for line in mute)}"
+            f"{facts.content.source}: could not list {', '.join(line.path for line in mute)} (no "
+            "answer, or no permission)"
         )
 
 
 @pytest.mark.claim(severity="warning", breaks="delay")
 def test_no_mount_hangs(host: str, host_boots: HostBoots) -> None:
-    """Every mounted network file system answers. A shutdown waits in umount(8) for one whose server
-    is gone, for ten minutes and more, with services and ssh already stopped.
+    """Every mounted network file system responds.
 
-    Mounts below /run and volumes of Docker are not inspected.
+    If the server is gone, a shutdown waits ten minutes or more in umount(8), after services and ssh
+    have stopped. Mounts under /run and Docker volumes are not inspected.
 
-    Notes: Each has 5 s to answer.
+    Notes: Each mount has 5 s to respond.
     """
     facts = boot_facts(host_boots, host)
     shares = {
@@ -286,35 +292,43 @@ def test_no_mount_hangs(host: str, host_boots: HostBoots) -> None:
     wrong = [path for path in shares if value_of(facts.content).get(path) == "no answer"]
     expect(
         not wrong,
-        "no answer, and a shutdown may wait for many minutes to unmount it: "
+        "a network mount does not respond, so a shutdown may wait many minutes to unmount it: "
         + ", ".join(f"{path} ({shares[path]})" for path in wrong),
         evidence=facts.content.source,
-        fix="bring its server back before this host goes down; when both are to go down, this "
-        "host goes first",
+        fix="bring the server back before this host goes down; if both must go down, shut down "
+        "this host first",
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="data", incident="hypervisor-down")
 def test_backups_name_no_disk_by_its_order(host: str, host_boots: HostBoots) -> None:
-    """Jobs and scripts of this host name no disk as /dev/sdb: it may be another one after a boot.
+    """No job or script refers to a disk by a kernel name such as /dev/sdb.
 
-    Notes: Searches cron, units, the owner's scripts and vzdump.conf; only the name leaves the host.
+    That name may belong to a different disk after a reboot.
+
+    Notes: Searches cron jobs, units, custom scripts and vzdump.conf. Only the device name leaves
+    the host.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
     wrong = boot.device_names
     boot.expect(
         not wrong,
-        "; ".join(f"{line.where} uses {line.text}" for line in wrong),
+        "; ".join(
+            f"{line.where} uses {line.text}, which may be a different disk after a reboot"
+            for line in wrong
+        ),
         lines=wrong,
-        fix="use its name below /dev/disk/by-id (ls -l /dev/disk/by-id)",
+        fix="use the disk's name in /dev/disk/by-id (ls -l /dev/disk/by-id)",
     )
 
 
 @pytest.mark.claim(severity="critical", breaks="data")
 def test_files_of_mounts_are_there(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """Files that a mount of fstab needs exist, such as that with its password
-    (``credentials=``, ``secretfile=``, ``IdentityFile=``)."""
+    """Every file that an fstab entry refers to, such as a password file, exists.
+
+    This covers options such as ``credentials=``, ``secretfile=`` and ``IdentityFile=``.
+    """
     boot = HostView(host_boots, host)
     files = boot.mount_files
     lines = [line for line in boot.fstab if mounting.at_boot(line)]
@@ -326,18 +340,22 @@ def test_files_of_mounts_are_there(host: str, host_boots: HostBoots, inventory: 
     ]
     boot.expect(
         not wrong,
-        "; ".join(f"{line.path} needs {path}, which is gone" for line, path in wrong),
+        "; ".join(
+            f"{line.path} will not be mounted at boot: it needs {path}, which is missing"
+            for line, path in wrong
+        ),
         lines=[line for line, _ in wrong],
-        fix="bring that file back, or correct its path, then: findmnt --verify",
+        fix="restore that file, or correct its path in /etc/fstab, then: findmnt --verify",
         touches=_touched(inventory, host, [line for line, _ in wrong]),
     )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_swap_space_comes_back(host: str, host_boots: HostBoots) -> None:
-    """Swap space that is on now is on after a boot: what swapon(8) was given by hand is in no file.
+    """Swap space that is in use now is turned on again at boot.
 
-    Programs that make their own (zram, dphys-swapfile) do so again.
+    Swap that was turned on by hand with swapon(8) is not. zram and dphys-swapfile recreate their
+    own.
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
@@ -354,8 +372,8 @@ def test_swap_space_comes_back(host: str, host_boots: HostBoots) -> None:
     wrong = [] if wrong and _turned_on(boot.facts) else wrong
     boot.expect(
         not wrong,
-        f"swap space that was turned on by hand: {', '.join(wrong)}",
-        fix="write it into /etc/fstab, as: /swapfile none swap sw 0 0",
+        f"swap space was turned on by hand and will be off after a reboot: {', '.join(wrong)}",
+        fix="add the swap space to /etc/fstab, for example: /swapfile none swap sw 0 0",
     )
 
 
@@ -374,22 +392,23 @@ def _locks_with_nfs_3(options: Sequence[str]) -> bool:
 
 
 def _unpinning(options: Iterable[str], place: str) -> str:
-    return f"take {','.join(filter(NFS_3.fullmatch, options))} out of {place}"
+    return f"remove {','.join(filter(NFS_3.fullmatch, options))} from {place}"
 
 
 @pytest.mark.claim(severity="warning", breaks="data")
 def test_nfs_mounts_use_version_4(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """NFS shares use version 4, unless their locks are local (``nolock``).
+    """NFS mounts use version 4, unless their locks are local (``nolock``).
 
-    With version 3, reads and writes continue after a reboot of the server, but file locks are
-    reclaimed only if its notification reaches rpc.statd on this host; otherwise two hosts may write
-    to one file. Locks of a client that stays down never expire. Version 4 recovers its locks over
-    the mount's own connection, and frees them when their lease ends (nfs(5), sm-notify(8)).
+    With version 3, reads and writes resume after the server reboots, but file locks are reclaimed
+    only if the server's notification reaches rpc.statd on this host. Otherwise two hosts may write
+    to the same file. The locks of a client that stays down never expire. Version 4 recovers locks
+    over the mount's own connection, and releases them when their lease expires (nfs(5),
+    sm-notify(8)).
 
-    Notes: Counts what is mounted now, and what fstab or an enabled mount unit pins for the next
-    mount. Without a version, mount.nfs tries 4.2 first and negotiates down, so the fix removes the
-    pin and never writes ``vers=4``, which fails where the server lacks it. Options for mountd and
-    UDP pin version 3 as well. Not checked: /etc/nfsmount.conf, and idle mounts of autofs.
+    Notes: Covers current mounts, and versions that fstab or an enabled mount unit pins for the next
+    mount. Without a version, mount.nfs tries 4.2 first and negotiates down. The fix therefore
+    removes the pin instead of adding ``vers=4``, which fails if the server lacks version 4. Options
+    for mountd and UDP also pin version 3. Not checked: /etc/nfsmount.conf, and idle autofs mounts.
     """
     boot = HostView(host_boots, host)
     mounted = {it.target: it for it in boot.mounted if it.fstype in NFS}
@@ -406,7 +425,9 @@ def test_nfs_mounts_use_version_4(host: str, host_boots: HostBoots, inventory: I
         and (it.wanted_by or it.triggered_by)
     ]
     if not (mounted or lines or units):
-        pytest.skip(f"no NFS share in {boot.facts.mounted.source}, in fstab or in a mount unit")
+        pytest.skip(
+            f"there is no NFS mount in {boot.facts.mounted.source}, in fstab or in a mount unit"
+        )
     lines = [it for it in lines if _locks_with_nfs_3(it.options)]
     pins = {it.path: _unpinning(it.options, it.where) for it in lines} | {
         it.where: _unpinning(it.nfs_options, it.file)
@@ -418,7 +439,7 @@ def test_nfs_mounts_use_version_4(host: str, host_boots: HostBoots, inventory: I
     problems += [f"{path} is pinned to NFS 3" for path in pins if path not in old]
     files = {it.where: it.file for it in boot.units if it.file and it.source != FSTAB}
     steps = [
-        f"if {files.get(path, f'what mounts {path}')} has vers=3, take that out"
+        f"remove vers=3 from {files.get(path, f'whatever mounts {path}')} if it is set there"
         for path in old
         if path not in pins and not any(it.path == path for it in boot.fstab)
     ]
@@ -430,6 +451,7 @@ def test_nfs_mounts_use_version_4(host: str, host_boots: HostBoots, inventory: I
         lines=lines,
         fix="enable NFS 4 on the server"
         + f", {', '.join(edits)}, then: systemctl daemon-reload" * bool(edits)
-        + "; the next mount tries version 4 first. Or say in not_applicable why version 3 is meant",
+        + "; the next mount tries version 4 first. If version 3 is intended, add this check to "
+        "not_applicable in the inventory",
         touches=tuple(name for name, it in mounts if it.host == host and it.path in (*old, *pins)),
     )

@@ -20,14 +20,14 @@ NOWHERE = {"0.0.0.0", "::"}
 def test_name_server_gives_every_declared_name(
     name_server: str, facts: SiteFacts, inventory: Inventory
 ) -> None:
-    """Each server resolves each declared name to exactly its declared addresses.
+    """Every DNS server resolves each declared name to exactly its declared addresses.
 
-    A secondary with an old zone stays hidden behind the other server until that reboots. A name
-    that is to be blocked is declared at 0.0.0.0; a server may also block it by giving no address.
+    A secondary with an outdated zone goes unnoticed until the other server reboots. A blocked name
+    is declared with the address 0.0.0.0, and a server may also block it by returning no address.
     """
     names = inventory.dns.names if inventory.dns else {}
     if not names:
-        raise Unproven("the inventory declares no name to ask for (dns.names)")
+        raise Unproven("the inventory declares no DNS name to query (dns.names)")
     wrong: list[str] = []
     sources: list[str] = []
     unread: dict[str, Cause | None] = {}
@@ -35,20 +35,20 @@ def test_name_server_gives_every_declared_name(
         seen = facts.names.get(f"{name_server}/{name}")
         right = {str(address) for address in declared.addresses}
         if seen is None:
-            unread[f"{name_server} was not asked for {name}"] = None
+            unread[f"{name_server} was not queried for {name}"] = None
         elif seen.value is None:
             unread[f"{seen.source}: {seen.error}"] = seen.because
         elif {*value_of(seen)} != right and not _is_blocked(right, seen):
             given = ", ".join(value_of(seen)) or "no address"
-            wrong.append(f"{name} is {given} and not {', '.join(sorted(right))}")
+            wrong.append(f"{name} to {given} instead of {', '.join(sorted(right))}")
             sources.append(seen.source)
     server = inventory.dns.servers[name_server] if inventory.dns else None
     expect(
         not wrong,
-        f"to {name_server} {'; '.join(wrong)}",
+        f"DNS server {name_server} resolves {'; '.join(wrong)}",
         evidence=tuple(sources),
-        fix="correct the record there, or dns.names in the inventory; BIND loads its zone again by "
-        "rndc reload, a secondary by rndc retransfer ZONE",
+        fix="correct the record on that server, or dns.names in the inventory; with BIND, run "
+        "rndc reload, or rndc retransfer ZONE on a secondary",
         touches=(server.guest,) if server and server.guest else (),
     )
     if unread:

@@ -27,12 +27,14 @@ def _is_from(item: Mounted, names: frozenset[str]) -> bool:
 def test_storage_answers_its_clients(
     machine: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Everything that hosts of the site mount from a NAS without a login answers.
+    """Every share that the site's hosts mount from a NAS without ssh access responds.
 
-    With ``ssh: none`` and ``role: nas`` this takes the place of all that only a login would show.
+    For a node with ``role: nas`` and ``ssh: none``, this replaces all checks that need a login.
     """
     if not is_seen_by_clients(inventory, machine):
-        pytest.skip(f"{machine} is not a NAS with `ssh: none` (inventory): it is asked itself")
+        pytest.skip(
+            f"{machine} is not a NAS with `ssh: none` (inventory), so it is inspected directly"
+        )
     names = names_of(inventory, machine)
     served, mute, unsure = [], [], []
     for host in hosts_asked(inventory):
@@ -49,13 +51,13 @@ def test_storage_answers_its_clients(
                 refused = answer == "no right" and item.fstype.startswith("fuse")
                 unsure += [place] * (answer is None or refused)
     if not served:
-        pytest.skip(f"no host that is read has anything mounted from {machine}")
+        pytest.skip(f"no inspected host has anything mounted from {machine}")
     expect(
         not mute,
-        f"no answer from {machine}: {', '.join(mute)}",
+        f"mounts from {machine} do not respond: {', '.join(mute)}",
         evidence=tuple(f"ssh {host}: /proc/self/mounts" for host in dict.fromkeys(served)),
-        fix=f"see whether {machine} is on and exports it; then on the host: mount -a",
+        fix=f"check that {machine} is on and exports the share; then on the client: mount -a",
         touches=tuple(dict.fromkeys(served)),
     )
     if unsure:
-        raise Unproven(f"it was not seen whether {', '.join(unsure)} answers")
+        raise Unproven(f"cannot tell whether {', '.join(unsure)} responds")

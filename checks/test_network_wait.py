@@ -62,14 +62,14 @@ def _expect_a_wait(
     unclear = sorted(active & {*MAY_WAIT})
     if not waiting and unclear:
         raise Unproven(
-            f"{facts.units.source}: it is not known whether {unclear[0]} waits for an address"
+            f"{facts.units.source}: cannot tell whether {unclear[0]} waits for an address at boot"
         )
     names = [WAITERS[name] for name in WAITERS if name in active]
     if names == [IFUPDOWN] and any(stanza.late for stanza in declared):
         names = [IFUPDOWN_WAITER]
     expect(
         bool(waiting),
-        f"nothing waits for the network before {', '.join(who)}",
+        f"nothing waits for the network at boot, so these may start too early: {', '.join(who)}",
         evidence=(*(f"ssh {host}: {line}" for line in evidence), facts.units.source),
         fix=_making_it_wait(names[0] if names else "", facts),
     )
@@ -77,26 +77,29 @@ def _expect_a_wait(
 
 def _making_it_wait(waiter: str, facts: HostBootFacts) -> str:
     if not waiter:
-        return f"order what configures the network before {ONLINE}, and let that target want it"
+        return (
+            f"order the service that configures the network before {ONLINE}, and make that target "
+            "want it"
+        )
     enabled = {unit.name for unit in value_of(facts.units) if unit.enabled == "enabled"}
     if waiter != IFUPDOWN or waiter not in enabled:
         return f"systemctl enable {waiter}"
     if any(stanza.auto for stanza in value_of(facts.interfaces)):
         return f"systemctl edit {IFUPDOWN}, with [Unit] Before={ONLINE}"
-    return "give the interface with the host's address an auto line in /etc/network/interfaces"
+    return "add an auto line to /etc/network/interfaces for the interface with the host's address"
 
 
 @pytest.mark.claim(
     severity="critical", breaks="boot", incident="2026-04-13-nas-mounts-after-power-loss"
 )
 def test_network_mounts_wait_for_the_network(host: str, host_boots: HostBoots) -> None:
-    """Where fstab has network mounts, an enabled unit waits for the network. Without one,
-    ``network-online.target`` is reached immediately, and the mount fails and is not retried. With
-    ``allow-hotplug`` it may be in time, unless the last boot shows that it was not.
+    """If fstab has network mounts, an enabled unit waits for the network at boot.
 
-    Notes: ``networking.service`` counts only where ifupdown configures an interface with ``auto``.
-    With ``allow-hotplug``, as Debian's installer writes it, only ``ifupdown-wait-online.service``
-    waits.
+    Otherwise ``network-online.target`` is reached immediately, and the mounts fail and are not
+    retried. An ``allow-hotplug`` interface passes, unless it was too late at the last boot.
+
+    Notes: ``networking.service`` counts only if ifupdown configures an interface with ``auto``. For
+    ``allow-hotplug``, which Debian's installer uses, only ``ifupdown-wait-online.service`` waits.
     """
     facts = boot_facts(host_boots, host)
     lines = [
@@ -107,7 +110,7 @@ def test_network_mounts_wait_for_the_network(host: str, host_boots: HostBoots) -
         and not mounting.on_demand(line)
     ]
     if not lines:
-        pytest.skip(f"nothing is mounted from the network at boot by {facts.fstab.source}")
+        pytest.skip(f"{facts.fstab.source} mounts nothing from the network at boot")
     units = {unit.name: unit for unit in value_of(facts.units)}
     mounts = {unit.where: unit for unit in units.values() if unit.where}
     in_time = not any(came_later(mounts.get(line.path), units.get(ONLINE)) for line in lines)
@@ -117,7 +120,7 @@ def test_network_mounts_wait_for_the_network(host: str, host_boots: HostBoots) -
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_services_wait_for_the_network(host: str, host_boots: HostBoots) -> None:
-    """Where services start after ``network-online.target``, a unit waits for the network."""
+    """If services start after ``network-online.target``, an enabled unit waits for the network."""
     facts = boot_facts(host_boots, host)
     names = [
         unit.name
@@ -131,20 +134,24 @@ def test_services_wait_for_the_network(host: str, host_boots: HostBoots) -> None
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
-    """Where sshd listens at some addresses alone, one that others reach is up before it. Debian's
-    ssh.service ends when it can listen nowhere, and is not started again.
+    """If sshd listens only on specific addresses, one of them is up before sshd starts.
 
-    Notes: For an address configured in systemd-networkd or NetworkManager, the last boot shows
-    whether it is in time; otherwise it is unproven.
+    Loopback addresses do not count. Debian's ssh.service exits if it cannot bind any address, and
+    is not restarted.
+
+    Notes: For an address from systemd-networkd or NetworkManager, the last boot must show that it
+    comes up in time. Otherwise the result is unproven.
     """
     facts = boot_facts(host_boots, host)
     lines = value_of(facts.ssh_addresses)
     if not lines:
-        pytest.skip(f"sshd listens at every address ({facts.ssh_addresses.source})")
+        pytest.skip(f"sshd listens on all addresses ({facts.ssh_addresses.source})")
     units = {unit.name: unit for unit in value_of(facts.units)}
     by_socket = "ssh.socket" in units and units["ssh.socket"].active == "active"
     if SSH not in units or by_socket:
-        pytest.skip(f"{SSH}, as Debian has it, does not listen itself ({facts.units.source})")
+        pytest.skip(
+            f"sshd is socket-activated or does not run as Debian's {SSH} ({facts.units.source})"
+        )
     cards = {address: card for card in value_of(facts.cards) for address in card.addresses}
     # No other machine reaches it at a loopback address.
     lines = tuple(line for line in lines if not _is_loopback(line.text))
@@ -164,7 +171,7 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
     earlier = before(units.values(), SSH)
     own = [name for name in earlier if name in units and units[name].file.startswith(OWNERS)]
     if own:
-        raise Unproven(f"whether {', '.join(sorted(own))} waits for {names} is not seen")
+        raise Unproven(f"cannot tell whether {', '.join(sorted(own))} waits for {names}")
     # A card with an address of its own may have it in time, as at the last boot.
     beside = all(card.kind not in TUNNELS for card in late.values())
     if beside and came_with(units[SSH], units.get(NETWORK)):
@@ -179,8 +186,8 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
         raise Unproven(f"{facts.units.source}: sshd may start before {quick[0]} has its address")
     expect(
         False,
-        f"sshd listens at {', '.join(line.text for line in lines)} alone, and starts before "
-        f"{names} is up",
+        f"sshd listens only on {', '.join(line.text for line in lines)} but starts before {names} "
+        "is up, so ssh may be unreachable after a reboot",
         evidence=(*cited(host, lines), facts.units.source),
         fix="systemctl edit ssh.service, with [Unit] StartLimitIntervalSec=0, and [Service] "
         "RestartPreventExitStatus= and RestartSec=5s",
@@ -195,21 +202,20 @@ def _is_loopback(text: str) -> bool:
 def test_servers_wait_for_their_address(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """A server's listening address is up before it starts.
+    """Every address on which a server listens is up before that server starts.
 
-    Where a web server, database, name server or MQTT broker is told to listen at the address of a
-    tunnel, of a bridge that another program makes, or at one that moves between machines (VRRP),
-    that is up first, or need not be there (``ip_nonlocal_bind``). Otherwise it does not start, or
-    does not listen there.
+    Tunnel addresses, bridges that another program creates, and floating addresses (VRRP) can come
+    up late. A web server, database, DNS server or MQTT broker then fails to start or does not
+    listen there, unless ``ip_nonlocal_bind`` is set.
 
-    Notes: Covers nginx, Apache, lighttpd, HAProxy, Caddy, PostgreSQL (which starts, and never
-    listens there), MariaDB, MySQL, Redis, Valkey, Mosquitto, unbound, dnsmasq with
-    ``bind-interfaces``, and the owner's sockets without ``FreeBind=``. A server that systemd
-    restarts until the address is there passes. The address of a card that nothing waits for is
-    unproven, unless the last boot had it in time. Not checked: other programs, such as Samba and
-    Prometheus' exporters; BIND finds new addresses by itself. dnsmasq and unbound may also name the
-    interface. A server in a Docker container fails if it listens at the container's dynamic address
-    and has that address in its arguments, environment or configuration files.
+    Notes: Covers nginx, Apache, lighttpd, HAProxy, Caddy, PostgreSQL (which starts, but never
+    listens on the late address), MariaDB, MySQL, Redis, Valkey, Mosquitto, unbound, dnsmasq with
+    ``bind-interfaces``, and custom socket units without ``FreeBind=``. dnsmasq and unbound may also
+    name an interface. A server that systemd restarts until the address is up passes. The address of
+    a NIC that nothing waits for is unproven, unless it came up in time at the last boot. A server
+    in a Docker container fails the check if it listens on the container's dynamic address and has
+    that address in its arguments, environment or configuration files. Not checked: other programs,
+    such as Samba and Prometheus exporters. BIND picks up new addresses by itself.
     """
     facts = boot_facts(host_boots, host)
     bound = value_of(facts.bound)
@@ -219,19 +225,19 @@ def test_servers_wait_for_their_address(
     listening = [it for it in value_of(facts.docker).containers if it.listens]
     if unknown := [it.name for it in listening if "unknown" in it.listens.values()]:
         raise Unproven(
-            f"a server in {', '.join(unknown)} listens at the container's dynamic address, and its "
+            f"a server in {', '.join(unknown)} listens on the container's dynamic address, and its "
             "configuration could not be searched for that address"
         )
     if not bound and not listening:
-        pytest.skip(f"none listens at a single address ({facts.bound.source})")
+        pytest.skip(f"no server listens on a specific address ({facts.bound.source})")
 
 
 def _expect_static_container_addresses(facts: HostBootFacts) -> None:
     """Fail for servers configured with an address that Docker may give to another container."""
     docker = facts.docker.value
     wrong = [
-        f"a server in {item.name} is configured to listen at {address}, which Docker may give to "
-        "another container after a boot"
+        f"a server in {item.name} is configured to listen on {address}, which Docker may give to "
+        "another container after a reboot"
         for item in (docker.containers if docker else ())
         for address, origin in item.listens.items()
         if origin == "written" and not (item.passing or item.one_off)
@@ -240,7 +246,7 @@ def _expect_static_container_addresses(facts: HostBootFacts) -> None:
         not wrong,
         "; ".join(wrong),
         evidence=facts.docker.source,
-        fix="let the server listen at 0.0.0.0, or give the container a static address on a "
+        fix="make the server listen on 0.0.0.0, or give the container a static address on a "
         "user-defined network (--ip, or ipv4_address in Compose)",
     )
 
@@ -283,21 +289,22 @@ def _expect_addresses_first(host: str, facts: HostBootFacts, inventory: Inventor
     expect(
         not absent,
         "; ".join(
-            f"{it.unit} is configured to listen at {it.address}, which this host does not have"
+            f"{it.unit} is configured to listen on {it.address}, which this host does not have"
             for it in absent
         ),
         evidence=(*cited(host, absent), facts.cards.source),
-        fix="correct that line, or add the address to the network's configuration",
+        fix="correct the listen address, or add the address to the network configuration",
     )
     waits = {name for line in late for name in before(units.values(), line.unit)}
     own = [name for name in waits if name in units and units[name].file.startswith(OWNERS)]
     if late and own:
-        told = f"whether {', '.join(sorted(own))} waits for {late[0].address} is not seen"
+        told = f"cannot tell whether {', '.join(sorted(own))} waits for {late[0].address}"
         raise Unproven(f"{facts.units.source}: {told}")
     expect(
         not late,
         "; ".join(
-            f"{line.unit} listens at {line.address}, which may not be up when it starts"
+            f"{line.unit} listens on {line.address}, which may not be up when the service starts "
+            "at boot"
             for line in late
         ),
         evidence=(*cited(host, late), facts.cards.source),
@@ -316,10 +323,10 @@ def _binding_later(late: list[BoundService]) -> Iterator[str]:
     """Yield the fixes that let these servers start before their addresses and interfaces."""
     addresses = [line.address for line in late if mounting.is_address(line.address)]
     if versions := sorted({"ipv6" if ":" in address else "ipv4" for address in addresses}):
-        settings = " and, on a line of its own, ".join(
+        settings = " and, on a separate line, ".join(
             f"net.{version}.ip_nonlocal_bind=1" for version in versions
         )
-        yield f"write {settings} into /etc/sysctl.d/90-bind.conf, then: sysctl --system"
+        yield f"add {settings} to /etc/sysctl.d/90-bind.conf, then: sysctl --system"
     for unit in dict.fromkeys(line.unit for line in late if line.address not in addresses):
         if unit == "dnsmasq.service":
             yield "replace bind-interfaces with bind-dynamic in the configuration of dnsmasq"

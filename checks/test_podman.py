@@ -31,25 +31,31 @@ def _starting(item: PodmanContainer) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
-    """Every running container of Podman is started at boot: by a unit of its own, or by
-    ``podman-restart.service`` for its restart policy; one of a user only where the user lingers.
+    """Every running Podman container is started at boot.
 
-    Notes: A quadlet counts as a unit; ``unless-stopped`` counts since Podman 5.8. Podman's
-    temporary directory must be in memory, or be emptied by tmpfiles.d: that is how it notices a
-    reboot.
+    It needs its own unit, or a restart policy that ``podman-restart.service`` handles. A rootless
+    container also needs lingering enabled for its user.
+
+    Notes: A quadlet counts as a unit, and ``unless-stopped`` counts since Podman 5.8. Podman's
+    temporary directory must be on tmpfs or be emptied by tmpfiles.d, because that is how Podman
+    detects a reboot.
     """
     boot = HostView(host_boots, host)
     found = [item for item in boot.podman if not item.passing]
     if not found:
-        boot.skip("no container of Podman runs")
+        boot.skip("no Podman container is running")
     wrong = [item for item in found if not _is_started(item)]
     boot.expect(
         not wrong,
         "; ".join(
-            f"{item.name} has restart: {item.restart_policy}, and podman-restart.service starts "
-            f"{', '.join(item.started_again) or 'none'}"
+            f"{item.name} will not start at boot: it has restart: {item.restart_policy}, and "
+            + (
+                f"podman-restart.service starts only {', '.join(item.started_again)}"
+                if item.started_again
+                else "podman-restart.service starts no containers"
+            )
             if item.lingers
-            else f"{item.name} is of user {item.owner}, who does not linger"
+            else f"{item.name} will not start at boot: its user {item.owner} has lingering off"
             for item in wrong
         ),
         fix="; ".join(dict.fromkeys(map(_starting, wrong))),
@@ -58,9 +64,10 @@ def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
     directories = dict.fromkeys(item.surviving_state for item in stuck)
     boot.expect(
         not stuck,
-        f"Podman would not notice the reboot, and refuse to start "
-        f"{', '.join(item.name for item in stuck)}: no boot empties {', '.join(directories)}",
-        fix="if it holds nothing but Podman's run-time state, write into "
+        "Podman would not detect the reboot and would refuse to start "
+        f"{', '.join(item.name for item in stuck)}: nothing empties {', '.join(directories)} at "
+        "boot",
+        fix="if that directory holds only Podman's run-time state, add this to "
         "/etc/tmpfiles.d/podman-state.conf: "
-        + " and, on a line of its own, ".join(f"R! {directory}" for directory in directories),
+        + " and, on a separate line, ".join(f"R! {directory}" for directory in directories),
     )

@@ -19,27 +19,29 @@ pytestmark = pytest.mark.check
 
 UNSEEN = Cause(
     "power",
-    "no controller says whether machines start when the power returns",
-    "see it in the firmware of each; nodes.NAME: `power_returns: {until: DATE, seen: WHAT}`",
+    "no BMC reports whether the machines switch on when the power returns",
+    "check each machine's firmware setting, and record it under nodes.NAME: `power_returns: "
+    "{until: DATE, seen: WHAT}`",
 )
 
 
 @pytest.mark.claim(severity="warning", breaks="visibility")
 def test_controller_answers(machine: str, readiness: Readiness, inventory: Inventory) -> None:
-    """The management controller, needed when the machine itself is dead, accepts our login.
+    """The machine's BMC accepts the configured login.
 
-    Notes: In each declared protocol. Not checked: serial consoles, and the controller's own
-    address.
+    The BMC is the only remote access when the machine itself is down.
+
+    Notes: Each declared protocol is tried. Not checked: serial consoles, and the BMC's own address.
     """
     controllers = inventory.nodes[machine].controllers
     if not controllers:
-        pytest.skip(f"the inventory names no management controller of {machine}")
+        pytest.skip(f"the inventory declares no BMC for {machine}")
     if machine not in readiness.controllers:
-        raise Unproven(f"the controller of {machine} was not asked")
+        raise Unproven(f"the BMC of {machine} was not queried")
     answers = readiness.controllers[machine].answers
     expect(
         value_of(answers),
-        f"the controller of {machine} refuses us",
+        f"the BMC of {machine} refuses the configured login",
         evidence=answers.source,
         fix="; ".join(
             f"correct nodes.{machine}.{key}, or the account on {controller.host}"
@@ -50,11 +52,12 @@ def test_controller_answers(machine: str, readiness: Readiness, inventory: Inven
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("cold-start",))
 def test_power_returns_by_itself(machine: str, readiness: Readiness, inventory: Inventory) -> None:
-    """After a power cut the machine starts without a person (Redfish, PowerRestorePolicy).
+    """The machine switches on by itself when the power returns.
 
-    Notes: ``AlwaysOn`` passes. So does ``LastState``, unless the machine has a declared UPS: that
-    shuts it down first, and off is then the state that is restored. Otherwise the owner's dated
-    ``power_returns`` counts, which also covers a halt for a keyboard or a fan.
+    Notes: Reads the BMC's PowerRestorePolicy. ``AlwaysOn`` passes. So does ``LastState``, unless a
+    declared UPS shuts the machine down first, because the last state is then off. If the BMC
+    reports no policy, a dated ``power_returns`` entry in the inventory counts. That entry also
+    covers firmware that halts for a missing keyboard or fan.
     """
     node = inventory.nodes[machine]
     attested = node.power_returns
@@ -69,22 +72,25 @@ def test_power_returns_by_itself(machine: str, readiness: Readiness, inventory: 
         wanted = ("AlwaysOn",) if shut_down else ("AlwaysOn", "LastState")
         expect(
             value_of(policy) in wanted,
-            f"{machine} would stay off: its policy is {value_of(policy)}"
+            f"{machine} would stay off after a power cut: its power restore policy is "
+            f"{value_of(policy)}"
             + (" and the UPS shuts it down first" if value_of(policy) == "LastState" else ""),
             evidence=policy.source,
-            fix=f"set PowerRestorePolicy of {machine} to AlwaysOn, at its controller or firmware",
+            fix=f"set PowerRestorePolicy of {machine} to AlwaysOn in its BMC or firmware",
         )
         return
     if attested is None:
-        told = f"{policy.source}: {policy.error}" if policy else f"{machine} has no controller"
+        told = f"{policy.source}: {policy.error}" if policy else f"{machine} has no BMC"
         raise Unproven(
-            f"{told}; see in its firmware what follows a power loss and attest it: nodes.{machine}."
-            "power_returns: {until: DATE, seen: WHAT}",
+            f"{told}; check in the firmware that the machine switches on when the power returns, "
+            f"and record that as nodes.{machine}.power_returns: {{until: DATE, seen: WHAT}}",
             because=(policy.because if policy else None) or UNSEEN,
         )
     expect(
         attested.until >= datetime.now(UTC).date(),
-        f"that {machine} starts by itself was attested until {attested.until} ({attested.seen})",
+        f"your confirmation that {machine} switches on by itself expired on {attested.until} "
+        f"({attested.seen})",
         evidence=f"inventory: nodes.{machine}.power_returns",
-        fix="look at its firmware again, and give the attestation a new date",
+        fix="check the firmware setting again, and update the date in "
+        f"nodes.{machine}.power_returns",
     )

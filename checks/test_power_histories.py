@@ -32,18 +32,18 @@ def monitored_ups_is_declared(request: pytest.FixtureRequest, inventory: Invento
         return  # the checks of the hosts say so
     if names := [name for name, it in hosts.items() if monitor_of(it) or unread_monitor(name, it)]:
         raise Unproven(
-            f"a UPS monitor runs on {', '.join(names)}, but the inventory declares no UPS, so no "
-            "power failure is calculated; declare it under `power:` (docs/power.md)"
+            f"a UPS monitor runs on {', '.join(names)}, but the inventory declares no UPS, so a "
+            "power failure cannot be simulated; declare the UPS under `power:` (docs/power.md)"
         )
 
 
 @pytest.mark.usefixtures("monitored_ups_is_declared")
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_power_failure_has_no_dead_window(power_forecast: Forecast) -> None:
-    """Whenever the mains return, every machine stops cleanly and runs again by itself.
+    """Every machine shuts down cleanly and starts again by itself, however long the power is out.
 
-    Notes: Also fails for a longer history, such as a second failure, that leaves something off. A
-    hard cut that one of the following checks explains is left to that one.
+    Notes: Also fails if a longer sequence of events, such as a second outage, leaves a machine off.
+    A hard power cut that the battery, outlet or NAS check explains is reported only there.
     """
     explained = {it.machines[0] for it in power_forecast.problems("battery", "cut", "nas")}
     lost = {name for window in power_forecast.outlook.windows for name in window.lost}
@@ -58,26 +58,27 @@ def test_power_failure_has_no_dead_window(power_forecast: Forecast) -> None:
 
 @pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
 def test_battery_outlasts_the_shutdown(power_forecast: Forecast) -> None:
-    """Every machine has stopped, with its guests, before the battery is empty.
+    """Every machine and its guests have shut down before the UPS battery is empty.
 
-    Notes: Counted from "battery low" or a timer, with the slowest polling. Not checked: the age of
-    the battery, and whether the runtime that the UPS reports is true.
+    Notes: Timed from "battery low" or a shutdown timer, assuming the slowest polling. Not checked:
+    the age of the battery, and whether the runtime that the UPS reports is accurate.
     """
     _none(power_forecast, power_forecast.problems("battery"), power_forecast.gaps("battery"))
 
 
 @pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
 def test_outlets_stay_on_until_all_have_stopped(power_forecast: Forecast) -> None:
-    """The UPS cuts its outlets only after every secondary has stopped.
+    """The UPS switches off its outlets only after every secondary has shut down.
 
-    Notes: The primary waits until secondaries log out, which they do when they begin to stop.
+    Notes: The primary waits only until the secondaries log out, which they do as they begin to shut
+    down.
     """
     _none(power_forecast, power_forecast.problems("cut"), power_forecast.gaps("cut"))
 
 
 @pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
 def test_nas_stops_after_its_clients(power_forecast: Forecast) -> None:
-    """On battery, no NAS stops while a machine that mounts its shares still needs them."""
+    """On battery, no NAS shuts down while another machine still needs its shares."""
     _none(power_forecast, power_forecast.problems("nas"), power_forecast.gaps("nas"))
 
 
@@ -96,7 +97,7 @@ def _none(forecast: Forecast, problems: Sequence[Problem], gaps: Sequence[Gap]) 
     if gaps:
         cause = Cause(
             "power failure",
-            "what a power failure does depends on something that is not known",
-            f"{command_line('power')} says what, and how to supply it",
+            "the outcome of a power failure depends on values that are unknown",
+            f"{command_line('power')} lists these values and how to supply them",
         )
         raise Unproven("; ".join(by_reason(gaps)), because=cause)

@@ -22,9 +22,9 @@ pytestmark = pytest.mark.check
 def test_group_survives_any_one_loss(
     redundancy_group: str, boot_graph: BootGraph, inventory: Inventory
 ) -> None:
-    """Redundant guests share no host, no store, no NAS, no name server.
+    """Redundant guests do not share a host, a storage, a NAS or a DNS server.
 
-    Notes: Judged by where they are now, not by rules. Switches are not known.
+    Notes: Uses the guests' current placement, not affinity rules. Not checked: network switches.
     """
     group = _guests_only(redundancy_group, inventory, boot_graph)
     (found,) = shared(boot_graph, {redundancy_group: group})
@@ -40,20 +40,21 @@ def test_group_survives_any_one_loss(
     ]
     expect(
         not found.domains,
-        f"{redundancy_group} needs {group.needed} of {len(group.members)}; "
+        f"group {redundancy_group} has a single point of failure: it needs {group.needed} of "
+        f"{len(group.members)} members; "
         + "; ".join(
             f"without {item.part} it loses {', '.join(item.takes)}" for item in found.domains
         ),
         evidence=tuple(dict.fromkeys(lines)),
-        fix="let one of them rest on something else: "
-        f"{hypervisor_of(inventory, inventory.guests[group.members[0]].node).elsewhere}, "
-        "another server",
+        fix="move one member so that it does not share that dependency: "
+        f"{hypervisor_of(inventory, inventory.guests[group.members[0]].node).elsewhere}, another "
+        "server",
         touches=(*group.members, *(item.part.partition("/")[2] for item in found.domains)),
     )
     if not all(is_asked_about(inventory, member) for member in group.members):
         pytest.skip(
-            f"{', '.join(group.members)} share no host; the inventory declares no Proxmox VE that "
-            "could say which stores they are on"
+            f"{', '.join(group.members)} share no host, and their storage is unknown because the "
+            "inventory does not declare Proxmox VE"
         )
     if not found.starts:
         raise Unproven(f"too few of {', '.join(group.members)} would start at all")
@@ -66,6 +67,7 @@ def _guests_only(name: str, inventory: Inventory, graph: BootGraph) -> Group:
     strangers = [member for member in group.members if member not in inventory.guests]
     if strangers:
         raise Unproven(
-            f"where {', '.join(strangers)} of {name} runs is not known: name its guest instead"
+            f"cannot tell where {', '.join(strangers)} of group {name} runs; list its guest in "
+            "the inventory instead"
         )
     return group

@@ -38,15 +38,17 @@ def _labelling(path: str) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_selinux_lets_units_start(host: str, host_boots: HostBoots) -> None:
-    """Where SELinux enforces, no enabled unit has a program with the label of a home: a person may
-    run it, and systemd may not.
+    """SELinux allows systemd to run the program of every enabled custom unit.
 
-    Notes: The same goes for a label of /tmp, or none. Not checked: the policy itself.
+    A program that is labelled as a home directory file can be run by hand, but not by systemd.
+
+    Notes: Applies if SELinux is enforcing. The same holds for /tmp labels and unlabelled files. Not
+    checked: the policy itself.
     """
     facts = boot_facts(host_boots, host)
     programs = value_of(facts.labels)
     if not programs:
-        pytest.skip(f"no unit of the owner under an enforcing SELinux ({facts.labels.source})")
+        pytest.skip(f"SELinux is not enforcing, or there is no custom unit ({facts.labels.source})")
     units = {it.name: it for it in value_of(facts.units) if it.wanted_by}
     wrong = [
         it
@@ -55,8 +57,10 @@ def test_selinux_lets_units_start(host: str, host_boots: HostBoots) -> None:
     ]
     expect(
         not wrong,
-        "; ".join(f"{it.unit} would not start: {it.path} is {it.label}" for it in wrong),
+        "; ".join(
+            f"{it.unit} would not start: {it.path} has the SELinux label {it.label}" for it in wrong
+        ),
         evidence=facts.labels.source,
-        fix="install it in /usr/local/bin, or until the next relabelling: "
+        fix="install the program in /usr/local/bin, or, as a fix until the next relabelling: "
         + "; ".join(dict.fromkeys(_labelling(it.path) for it in wrong)),
     )

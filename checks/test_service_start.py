@@ -44,7 +44,7 @@ FIXES = {
     "directory": "create {name}, or correct the unit",
     "access": "give {detail} access to {name} and to the directories above it",
     "syntax": "correct {name}",
-    "job": "restore the @reboot line for {name}, or give that server a unit",
+    "job": "restore the @reboot line for {name}, or write a systemd unit for that server",
 }
 
 
@@ -63,15 +63,17 @@ def _problem(need: UnmetNeed) -> str:
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
-    """The users, groups, programs, libraries, directories and files that active services need
-    exist, and each service's user can access them.
+    """Everything that an active service needs in order to start exists and is accessible to its
+    user.
 
-    Notes: Unit files and drop-ins are read from disk, whether systemd has reloaded them or not.
-    Covers interpreters, the program that a wrapper script executes, shared libraries, and the
+    This covers users, groups, programs, libraries, directories and files.
+
+    Notes: Unit files and drop-ins are read from disk, whether or not systemd has reloaded them.
+    Includes interpreters, the program that a wrapper script executes, shared libraries, and the
     leading imports of Python scripts. Scripts and JSON, TOML or YAML files that changed after the
-    service started must parse; this uses the host's Python. The programs of cron's ``@reboot``
-    jobs count too. No code of a service is run. Of a unit with a root directory or bind mounts,
-    only the user and groups are checked.
+    service started must parse, which is tested with the host's Python. The programs of cron's
+    ``@reboot`` jobs count too. No service code is run. For a unit with a root directory or bind
+    mounts, only the user and groups are checked.
     """
     boot = HostView(host_boots, host)
     # conditions_of_units_hold reports these.
@@ -119,16 +121,18 @@ def _remedy(item: RejectedUnit) -> str:
         return f"systemctl unmask {quote(item.culprit)}"
     if item.reason == "missing":
         return f"restore {item.culprit}, or remove the dependency from {item.unit}"
-    return f"correct what this reports: systemd-analyze verify {quote(item.unit)}"
+    return f"correct the errors reported by: systemd-analyze verify {quote(item.unit)}"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_systemd_accepts_the_unit_files(host: str, host_boots: HostBoots) -> None:
-    """systemd can start every active service, socket and timer from the unit files on disk: none is
-    masked, invalid or in an ordering cycle, or requires a unit that is masked, invalid or missing.
+    """systemd can start every active service, socket and timer from the unit files on disk.
 
-    Notes: Uses ``systemd-analyze verify``, and ignores what systemd only warns about. The default
-    target must not be one for rescue or shutdown.
+    No such unit may be masked, invalid or in an ordering cycle, or require a unit that is masked,
+    invalid or missing.
+
+    Notes: Uses ``systemd-analyze verify`` and ignores its warnings. The default target must not be
+    a rescue or shutdown target.
     """
     boot = HostView(host_boots, host)
     rejected = boot.rejected_units
@@ -143,6 +147,6 @@ def test_systemd_accepts_the_unit_files(host: str, host_boots: HostBoots) -> Non
     ]
     boot.expect(
         not wrong,
-        f"would not start at boot: {'; '.join(map(_rejection, wrong))}",
+        f"units would not start at boot: {'; '.join(map(_rejection, wrong))}",
         fix="; ".join(dict.fromkeys(map(_remedy, wrong))),
     )

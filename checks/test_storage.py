@@ -44,22 +44,25 @@ _ADDRESS = re.compile(r"^([0-9.]+|[0-9a-fA-F:]*:[0-9a-fA-F:]+)$")
 
 @pytest.mark.claim(severity="warning", breaks="data")
 def test_every_enabled_store_is_active(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """Every enabled store is active.
+    """Every enabled storage is active.
 
-    A store that is enabled and not active did not come back (pvesm(1)).
+    A storage that is enabled but inactive has failed to come up (pvesm(1)).
 
-    Notes: This also finds an NFS server of version 4 alone that is not declared so.
+    Notes: This also detects a version 4 only NFS server that is not configured as such.
     """
     states = node_facts(proxmox, hypervisor).stores
     found = value_of(states)
     if not found:
-        raise Unproven(f"{states.source}: the list of stores is empty; every node has one")
+        raise Unproven(
+            f"{states.source}: no storage is listed, although every node has at least one"
+        )
     away = [store.name for store in found if store.enabled and store.active is False]
     expect(
         not away,
-        f"{', '.join(away)} is not active on {hypervisor}",
+        f"storage {', '.join(away)} is not active on {hypervisor}",
         evidence=states.source,
-        fix=f"on {hypervisor}: pvesm status, then mount or import what it is on",
+        fix=f"on {hypervisor}: pvesm status, then mount or import the underlying file system or "
+        "pool",
         because=inactive(away[0]) if len(away) == 1 else None,
     )
     known_active(states)
@@ -68,12 +71,12 @@ def test_every_enabled_store_is_active(hypervisor: str, proxmox: ProxmoxFacts) -
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_stores_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """Stores have free space.
+    """Every storage with growing volumes has free space.
 
-    After a cold start everything writes at once; a guest with a thin image that cannot grow stops.
+    After a cold start all guests write at once, and a guest stops if its thin-provisioned image
+    cannot grow.
 
-    Notes: The limit is 90 %, where images or containers grow. Not checked: how far snapshots will
-    grow.
+    Notes: The limit is 90%. Not checked: how much snapshots will grow.
     """
     states = node_facts(proxmox, hypervisor).stores
     growing = {
@@ -91,11 +94,11 @@ def test_stores_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
     }
     expect(
         not full,
-        f"nearly full on {hypervisor}: {', '.join(full.values())}",
+        f"storage is nearly full on {hypervisor}: {', '.join(full.values())}",
         evidence=states.source,
-        fix="see what is largest: "
+        fix="find the largest volumes: "
         + "".join(f"pvesm list {name}; " for name in full)
-        + "move it, or give the store more room",
+        + "move them, or enlarge the storage",
     )
     known_active(states)
     shown(proxmox, "/storage")
@@ -103,11 +106,11 @@ def test_stores_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
 
 @pytest.mark.claim(severity="critical", breaks="data")
 def test_thin_pools_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
-    """Thin pools have space for data and metadata.
+    """LVM thin pools have free space for both data and metadata.
 
-    A thin pool without room, or without room for metadata, damages its volumes (lvmthin(7)).
+    A thin pool that runs out of either can damage its volumes (lvmthin(7)).
 
-    Notes: The limit is 90 % for both.
+    Notes: The limit is 90% for both.
     """
     pools = node_facts(proxmox, hypervisor).thin_pools
     if not value_of(pools):
@@ -119,7 +122,8 @@ def test_thin_pools_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
     }
     expect(
         not full,
-        f"nearly full on {hypervisor}: {', '.join(full.values())}",
+        f"LVM thin pools are nearly full on {hypervisor}, which can damage their volumes: "
+        f"{', '.join(full.values())}",
         evidence=pools.source,
         fix="; ".join(
             f"lvextend -L +SIZE {it}, or lvextend --poolmetadatasize +SIZE {it}" for it in full
@@ -131,8 +135,8 @@ def test_thin_pools_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
 def test_zfs_pools_are_healthy(hypervisor: str, proxmox: ProxmoxFacts) -> None:
     """Every ZFS pool is ONLINE.
 
-    A pool that is not ONLINE has lost disks. A reboot imports a degraded one with those that are
-    left; after a power cut a further one may fail at spin-up.
+    A pool in any other state has lost disks. A degraded pool is imported again after a reboot, but
+    another disk may fail at spin-up after a power cut.
     """
     pools = node_facts(proxmox, hypervisor).pools
     if not value_of(pools):
@@ -141,10 +145,11 @@ def test_zfs_pools_are_healthy(hypervisor: str, proxmox: ProxmoxFacts) -> None:
     works = {*ill.values()} == {"DEGRADED"}
     expect(
         not ill,
-        "works, and bears no further loss: " * works
-        + f"on {hypervisor}: {', '.join(f'{name} is {health}' for name, health in ill.items())}",
+        "degraded but still working: " * works
+        + ", ".join(f"ZFS pool {name} is {health}" for name, health in ill.items())
+        + f" on {hypervisor}",
         evidence=pools.source,
-        fix="zpool status -x; replace the disk that it names: "
+        fix="zpool status -x; replace the disk that it reports: "
         + "; ".join(f"zpool replace {quote(name)} OLD NEW" for name in ill),
         harms=("cold-start",) if works else None,
     )
@@ -162,14 +167,14 @@ def test_directory_store_on_a_mount_says_so(
     facts: SiteFacts,
     host_boots: HostBoots,
 ) -> None:
-    """A directory store on a mount has ``is_mountpoint``.
+    """A directory storage on a separate mount has ``is_mountpoint`` set.
 
-    Without ``is_mountpoint`` files are written into the empty directory of a lost mount, unless no
-    boot goes on without it.
+    Otherwise Proxmox VE writes into the empty mount point when the mount is missing. A mount that
+    the boot requires is exempt.
     """
     host = facts.hosts.get(hypervisor)
     if host is None:
-        raise Unproven(f"{hypervisor} was not read")
+        raise Unproven(f"host {hypervisor} was not inspected")
     mounts, boot = value_of(host.mounts), host_boots.get(hypervisor)
     certain = {"/", *(_never_empty(boot) if boot else ())}
     silent = [
@@ -181,9 +186,9 @@ def test_directory_store_on_a_mount_says_so(
     ]
     expect(
         not silent,
-        f"on {hypervisor}: "
-        + ", ".join(f"{store.name} ({store.path} is on {at})" for store, at in silent)
-        + " would be an empty directory without its mount",
+        f"if a mount fails, {hypervisor} would write to the empty directory, because "
+        "is_mountpoint is not set for storage "
+        + ", ".join(f"{store.name} ({store.path} is on {at})" for store, at in silent),
         evidence=(proxmox.stores.source, host.mounts.source),
         fix="; ".join(f"pvesm set {it.name} --is_mountpoint {quote(at)}" for it, at in silent),
     )
@@ -196,12 +201,12 @@ def test_directory_store_on_a_mount_says_so(
 def test_no_store_comes_from_a_guest(
     hypervisor: str, proxmox: ProxmoxFacts, facts: SiteFacts, inventory: Inventory
 ) -> None:
-    """No guest serves a store.
+    """No storage is served by a guest.
 
-    A store that a guest serves is missing when the guests are started.
+    Such a storage is not available yet when the node starts its guests.
 
-    Notes: The server of the mount below a store counts, too. Stores for backups and templates alone
-    are exempt.
+    Notes: The server of the mount under a directory storage counts too. Storage that holds only
+    backups and templates is exempt.
     """
     serving = {str(guest.address): name for name, guest in inventory.guests.items()}
     serving |= {host: name for name, guest in inventory.guests.items() for host in guest.names}
@@ -217,7 +222,7 @@ def test_no_store_comes_from_a_guest(
     if directories:
         host = facts.hosts.get(hypervisor)
         if host is None:
-            raise Unproven(f"{hypervisor} was not read")
+            raise Unproven(f"host {hypervisor} was not inspected")
         mounts = value_of(host.mounts)
         sources.append(host.mounts.source)
         for store in directories:
@@ -227,10 +232,10 @@ def test_no_store_comes_from_a_guest(
                 behind[store.name] = serving[server]
     expect(
         not behind,
-        f"{hypervisor} has from guests: "
+        f"{hypervisor} uses storage that guests serve, so it is missing when guests start at boot: "
         + ", ".join(f"{store} from {guest}" for store, guest in behind.items()),
         evidence=tuple(sources),
-        fix="serve it from a machine that starts without the cluster",
+        fix="serve the storage from a machine that starts without the cluster",
         touches=tuple(behind.values()),
         harms=(
             "cold-start",
@@ -249,11 +254,11 @@ def test_network_store_is_known_without_a_resolver(
     host_boots: HostBoots,
     inventory: Inventory,
 ) -> None:
-    """No store needs DNS.
+    """No storage needs DNS to reach its server.
 
-    A store named by a name needs DNS before the guests that serve DNS are started.
+    Otherwise the node needs DNS before the guests that provide DNS have started.
 
-    Notes: A name in the node's hosts file passes. Stores for backups and templates alone are
+    Notes: A name in the node's /etc/hosts passes. Storage that holds only backups and templates is
     exempt.
     """
     named = {
@@ -267,10 +272,11 @@ def test_network_store_is_known_without_a_resolver(
     boot = host_boots.get(hypervisor)
     expect(
         not unknown,
-        f"{hypervisor} must resolve "
-        + ", ".join(f"{server} for {named[server]}" for server in unknown),
+        f"{hypervisor} needs DNS at boot, when DNS may still be down, to resolve "
+        + ", ".join(f"{server} for storage {named[server]}" for server in unknown),
         evidence=(proxmox.stores.source, names.source),
-        fix=f"put the name into /etc/hosts of {hypervisor}; a store's server cannot be changed",
+        fix=f"add the name to /etc/hosts on {hypervisor} (the server of an existing storage "
+        "cannot be changed)",
         harms=("cold-start",)
         if boot is not None and resolves_meanwhile(boot, inventory, hypervisor)
         else None,
@@ -287,16 +293,16 @@ def test_network_store_is_known_without_a_resolver(
 def test_critical_guest_is_not_on_the_network(
     guest: str, proxmox: ProxmoxFacts, facts: SiteFacts, inventory: Inventory
 ) -> None:
-    """Guests that others need are on local storage.
+    """Guests that other machines depend on are on local storage.
 
-    The stores of guests that serve DNS, DHCP or MAAS must be there before the NAS is.
+    Guests that provide DNS, DHCP or MAAS must be able to start before the NAS is up.
 
-    Notes: Includes ``never_down`` guests, and discs in their drives. Local stores and the cluster's
-    own Ceph pass.
+    Notes: Includes ``never_down`` guests, and images in their CD-ROM drives. The cluster's own Ceph
+    also passes.
     """
     serves = critical_guests(inventory)
     if guest not in serves:
-        pytest.skip(f"no other guest waits for {guest} (inventory)")
+        pytest.skip(f"no other guest depends on {guest} (inventory)")
     row = row_of(proxmox, inventory, guest)
     used = opened_by(proxmox, row)
     wanted = {item.store for item in used}
@@ -312,7 +318,7 @@ def test_critical_guest_is_not_on_the_network(
             remote[store.name] = f"{store.name} ({store.kind})"
         elif store.kind == "dir" and store.path:
             if host is None:
-                raise Unproven(f"{row.node} was not read")
+                raise Unproven(f"host {row.node} was not inspected")
             mount = holding(value_of(host.mounts), store.path)
             if mount is not None and (
                 is_network(mount.fstype) or server_of(mount.source, mount.fstype)
@@ -320,7 +326,8 @@ def test_critical_guest_is_not_on_the_network(
                 remote[store.name] = f"{store.name} ({mount.source})"
     expect(
         not remote,
-        f"{guest} serves {serves[guest]} and lies on {', '.join(remote.values())}",
+        f"{guest} serves {serves[guest]}, but cannot start until its network storage is up: "
+        f"{', '.join(remote.values())}",
         evidence=(proxmox.stores.source, *([host.mounts.source] if host else [])),
         fix="; ".join(_brought_home(row, item) for item in used if item.store in remote),
     )
@@ -342,10 +349,10 @@ def _brought_home(row: GuestRow, item: Opened) -> str:
     if item.cdrom:
         return f"qm set {row.vmid} --{item.key} none,media=cdrom"
     if item.is_read:
-        return f"keep {item.volid} in a local store, and name it there"
+        return f"copy {item.volid} to local storage, and point the guest at the copy"
     if row.kind == "qemu":
         return f"qm disk move {row.vmid} {item.key} LOCAL-STORE"
-    return f"while it is shut down: pct move-volume {row.vmid} {item.key} LOCAL-STORE"
+    return f"with the container shut down: pct move-volume {row.vmid} {item.key} LOCAL-STORE"
 
 
 def _of_node(proxmox: ProxmoxFacts, node: str) -> list[StoreDefinition]:

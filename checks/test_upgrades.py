@@ -42,11 +42,13 @@ def _is_refused(client: EngineClient, version: str) -> bool:
 def test_due_packages_keep_containers_running(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Neither of two upgrades that are known to stop containers is due: Docker 29 beside an older
-    Traefik, Portainer or Watchtower, and a new containerd.io in a container of an older LXC.
+    """No pending upgrade is one that is known to stop containers.
 
-    Notes: Older means built before 12 November 2025; new means 1.7.28-2 or later. No other package
-    is judged, and apt's lists are not refreshed.
+    Two are known: Docker 29 with an older Traefik, Portainer or Watchtower, and a new containerd.io
+    inside a container that runs on an older LXC.
+
+    Notes: An older image is one built before 12 November 2025, and a new containerd.io is 1.7.28-2
+    or later. Other packages are not checked, and apt's package lists are not refreshed.
     """
     facts = boot_facts(host_boots, host)
     running(engine(facts))
@@ -55,9 +57,10 @@ def test_due_packages_keep_containers_running(
         names = ", ".join(it.name for it in upgrades.clients if _is_refused(it, version))
         expect(
             package == CONTAINERD or not names,
-            f"{package} {version} is due, and refuses the old API of {names}",
+            f"the pending upgrade to {package} {version} drops the old Docker API version used by "
+            f"{names}",
             evidence=facts.upgrades.source,
-            fix=f"give {names} a newer image first; until then: apt-mark hold {package}",
+            fix=f"update the image of {names} first; until then: apt-mark hold {package}",
             touches=touched(inventory, host),
         )
     now, due = upgrades.installed.get(CONTAINERD, ""), upgrades.due.get(CONTAINERD, "")
@@ -67,12 +70,14 @@ def test_due_packages_keep_containers_running(
     lxc = value_of(boot_facts(host_boots, node).upgrades).installed.get("lxc-pve") if node else None
     if lxc is None:
         raise Unproven(
-            f"{CONTAINERD} {due} is due; whether the LXC of its node allows it is not seen"
+            f"an upgrade to {CONTAINERD} {due} is pending; cannot tell whether the LXC version on "
+            "this container's node supports it"
         )
     fixed = FIXED_LXC.get(series(lxc, 3), FIXED_LXC[max(FIXED_LXC)])
     expect(
         at_least(lxc, fixed),
-        f"{CONTAINERD} {due} is due, and starts no container under lxc-pve {lxc} of {node}",
+        f"after the pending upgrade to {CONTAINERD} {due}, no container would start under lxc-pve "
+        f"{lxc} on {node}",
         evidence=(facts.upgrades.source, host_boots[node].upgrades.source),
         fix=f"first upgrade {node} to lxc-pve {fixed} and restart {host}; until then: "
         f"apt-mark hold {CONTAINERD}",

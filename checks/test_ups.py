@@ -33,7 +33,7 @@ pytestmark = pytest.mark.check
 MONITORS = ("nut-monitor.service", "nut-client.service", "upsmon.service")
 RESTART = "systemctl restart nut-monitor.service"
 RESERVE_PERCENT = 50
-STAY_OFF = "machines stay off if the mains return before the battery is empty"
+STAY_OFF = "machines stay off if mains power returns before the battery is empty"
 RETURN_WITHOUT_MAINS = ("OR500", "VALUE600", "CP1500EPFCLCD", "CP1500EPFLCD")
 """CyberPower models that are reported to switch on after ``ondelay``, with or without mains."""
 
@@ -47,7 +47,7 @@ def power_of(host: str, host_boots: HostBoots) -> HostPower:
     """A host's UPS software. Files that only root may read do not count while none of it runs."""
     facts = boot_facts(host_boots, host)
     if facts.power.because == only_root(host) and not running(facts, "nut-", "upsmon", "apcupsd"):
-        pytest.skip(f"no UPS software runs ({facts.units.source})")
+        pytest.skip(f"no UPS software is running ({facts.units.source})")
     return value_of(facts.power)
 
 
@@ -55,7 +55,7 @@ def monitor_on(host: str, host_boots: HostBoots) -> UpsSoftware:
     """The UPS monitor that runs on a host. Skips the check without one."""
     monitor = power_of(host, host_boots).monitor
     if monitor is None:
-        pytest.skip(f"no UPS monitor runs ({host_boots[host].power.source})")
+        pytest.skip(f"no UPS monitor is running ({host_boots[host].power.source})")
     return monitor
 
 
@@ -68,7 +68,7 @@ def cabled_to(host: str, host_boots: HostBoots, inventory: Inventory) -> dict[st
         if watched.name in monitor.drivers
     }
     if not own:
-        pytest.skip(f"no UPS is cabled to it ({host_boots[host].power.source})")
+        pytest.skip(f"no UPS is connected to this host ({host_boots[host].power.source})")
     if silent := [name for name, readings in own.items() if not readings.values]:
         raise Unproven(f"{own[silent[0]].asked}: no answer")
     return own
@@ -120,9 +120,9 @@ def appliance_orders_the_cut(host: str, appliance: Appliance, site: PowerSite) -
     evidence = f"ssh {host}: {appliance.file}"
     expect(
         appliance.system == "DSM",
-        f"{appliance.system} powers off without ordering the cut of the outlets: {STAY_OFF}",
+        f"{appliance.system} powers off without telling the UPS to cut its outlets, so {STAY_OFF}",
         evidence=evidence,
-        fix="cable the UPS to a Linux machine with NUT, and make this one its client",
+        fix="connect the UPS to a Linux machine that runs NUT, and make this host its client",
     )
     served = [label for label in site.supplies if site.server_of(label) == host]
     clients = {name for label in served for name in site.supplies[label].secondaries}
@@ -130,11 +130,11 @@ def appliance_orders_the_cut(host: str, appliance: Appliance, site: PowerSite) -
     when = f"after {appliance.timer_s:g} s on battery" if appliance.timer_s else "at low battery"
     expect(
         not clients,
-        f"DSM shuts {', '.join(sorted(clients))} down {when}, and orders no cut of the outlets: "
-        f"{STAY_OFF}",
+        f"DSM shuts {', '.join(sorted(clients))} down {when}, but does not tell the UPS to cut "
+        f"its outlets, so {STAY_OFF}",
         evidence=evidence,
-        fix='in Control Panel > Hardware & Power > UPS tick "Shut down UPS when the system enters '
-        'Standby Mode", and under General the restart after a power failure',
+        fix='in Control Panel > Hardware & Power > UPS, tick "Shut down UPS when the system '
+        'enters Standby Mode"; under General, enable the restart after a power failure',
     )
     for name in (it for it in site.inventory.nodes if site.inventory.ssh_of(it) is not None):
         value_of(boot_facts(site.hosts, name).power)  # a host that was not read may be a client
@@ -142,21 +142,27 @@ def appliance_orders_the_cut(host: str, appliance: Appliance, site: PowerSite) -
 
 @pytest.mark.claim(severity="warning", breaks="boot")
 def test_ups_orders_no_shutdown(host: str, host_boots: HostBoots) -> None:
-    """No UPS server that this host obeys keeps a forced shutdown (``FSD``). NUT clears it only when
-    the server restarts; until then each client that boots goes down again.
+    """No UPS server that this host monitors is stuck in forced shutdown (``FSD``).
 
-    Notes: Also fails for a primary with other clients that stays up after ordering a shutdown. A
-    guard of drills asks whether the UPS is on mains.
+    NUT clears that flag only when the server restarts. Until then, every client that boots shuts
+    down again.
+
+    Notes: Also fails for a primary that has other clients and stays up after it forces a shutdown.
+    A drill guard checks whether the UPS is on mains power.
     """
     facts = boot_facts(host_boots, host)
     runs = any(it.name in MONITORS and it.active == "active" for it in value_of(facts.units))
     if not runs and value_of(facts.unit_files).get(MONITORS[0]) != "enabled":
-        pytest.skip(f"no monitor of NUT runs or is enabled ({facts.units.source})")
+        pytest.skip(f"no NUT monitor is running or enabled ({facts.units.source})")
     monitored = value_of(facts.ups)
     forced = [it for it in monitored if "FSD" in it.status]
     expect(
         not forced,
-        "; ".join(f"{it.name} orders a shutdown: {' '.join(it.status)}" for it in forced),
+        "; ".join(
+            f"UPS {it.name} reports a forced shutdown ({' '.join(it.status)}), so this host would "
+            "shut down again after booting"
+            for it in forced
+        ),
         evidence=facts.ups.source,
         fix="once the power is back, restart the UPS service on that server; with systemd: "
         "systemctl restart nut-server.service",
@@ -164,23 +170,25 @@ def test_ups_orders_no_shutdown(host: str, host_boots: HostBoots) -> None:
     kept = [it.name for it in monitored if it.keeps_order]
     expect(
         not kept,
-        f"it stays up after shutting down the clients of {', '.join(kept)}, and keeps that order",
+        f"this host stays up after it shuts down the clients of {', '.join(kept)}, so the forced "
+        "shutdown is never cleared and they shut down again after booting",
         evidence=facts.ups.source,
-        fix='write SHUTDOWNCMD "/sbin/shutdown -h +0" and POWERDOWNFLAG /etc/killpower into '
+        fix='set SHUTDOWNCMD "/sbin/shutdown -h +0" and POWERDOWNFLAG /etc/killpower in '
         "upsmon.conf",
         harms=("cold-start",),
     )
     if silent := [it.name for it in monitored if not it.status]:
-        raise Unproven(f"{facts.ups.source}: no status of {', '.join(silent)}")
+        raise Unproven(f"{facts.ups.source}: no status is reported for UPS {', '.join(silent)}")
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_reboot_leaves_the_ups_outlets_on(host: str, host_boots: HostBoots) -> None:
-    """A plain reboot or poweroff of the host with the UPS's cable does not cut the power of
-    everything on that UPS.
+    """A normal reboot or poweroff of the host connected to the UPS does not cut the UPS outlets.
 
-    Notes: The shutdown hook orders the cut when it finds a flag that was never deleted, and on
-    Debian at every shutdown while nut.conf has ``MODE=none`` and ups.conf names a UPS.
+    A cut would take the power from every machine on that UPS.
+
+    Notes: The shutdown hook cuts the outlets if it finds a leftover power-down flag. On Debian it
+    also does so at every shutdown if nut.conf has ``MODE=none`` and ups.conf defines a UPS.
     """
     facts = boot_facts(host_boots, host)
     if facts.power.because == only_root(host) and (
@@ -188,21 +196,22 @@ def test_reboot_leaves_the_ups_outlets_on(host: str, host_boots: HostBoots) -> N
         or not any(it.name.startswith("nut-driver@") for it in value_of(facts.units))
     ):
         # A monitor deletes the flag when it starts, and does not start with MODE=none.
-        pytest.skip(f"its monitor runs, or it has no UPS driver ({facts.units.source})")
+        pytest.skip(f"the UPS monitor is running, or there is no UPS driver ({facts.units.source})")
     cabled = [it for it in value_of(facts.power).software if it.drivers]
     if not cabled:
-        pytest.skip(f"no UPS is cabled to it ({facts.power.source})")
+        pytest.skip(f"no UPS is connected to this host ({facts.power.source})")
     for software in cabled:
         folder = software.directory
         expect(
             not software.cut_at_poweroff,
-            f"its next reboot would cut the outlets of the UPS: {software.cut_at_poweroff}",
+            "the next reboot of this host would cut the outlets of the UPS: "
+            f"{software.cut_at_poweroff}",
             evidence=(
                 facts.power.source,
                 *(f"ssh {host}: {it.path}" for it in software.hooks or ()),
             ),
-            fix=f"write MODE=standalone (with clients: netserver) into {folder}/nut.conf, or, if "
-            f"the UPS is not used here, comment out its section in {folder}/ups.conf"
+            fix=f"set MODE=standalone (netserver if there are clients) in {folder}/nut.conf, or, "
+            f"if the UPS is not used here, comment out its section in {folder}/ups.conf"
             if software.cuts_without_a_flag
             else f"rm {software.flag}",
             harms=("cold-start", f"reboot:{host}"),
@@ -211,11 +220,11 @@ def test_reboot_leaves_the_ups_outlets_on(host: str, host_boots: HostBoots) -> N
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
-    """A UPS monitor that is set up runs, and its shutdown command powers the host off.
+    """A configured UPS monitor is running, and its shutdown command powers the host off.
 
     Notes: Follows SHUTDOWNCMD into a shell script. Also fails for ``MINSUPPLIES 0``, and for a
-    MINSUPPLIES above the sum of the power values. A host on which NUT is only installed is left
-    alone.
+    MINSUPPLIES above the sum of the power values. A host on which NUT is installed but not
+    configured is exempt.
     """
     power, source = power_of(host, host_boots), host_boots[host].power.source
     if power.appliance is not None:
@@ -228,54 +237,59 @@ def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
         serves = bool(software.drivers) and mode in ("standalone", "netserver")
         expect(
             not (serves or (software.watched and mode == "netclient")),
-            "NUT is set up, but no monitor would shut it down before the battery is empty",
+            "NUT is configured, but no monitor is running to shut this host down before the "
+            "battery is empty",
             evidence=source,
             fix=RESTART
             if software.watched
-            else f"write a MONITOR line for its UPS into {software.monitor_file}; then {RESTART}",
+            else f"add a MONITOR line for the UPS to {software.monitor_file}; then {RESTART}",
         )
     monitor = monitor_on(host, host_boots)
     evidence, command = f"ssh {host}: {monitor.monitor_file}", monitor.shutdown_command
     expect(
         monitor.shutdown_action != "nothing",
-        f'its shutdown command "{command}" does not stop it: it runs until its power is gone',
+        f'the UPS monitor\'s shutdown command "{command}" does not stop this host, so it runs '
+        "until the battery is empty",
         evidence=evidence,
-        fix=f'write SHUTDOWNCMD "/sbin/shutdown -h +0" into {monitor.monitor_file}; then {RESTART}'
+        fix=f'set SHUTDOWNCMD "/sbin/shutdown -h +0" in {monitor.monitor_file}; then {RESTART}'
         if monitor.program == "nut"
         else f"remove `exit 99` from {command}",
     )
     if monitor.shutdown_action != "stop":
-        raise Unproven(f'{evidence}: it is not clear whether "{command}" powers it off')
+        raise Unproven(f'{evidence}: cannot tell whether "{command}" powers the host off')
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_is_told_to_cut_its_outlets(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """The host with the UPS's cable orders the cut at the end of its shutdown. Machines that were
-    shut down start again only when their power has been away.
+    """The host connected to the UPS tells it to cut its outlets at the end of a low-battery
+    shutdown.
 
-    Notes: Needs a primary monitor outside a container, POWERDOWNFLAG, and a hook that can still
-    read both. Of Synology's DSM 7 and OPNsense, only the setting for the cut is read. Not checked:
-    whether the driver gets at the device that late.
+    Machines that were shut down start again only after their power has been off.
+
+    Notes: Needs a primary monitor outside a container, POWERDOWNFLAG, and a shutdown hook that can
+    still read the flag and the configuration. On Synology DSM 7 and OPNsense, only the setting for
+    the cut is read. Not checked: whether the driver can reach the device that late in the shutdown.
     """
     facts, power = boot_facts(host_boots, host), power_of(host, host_boots)
     if power.appliance is not None and power.appliance.cabled:
         appliance_orders_the_cut(host, power.appliance, PowerSite.of(inventory, host_boots))
         return
     monitor = power.monitor
-    on_the_host = "run NUT on the machine that has the cable, outside a container"
+    on_the_host = "run NUT outside a container, on the machine that is connected to the UPS"
     if monitor is None or not monitor.drivers:
         value_of(facts.docker)
         inside = nut_containers(facts)
         expect(
             not inside or any(host in it.secondaries for it in inventory.supplies.values()),
-            f"the UPS is driven from the container {', '.join(inside)}, which is gone before the "
-            f"cut can be ordered: {STAY_OFF}",
+            f"the UPS driver runs in the container {', '.join(inside)}, which stops before it can "
+            f"tell the UPS to cut its outlets, so {STAY_OFF}",
             evidence=facts.docker.source,
-            fix=f"{on_the_host}; if it is only a client, name {host} in `secondaries` of its UPS",
+            fix=f"{on_the_host}; if this host is only a client, add {host} to `secondaries` of "
+            "its UPS",
         )
-        pytest.skip(f"no monitor with a cabled UPS runs ({facts.power.source})")
+        pytest.skip(f"no monitor is running for a directly connected UPS ({facts.power.source})")
     file, contained = monitor.monitor_file, value_of(facts.container)
     value_of(facts.mounted)
     value_of(facts.units)
@@ -285,45 +299,49 @@ def test_ups_is_told_to_cut_its_outlets(
     if contained:
         fix = on_the_host
     elif not monitor.flag:
-        fix = f"write POWERDOWNFLAG /etc/killpower into {file}; then {RESTART}"
+        fix = f"set POWERDOWNFLAG /etc/killpower in {file}; then {RESTART}"
     elif monitor.program != "nut" and monitor.hooks and not any(it.cuts for it in monitor.hooks):
-        why = "its script killpower ends without the order"
+        why = "the killpower script exits before it sends the command"
         fix = f"remove `exit 99` from {monitor.directory}/killpower"
     elif monitor.hooks is not None and not any(hook.cuts for hook in monitor.hooks):
-        why = "no shutdown hook gives the order"
-        fix = f"install the package {package} again, which has the hook (Debian: apt-get install "
+        why = "no shutdown hook sends the command"
+        fix = f"reinstall the package {package}, which contains the hook (Debian: apt-get install "
         fix += f"--reinstall {package})"
     elif why:
         fix = f"keep {monitor.flag} and {monitor.directory} on the root file system; on an "
-        fix += "appliance, install its maker's update"
+        fix += "appliance, install the vendor's update"
     elif left_out := [it.name for it in own if monitor.drivers[it.name].get("sdorder") == "-1"]:
         why = f"{left_out[0]} has sdorder = -1"
         fix = f"remove that line from {monitor.directory}/ups.conf"
     else:
-        why = "" if all(it.primary for it in own) else "its own monitor is a secondary"
-        fix = f"write primary into its MONITOR line in {file}, and `upsmon primary` for that user "
-        fix += f"into upsd.users; then systemctl restart nut-server.service; {RESTART}"
+        why = "" if all(it.primary for it in own) else "this host's monitor is a secondary"
+        fix = f"set primary in the MONITOR line of {file}, and `upsmon primary` for that user "
+        fix += f"in upsd.users; then systemctl restart nut-server.service; {RESTART}"
     expect(
         not why,
-        f"no orderly cut of the outlets follows a shutdown, because {why}: {STAY_OFF}",
+        f"the UPS is not told to cut its outlets after a shutdown, because {why}: {STAY_OFF}",
         evidence=(f"ssh {host}: {file}", facts.power.source),
         fix=fix,
     )
     if monitor.hooks is None:
-        raise Unproven(f"{facts.power.source}: without systemd its shutdown scripts are not read")
+        raise Unproven(
+            f"{facts.power.source}: shutdown scripts cannot be inspected on a host without systemd"
+        )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_host_returns_when_the_mains_return_early(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """If the mains return during the shutdown, the UPS still cycles its outlets, or the host
-    reboots by itself (``POWEROFF_WAIT``), or another one wakes it.
+    """The host starts again if mains power returns while it is shutting down.
 
-    Notes: A UPS does not cycle if it lacks ``shutdown.return``, or ``sdcommands`` begins with
-    ``load.off``. Of any other that is unproven until ``cycles_on_mains`` is declared.
-    Also fails for a ``POWEROFF_WAIT`` that systemd cuts short (after 90 s, on Fedora 45 s), or that
-    sleep rejects: the hook of NUT 2.8.0 passes quotes and comments on to it.
+    The UPS must still cycle its outlets, or the host must reboot itself (``POWEROFF_WAIT``), or
+    another host must wake it.
+
+    Notes: A UPS does not cycle if it lacks ``shutdown.return``, or if ``sdcommands`` begins with
+    ``load.off``. Any other UPS is unproven until ``cycles_on_mains`` is declared. Also fails for a
+    ``POWEROFF_WAIT`` that systemd cuts short (after 90 s, or 45 s on Fedora), or that sleep rejects
+    because the hook of NUT 2.8.0 passes quotes and comments on to it.
     """
     facts, monitor = boot_facts(host_boots, host), monitor_on(host, host_boots)
     site, file = PowerSite.of(inventory, host_boots), f"{monitor.directory}/nut.conf"
@@ -337,43 +355,46 @@ def test_host_returns_when_the_mains_return_early(
     advised_s = min(WAIT_S, timeout_s - HOOK_SPARE_S)
     seconds = f"{advised_s:g}"
     if inventory.supplies:
-        seconds = f"what `{command_line('power')}` advises, else {seconds}"
+        seconds = f"the value that `{command_line('power')}` recommends, or else {seconds}"
     fix = f"in {file} set POWEROFF_WAIT to {seconds}"
     if any(hook.verbatim for hook in monitor.hooks or ()):
         fix += ", in one line without quotes, a comment or `export`"
     if obstacle := hook_obstacle(facts, monitor):
-        fix += f"; that takes the hook of nut-server and POWERDOWNFLAG ({obstacle})"
+        fix += f"; this needs the shutdown hook of nut-server and POWERDOWNFLAG ({obstacle})"
     own_hook = f"add an executable script to /lib/systemd/system-shutdown that, if {monitor.flag} "
     own_hook += f"exists, sleeps (seconds: {seconds}) and runs: systemctl reboot --force --force"
     if monitor.program != "nut":
         fix = own_hook
     elif monitor.ignores_poweroff_wait and not obstacle:
-        fix = "its shutdown hook does not read POWEROFF_WAIT: install NUT 2.8 or later"
+        fix = "the installed shutdown hook does not read POWEROFF_WAIT: install NUT 2.8 or later"
         fix += (
             f", or {own_hook}"
             if "POWEROFF_WAIT" in monitor.settings
             else f" and set it to {seconds} in {file}, or {own_hook}"
         )
     if facts.container.value or off_s >= advised_s - 10:
-        fix = "let a machine that stays up on the UPS wake it (Wake-on-LAN) once the mains are back"
+        fix = (
+            "have a machine that stays up on the UPS wake this host (Wake-on-LAN) when mains "
+            "power returns"
+        )
     expect(
         wait_s != 0,
-        "its shutdown hook reboots it at once, before the outlets go off: POWEROFF_WAIT is 0, or "
-        "sleep rejects it as it is written",
+        "the shutdown hook reboots this host at once, before the outlets go off: POWEROFF_WAIT "
+        "is 0, or is written in a form that sleep rejects",
         evidence=f"ssh {host}: {file}",
         fix=fix,
     )
     expect(
         wait_s is None or wait_s < timeout_s,
-        f"POWEROFF_WAIT is {wait_s or 0:g} s, but systemd ends the hook after {timeout_s:g} s "
-        "and powers off: it never reboots",
+        f"POWEROFF_WAIT is {wait_s or 0:g} s, but systemd kills the shutdown hook after "
+        f"{timeout_s:g} s and powers off, so this host never reboots",
         evidence=f"ssh {host}: {file}",
         fix=fix,
     )
     expect(
         cycles.value is None,
-        f"it stays off if the mains return while it shuts down: the UPS {label} does not cycle its "
-        "outlets then",
+        f"this host stays off if mains power returns during its shutdown: the UPS {label} does "
+        "not cycle its outlets on mains power",
         evidence=(cycles.source, facts.power.source),
         fix=f"{fix}; if you have seen that the UPS does cycle, declare cycles_on_mains: true"
         if site.supplies[label].cycles_on_mains is None
@@ -381,8 +402,10 @@ def test_host_returns_when_the_mains_return_early(
     )
     if monitor.program == "nut" and watched.commands is None:
         raise Unproven(f"{cycles.source}: no answer")
-    unknown = f"it is not known whether the UPS {label} cycles its outlets once the mains are back"
-    remedy = f"try it, and declare power.supplies.{label}.cycles_on_mains"
+    unknown = (
+        f"it is unknown whether the UPS {label} cycles its outlets after mains power has returned"
+    )
+    remedy = f"test that, and declare power.supplies.{label}.cycles_on_mains"
     raise Unproven(f"{unknown}; {remedy}", because=Cause(f"UPS {label}", unknown, remedy))
 
 
@@ -390,11 +413,14 @@ def test_host_returns_when_the_mains_return_early(
 def test_no_battery_timer_stops_a_host_alone(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """No timer shuts the host down without the primary knowing. If the mains return before the
-    battery is low, the outlets are never cut, and the host stays off.
+    """No on-battery timer shuts this host down independently of the UPS's primary host.
 
-    Notes: Reads upssched.conf and the branch of its CMDSCRIPT, and TIMEOUT of apcupsd. A host that
-    another one wakes passes. Also fails for a timer that the return of the mains does not cancel.
+    If mains power returns before the battery is low, the outlets are never cycled and the host
+    stays off.
+
+    Notes: Reads upssched.conf, the matching branch of its CMDSCRIPT, and apcupsd's TIMEOUT. A host
+    that another host wakes passes. Also fails for a timer that is not cancelled when mains power
+    returns.
     """
     facts, monitor = boot_facts(host_boots, host), monitor_on(host, host_boots)
     primary = any(it.primary for it in monitor.watched)
@@ -404,39 +430,43 @@ def test_no_battery_timer_stops_a_host_alone(
         returns = timer.action == "force" and (primary or reboots_itself(facts, monitor))
         after = "" if timer.after_s is None else f" after {timer.after_s:g} s"
         if monitor.program != "nut":
-            fix = f"write TIMEOUT 0 into {timer.file}; then systemctl restart apcupsd.service"
+            fix = f"set TIMEOUT 0 in {timer.file}; then systemctl restart apcupsd.service"
         elif primary:
-            fix = f"let {timer.script} run `upsmon -c fsd` for {timer.name} instead"
+            fix = f"make {timer.script} run `upsmon -c fsd` for {timer.name} instead"
         else:
             fix = f"remove the lines of {timer.name} from {timer.file}; to stop everything early, "
             fix += "give the primary a timer that runs `upsmon -c fsd`, with PIPEFN and LOCKFN"
         expect(
             returns or woken,
-            f"the timer {timer.name} stops it alone{after} on battery: it stays off if the mains "
-            "return before the battery is low",
+            f"the timer {timer.name} shuts down only this host{after} on battery, so it stays off "
+            "if mains power returns before the battery is low",
             evidence=evidence,
             fix=fix,
         )
         expect(
             timer.cancelled,
-            f"the timer {timer.name} shuts it down{after} even if the mains are back by then",
+            f"the timer {timer.name} shuts this host down{after} even if mains power has returned "
+            "by then",
             evidence=evidence,
-            fix=f"write AT ONLINE * CANCEL-TIMER {timer.name} into {timer.file}, and NOTIFYFLAG "
-            f"ONLINE SYSLOG+EXEC into {monitor.monitor_file}; then {RESTART}",
+            fix=f"add AT ONLINE * CANCEL-TIMER {timer.name} to {timer.file}, and NOTIFYFLAG "
+            f"ONLINE SYSLOG+EXEC to {monitor.monitor_file}; then {RESTART}",
         )
     if unclear := [it for it in monitor.timers if it.action == "unknown" and not woken]:
         timer = unclear[0]
-        raise Unproven(f"ssh {host}: it is not clear what {timer.script} does for {timer.name}")
+        raise Unproven(
+            f"ssh {host}: cannot tell what {timer.script} does for the timer {timer.name}"
+        )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_delays_bring_the_power_back(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """The UPS is set to cut its outlets after a delay, and to switch them on again with the mains.
+    """The UPS cuts its outlets after a delay, and switches them on again when mains power returns.
 
-    Notes: CyberPower rounds delays down to minutes, and some of its models switch on after
-    ``ondelay`` without mains. Other UPS of usbhid-ups need an ``ondelay`` above ``offdelay``.
+    Notes: CyberPower rounds delays down to whole minutes, and some of its models switch on after
+    ``ondelay`` even without mains power. Other models that use usbhid-ups need an ``ondelay``
+    greater than ``offdelay``.
     """
     for name, ups in cabled_to(host, host_boots, inventory).items():
         off_s, on_s = ups.delay("offdelay").value, ups.delay("ondelay").value
@@ -445,19 +475,25 @@ def test_ups_delays_bring_the_power_back(
         impatient = cyberpower and any(known in model for known in RETURN_WITHOUT_MAINS)
         later_s = 0 if impatient else (off_s or 20) + (CYBERPOWER_STEP_S if cyberpower else 10)
         if ups.options.get("ondelay") == "-1":
-            wrong, change = "stays off after the cut: ondelay is -1", f"write ondelay = {later_s:g}"
+            wrong, change = (
+                "stays off after it cuts its outlets: ondelay is -1",
+                f"set ondelay = {later_s:g}",
+            )
         elif "stayoff" in ups.options or ups.first_order == "shutdown.stayoff":
-            wrong = "is told to stay off after the cut"
+            wrong = "is configured to stay off after it cuts its outlets"
             change = f"remove {'stayoff' if 'stayoff' in ups.options else 'sdcommands'}"
         elif cyberpower and off_s is not None and off_s < CYBERPOWER_STEP_S:
-            wrong = f"cuts at once: CyberPower rounds offdelay, {off_s:g} s, down to minutes"
-            change = f"write offdelay = 60 and ondelay = {0 if impatient else 120}"
+            wrong = (
+                f"cuts its outlets at once: CyberPower rounds offdelay ({off_s:g} s) down to "
+                "whole minutes"
+            )
+            change = f"set offdelay = 60 and ondelay = {0 if impatient else 120}"
         elif impatient and on_s is not None and on_s >= CYBERPOWER_STEP_S:
-            wrong = f"switches on after ondelay, {on_s:g} s, even without mains"
-            change = "write ondelay = 0"
+            wrong = f"switches on after ondelay ({on_s:g} s) even without mains power"
+            change = "set ondelay = 0"
         elif ups.driver == "usbhid-ups" and not cyberpower and off_s and on_s and on_s <= off_s:
-            wrong = f"may stay off: ondelay, {on_s:g} s, is not above offdelay, {off_s:g} s"
-            change = f"write ondelay = {later_s:g}"
+            wrong = f"may stay off: ondelay ({on_s:g} s) is not greater than offdelay ({off_s:g} s)"
+            change = f"set ondelay = {later_s:g}"
         else:
             continue
         expect(
@@ -473,27 +509,30 @@ def test_ups_delays_bring_the_power_back(
 def test_battery_has_a_reserve_when_hosts_start(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Hosts do not boot on an empty battery, where a second failure of the mains cuts them hard.
+    """The UPS battery has some charge left when the hosts start again.
 
-    Notes: The UPS recharges first (``battery.charge.restart``, RETPCT), or the shutdown begins
-    early: by a timer of the primary, or at half of the charge. A timer counts only if upssched
-    would start it.
+    Otherwise a second outage cuts their power while they boot.
+
+    Notes: Either the UPS recharges first (``battery.charge.restart``, RETPCT), or the shutdown
+    begins early: on a timer of the primary, or at 50% charge or more. A timer counts only if
+    upssched would start it.
     """
     monitor = monitor_on(host, host_boots)
     for name, ups in cabled_to(host, host_boots, inventory).items():
         if ups.apcupsd:
             level = ups.options.get("BATTERYLEVEL")
-            fix = f"write BATTERYLEVEL {RESERVE_PERCENT} into {monitor.monitor_file}; then "
+            fix = f"set BATTERYLEVEL {RESERVE_PERCENT} in {monitor.monitor_file}; then "
             fix += "systemctl restart apcupsd.service"
         else:
             cosmetic = "override.battery.charge.low" in ups.options and not ups.ignores_own_low
             level = None if cosmetic else ups.values.get("battery.charge.low")
-            fix = f"in [{name}] of {monitor.directory}/ups.conf write ignorelb and "
+            fix = f"in [{name}] of {monitor.directory}/ups.conf add ignorelb and "
             fix += f"override.battery.charge.low = {RESERVE_PERCENT}; then "
             fix += f"systemctl restart nut-driver@{name}.service"
             if "battery.charge.restart" in ups.values:
                 fix = (
-                    f"upsrw -s battery.charge.restart=30 {name} (it asks for a user of upsd.users)"
+                    f"upsrw -s battery.charge.restart=30 {name} (it prompts for a user from "
+                    "upsd.users)"
                 )
             elif not ups.positive("battery.charge", most=100).known:
                 fix = (
@@ -505,8 +544,8 @@ def test_battery_has_a_reserve_when_hosts_start(
         early = RESERVE_PERCENT <= (number(level) or 0) <= 100
         expect(
             ups.restart_charge.known or early or any(it.action == "force" for it in monitor.timers),
-            f"the UPS {name} is drained before the shutdown, and does not recharge before it "
-            "switches on: a second outage cuts the hosts while they boot"
+            f"the UPS {name} is drained before the shutdown and switches on without recharging, "
+            "so a second outage would cut the power while the hosts boot"
             + (f"; {defect.problem}" if defect else ""),
             evidence=ups.restart_charge.source,
             fix=defect.fix if defect else fix,
@@ -515,39 +554,44 @@ def test_battery_has_a_reserve_when_hosts_start(
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_false_alarm_stops_no_host(host: str, host_boots: HostBoots) -> None:
-    """A self-test or a stray flag of the UPS does not shut the host down while the mains are there.
-    The outlets may then never cycle.
+    """A UPS self-test or a spurious status flag does not shut the host down while mains power is
+    on.
 
-    Notes: NUT 2.8.1 (Debian 13) needs ``OFFDURATION -1``, or it takes the ``OFF`` of a self-test
-    for a failure. upssched must not shut down at ``LOWBATT`` without reading ``ups.status``. Also
-    fails for a secondary that relies on a raised DEADTIME, which 2.8.1 and 2.8.2 ignore.
+    After such a shutdown the outlets may never cycle, so the host stays off.
+
+    Notes: NUT 2.8.1 (Debian 13) needs ``OFFDURATION -1``, or it treats the ``OFF`` status of a
+    self-test as a failure. upssched must not shut down on ``LOWBATT`` without reading
+    ``ups.status``. Also fails for a secondary that relies on a raised DEADTIME, which 2.8.1 and
+    2.8.2 ignore.
     """
     monitor = monitor_on(host, host_boots)
     if monitor.program != "nut":
-        pytest.skip(f"its monitor is apcupsd ({host_boots[host].power.source})")
+        pytest.skip(f"the UPS monitor is apcupsd, not NUT ({host_boots[host].power.source})")
     file = f"{monitor.directory}/upssched.conf"
     expect(
         not monitor.stops_when_low,
-        "upssched shuts it down at LOWBATT even on mains, where some UPS report that for a moment",
+        "upssched shuts this host down on LOWBATT even on mains power, when some UPS models "
+        "report it briefly",
         evidence=f"ssh {host}: {file}",
         fix=f"remove the line AT LOWBATT ... {monitor.stops_when_low} from {file}: upsmon shuts "
         "down by itself when the UPS is low and on battery",
     )
     if not monitor.version:
-        raise Unproven(f"ssh {host}: upsc -V does not tell the version of NUT")
+        raise Unproven(f"ssh {host}: upsc -V does not report the NUT version")
     expect(
         monitor.version != "2.8.1" or monitor.settings.get("OFFDURATION", "").startswith("-"),
-        "upsmon 2.8.1 shuts it down if the UPS reports OFF for a moment, as some do in a self-test",
+        "upsmon 2.8.1 shuts this host down if the UPS briefly reports OFF, as some models do in "
+        "a self-test",
         evidence=(f"ssh {host}: {monitor.monitor_file}", f"ssh {host}: upsc -V"),
-        fix=f"write OFFDURATION -1 into {monitor.monitor_file}; then {RESTART}",
+        fix=f"set OFFDURATION -1 in {monitor.monitor_file}; then {RESTART}",
     )
     dead_s = number(monitor.settings.get("DEADTIME")) or 0
     expect(
         monitor.version not in ("2.8.1", "2.8.2")
         or dead_s <= NUT_DEFAULTS_S["DEADTIME"]
         or any(it.primary for it in monitor.watched),
-        f"upsmon {monitor.version} ignores DEADTIME {dead_s:g}: on battery, a moment without its "
-        "server shuts it down alone",
+        f"upsmon {monitor.version} ignores DEADTIME {dead_s:g}: on battery, briefly losing the "
+        "UPS server shuts down this host while the others stay up",
         evidence=(f"ssh {host}: {monitor.monitor_file}", f"ssh {host}: upsc -V"),
         fix="upgrade to NUT 2.8.3 or later",
     )
@@ -555,7 +599,10 @@ def test_ups_false_alarm_stops_no_host(host: str, host_boots: HostBoots) -> None
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
 def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: Inventory) -> None:
-    """Each machine that ``power:`` puts on a UPS monitors that one, as its primary or secondary."""
+    """Every machine that ``power:`` assigns to a UPS monitors that UPS in its declared role.
+
+    The role is primary or secondary.
+    """
     power, source = power_of(host, host_boots), host_boots[host].power.source
     site = PowerSite.of(inventory, host_boots)
     declared = {label: it for label, it in site.supplies.items() if it.feeds}
@@ -566,7 +613,7 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
         if host in (site.server_of(label), *it.feeds, *it.secondaries)
     }
     if not declared or not (named or obeyed):
-        pytest.skip(f"the inventory's `power:` does not concern it ({source})")
+        pytest.skip(f"the inventory's `power:` section does not involve this host ({source})")
     file = power.monitor.monitor_file if power.monitor is not None else ""
     for label in sorted(named | {*obeyed}):
         supply, watched, key = site.supplies[label], obeyed.get(label), f"power.supplies.{label}"
@@ -577,14 +624,16 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
             # A machine may have its cable to one UPS and serve another.
             expect(
                 bool(obeyed) and host not in (*supply.feeds, *supply.secondaries),
-                f"it is declared on the UPS {label}, and no monitor shuts it down for that one",
+                f"this host is declared on the UPS {label}, but no monitor shuts it down for that "
+                "UPS",
                 evidence=evidence,
-                fix=f"set up its UPS monitor for {supply.name} on {supply.host}, or correct {key}",
+                fix=f"configure a UPS monitor for {supply.name} on {supply.host}, or correct {key}",
             )
         elif label not in declared:
             expect(
                 label in inventory.supplies,
-                f"it shuts down for {supply.name} on {supply.host}, which is not declared",
+                f"this host monitors the UPS {supply.name} on {supply.host}, which the inventory "
+                "does not declare",
                 evidence=("inventory: power.supplies", source),
                 fix=f"add that UPS to power.supplies, or correct {file}",
             )
@@ -592,15 +641,17 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
             role = "primary" if watched.primary else "secondary"
             expect(
                 host == server if watched.primary else host in supply.secondaries,
-                f"it is a {role} of the UPS {label}, and is not declared so",
+                f"this host is a {role} of the UPS {label}, but the inventory does not declare "
+                "that role",
                 evidence=evidence,
-                fix=f"correct {key}, or its role in {file}",
+                fix=f"correct {key}, or the role in {file}",
             )
             expect(
                 host in supply.feeds or host not in inventory.nodes,
-                f"it shuts down for the UPS {label}, which does not feed it: no cut restarts it",
+                f"this host shuts down for the UPS {label} but is not powered by it, so cycling "
+                "the outlets does not restart the host",
                 evidence=evidence,
-                fix=f"plug it into that UPS, and add it to {key}.feeds",
+                fix=f"plug the host into that UPS, and add it to {key}.feeds",
             )
 
 
@@ -608,10 +659,12 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
 def test_ups_server_is_reached_on_battery(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """The switches and routers between a secondary and its UPS server hang on a UPS. Otherwise the
-    last thing it hears is "on mains", and it runs until the battery is empty.
+    """The switches and routers between a secondary and its UPS server are on a UPS.
 
-    Notes: Judges the devices that ``power.network`` declares.
+    Otherwise the last status that the secondary receives is "on mains", and it runs until the
+    battery is empty.
+
+    Notes: Only the devices declared in ``power.network`` are checked.
     """
     monitor_on(host, host_boots)
     site = PowerSite.of(inventory, host_boots)
@@ -620,15 +673,15 @@ def test_ups_server_is_reached_on_battery(
     servers = sorted({site.server_of(label) for label in site.obeyed[host]} - near)
     devices = inventory.power.network if inventory.power is not None else ()
     if not servers or not devices:
-        pytest.skip("its UPS server is on the same machine, or power.network names no device")
+        pytest.skip("the UPS server is on the same machine, or power.network lists no device")
     dark = [device for device in devices if site.declared_feed(device) is None]
     expect(
         not dark,
-        f"no UPS feeds {', '.join(dark)}: it would not hear from {', '.join(servers)} that the "
-        "mains have failed, and would run until the battery is empty",
+        f"no UPS powers {', '.join(dark)}, so this host would not learn of an outage from "
+        f"{', '.join(servers)}, and would run until the battery is empty",
         evidence=("inventory: power.network", host_boots[host].power.source),
-        fix=f"plug {', '.join(dark)} into a UPS and add it to that supply's feeds; a device that "
-        "is not between the machines does not belong in power.network",
+        fix=f"plug {', '.join(dark)} into a UPS and add it to that supply's feeds; if a device is "
+        "not between the two machines, remove it from power.network",
     )
 
 
@@ -636,17 +689,19 @@ def test_ups_server_is_reached_on_battery(
 def test_wake_on_lan_reaches_its_hosts(
     host: str, host_boots: HostBoots, inventory: Inventory
 ) -> None:
-    """Machines that this host wakes after a power failure have their card armed (``Wake-on: g``),
-    and wolnut, which forgets whom to wake when it restarts, hangs on a UPS.
+    """Wake-on-LAN is enabled on every machine that this host wakes after a power failure.
 
-    Notes: Finds wolnut's config.yaml in a folder ``wolnut`` of /etc, /opt, /srv or a home, and MAC
-    addresses in scripts that call wakeonlan or etherwake. Also fails if wolnut's
-    ``restore_delay_sec`` is over before a machine has stopped. Not checked: the firmware's setting,
-    and whether the card stays armed after the shutdown.
+    The NIC must show ``Wake-on: g``. A host that runs wolnut must also be on a UPS, because wolnut
+    forgets which machines to wake when it restarts.
+
+    Notes: Looks for wolnut's config.yaml in a ``wolnut`` directory under /etc, /opt, /srv or a home
+    directory, and for MAC addresses in scripts that call wakeonlan or etherwake. Also fails if
+    wolnut's ``restore_delay_sec`` expires before a machine has shut down. Not checked: the firmware
+    setting, and whether Wake-on-LAN stays enabled after the shutdown.
     """
     wakers, source = power_of(host, host_boots).wakers, host_boots[host].power.source
     if not wakers:
-        pytest.skip(f"it wakes no machine after a power failure ({source})")
+        pytest.skip(f"this host wakes no machine after a power failure ({source})")
     site = PowerSite.of(inventory, host_boots)
     evidence = tuple(f"ssh {host}: {it.file}" for it in wakers)
     node = inventory.guests[host].node if host in inventory.guests else host
@@ -654,7 +709,8 @@ def test_wake_on_lan_reaches_its_hosts(
         inventory.power is None
         or site.feed(node) is not None
         or not any("wolnut" in it.file for it in wakers),
-        f"no UPS feeds {node}: wolnut restarts with the mains, and has forgotten whom to wake",
+        f"no UPS powers {node}, so wolnut restarts after an outage and forgets which machines to "
+        "wake",
         evidence=(*evidence, "inventory: power.supplies"),
         fix=f"plug {node} into a UPS, and add it to that supply's feeds",
     )
@@ -669,8 +725,9 @@ def test_wake_on_lan_reaches_its_hosts(
                 continue
             expect(
                 stop.value < waker.looks_after_s,
-                f"wolnut looks {waker.looks_after_s:g} s after the mains return, and {name} takes "
-                f"{stop.value:.0f} s to stop: if it still answers then, it is never woken",
+                f"wolnut checks its clients {waker.looks_after_s:g} s after mains power returns, "
+                f"but {name} takes {stop.value:.0f} s to shut down: if it still responds then, it "
+                "is never woken",
                 evidence=(f"ssh {host}: {waker.file}", stop.source),
                 fix=f"set restore_delay_sec: {stop.value + 60:.0f} under wake_on in {waker.file}, "
                 "and restart wolnut",
@@ -683,13 +740,13 @@ def test_wake_on_lan_reaches_its_hosts(
         aimed_at = [it for it in cards if it.mac in woken] or cards
         expect(
             any("g" in it.wake_on for it in aimed_at),
-            f"it would wake {name} in vain: Wake-on-LAN is not armed there",
+            f"this host could not wake {name}: Wake-on-LAN is not enabled on its NIC",
             evidence=(*evidence, f"ssh {name}: ethtool"),
             fix=f"on {name}, now and at each boot: ethtool -s {aimed_at[0].name} wol g",
             touches=(name,),
         )
     if unseen:
-        raise Unproven(f"ssh {unseen[0]}: ethtool is missing, or shows no Wake-on of a card")
+        raise Unproven(f"ssh {unseen[0]}: ethtool is missing, or reports Wake-on for no NIC")
     if untimed:
         value_of(untimed[0])
     if not all(woken.values()):  # a stranger, unless it is a node whose cards were not read

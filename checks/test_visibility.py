@@ -13,12 +13,13 @@ pytestmark = pytest.mark.check
 
 @pytest.mark.claim(severity="critical", breaks="visibility")
 def test_machine_shows_itself(machine: str, facts: SiteFacts) -> None:
-    """A machine's own facts (mounts, units, kernel) were read there, and not on another machine.
+    """The machine could be inspected, and its address does not lead to another machine.
 
-    Its guests, and the nodes of its cluster, could be listed: undeclared ones are judged, too.
+    Its guests and the other nodes of its cluster could also be listed, so that undeclared ones are
+    checked too.
     """
     if machine not in facts.hosts:
-        raise Unproven(f"{machine} was not read")
+        raise Unproven(f"host {machine} was not inspected")
     own = facts.hosts[machine].boot_id
     boot_id = value_of(own)
     same = tuple(
@@ -28,9 +29,9 @@ def test_machine_shows_itself(machine: str, facts: SiteFacts) -> None:
     )
     expect(
         not same,
-        f"{machine} and {', '.join(same)} are one and the same machine: same boot id",
+        f"{machine} and {', '.join(same)} are the same machine: they report the same boot id",
         evidence=own.source,
-        fix=f"correct the address of nodes.{machine} in the inventory, or of the other",
+        fix=f"correct the address of nodes.{machine}, or that of the other node, in the inventory",
         touches=same,
     )
     gaps = facts.census.gaps_on(machine) if facts.census is not None else ()

@@ -70,14 +70,14 @@ def cited(host: str, lines: Iterable[Located]) -> tuple[str, ...]:
 def guest_facts(facts: SiteFacts, guest: str) -> GuestFacts:
     """The facts of a guest. Raises ``Unproven`` when it was not read."""
     if guest not in facts.guests:
-        raise Unproven(f"{guest} was not read")
+        raise Unproven(f"guest {guest} was not inspected")
     return facts.guests[guest]
 
 
 def boot_facts(host_boots: Mapping[str, HostBootFacts], host: str) -> HostBootFacts:
     """A host's facts about its next boot. Raises ``Unproven`` when it was not read."""
     if host not in host_boots:
-        raise Unproven(f"{host} was not read")
+        raise Unproven(f"host {host} was not inspected")
     return host_boots[host]
 
 
@@ -85,7 +85,9 @@ def has_own_kernel(facts: HostBootFacts) -> None:
     """Skip a check of what a container gets from its node: kernel, disks, mounts, clock."""
     kind = facts.container
     if value_of(kind):
-        pytest.skip(f"a container ({kind.value}, {kind.source}): its node is asked for this")
+        pytest.skip(
+            f"this is a container ({kind.value}, {kind.source}), so the check applies to its node"
+        )
 
 
 class HostView:
@@ -154,14 +156,14 @@ def resolves_meanwhile(facts: HostBootFacts, inventory: Inventory, host: str) ->
 def k3s_facts(facts: SiteFacts, server: str) -> K3sFacts:
     """The facts of the k3s cluster. Raises ``Unproven`` when ``server`` was not read."""
     if facts.k3s is None or server not in facts.k3s.servers:
-        raise Unproven(f"{server} was not read")
+        raise Unproven(f"k3s server {server} was not inspected")
     return facts.k3s
 
 
 def maas_facts(facts: SiteFacts) -> MaasFacts:
     """The facts from MAAS. Raises ``Unproven`` when it was not read."""
     if facts.maas is None:
-        raise Unproven("MAAS was not asked")
+        raise Unproven("MAAS was not queried")
     return facts.maas
 
 
@@ -172,13 +174,13 @@ def longest_lease_s(facts: SiteFacts, guest: str) -> int:
     for that long.
     """
     if guest not in facts.dhcp:
-        raise Unproven(f"the DHCP server in {guest} was not read")
+        raise Unproven(f"the DHCP server in {guest} was not inspected")
     seen = facts.dhcp[guest].lease_s
     longest_s = value_of(seen)
     if longest_s > LONGEST_S:
         raise Unproven(
-            f"a lease lasts {format_duration(longest_s)} ({seen.source}), and DHCP is held away "
-            f"for no longer than {format_duration(LONGEST_S)}"
+            f"a DHCP lease lasts {format_duration(longest_s)} ({seen.source}), but a drill blocks "
+            f"DHCP for at most {format_duration(LONGEST_S)}"
         )
     return longest_s
 

@@ -58,14 +58,17 @@ def engine(facts: HostBootFacts) -> DockerFacts:
     """The engine's facts. Skips the check where no engine is installed or enabled."""
     docker = value_of(facts.docker)
     if docker.engine == "absent":
-        pytest.skip(f"no docker ({facts.docker.source})")
+        pytest.skip(f"Docker is not installed ({facts.docker.source})")
     if docker.engine == "down":
         files = value_of(facts.unit_files)
         states = {name: files.get(name, "absent") for name in ("docker.service", "docker.socket")}
         if "enabled" not in states.values():
             told = ", ".join(f"{name} {state}" for name, state in states.items())
-            pytest.skip(f"docker is installed and not in use: {told}")
-        raise Unproven(f"{facts.docker.source}: docker.service does not run; asking would start it")
+            pytest.skip(f"Docker is installed but not in use: {told}")
+        raise Unproven(
+            f"{facts.docker.source}: docker.service is not running, and querying Docker would "
+            "start it"
+        )
     return docker
 
 
@@ -94,7 +97,7 @@ def running(docker: DockerFacts) -> list[EngineContainer]:
         and not _is_of_kind(item, docker)
     ]
     if not found:
-        pytest.skip("no container runs (docker ps)")
+        pytest.skip("no container is running (docker ps)")
     return found
 
 
@@ -102,7 +105,9 @@ def started_by_engine(docker: DockerFacts) -> list[EngineContainer]:
     """Running containers with a restart policy for boot. Skips the check where there is none."""
     found = [item for item in running(docker) if item.restart_policy in LASTING]
     if not found:
-        pytest.skip("the engine starts no container by itself (docker inspect)")
+        pytest.skip(
+            "no running container has a restart policy that starts it at boot (docker inspect)"
+        )
     return found
 
 
@@ -203,7 +208,7 @@ def own_unit(facts: HostBootFacts) -> Unit:
     for unit in value_of(facts.units):
         if unit.name in ENGINES and unit.after:
             return unit
-    raise Unproven(f"{facts.units.source}: the order of {ENGINES[0]} is not known")
+    raise Unproven(f"{facts.units.source}: the start order of {ENGINES[0]} could not be read")
 
 
 def is_awaited(facts: HostBootFacts, name: str) -> bool:

@@ -68,12 +68,12 @@ class NextBoot:
         if need.volatile:
             return self._made(need, need.named_in, self._ends(need))
         if need.kind == "usb" and need.name.startswith("at ") and "device" in need.name:
-            fix = "name the device by <vendor> and <product>, as lsusb shows them"
-            return Trouble("may have another number after a boot", fix, certain=False)
+            fix = "identify the USB device by <vendor> and <product>, as shown by lsusb"
+            return Trouble("may get a different device number after a reboot", fix, certain=False)
         if mounting.is_kernel_name(need.name) or need.name.startswith("/dev/input/event"):
             links = "input" if "input" in need.name else "disk"
-            fix = f"name {need.name} by its link in /dev/{links}/by-id"
-            return Trouble("may be another device after a boot", fix, certain=False)
+            fix = f"refer to {need.name} by its link in /dev/{links}/by-id"
+            return Trouble("may be a different device after a reboot", fix, certain=False)
         # A socket is made by its server, and what_runs_is_enabled asks for that.
         return self._path(need) if need.real and need.kind != "socket" else None
 
@@ -82,17 +82,17 @@ class NextBoot:
             fix = "define the secret with ephemeral='no', and set its value again"
             return Trouble("is kept only in memory", fix)
         fix = {
-            "mdev": f"define {need.name} in mdevctl(8), with an automatic start",
-            "pci": "set sriov_numvfs of its card in a rule of udev",
-        }.get(need.kind, f"name the file behind {need.name} in the domain")
-        return Trouble("was made by hand", fix)
+            "mdev": f"define {need.name} in mdevctl(8) with automatic start",
+            "pci": "set sriov_numvfs of the parent PCI device in a udev rule",
+        }.get(need.kind, f"point the domain at the file that backs {need.name}")
+        return Trouble("was created by hand", fix)
 
     def _daemon(self) -> str:
         names = ("libvirtd.service", f"virt{self.connection.driver}d.service")
         for unit in known(self.boot.units):
             if unit.name in names and unit.after:
                 return unit.name
-        raise Unproven(f"{self.boot.units.source}: what {names[0]} waits for is not known")
+        raise Unproven(f"{self.boot.units.source}: the start order of {names[0]} could not be read")
 
     def _order(self, line: str) -> str:
         return f"systemctl edit {self._daemon()}, with [Unit] {line}"
@@ -110,10 +110,12 @@ class NextBoot:
         if units:
             return self._after(units)
         if script := next((it for it in files if it.startswith(UNORDERED)), ""):
-            fix = f"move that from {script} into a unit with Before={self._daemon()}"
-            return Trouble(f"comes from {script}, which libvirt does not wait for", fix, False)
+            fix = f"move those commands from {script} into a unit with Before={self._daemon()}"
+            return Trouble(f"is created by {script}, which libvirt does not wait for", fix, False)
         if script := next((it for it in files if not it.startswith((HOOKS, *OWNERS))), ""):
-            raise Unproven(f"whether {script} makes {need.name} before libvirt starts is not seen")
+            raise Unproven(
+                f"cannot tell whether {script} creates {need.name} before libvirt starts"
+            )
         return otherwise
 
     def _after(self, makers: list[str]) -> Trouble | None:
@@ -121,9 +123,11 @@ class NextBoot:
         if {*makers} & {daemon, *before(units, daemon)}:
             return None
         if daemon in before(units, maker):
-            fix = f"give {maker} Before={daemon} in place of the After= that puts it behind"
-            return Trouble(f"comes from {maker}, which starts after libvirt", fix)
-        why = f"comes from {maker}, which libvirt does not wait for"
+            fix = (
+                f"in {maker}, replace the After= that orders it after libvirt with Before={daemon}"
+            )
+            return Trouble(f"is created by {maker}, which starts after libvirt", fix)
+        why = f"is created by {maker}, which libvirt does not wait for"
         return Trouble(why, self._order(f"After={maker}"), certain=False)
 
     def _interface(self, need: Need) -> Trouble | None:
@@ -132,7 +136,7 @@ class NextBoot:
         cards = known(self.boot.cards)
         card = next((it for it in cards if need.name in (it.name, *it.other_names)), None)
         if card is None:
-            raise Unproven(f"{self.boot.cards.source}: {need.name} is not among them")
+            raise Unproven(f"{self.boot.cards.source}: interface {need.name} is not listed")
         units = known(self.boot.units)
         active = {unit.name for unit in units if unit.active == "active"}
         # Open vSwitch and TrueNAS make theirs from a database. Whether one that is configured comes
@@ -143,18 +147,18 @@ class NextBoot:
         if makers:
             return self._after(makers)
         if OF_A_MANAGER.fullmatch(card.name):
-            raise Unproven(f"whether {card.name} is made before libvirt starts is not seen")
+            raise Unproven(f"cannot tell whether {card.name} is created before libvirt starts")
         stanzas = (*known(self.boot.interfaces), *known(self.boot.managed))
         if any(it.auto and card.name in (*it.ports, it.raw) for it in stanzas):
             return None
         acts = (it for it in at_boot(known(self.boot.acts), units) if not it.file.startswith(HOOKS))
         scripts = (it.file for it in acts if it.program == "ip" and card.name in it.words)
-        fix = f"write {card.name} into the host's network configuration"
-        by_hand = Trouble("was made by hand", fix)
+        fix = f"add {card.name} to the host's network configuration"
+        by_hand = Trouble("was created by hand", fix)
         trouble = self._made(need, (*need.made_in, *scripts), by_hand)
         others = [it for it in need.named_in if it not in need.made_in]
         if trouble is by_hand and others:
-            raise Unproven(f"whether {others[0]} makes {card.name} at boot is not seen")
+            raise Unproven(f"cannot tell whether {others[0]} creates {card.name} at boot")
         return trouble
 
     def _network(self, name: str) -> Trouble | None:
@@ -163,8 +167,8 @@ class NextBoot:
             return None
         fix = f"{self.connection.by_hand} net-autostart {shlex.quote(name)}"
         if name not in networks or not networks[name].defined:
-            fix = f"define the network {name}, with autostart"
-        return Trouble(f"comes from the network {name}, which has no autostart", fix)
+            fix = f"define the libvirt network {name} and enable its autostart"
+        return Trouble(f"belongs to the network {name}, which has no autostart", fix)
 
     def _address(self, need: Need) -> Trouble | None:
         card = next((it for it in known(self.boot.cards) if need.name in it.addresses), None)
@@ -173,7 +177,7 @@ class NextBoot:
         ):
             return None
         fix = self._order("Wants=network-online.target and After=network-online.target")
-        return Trouble("may come up after libvirt", fix, certain=False)
+        return Trouble("may not be up yet when libvirt starts", fix, certain=False)
 
     def _path(self, need: Need) -> Trouble | None:
         mounted = known(self.boot.mounted)
@@ -185,8 +189,8 @@ class NextBoot:
             if mount is not None and mounting.is_in_memory(mount) and path != mount.target:
                 emptied = mount.target
             if emptied:
-                fix = f"copy {need.name} to a disk of the host, and name it there in the domain"
-                lost = Trouble(f"is in {emptied}, which a boot empties", fix)
+                fix = f"copy {need.name} to a disk on the host, and use the new path in the domain"
+                lost = Trouble(f"is in {emptied}, which is emptied at boot", fix)
                 return self._made(need, need.named_in, lost)
             if mount is not None and (trouble := self._mount(need, mount)):
                 return trouble
@@ -209,7 +213,7 @@ class NextBoot:
         if not (script or line or own or of_a_desktop):
             return None
         fix = f"add {target} to /etc/fstab, without noauto"
-        by_hand = Trouble(f"is on {target}, which no boot mounts", fix)
+        by_hand = Trouble(f"is on {target}, which is not mounted at boot", fix)
         return self._made(need, (script,) if script else (), by_hand)
 
     def _unawaited(self, need: Need, mount: Mounted, name: str) -> Trouble | None:

@@ -35,7 +35,9 @@ def row_of(proxmox: ProxmoxFacts, inventory: Inventory, guest: str) -> GuestRow:
         if (row.kind, row.vmid) == (declared.kind, declared.vmid):
             return row
     shown(proxmox, f"/vms/{declared.vmid}")
-    raise Unproven(f"{proxmox.guests.source}: there is no {declared.kind} {declared.vmid}")
+    raise Unproven(
+        f"{proxmox.guests.source}: the cluster has no {declared.kind} guest {declared.vmid}"
+    )
 
 
 def shown(proxmox: ProxmoxFacts, path: str) -> None:
@@ -52,7 +54,10 @@ def shown(proxmox: ProxmoxFacts, path: str) -> None:
         or (pooled and other.startswith("/pool/"))
     }
     if hiding:
-        raise Unproven(f"the token may not see {', '.join(hiding)}: {'; '.join(hiding.values())}")
+        raise Unproven(
+            f"the API token has no permission to see {', '.join(hiding)}: "
+            f"{'; '.join(hiding.values())}"
+        )
 
 
 def known_stores(proxmox: ProxmoxFacts, names: Iterable[str | None]) -> dict[str, StoreDefinition]:
@@ -68,7 +73,9 @@ def config_of(proxmox: ProxmoxFacts, row: GuestRow) -> dict[str, str]:
     """The configuration of its next start. Raises ``Unproven`` when it was not read."""
     if row.path not in proxmox.plans:
         away = _away(proxmox, row.node)
-        raise Unproven(f"the configuration of {row.path} on {row.node} was not read", because=away)
+        raise Unproven(
+            f"the configuration of {row.path} on {row.node} could not be read", because=away
+        )
     return value_of(proxmox.plans[row.path].config)
 
 
@@ -81,7 +88,7 @@ def node_facts(proxmox: ProxmoxFacts, node: str) -> HypervisorFacts:
     """Facts of a node. Raises ``Unproven`` when the cluster does not have it."""
     value_of(proxmox.online)
     if node not in proxmox.hypervisors:
-        raise Unproven(f"{proxmox.online.source}: there is no node {node}")
+        raise Unproven(f"{proxmox.online.source}: the cluster has no node {node}")
     return proxmox.hypervisors[node]
 
 
@@ -106,7 +113,7 @@ def store_trouble(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> str | N
     definitions = known_stores(proxmox, (item.store,))
     seen = node_facts(proxmox, row.node).stores
     problem = trouble(item, row.node, definitions.values(), value_of(seen))
-    if problem is not None and "is not active" in problem:
+    if is_inactive(item, row.node, definitions.values(), value_of(seen)):
         known_active(seen, item.store)
     return problem
 
@@ -115,7 +122,7 @@ def known_active(seen: Observed[tuple[StoreState, ...]], name: str | None = None
     """Raises ``Unproven`` when it is not known whether a node can use a store, or all of them."""
     silent = [it.name for it in value_of(seen) if it.active is None and name in (None, it.name)]
     if silent:
-        raise Unproven(f"whether {', '.join(silent)} can be used is not known: {seen.source}")
+        raise Unproven(f"cannot tell whether storage {', '.join(silent)} is usable: {seen.source}")
 
 
 def store_away(proxmox: ProxmoxFacts, row: GuestRow) -> Cause | None:
@@ -142,7 +149,7 @@ def gone(proxmox: ProxmoxFacts, row: GuestRow, items: Iterable[Opened]) -> list[
         place = f"{row.node}/{item.store}"
         if place not in proxmox.content:
             away = _away(proxmox, row.node)
-            raise Unproven(f"{item.store} on {row.node} was not read", because=away)
+            raise Unproven(f"storage {item.store} on {row.node} could not be read", because=away)
         listed = {own_name(volume.volid) for volume in value_of(proxmox.content[place])}
         if own_name(item.volid) not in listed:
             _must_be_shown(proxmox, row, item)
@@ -154,8 +161,9 @@ def _must_be_shown(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> None:
     declared = known_stores(proxmox, (item.store,))[item.store or ""]
     if declared.content and item.content not in declared.content:
         raise Unproven(
-            f"{declared.name} does not list {item.content}, as it is not declared for them: pvesm "
-            f"set {declared.name} --content {','.join((*declared.content, item.content))}"
+            f"storage {declared.name} does not list {item.content} because that content type is "
+            f"not enabled on it: pvesm set {declared.name} --content "
+            f"{','.join((*declared.content, item.content))}"
         )
     if item.content in _SHOWN_TO_AUDITORS:
         return
@@ -168,7 +176,7 @@ def _must_be_shown(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> None:
         return
     else:
         needed = grant_for(proxmox, vm)
-    raise Unproven(f"the token could not see {item.volid} even if it existed: {needed}")
+    raise Unproven(f"the API token could not see {item.volid} even if it existed: {needed}")
 
 
 def grant_for(proxmox: ProxmoxFacts, path: str) -> str:
@@ -180,7 +188,7 @@ def grant_for(proxmox: ProxmoxFacts, path: str) -> str:
 def rights(proxmox: ProxmoxFacts, path: str) -> tuple[str, ...]:
     """The token's privileges on a path. Raises ``Unproven`` when they were not read."""
     if path not in proxmox.rights:
-        raise Unproven(f"the token's privileges on {path} were not read")
+        raise Unproven(f"the API token's privileges on {path} could not be read")
     return value_of(proxmox.rights[path])
 
 
@@ -220,7 +228,8 @@ def backups_of(
     unseen = holding - {place.partition("/")[2] for place in lists}
     if unseen:
         raise Unproven(
-            f"{', '.join(sorted(unseen))} could not be read: not active anywhere",
+            f"backup storage {', '.join(sorted(unseen))} could not be read: it is not active on "
+            "any node",
             because=inactive(min(unseen)),
         )
     if not found:
@@ -245,7 +254,9 @@ def _must_show_backups(proxmox: ProxmoxFacts, row: GuestRow, store: str) -> None
         needed = grant_for(proxmox, vm)
     else:
         return
-    raise Unproven(f"the token would not see backups of {row.path} in {store}: {needed}")
+    raise Unproven(
+        f"the API token has no permission to see backups of {row.path} in {store}: {needed}"
+    )
 
 
 def votes_without(

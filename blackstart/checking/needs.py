@@ -29,9 +29,9 @@ def _needed_by(top: str, facts: HostBootFacts) -> Iterator[str]:
         if runs or (item.state, item.restart_policy) == ("exited", "always"):
             yield from (item.name for path in item.paths if is_in(path))
     if any(map(is_in, value_of(facts.exports).written)):
-        yield "its clients (NFS)"
+        yield "NFS clients"
     if any(map(is_in, value_of(facts.store_paths))):
-        yield "a store of Proxmox VE"
+        yield "a Proxmox VE storage"
     for line in value_of(facts.fstab):
         if mounting.at_boot(line) and line.path != top:
             yield from (line.path for spec in line.spec.split(":") if is_in(spec))

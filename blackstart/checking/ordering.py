@@ -40,9 +40,11 @@ def expect_no_cycle(facts: HostBootFacts, *suffixes: str) -> None:
     places += [lines[it].where for it in cycle if it in lines]
     expect(
         not cycle,
-        f"ordering cycle, of which a boot leaves one unit out: {' after '.join(cycle + cycle[:1])}",
+        "ordering cycle, so systemd will skip one of these units at boot: "
+        f"{' after '.join(cycle + cycle[:1])}",
         evidence=(facts.units.source, *places),
-        fix=f"take one of these orderings out of {', '.join(places) or 'their drop-ins'}"
+        fix="remove one of these ordering dependencies from "
+        f"{', '.join(places) or 'the drop-in files'}"
         + " (a mount that has to wait for a service needs the option nofail)"
         * any(it.endswith(".mount") for it in cycle)
         + ", then: systemctl daemon-reload; systemd-analyze verify default.target",

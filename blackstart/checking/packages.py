@@ -38,7 +38,7 @@ def saving_rules(facts: HostBootFacts) -> str:
     # Saved rules would compete with these, and Debian's package removes ufw.
     active = {unit.name for unit in facts.units.value or () if unit.active == "active"}
     if "ufw.service" in active:
-        return "write the rule into /etc/ufw/before.rules, or into a unit if ufw is off"
+        return "add the rule to /etc/ufw/before.rules, or to a systemd unit if ufw is off"
     if "firewalld.service" in active:
         return "add the rule to firewalld's permanent configuration"
-    return known.get(installing(facts), "write the rule into a unit that a boot starts")
+    return known.get(installing(facts), "add the rule to a systemd unit that starts at boot")

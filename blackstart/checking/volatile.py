@@ -201,13 +201,13 @@ def never_made(unit: Unit, facts: HostBootFacts) -> dict[str, VolatileUse]:
 def making(path: str, use: VolatileUse, unit: str) -> str:
     """How a boot is made to provide this path; ``unit`` is quoted for a shell."""
     if use.key in _FILES:
-        return f"keep {path} on a disk, or let a unit before {unit} write it"
+        return f"keep {path} on a disk, or have a unit create it before {unit} starts"
     if path.startswith("/run/") and use.key not in (*_TESTED, *_OUTPUTS):
         return (
             f"systemctl edit {unit}, with [Service] RuntimeDirectory={path.removeprefix('/run/')} "
             "and RuntimeDirectoryPreserve=yes"
         )
-    return f"write d {path} 0755 USER GROUP into a .conf file in /etc/tmpfiles.d"
+    return f"add the line `d {path} 0755 USER GROUP` to a .conf file in /etc/tmpfiles.d"
 
 
 @dataclass(frozen=True, slots=True)
