@@ -113,7 +113,7 @@ def store_trouble(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> str | N
     definitions = known_stores(proxmox, (item.store,))
     seen = node_facts(proxmox, row.node).stores
     problem = trouble(item, row.node, definitions.values(), value_of(seen))
-    if is_inactive(item, row.node, definitions.values(), value_of(seen)):
+    if problem is not None and problem.kind == "inactive":
         known_active(seen, item.store)
     return problem
 
