@@ -1,1 +1,1 @@
-"""Reads the facts of a whole site: one round trip for each host, in parallel, all bounded."""
+"""Collect the facts of a whole site: one round trip per host, in parallel, with timeouts."""

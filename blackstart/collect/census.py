@@ -1,4 +1,4 @@
-"""Takes the census of a site: what its hosts run that the inventory omits. Only reads."""
+"""Find what a site's hosts run that the inventory omits (the "census"). Read-only."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ GUESTS_S = paced(90.0)
 
 
 def take_census(wires: Wires, *, containers: bool) -> Census:
-    """List what the inventory omits. What cannot be listed is a gap of its host, not an error."""
+    """List what the inventory omits. A failed listing is recorded as a gap, not raised."""
     inventory = wires.inventory
     hosts = gather(
         {host: partial(_of_host, wires, host, containers) for host in hosts_with_login(inventory)},
@@ -74,9 +74,9 @@ def _of_host(wires: Wires, host: str, containers: bool) -> HostCensus:
 
 
 def _hypervisors(wires: Wires, node: str, seen: HostContents) -> HostCensus:
-    """Find a node's hypervisor, and its undeclared guests unless it is Proxmox VE.
+    """Detect a node's hypervisor and, unless it is Proxmox VE, list its undeclared guests.
 
-    A node has one ``api:``, so the guests of a further hypervisor are a gap.
+    A node has only one ``api:``, so the guests of a second hypervisor are recorded as a gap.
     """
     inventory, kinds = wires.inventory, seen.kinds.value or ()
     declared = inventory.nodes[node]
@@ -98,7 +98,7 @@ def _hypervisors(wires: Wires, node: str, seen: HostContents) -> HostCensus:
 
 
 def _candidates(own: HostCensus, kinds: tuple[str, ...]) -> Iterator[tuple[Hypervisor, HostCensus]]:
-    """Yield the hypervisors to ask over ssh, the declared one first."""
+    """Yield the hypervisors to query over ssh, the declared one first."""
     if own.api in OVER_SSH:
         yield hypervisor(own.api, own.libvirt_uri), own
     for uri in filter(kinds.__contains__, CONNECTIONS):
@@ -159,7 +159,7 @@ def _changed(
 
 
 def _is_meant(guest: Shown) -> bool:
-    """Tell whether a guest is meant to run: all are, but those seen off and without autostart."""
+    """Return whether a guest is expected to run: any that is not stopped without autostart."""
     return guest.facts.status.value != "stopped" or guest.facts.onboot.value is not False
 
 

@@ -1,4 +1,4 @@
-"""``Circumstances`` of real hosts, over one command runner; hosts are read in parallel."""
+"""Read the facts that safety guards need from real hosts, in parallel."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from blackstart.pace import paced
 WORKERS = 8
 GATHER_S = paced(60.0)
 COMMAND_S = paced(15.0)
-# Hidden files are incomplete ones, empty ones are no backup. stat -c is GNU's and BusyBox's.
+# Hidden files are incomplete, and empty ones are no backup. GNU and BusyBox both have stat -c.
 _NEWEST = """\
 cd {directory} || exit 1
 find . -type f -size +0 ! -path '*/.*' -exec stat -c '%Y %n' {{}} + | sort -n | tail -n 1
@@ -35,29 +35,29 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class HostCircumstances:
-    """Reads hosts; every question is bounded, and a failed one is an error in its answer."""
+    """The ``Circumstances`` implementation. A failed or timed-out command is the fact's error."""
 
     runner: CommandRunner
 
     def here(self) -> Observed[Here]:
-        """This machine itself."""
+        """Describe the machine that the harness runs on."""
         return look_here()
 
     def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
-        """Running backups, scrubs, resyncs and upgrades, by host."""
+        """Describe the backups, scrubs, resyncs and upgrades that are running on each host."""
         return _side_by_side({host: partial(look_for_work, self.runner, host) for host in hosts})
 
     def storage(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
-        """Damage of arrays and pools, by host."""
+        """Return the health of the RAID arrays and storage pools of each host."""
         return _side_by_side({host: partial(look_at_storage, self.runner, host) for host in hosts})
 
     def mounts(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Mount, ...]]]:
-        """Everything mounted, and whether it answers, by host."""
+        """Return each host's mounts, and whether they respond."""
         look = partial(look_at_mounts, self.runner, timeout_s=COMMAND_S)
         return _side_by_side({host: partial(look, host) for host in hosts})
 
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
-        """The newest file below a directory, and its age by the host's own clock."""
+        """Find the newest file below a directory, and its age by the host's own clock."""
         command = f"timeout -k 1 10 sh -c {shlex.quote(_newest(directory))}"
 
         def read() -> NewestFile:
@@ -72,10 +72,10 @@ class HostCircumstances:
         return observe(f"ssh {host}: files below {directory}", read)
 
     def ups(self, host: str, name: str) -> Observed[str]:
-        """``ups.status`` (upsc(8)); on a host without NUT, ``STATUS`` of apcupsd.
+        """Return ``ups.status`` (upsc(8)) or, on a host without NUT, apcupsd's ``STATUS``.
 
-        ``name`` may name another server, as ``ups@192.0.2.20``.
-        ``DISCHRG`` is left out on mains with a full battery: some models say that all the time.
+        ``name`` may include another server, as in ``ups@192.0.2.20``. ``DISCHRG`` is dropped on
+        mains power with a full battery, because some models report it all the time.
         """
         source = f"ssh {host}: upsc {name}"
         upsc = f"timeout -k 1 8 upsc {shlex.quote(name if '@' in name else f'{name}@localhost')}"
@@ -107,7 +107,7 @@ class HostCircumstances:
         return _from_each(hosts, lambda host: jump_hosts.carried(self.runner, host, addresses))
 
     def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
-        """Files and commands with which a person can restore each host."""
+        """Return, for each host, the files and command output needed to restore it manually."""
         calls = {
             host: partial(rescue.by_hand, self.runner, host, guests)
             for host, guests in hosts.items()

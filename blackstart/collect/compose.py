@@ -1,7 +1,7 @@
-"""Reads the containers of a Compose project and its sentinel, in one round trip to its guest.
+"""Read the containers and the sentinel file of a Compose project, in one round trip.
 
-The engine is asked, not the Compose file: the running containers count, and an invalid file must
-not hide them.
+The Docker engine is queried, not the Compose file: the running containers count, and an invalid
+file must not hide them.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ Lines = tuple[str, ...]
 def look_at_project(
     runner: CommandRunner, project: ComposeProject, *, timeout_s: float
 ) -> ComposeFacts:
-    """Facts of one project, within ``timeout_s`` seconds; never raises ``DriverError``."""
+    """Read a Compose project's facts within ``timeout_s`` seconds. Never raises ``DriverError``."""
     arguments = (project.directory, project.sentinel)
     try:
         answers = run(runner, project.guest, SECTIONS, arguments=arguments, timeout_s=timeout_s)
@@ -61,7 +61,7 @@ def look_at_project(
 
 
 def _containers(lines: Lines, directory: str) -> tuple[Container, ...]:
-    """This project's containers, without those left behind by ``docker compose run``."""
+    """Parse a project's containers, omitting those left behind by ``docker compose run``."""
     real, *records = lines
     wanted = {directory.rstrip("/"), real}
     found = []

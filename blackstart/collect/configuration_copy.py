@@ -1,4 +1,4 @@
-"""Reads the newest archive of ``/etc/pve`` completely: lists, unpacks and parses it.
+"""Verify the newest backup archive of ``/etc/pve`` by listing, unpacking and parsing it.
 
 The archive is unpacked on its own host. Only files without secrets are transferred, and only their
 keys and names are kept.
@@ -29,12 +29,12 @@ _ENTRY = re.compile(r"^([a-z][a-z0-9_-]*):")
 
 
 def copy_section(path: str) -> Section:
-    """The section that reads the newest archive below a directory."""
+    """Build the script section that reads the newest archive below a directory."""
     return shell("copy", SECONDS, _SH("copy", DIRECTORY=shlex.quote(path), PUBLIC=_PUBLIC))
 
 
 def look_at_copy(runner: CommandRunner, declared: Backup) -> Observed[ConfigurationCopy]:
-    """The newest archive below the declared directory; never raises ``DriverError``."""
+    """Read the newest archive below the declared directory. Never raises ``DriverError``."""
     source = f"ssh {declared.host}: archives below {declared.path}"
     section, timeout_s = copy_section(declared.path), paced(SECONDS + 14.0)
     return observe(
@@ -43,7 +43,7 @@ def look_at_copy(runner: CommandRunner, declared: Backup) -> Observed[Configurat
 
 
 def _understood(lines: Sequence[str]) -> ConfigurationCopy:
-    """Raises ``ValueError`` for an invalid answer."""
+    """Parse the archive's listing and the transferred files. Raises ``ValueError``."""
     if [line for line in lines if line] == [_NONE]:
         return ConfigurationCopy.none()
     now, made_at, path = lines[0].split(" ", 2)
@@ -65,7 +65,7 @@ def _understood(lines: Sequence[str]) -> ConfigurationCopy:
 
 
 def below(name: str) -> str:
-    """A member's name below ``/etc/pve``, for any layout of the archive."""
+    """Return an archive member's path relative to ``/etc/pve``, whatever the archive's layout."""
     return re.sub(r"^(\./|/)*((etc/)?pve/)?", "", name)
 
 
@@ -75,7 +75,7 @@ def _store_names(text: str) -> tuple[str, ...]:
 
 
 def _keys(text: str) -> tuple[str, ...]:
-    """Keys of a guest's current configuration: snapshots follow in sections of their own."""
+    """Return the keys of a guest's current configuration, ignoring its snapshot sections."""
     current = text.partition("\n[")[0]
     found = (_ENTRY.match(line) for line in current.splitlines())
     return tuple(match[1] for match in found if match)

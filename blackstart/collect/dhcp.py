@@ -1,7 +1,7 @@
-"""Reads the ISC DHCP server of a guest: its configuration and its lease file.
+"""Read the configuration and the lease file of an ISC DHCP server in a guest.
 
-Both are read in one round trip, from the first existing place of the MAAS snap, MAAS' packages and
-Debian's isc-dhcp-server. Keys in the configuration do not leave the guest.
+Both are read in one round trip, from the first location that exists: that of the MAAS snap, of
+MAAS' packages, or of Debian's isc-dhcp-server. Keys in the configuration do not leave the guest.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from blackstart.errors import DriverError, Malformed, Rejected
 from blackstart.model.dhcp_facts import DhcpFacts
 from blackstart.model.observed import Observed, lost, unread
 
-# --- Reads the configuration of a DHCP server with every file that it includes.
+# --- Fetching a DHCP server's configuration with every file that it includes
 
 MAX_BYTES = 3 * 1024 * 1024
 READ_S = 10
 ROUNDS = 6
-"""How deep files may include each other; each round asks for all that is new."""
+"""The maximum depth of includes; each round trip fetches all newly referenced files."""
 
 _SH = ShellFile(__file__)
 
@@ -44,10 +44,9 @@ def follow(
     root: str = "",
     timeout_s: float,
 ) -> T:
-    """What ``understand`` makes of a server's files once it has all that it asks for.
+    """Run the parser ``understand``, fetching the files that it requests until it has them all.
 
-    ``root`` is where the server's own root directory is, when it runs in a container. Raises
-    ``DriverError``.
+    ``root`` is the server's root directory, if it runs in a container. Raises ``DriverError``.
     """
     end = time.monotonic() + timeout_s
     known: dict[str, tuple[File, ...]] = {}
@@ -69,7 +68,7 @@ def follow(
 
 
 def files_section(paths: Iterable[str], root: str = "") -> Section:
-    """What prints the files at these paths; of a directory all, in alphabetical order."""
+    """Build the section that prints these files; for a directory, all files in sorted order."""
     words = " ".join(map(shlex.quote, paths))
     text = _SH("files", ROOT=shlex.quote(root), PLACES=words, MAX_BYTES=MAX_BYTES)
     return shell("files", READ_S, text)
@@ -78,7 +77,7 @@ def files_section(paths: Iterable[str], root: str = "") -> Section:
 def _read_files(
     runner: CommandRunner, host: str, paths: Iterable[str], root: str, timeout_s: float
 ) -> dict[str, tuple[File, ...]]:
-    """The files at these paths, by the path that was asked for."""
+    """Fetch the files at these paths, keyed by the requested path."""
     section = files_section(paths, root)
     found: dict[str, list[tuple[str, list[str]]]] = {}
     files: list[tuple[str, list[str]]] = []
@@ -96,7 +95,7 @@ def _read_files(
     }
 
 
-# --- Reads the ISC DHCP server of a guest: its configuration and its lease file.
+# --- ISC dhcpd's configuration and lease file
 
 Places = tuple[tuple[str, str], ...]
 PLACES: Places = (
@@ -104,20 +103,25 @@ PLACES: Places = (
     ("/var/lib/maas/dhcpd.conf", "/var/lib/maas/dhcp/dhcpd.leases"),
     ("/etc/dhcp/dhcpd.conf", "/var/lib/dhcp/dhcpd.leases"),
 )
-"""Configuration and lease file of one server, by product."""
+"""The paths of the configuration and the lease file, for each way of installing dhcpd."""
 MAX_CONFIGURATION = 3 * 1024 * 1024
 MAX_LEASES = 16 * 1024 * 1024
-"""Bytes. dhcpd writes its lease file anew once an hour: a client that renews every five minutes
-adds 13 KiB to it, so this is for about 1200 of them."""
+"""The maximum size of a lease file in bytes, enough for about 1200 busy clients.
+
+dhcpd rewrites the file once an hour, and a client that renews every five minutes adds 13 KiB.
+"""
 
 # Every statement ends with a semicolon and a key's base64 has none (dhcpd.conf(5), KEYS).
 _WITHOUT_KEYS = 'sed -E \'s/(secret[[:space:]]+)[^;]*;/\\1"";/\' "$file"'
-# It may be larger than what a command may print.
+# Compressed, because the lease file may exceed the limit on a command's output.
 _PACKED = 'gzip -c "$file" | base64'
 
 
 def _print(places: Places, root: str, which: int, command: str, most: int) -> str:
-    """Shell text: the path of the file and what ``command`` makes of it, of the server there."""
+    """Build shell text that prints a file's path, then runs ``command`` on that file.
+
+    The file is element ``which`` of the first pair in ``places`` whose configuration exists.
+    """
     words = " ".join(shlex.quote(f"{pair[0]}:{pair[which]}") for pair in places)
     return _SH("first_server", ROOT=shlex.quote(root), PLACES=words, MAX_BYTES=most, PRINT=command)
 
@@ -137,10 +141,10 @@ def look_at_dhcp(
     places: Places = PLACES,
     root: str = "",
 ) -> DhcpFacts:
-    """Facts of the server in a guest, within ``timeout_s`` seconds; never raises ``DriverError``.
+    """Read a guest's dhcpd within ``timeout_s`` seconds. Never raises ``DriverError``.
 
-    A damaged file is an error in every fact from it. ``root`` is where the root directory of a
-    server in a container is.
+    A damaged file makes every fact from it an error. ``root`` is the root directory of a server
+    that runs in a container.
     """
     try:
         answers = run(runner, guest, _sections(places, root), timeout_s=timeout_s)
@@ -171,7 +175,7 @@ def look_at_dhcp(
 def _read(
     guest: str, answer: Answer, usual: str, understand: Callable[[Sequence[str]], T]
 ) -> Observed[T]:
-    """A file as a fact; the first line of the answer is its path."""
+    """Parse a file into a fact; the first line of the output is the file's path."""
     if answer.error is not None or not answer.lines:
         return lost(f"ssh {guest}: {usual}", answer.error or "the command printed nothing")
     path, *lines = answer.lines
@@ -179,10 +183,10 @@ def _read(
 
 
 def _leases(lines: Sequence[str]) -> LeaseFile:
-    """Of a file as ``_PACKED`` prints it. Raises ``Rejected`` when it did not come whole."""
+    """Decompress and parse a lease file. Raises ``Rejected`` if it is incomplete."""
     stream = zlib.decompressobj(zlib.MAX_WBITS | 16)  # with gzip's header
     try:
-        # dhcpd may have written on since the file was measured.
+        # dhcpd may have appended to the file since its size was checked.
         packed = base64.b64decode("".join(lines), validate=True)
         data = stream.decompress(packed, 2 * MAX_LEASES)
     except (ValueError, zlib.error) as error:

@@ -1,7 +1,7 @@
-"""Reads the DHCP servers that run on a host, whichever they are: dnsmasq, Pi-hole, Kea, ISC dhcpd,
-AdGuard Home.
+"""Read the DHCP servers running on a host: dnsmasq, Pi-hole, Kea, ISC dhcpd or AdGuard Home.
 
-The process says which configuration it has; one in a container of Docker is read there.
+A server's configuration is located from its process. For a server in a Docker container, the files
+are read inside that container.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ ISC, KEA, PIHOLE, DNSMASQ = "dhcpd", "kea-dhcp4", "pihole-FTL", "dnsmasq"
 ADGUARD = "AdGuardHome"
 _USUAL = "/etc/dnsmasq.conf"
 _PIHOLE = "/etc/pihole/dnsmasq.conf"
-"""What Pi-hole has written for itself since version 6, and reads in place of the usual file."""
+"""The file that Pi-hole 6 and later generates and reads instead of ``/etc/dnsmasq.conf``."""
 _KEA_DATA = "KEA_DHCP_DATA_DIR="
-"""The only variable that is read of a process; it is listed after the arguments."""
+"""The only environment variable read from a process; it is printed after the arguments."""
 _OF_A_BRIDGE = re.compile(r"/(libvirt|lxc|lxd|incus|NetworkManager|multipass|waydroid-lxc)/")
-"""In the arguments of a dnsmasq that one of these programs runs for a network of its own."""
+"""Matches the arguments of a dnsmasq that another program runs for an internal network."""
 
 T = TypeVar("T")
 
@@ -47,20 +47,20 @@ _SH = ShellFile(__file__)
 
 @dataclass(frozen=True, slots=True)
 class _Server:
-    """A process: its program, its root directory as the host sees it, and its arguments."""
+    """A DHCP server process: its program, its root directory on the host, and its arguments."""
 
     program: str
     root: str
     words: tuple[str, ...]
 
     def option(self, name: str, usual: str) -> str:
-        """The word after an option."""
+        """Return the value of a command-line option, or ``usual`` if it is not given."""
         pairs = zip(self.words, self.words[1:], strict=False)
         return next((value for word, value in pairs if word == name), usual)
 
     @property
     def of_a_bridge(self) -> bool:
-        """Whether another program runs it for a network inside the host, as libvirt does."""
+        """Return whether this is a dnsmasq for a host-internal bridge, such as libvirt's."""
         return self.program == DNSMASQ and any(map(_OF_A_BRIDGE.search, self.words))
 
 
@@ -72,10 +72,11 @@ def look_at_dhcp_servers(
     processes: str = "/proc",
     addresses: Collection[str] = (),
 ) -> DhcpFacts | None:
-    """Facts of the servers there that are declared at ``addresses``; never raises ``DriverError``.
+    """Read the host's DHCP servers that serve ``addresses``. Never raises ``DriverError``.
 
-    A server is recognised by the network that it serves. Where that finds none, as behind a relay,
-    all count but those of bridges inside the host. ``None`` when no known one gives addresses.
+    A server is recognised by the network that it serves. If none matches, as behind a relay, all
+    servers count except those of host-internal bridges. Returns ``None`` if no known server assigns
+    addresses.
     """
     end = time.monotonic() + timeout_s
 
@@ -107,9 +108,9 @@ def look_at_dhcp_servers(
 
 
 def _serving(servers: Sequence[DhcpFacts], addresses: Collection[str]) -> list[DhcpFacts]:
-    """The servers with a range or a reservation in the /24 of one of the addresses.
+    """Select the servers with a range or a reservation in the /24 of one of the addresses.
 
-    The real mask is often not in a configuration: dnsmasq takes that of its interface.
+    The real netmask is often not in the configuration: dnsmasq takes it from its interface.
     """
 
     def network(address: str) -> int:
@@ -129,7 +130,7 @@ def _serving(servers: Sequence[DhcpFacts], addresses: Collection[str]) -> list[D
 
 
 def _combined(servers: Sequence[DhcpFacts]) -> DhcpFacts | None:
-    """Several servers as one; what is unknown of one of them is unknown."""
+    """Merge the facts of several servers; a fact is unknown if it is unknown for any of them."""
     if len(servers) <= 1:
         return servers[0] if servers else None
     times = (it.lease_s for it in servers)
@@ -155,7 +156,7 @@ def _joined(facts: Sequence[Observed[tuple[T, ...]]]) -> Observed[tuple[T, ...]]
 
 
 def servers_section(processes: str) -> Section:
-    """What lists the DHCP servers that run: program, root directory, and arguments."""
+    """Build the section that lists running DHCP servers: program, root directory, arguments."""
     return shell("servers", READ_S, _SH("servers", PROC=shlex.quote(processes), KEA_DATA=_KEA_DATA))
 
 
@@ -205,7 +206,7 @@ def _facts(runner: CommandRunner, host: str, server: _Server, timeout_s: float) 
 
 
 def _kea_data(server: _Server) -> str:
-    """Kea's data directory: by its environment, else by where it is installed."""
+    """Return Kea's data directory, from its environment or else from its install location."""
     program, *words = server.words or ("",)
     if words and words[-1].startswith(_KEA_DATA):
         return words[-1].removeprefix(_KEA_DATA)
@@ -213,7 +214,7 @@ def _kea_data(server: _Server) -> str:
 
 
 def _adguard(server: _Server, files: Files) -> Configuration | None:
-    """AdGuard Home has its files beside its program, unless an option says otherwise."""
+    """Read AdGuard Home's files, which are beside its program unless an option moves them."""
     beside = posixpath.dirname(server.words[0]) if server.words else ""
     usual = beside if beside.startswith("/") else adguard.USUAL
     home = server.option("-w", server.option("--work-dir", usual))

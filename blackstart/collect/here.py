@@ -1,4 +1,4 @@
-"""Reads the machine that the harness runs on from /proc, without any network traffic."""
+"""Describe the machine that the harness runs on, from /proc and without network traffic."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _SERVER = re.compile(r"^(?://([^/]+)/|([^/:]+|\[[^]]+\]):/)")
 
 
 def look_here(root: Path = ROOT) -> Observed[Here]:
-    """This machine as the kernel shows it to this process (its network namespace)."""
+    """Read this machine's boot id, addresses, routes, resolvers and mounts."""
     try:
         return Observed(
             source=SOURCE,
@@ -44,7 +44,7 @@ def look_here(root: Path = ROOT) -> Observed[Here]:
 
 
 def _own(path: Path) -> Iterator[IPv4Address]:
-    """Addresses of this machine: the host routes to itself among the leaves of the trie."""
+    """Yield this machine's IPv4 addresses, which are the local host routes in ``fib_trie``."""
     leaf = ""
     seen: set[str] = set()
     for line in path.read_text().splitlines():
@@ -57,7 +57,7 @@ def _own(path: Path) -> Iterator[IPv4Address]:
 
 
 def _routes(path: Path) -> Iterator[Route]:
-    """Fields are hexadecimal in the machine's byte order: little-endian on supported ones."""
+    """Parse ``/proc/net/route``, whose hexadecimal fields are assumed to be little-endian."""
     for line in path.read_text().splitlines()[1:]:
         fields = line.split()
         flags = int(fields[3], 16)
@@ -69,7 +69,7 @@ def _routes(path: Path) -> Iterator[Route]:
 
 
 def _own_v6(path: Path) -> Iterator[IPv6Address]:
-    """``ADDRESS INDEX PREFIX SCOPE FLAGS NAME``; without the file this machine has no IPv6."""
+    """Yield this machine's IPv6 addresses from ``if_inet6``, which is absent without IPv6."""
     for line in path.read_text().splitlines() if path.exists() else []:
         address = IPv6Address(bytes.fromhex(line.split()[0]))
         if not address.is_loopback and not address.is_link_local:
@@ -77,7 +77,10 @@ def _own_v6(path: Path) -> Iterator[IPv6Address]:
 
 
 def _routes_v6(path: Path) -> Iterator[Route]:
-    """``NETWORK PREFIX SOURCE PREFIX GATEWAY METRIC REFERENCES USE FLAGS NAME``, hexadecimal."""
+    """Parse ``/proc/net/ipv6_route``.
+
+    Its hexadecimal fields are ``NETWORK PREFIX SOURCE PREFIX GATEWAY METRIC REFS USE FLAGS NAME``.
+    """
     for line in path.read_text().splitlines() if path.exists() else []:
         fields = line.split()
         flags = int(fields[8], 16)
@@ -93,7 +96,7 @@ def _address(text: str) -> IPv4Address:
 
 
 def _resolvers(root: Path) -> Iterator[str]:
-    """Name servers; for systemd-resolved's stub alone, the ones behind it."""
+    """Yield the name servers; for systemd-resolved's stub, yield its upstream servers."""
     servers = list(_nameservers(root / "etc/resolv.conf"))
     if servers == [_STUB]:
         servers = list(_nameservers(root / "run/systemd/resolve/resolv.conf"))
@@ -108,7 +111,7 @@ def _nameservers(path: Path) -> Iterator[str]:
 
 
 def _mounts(path: Path) -> Iterator[LocalMount]:
-    """The server of a network file system is in ``addr=`` (nfs(5), mount.cifs(8)) or the source."""
+    """Yield the mounts, each with its server from ``addr=`` or from the mount source."""
     for mount in read_mounted(path.read_text().splitlines()):
         address, named = _ADDRESS.search(",".join(mount.options)), _SERVER.match(mount.source)
         server = address[1] if address else (named[1] or named[2]) if named else None

@@ -1,4 +1,4 @@
-"""Reads a k3s cluster: its nodes, and each of its servers."""
+"""Read a k3s cluster: its nodes, and the health of each of its servers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ SOURCE = "api k3s"
 
 
 def look_at_k3s(api: K3sApi, certificates: CertificateLook, *, timeout_s: float) -> K3sFacts:
-    """Facts of a cluster. A server that is down is missing alone, as long as another answers.
+    """Read a cluster's facts; a server that is down affects only its own, if another answers.
 
     The servers are read in parallel, within ``timeout_s`` seconds.
     """
@@ -31,7 +31,7 @@ def look_at_k3s(api: K3sApi, certificates: CertificateLook, *, timeout_s: float)
 
 
 def nothing_of_k3s(api: K3sApi, error: str | DriverError) -> K3sFacts:
-    """The facts when there was no time to read any."""
+    """Build the facts for a cluster that could not be read, with the error in each."""
     return K3sFacts(
         version=lost(SOURCE, error),
         nodes=lost(SOURCE, error),

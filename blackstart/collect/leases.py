@@ -1,4 +1,4 @@
-"""Tries a lease at each DHCP server whose inventory entry allows it."""
+"""Test a lease at each DHCP server whose inventory entry allows it."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from blackstart.model.observed import Observed
 
 
 def try_leases(inventory: Inventory, client: LeaseAttempt) -> dict[str, Observed[LeaseTrial]]:
-    """One lease from each server with ``lease: true``, by its name in the inventory.
+    """Test one lease at each server with ``lease: true``, and return the results by name.
 
-    One after the other: the client has a single MAC, and two servers on one network would each take
-    the other's lease for an answer to them.
+    The tests run one after another: the client has a single MAC address, so two servers on one
+    network would confuse each other's transactions.
     """
     return {
         name: client.attempt(server.interface, server.address)

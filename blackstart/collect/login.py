@@ -1,4 +1,4 @@
-"""Whether a host accepts our login, as which user, and whether that user can read the facts."""
+"""Test whether a host accepts the login, and whether that user can read the facts."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ SECTIONS = (
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """Our user there. ``journal``: it may read the kernel's lines of this boot."""
+    """The login user's rights: whether it is root, and whether it can read the kernel's journal."""
 
     root: bool
     journal: bool
 
 
 def look_at_login(runner: CommandRunner, host: str, *, timeout_s: float) -> Login:
-    """Log in and read both, within ``timeout_s`` seconds. Raises ``DriverError``."""
+    """Log in and read the user's rights within ``timeout_s`` seconds. Raises ``DriverError``."""
     answers = run(runner, host, SECTIONS, timeout_s=timeout_s)
     user, journal = answers["user"], answers["journal"]
     if user.error is not None or not user.lines:

@@ -1,9 +1,9 @@
-"""The snapshots for checks and the boot graph, with one time limit for all of them.
+"""Take the snapshots for checks and the boot graph, with one time limit for all of them.
 
-Every endpoint is pinged first, all in parallel, as waiting takes no processor time. An unreachable
-one is skipped by all snapshots, so that its timeout counts once. ``probing.looks_at_once`` of the
-inventory limits how many snapshots run in parallel: their commands use the hosts' processors, and
-on slow hosts they would delay each other.
+Every endpoint is tested first, all in parallel, since waiting takes no processor time. All
+snapshots skip an unreachable endpoint, so that its timeout counts only once. The inventory's
+``probing.looks_at_once`` limits how many snapshots run in parallel: their commands use the hosts'
+processors, and would delay each other on slow hosts.
 """
 
 from __future__ import annotations
@@ -26,29 +26,32 @@ from blackstart.pace import paced
 
 FACTS, HOSTS, READINESS = ALL = ("facts", "hosts", "readiness")
 GREET_S = paced(12.0)
-"""For a login: while a machine boots, pam_systemd delays one for more than 5 s."""
+"""The timeout of the first test of an endpoint; a booting host delays logins by over 5 s."""
 WHOLE_S = paced(50.0)
-"""Greetings and all snapshots, when an endpoint is down; people wait a minute for a decision, or
-longer for a site whose hosts cannot all be read at once."""
+"""The total time for the endpoint tests and all snapshots, when an endpoint is down.
+
+A user should get a decision within a minute. The time is multiplied for a site whose hosts cannot
+all be read at once.
+"""
 KEPT_S = paced(10.0)
-"""The part of it reserved for each snapshot that has not started."""
+"""The part of the total time that is reserved for each snapshot that has not started."""
 GRACE_S = paced(4.0)
 AT_ONCE_BESIDE_SOMEBODY_AWAY = 2
-"""Measured on the rack: one at a time, the last section of the last host's script was cut off."""
+"""The minimum of parallel snapshots while an endpoint is down; with one, time runs out."""
 LOOK_S = paced(100.0)
-"""Longer than any snapshot's own bound; only for one that exceeds it."""
+"""A safety timeout that is longer than any snapshot's own."""
 
 Look = Callable[[], Any]
 
 
 def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
-    """The results of ``FACTS``, ``HOSTS`` and ``READINESS``, each possibly a ``DriverError``.
+    """Take the snapshots ``FACTS``, ``HOSTS`` and ``READINESS``; each may be a ``DriverError``.
 
-    Ends ``WHOLE_S`` seconds and a short grace after its start, even when endpoints hang. Only when
-    every endpoint answers and the snapshots take turns does each have just its own bound: such a
-    site is slow, but nothing hangs.
+    This ends after ``WHOLE_S`` seconds and a short grace, even if endpoints hang. The exception is
+    when every endpoint answers and the snapshots run in sequence: then each has only its own
+    timeout, because such a site is slow but nothing hangs.
     """
-    # The quickest first: the others get the time that it does not use.
+    # The quickest goes first, so the others get the time that it does not use.
     offered = {READINESS: site.readiness, FACTS: site.facts, HOSTS: site.host_boots}
     looks: dict[str, Look] = {
         name: look for name, look in offered.items() if look is not None and name in only
@@ -71,7 +74,7 @@ def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
 
 
 def require_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
-    """As ``look_at_all``. Raises ``Unproven`` when a whole snapshot failed."""
+    """Take the snapshots like ``look_at_all``, but raise ``Unproven`` if a whole one fails."""
     found = look_at_all(site, only)
     for answer in found.values():
         if isinstance(answer, DriverError):
@@ -80,15 +83,15 @@ def require_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
 
 
 def boot_inputs_of(site: Site) -> BootInputs:
-    """Everything that the boot graph is built from.
+    """Collect everything that the boot graph is built from.
 
-    Raises ``Unproven`` without any answer; any other gap is recorded in the result.
+    Raises ``Unproven`` if a whole snapshot fails; any other gap is recorded in the result.
     """
     return boot_inputs_and_readiness(site)[0]
 
 
 def boot_inputs_and_readiness(site: Site) -> tuple[BootInputs, Readiness]:
-    """The same, and the facts for checks that are read with it."""
+    """Collect the inputs of the boot graph, and the facts for checks that are read with them."""
     found = require_all(site)
     readiness = found.get(READINESS, Readiness())
     return boot_inputs(site.inventory, found[FACTS], found[HOSTS], readiness.proxmox), readiness
@@ -97,7 +100,7 @@ def boot_inputs_and_readiness(site: Site) -> tuple[BootInputs, Readiness]:
 def unanswered(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:
     """Return the endpoints that do not answer, with their errors; a refusal counts as an answer.
 
-    Each error names its endpoint, so that all that it hides is one finding.
+    Each error names its endpoint as the cause, so that everything it affects becomes one finding.
     """
     answers = gather(greetings, workers=max(len(greetings), 1), timeout_s=GREET_S)
     return {
@@ -108,7 +111,7 @@ def unanswered(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:
 
 
 def _of(name: str, error: DriverError) -> DriverError:
-    """The error with its cause; a late answer has one error for all endpoints."""
+    """Return an error with its endpoint as the cause, copying it, since timeouts share one."""
     if error.because is not None:
         return error
     own = type(error)(str(error))
@@ -121,7 +124,7 @@ def _of(name: str, error: DriverError) -> DriverError:
 
 
 class _Turns:
-    """Reserves a share of the time for each snapshot that has not started."""
+    """A time budget that reserves a share for each snapshot that has not started."""
 
     def __init__(self, site: Site, end: float, at_once: int, waiting: int) -> None:
         self._site = site

@@ -1,4 +1,4 @@
-"""Asks one server for every declared name and guest's address, at a limited rate."""
+"""Query one DNS server for every declared name and guest address, at a limited rate."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from blackstart.model.cause import Cause
 from blackstart.model.facts import Observed
 from blackstart.model.inventory import Inventory
 
-# Resolvers limit a client's rate: at most 5 questions a second go to one of them.
+# Resolvers limit a client's rate, so each gets at most 5 queries a second.
 PAUSE_S = 0.2
-# After so many unanswered questions in a row the rest are not asked.
+# After this many unanswered queries in a row, the rest are skipped.
 SILENT_AFTER = 2
 SEE = "check that the DNS service is running, and that port 53 is reachable from this machine"
 
@@ -23,7 +23,7 @@ Answer = Observed[tuple[str, ...]]
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """The answers of one server, by ``SERVER/NAME`` and by ``SERVER/ADDRESS``."""
+    """The answers of one DNS server, keyed by ``SERVER/NAME`` and by ``SERVER/ADDRESS``."""
 
     names: dict[str, Answer] = field(default_factory=dict)
     reverse: dict[str, Answer] = field(default_factory=dict)
@@ -31,7 +31,7 @@ class Round:
 
 @dataclass(frozen=True, slots=True)
 class _Question:
-    """A question for a name's addresses of one family, or for the names of an address."""
+    """A DNS query for a name's addresses of one IP version, or for the names of an address."""
 
     server: str
     at: str
@@ -39,24 +39,24 @@ class _Question:
     kind: AddressKind | Literal["PTR"]
 
     def ask(self, names: NameLookup) -> Answer:
-        """The server's answer."""
+        """Send the query and return the server's answer."""
         if self.kind == "PTR":
             return names.pointers(self.at, self.subject)
         return names.ask(self.at, self.subject, self.kind)
 
     def unanswered(self, error: str) -> Answer:
-        """The answer to record when it was not asked."""
+        """Build the result to record for a query that was not sent."""
         return Observed(source=f"dns @{self.at}: {self.subject} {self.kind}", error=error)
 
     def put(self, found: Round, answer: Answer) -> None:
-        """Add the answer to the round, joined with that for the name's other family."""
+        """Add the answer to ``found``, merged with the name's answer for the other IP version."""
         part = found.reverse if self.kind == "PTR" else found.names
         key = f"{self.server}/{self.subject}"
         part[key] = _both(part[key], answer) if key in part else answer
 
 
 def _both(first: Answer, second: Answer) -> Answer:
-    """The addresses of both families of a name; unknown when one of them is."""
+    """Merge a name's IPv4 and IPv6 answers; the result is unknown if either is."""
     for answer in (first, second):
         if answer.value is None:
             return answer
@@ -72,7 +72,7 @@ def look_at_names(
     *,
     pause_s: float = PAUSE_S,
 ) -> Round:
-    """The answers of one server; ``pause_s`` seconds between questions."""
+    """Send all queries to one DNS server, pausing ``pause_s`` seconds between them."""
     found = Round()
     silent = 0
     for number, question in enumerate(_questions(inventory, server)):
@@ -89,7 +89,7 @@ def look_at_names(
 
 
 def _silent(server: str, found: Round) -> Round:
-    """The same; where the server answered nothing at all, each answer names it as the cause."""
+    """Name the server as the cause in every result, if it answered no query at all."""
     answers = [*found.names.values(), *found.reverse.values()]
     if not answers or any(answer.known for answer in answers):
         return found
@@ -104,7 +104,7 @@ def _silent(server: str, found: Round) -> Round:
 
 
 def unasked(inventory: Inventory, server: str, error: str | DriverError) -> Round:
-    """The answers of a server that was not asked in time."""
+    """Build the results for a server that could not be queried in time."""
     found = Round()
     for question in _questions(inventory, server):
         question.put(found, question.unanswered(str(error)))
@@ -112,7 +112,7 @@ def unasked(inventory: Inventory, server: str, error: str | DriverError) -> Roun
 
 
 def _questions(inventory: Inventory, server: str) -> Iterator[_Question]:
-    """Every declared name, and the address of every guest with names in DNS."""
+    """Yield a query for every declared name, and for the address of every guest with names."""
     dns = inventory.dns
     if dns is None:
         return

@@ -1,4 +1,4 @@
-"""Completes the facts that the power forecast needs, where the first snapshot ran out of time."""
+"""Complete the facts that the power forecast needs, if the first snapshot ran out of time."""
 
 from __future__ import annotations
 

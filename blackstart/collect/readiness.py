@@ -1,4 +1,4 @@
-"""Reads ``Readiness`` of a site: the facts for checks only, in parallel and bounded."""
+"""Read a site's ``Readiness``, the facts that only checks need, in parallel."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ FILES_S = paced(15.0)
 
 @dataclass(frozen=True, slots=True)
 class ReadinessCollector:
-    """Reads the API, the controllers and the hosts; ``proxmox`` where there is one."""
+    """A callable that reads ``Readiness`` from the hypervisors, the BMCs and the hosts."""
 
     inventory: Inventory
     runner: CommandRunner
@@ -39,7 +39,7 @@ class ReadinessCollector:
     reachability: Reachability = field(default_factory=Reachability)
 
     def __call__(self) -> Readiness:
-        """All of it now; a missing answer is an error in its facts."""
+        """Read all facts now; an endpoint that does not answer gets errors in its facts."""
         calls: dict[str, Callable[[], Any]] = {}
         if self.proxmox is not None:
             calls["proxmox"] = self.proxmox
@@ -121,7 +121,7 @@ class ReadinessCollector:
 
 
 def _answers(power: PowerControl, source: str, host: str) -> Observed[bool]:
-    """Whether a controller accepts our login; unknown while it is silent."""
+    """Return whether a BMC accepts the login; unknown if it does not answer."""
     try:
         return Observed(source=f"{source}: power is {power.state(host)}", value=True)
     except Rejected as error:

@@ -1,4 +1,4 @@
-"""Reads, before anything is armed, what a person needs to restore a host by hand.
+"""Save what a person needs to restore a host manually, before any fault is armed.
 
 Keys, passwords, tokens and all comments (people keep passwords in a guest's notes) are removed
 before the text is written anywhere. A command may contain a secret in any form, so only commands
@@ -48,11 +48,11 @@ SECTIONS = (
     shell("cluster", 5, _FILES % "/etc/pve/storage.cfg /etc/pve/corosync.conf"),
 )
 NEEDED = ("guests", "fstab", "addresses", "routes")
-"""Without these a person could not restore the host, so the whole answer is an error."""
+"""The sections without which a host cannot be restored; if one fails, the whole fact does."""
 
 
 def by_hand(runner: CommandRunner, host: str, guests: Iterable[str]) -> Observed[str]:
-    """The text for one host, with these guests; an error when a needed part could not be read."""
+    """Collect the rescue notes for a host and these guests; an error if a needed part fails."""
 
     def read() -> str:
         answers = run(runner, host, SECTIONS, arguments=(" ".join(guests), ""), timeout_s=TIMEOUT_S)
@@ -63,7 +63,7 @@ def by_hand(runner: CommandRunner, host: str, guests: Iterable[str]) -> Observed
 
 
 def text_of(host: str, answers: Mapping[str, Answer]) -> str:
-    """A file for a person: each section below its question, without private values."""
+    """Format the rescue notes: each section's output under its name, without secrets."""
     parts = [f"# State of {host} before the drill. Secrets and comments have been removed."]
     for section in SECTIONS:
         answer = answers[section.name]

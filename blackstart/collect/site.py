@@ -1,4 +1,4 @@
-"""Takes a snapshot of the whole site: all parts in parallel."""
+"""Take a snapshot of the whole site, reading all parts in parallel."""
 
 from __future__ import annotations
 
@@ -62,10 +62,10 @@ DEADLINE_S = paced(60.0)
 
 @dataclass(frozen=True, slots=True)
 class SiteCollector:
-    """``FactsSource`` over a site's drivers. ``cluster``, ``k3s`` and ``maas`` where there is one.
+    """The ``FactsSource`` for a real site. ``cluster``, ``k3s`` and ``maas`` are optional.
 
     ``authorities`` has the CA file of each declared certificate. A snapshot takes at most
-    ``deadline_s`` seconds and a short grace, even when endpoints hang.
+    ``deadline_s`` seconds and a short grace, even if endpoints hang.
     """
 
     inventory: Inventory
@@ -84,7 +84,7 @@ class SiteCollector:
     census: Census | None = None
 
     def __call__(self) -> SiteFacts:
-        """All facts now; a part without an answer is an error in its facts."""
+        """Read all facts now; a part that does not answer gets errors in its facts."""
         taken_at = self.clock.wall()
         parts = {(kind, name): how for kind, name, how in (*self._parts(), *self._apis())}
         results = gather_parts(parts, workers=WORKERS, timeout_s=self._left_s() + GRACE_S)
@@ -120,7 +120,7 @@ class SiteCollector:
         return self.reachability.bound(self.deadline_s)
 
     def _parts(self) -> Iterator[tuple[str, str, Part]]:
-        """Kind and name of each part, how it is read, and what counts when that fails."""
+        """Yield the kind and name of each per-host part, with its reader and its fallback."""
         inventory = self.inventory
         for name in inventory.nodes:
             yield "host", name, (self._ssh(look_at_host, name), partial(nothing_read, name))
@@ -146,7 +146,7 @@ class SiteCollector:
             yield "offers", name, (partial(self.offers.look, name), partial(lost, "dhcp"))
 
     def _apis(self) -> Iterator[tuple[str, str, Part]]:
-        """The parts that come from an API of the whole site."""
+        """Yield the parts of the snapshot that come from a site-wide API."""
         yield "api", "guests", (self.guests.observe, self._no_guests)
         if self.cluster is not None:
             yield "api", "cluster", (partial(_membership, self.cluster), _no_membership)
@@ -156,7 +156,7 @@ class SiteCollector:
             yield "api", "maas", (self.maas.observe, partial(unread, MaasFacts, "maas"))
 
     def _ssh(self, read: Callable[..., Any], what: object, **more: object) -> Callable[[], Any]:
-        """A question over the runner, within the time that is left when it starts."""
+        """Defer a read over ssh, with the time that is left when it starts as its timeout."""
         return lambda: read(self.runner, what, timeout_s=self._left_s(), **more)
 
     def _names(self, server: str) -> Round:
@@ -191,7 +191,7 @@ class SiteCollector:
         online: Observed[tuple[str, ...]],
         standalone: Observed[bool],
     ) -> ClusterFacts:
-        """With the votes as the hypervisors count them; a single node needs only its own."""
+        """Combine the API's membership with the nodes' vote counts; a standalone node has one."""
         if standalone.value:
             votes = quorum = Observed(source=f"{standalone.source}: no cluster", value=1)
         else:
@@ -216,7 +216,7 @@ def _no_membership(error: DriverError) -> tuple[Observed[Any], ...]:
 
 
 def _first_known(counts: list[Observed[int]]) -> Observed[int]:
-    """The count of the first node that has one; else the first node's error."""
+    """Return the first count that could be read, or else the first node's error."""
     if not counts:
         return lost("ssh", "the inventory declares no hypervisor")
     return next((count for count in counts if count.known), counts[0])
@@ -225,7 +225,7 @@ def _first_known(counts: list[Observed[int]]) -> Observed[int]:
 def _mounted_at(
     mount: NfsMount, all_mounts: Observed[tuple[Mount, ...]] | None
 ) -> Observed[tuple[Mount, ...]]:
-    """What its host has mounted at the path of a declared mount."""
+    """Select from a host's mounts those at the path of a declared mount."""
     if all_mounts is None:
         return lost("the host's mounts were not read", "not read")
     return part(all_mounts, lambda mounts: tuple(it for it in mounts if it.target == mount.path))

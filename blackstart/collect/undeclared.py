@@ -1,4 +1,4 @@
-"""Adds to each snapshot of a drill the state of what the census has found."""
+"""Add the state of undeclared guests, containers and mounts to each snapshot of a drill."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ HOST_S = paced(40.0)
 
 @dataclass(frozen=True, slots=True)
 class WithUndeclared:
-    """``FactsSource`` around one that reads all guests, declared or not."""
+    """A ``FactsSource`` wrapper that also reports what the inventory omits.
+
+    ``source`` must read all guests, declared or not.
+    """
 
     source: Callable[[], SiteFacts]
     inventory: Inventory
@@ -33,7 +36,7 @@ class WithUndeclared:
     census: Census
 
     def __call__(self) -> SiteFacts:
-        """Take a snapshot in which undeclared guests, containers and mounts have their fields."""
+        """Take a snapshot with separate fields for undeclared guests, containers and mounts."""
         facts, hosts = self.source(), self.census.hosts
         keys = undeclared_keys(completed(self.inventory, self.census))
         read = self._read_hosts()
@@ -74,7 +77,7 @@ class WithUndeclared:
 
 
 def _states(found: Iterable[FoundMount], table: Iterable[Mount]) -> dict[str, str]:
-    """Describe each mount. One that is mounted on demand is available while it is idle."""
+    """Describe the state of each mount. An on-demand mount counts as available while idle."""
     answers = {it.target: it.answers for it in table if it.fstype != "autofs"}
     states = {True: AVAILABLE, False: "not answering", None: "not mounted"}
     return {it.path: states[answers.get(it.path, None if it.required else True)] for it in found}

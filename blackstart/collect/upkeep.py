@@ -1,8 +1,8 @@
-"""Running maintenance on a host, and damage of its storage: two scripts, one round trip each.
+"""Read a host's running maintenance and its storage health, with one round trip each.
 
-The kernel proves what a host does not have: without the loaded module there is no array and no
-pool. Missing disks are read as for the checks (``host.storage``); the guards add error counters and
-Ceph. Formats: proc_locks(5), the kernel's dm-raid, zpool-status(8), btrfs-device(8), ceph(8).
+Absence is proven by the kernel: without the loaded module there is no array and no pool. Missing
+disks are read as for the checks (``host.storage``); the guards add error counters and Ceph.
+Formats: proc_locks(5), the kernel's dm-raid, zpool-status(8), btrfs-device(8), ceph(8).
 """
 
 from __future__ import annotations
@@ -57,21 +57,21 @@ Lines = tuple[str, ...]
 
 
 def look_for_work(runner: CommandRunner, host: str) -> Observed[tuple[str, ...]]:
-    """Running backups, scrubs, resyncs and upgrades on a host, in words."""
+    """Describe the backups, scrubs, resyncs and upgrades that are running on a host."""
     return observe(
         f"ssh {host}", lambda: work_in(outputs(run(runner, host, WORK, timeout_s=TIMEOUT_S)))
     )
 
 
 def look_at_storage(runner: CommandRunner, host: str) -> Observed[StorageHealth]:
-    """Damage of a host's arrays and pools."""
+    """Read the health of a host's RAID arrays and storage pools."""
     return observe(
         f"ssh {host}", lambda: health_in(outputs(run(runner, host, STORAGE, timeout_s=TIMEOUT_S)))
     )
 
 
 def work_in(lines: Mapping[str, Lines]) -> tuple[str, ...]:
-    """The maintenance that the answers show."""
+    """Describe the running maintenance that the script's output shows."""
     found = [f"{it.work} of {it.name}" for it in read_arrays(lines["arrays"]) if it.work]
     found += [f"{name} is running" for name in sorted(set(lines["programs"]))]
     found += [f"{path} is locked" for path in lines["packages"]]
@@ -93,7 +93,7 @@ def work_in(lines: Mapping[str, Lines]) -> tuple[str, ...]:
 
 
 def health_in(lines: Mapping[str, Lines]) -> StorageHealth:
-    """The damage that the answers show, and the kinds of storage found."""
+    """Parse the script's output into storage problems and the kinds of storage found."""
     pools = [read_pool(line) for line in lines["pools"]]
     damage = [item for array in read_arrays(lines["arrays"]) for item in _array_damage(array)]
     # Kernels that do not report the missing disks of a btrfs are judged by its counters alone.

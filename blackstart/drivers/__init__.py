@@ -1,1 +1,1 @@
-"""Drivers: the only code that talks to real systems, one file or folder for each system."""
+"""Drivers: the only code that talks to real systems, with one module or package per system."""

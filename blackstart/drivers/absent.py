@@ -1,4 +1,4 @@
-"""Replaces the hypervisor's API where the inventory declares none: every fact is unknown."""
+"""Null drivers for a site whose inventory declares no hypervisor API."""
 
 from __future__ import annotations
 
@@ -14,62 +14,62 @@ SOURCE = "inventory"
 
 
 class NoGuestControl:
-    """``GuestControl`` without an API."""
+    """A ``GuestControl`` for guests without a hypervisor API: nothing is known or possible."""
 
     def __init__(self, guests: Mapping[str, Guest]) -> None:
         self._guests = tuple(guests)
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        """Every declared guest, with unknown facts."""
+        """Return every declared guest, with all of its facts unknown."""
         return {name: unread(GuestFacts, SOURCE, WHY) for name in self._guests}
 
     def status(self, guest: str) -> str:
-        """Raises ``Rejected``."""
+        """Raise ``Rejected``, because no API can report the guest's status."""
         raise Rejected(f"{guest}: {WHY}")
 
     def vitals(self, guest: str) -> Vitals:
-        """Raises ``Rejected``."""
+        """Raise ``Rejected``, because no API can report the guest's uptime and memory."""
         raise Rejected(f"{guest}: {WHY}")
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        """Raises ``Rejected``."""
+        """Raise ``Rejected``, because no API can reboot the guest."""
         raise Rejected(f"{guest} cannot be rebooted within {timeout_s:.0f} s: {WHY}")
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """Raises ``Rejected``."""
+        """Raise ``Rejected``, because no API can report whether the node has started its guests."""
         raise Rejected(
             f"cannot tell whether {node} has started its guests since {since_wall:.0f}: {WHY}"
         )
 
 
 class NoClusterView:
-    """``ClusterView`` without a cluster."""
+    """A ``ClusterView`` for a site that has no hypervisor cluster."""
 
     def quorate(self) -> Observed[bool]:
-        """Unknown."""
+        """Report the quorum state as unknown."""
         return Observed(source=SOURCE, error=WHY)
 
     def online(self) -> Observed[tuple[str, ...]]:
-        """Unknown."""
+        """Report the list of online nodes as unknown."""
         return Observed(source=SOURCE, error=WHY)
 
     def standalone(self) -> Observed[bool]:
-        """Unknown."""
+        """Report as unknown whether the node is standalone."""
         return Observed(source=SOURCE, error=WHY)
 
     def tasks(self) -> Observed[tuple[RunningTask, ...]]:
-        """None: no API could run one."""
+        """Report no running tasks, since there is no API that could run any."""
         return Observed(source=SOURCE, value=())
 
     def stores(self) -> Observed[tuple[Store, ...]]:
-        """None known to an API."""
+        """Report no storage, since there is no API that could define any."""
         return Observed(source=SOURCE, value=())
 
     def high_availability(self) -> Observed[HighAvailability]:
-        """None: no guest is managed."""
+        """Report that no guest is managed by high availability."""
         nothing = HighAvailability(managed=(), maintenance=(), disarmed=False)
         return Observed(source=SOURCE, value=nothing)
 
     def memory(self) -> Observed[Memory]:
-        """Unknown."""
+        """Report the memory of nodes and guests as unknown."""
         return Observed(source=SOURCE, error=WHY)

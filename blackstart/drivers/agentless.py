@@ -1,7 +1,7 @@
-"""Guests without an agent, such as network appliances, seen from their host: ``GuestControl``.
+"""Observe guests that have no guest agent, such as network appliances, from their host.
 
-The host sends a ping to the declared address, and its neighbour table says which card has answered.
-The table alone proves nothing: a stale entry stays for days after its machine has gone (arp(7)).
+The host pings the declared address, and its neighbour table shows which NIC replied. The table
+alone proves nothing: a stale entry stays for days after its machine has gone (arp(7)).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ WORKERS = 6
 LOOK_S = paced(16.0)
 _NOT_CONFIGURED = re.compile(r"No QEMU guest agent configured|guest agent is not configured")
 _OFF = ("0", "no", "off", "false")
-# Any packet has the kernel confirm or drop the entry, which takes it up to 8 s.
+# Any packet makes the kernel confirm or drop the neighbour entry, which takes up to 8 s.
 _ASKED = shell(
     "neighbour",
     13,
@@ -52,7 +52,10 @@ echo "$said $entry"
 
 
 class WithAgentless:
-    """Another control, with the facts that it lacks of running guests without an agent."""
+    """A ``GuestControl`` wrapper that pings running guests that have no agent.
+
+    The replies fill in whether such a guest has booted, and its address.
+    """
 
     def __init__(self, inventory: Inventory, control: GuestControl, runner: CommandRunner) -> None:
         self.control = control
@@ -60,11 +63,11 @@ class WithAgentless:
         self._runner = runner
 
     def __getattr__(self, name: str) -> object:
-        """What only that control offers to a scenario, such as ``start`` and ``stop``."""
+        """Delegate other attributes, such as ``start`` and ``stop``, to the wrapped driver."""
         return getattr(object.__getattribute__(self, "control"), name)
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        """As its control; up to 16 s later where such a guest does not answer."""
+        """Return the facts of all guests; a silent agentless guest adds up to 16 s."""
         found, declared = dict(self.control.observe()), self._inventory.guests
         asking = {
             name: partial(self._ask, facts, declared[name])
@@ -78,19 +81,19 @@ class WithAgentless:
         }
 
     def status(self, guest: str) -> str:
-        """As its control. Raises ``DriverError``."""
+        """Return the guest's status from the wrapped driver. Raises ``DriverError``."""
         return self.control.status(guest)
 
     def vitals(self, guest: str) -> Vitals:
-        """As its control. Raises ``DriverError``."""
+        """Return the guest's uptime and memory from the wrapped driver. Raises ``DriverError``."""
         return self.control.vitals(guest)
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        """As its control. Raises ``DriverError``."""
+        """Reboot the guest through the wrapped driver. Raises ``DriverError``."""
         return self.control.reboot(guest, timeout_s=timeout_s)
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """As its control. Raises ``DriverError``."""
+        """Ask the wrapped driver whether the node has started its guests. Raises ``DriverError``."""
         return self.control.starts_finished(node, since_wall)
 
     def _ask(self, facts: GuestFacts, guest: Guest) -> list[str]:
@@ -109,9 +112,10 @@ class WithAgentless:
 
 
 def _has_no_agent(facts: GuestFacts, guest: Guest) -> bool:
-    """An agent that is configured and silent is a guest that hangs, unless its owner has none.
+    """Return whether a running guest has no agent, as opposed to one that does not respond.
 
-    With ``agent: 0`` Proxmox VE says that the agent is not running.
+    A configured agent that is silent means that the guest hangs, unless the inventory says that the
+    guest has none. With ``agent: 0``, Proxmox VE reports the agent as not running.
     """
     if facts.status.value != "running" or facts.interfaces.known:
         return False
@@ -123,13 +127,17 @@ def _has_no_agent(facts: GuestFacts, guest: Guest) -> bool:
 def _from_outside(
     facts: GuestFacts, name: str, guest: Guest, answer: list[str] | DriverError
 ) -> GuestFacts:
-    """Silence or another card is no failure: macvtap, a firewall or proxy ARP look the same."""
+    """Fill in a guest's boot state and address from the result of pinging it.
+
+    No reply, or a reply from another MAC address, leaves them unknown rather than failed: macvtap,
+    a firewall or proxy ARP look the same.
+    """
     node = facts.node.value or guest.node
     source = f"ssh {node}: {NEIGHBOURS} {guest.address}"
     words = [] if isinstance(answer, DriverError) else answer
     mac = dict(pairwise(words)).get("lladdr")
     fresh = "answers" in words or "REACHABLE" in words
-    # Linux answers for an address on each of its cards.
+    # Linux answers ARP for an address on any of its NICs.
     own = fresh and mac in cards(facts.config.value or {})
     if isinstance(answer, DriverError):
         why = f"{node} cannot probe {guest.address}: {answer}"
@@ -141,7 +149,7 @@ def _from_outside(
         why = f"{node} gets no reply from {guest.address}"
     error = f"the guest has no guest agent, and {why}"
     booted = Observed[bool](source=source, error=error)
-    # An entry stays REACHABLE for up to 45 s, so a ping without an answer counts more.
+    # An entry stays REACHABLE for up to 45 s, so an unanswered ping takes precedence.
     if (own and "silent" not in words) or words == ["answers", "routed"]:
         booted = Observed[bool](source=source, value=True)
     way_out = (

@@ -1,7 +1,7 @@
-"""What drivers can do, as small protocols, so that a fault requires only what it needs.
+"""The capabilities of drivers, as small protocols, so that a fault requires only what it needs.
 
-The idea of tiny capability protocols is Jepsen's (``db.clj``); ``supports`` as the
-way to choose among drivers is os-faults' (``power_management.py``).
+Tiny capability protocols are Jepsen's idea (``db.clj``); choosing among drivers with ``supports``
+comes from os-faults (``power_management.py``).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Literal, Protocol
 
 from blackstart.drivers.reachability import Reachability
 
-if TYPE_CHECKING:  # pydantic takes a tenth of a second for these, and reports need none
+if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
     from blackstart.model.census import Census
     from blackstart.model.circumstances import (
         Here,
@@ -43,31 +43,37 @@ if TYPE_CHECKING:  # pydantic takes a tenth of a second for these, and reports n
     from blackstart.model.samples import Series
     from blackstart.model.undo import Undo
 
-# --- What drivers can do with backups, as small protocols.
+# --- Backups
 
 
 class ArchiveLook(Protocol):
-    """Reads the configuration of a guest out of its backup, without restoring anything."""
+    """A callable that reads guests' configurations from their backups, without restoring."""
 
     def __call__(
         self, wanted: Mapping[str, tuple[str, str]]
     ) -> Mapping[str, Observed[ArchivedConfig]]:
-        """By guest, given the host that reads and the archive's id; bounded, never raises."""
+        """Return each guest's archived configuration. Never raises or hangs.
+
+        ``wanted`` maps each guest to the host that reads the archive, and the archive's id.
+        """
 
 
 class BackupList(Protocol):
-    """Lists the backups of guests, without opening one."""
+    """A callable that lists the backups of guests, without opening them."""
 
     def __call__(self) -> Mapping[str, Observed[tuple[Volume, ...]]]:
-        """By store (``NODE/STORE``, or ``STORE`` for a shared one), or by node where its stores are
-        unknown; bounded, never raises. A list may have other volumes as well."""
+        """Return the volumes on each backup storage. Never raises or hangs.
+
+        Keys are ``NODE/STORE``, ``STORE`` for shared storage, or ``NODE`` if that node's storage
+        could not be listed. A list may include volumes that are not backups.
+        """
 
 
-# --- What drivers can do, as small protocols, so that a fault requires only what it needs.
+# --- Commands, power, guests and probes
 
 PowerState = Literal["on", "off"]
 BackOn = Literal["timer", "command"]
-"""What ends a planned power-off: the controller's own timer, or a second command."""
+"""How a machine is switched on after a planned power-off: by BMC timer or by a command."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,33 +86,33 @@ class CommandResult:
 
     @property
     def ok(self) -> bool:
-        """Whether it exited with 0."""
+        """Return whether the command exited with status 0."""
         return self.exit_code == 0
 
 
 class Clock(Protocol):
-    """Time, as an interface: a drill can run on a simulated clock."""
+    """A source of time, so that a drill can run on a simulated clock."""
 
     def monotonic(self) -> float:
-        """Seconds that only move forward."""
+        """Return the seconds on a clock that never goes backwards."""
 
     def wall(self) -> float:
-        """Seconds since the epoch."""
+        """Return the seconds since the epoch."""
 
     def sleep(self, seconds: float) -> None:
         """Pause for this many seconds."""
 
 
 class CommandRunner(Protocol):
-    """Runs shell commands on hosts, over one persistent connection for each."""
+    """An interface that runs shell commands on hosts, over one persistent connection per host."""
 
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
         """Run ``command`` with a POSIX shell.
 
-        Raises ``Unreachable`` when there is no connection and ``TimedOut`` when it
-        has not ended within ``timeout_s`` seconds; a non-zero exit is no error.
+        Raises ``Unreachable`` if there is no connection, and ``TimedOut`` if the command does not
+        end within ``timeout_s`` seconds. A non-zero exit status is not an error.
         """
 
     def forget(self, host: str) -> None:
@@ -114,164 +120,167 @@ class CommandRunner(Protocol):
 
 
 class PowerControl(Protocol):
-    """A management controller: switches power without the operating system."""
+    """Out-of-band power control, such as a BMC, that works without the host's operating system."""
 
     def supports(self, host: str) -> bool:
-        """Whether the inventory names a controller for this host."""
+        """Return whether the inventory declares power control for this host."""
 
     def by_protocol(self, host: str) -> Mapping[str, PowerControl]:
-        """The host's controllers one by one: ``redfish``, ``ipmi``; none where none is named."""
+        """Return the host's power controls by protocol (``redfish``, ``ipmi``); may be empty."""
 
     def state(self, host: str) -> PowerState:
-        """What the controller says now. Raises ``DriverError``."""
+        """Return the power state that the BMC reports. Raises ``DriverError``."""
 
     def power_cycle(self, host: str) -> None:
-        """One command that cuts power and restores it, without the harness in between."""
+        """Cut and restore power with a single command, so the harness is not needed in between."""
 
     def back_on_by(self, host: str) -> BackOn:
-        """What can switch this machine on again after a planned power-off.
+        """Query the BMC for how it can switch the machine on after a planned power-off.
 
-        The controller is asked; nothing is assumed. Raises ``Rejected`` when nothing can.
+        Raises ``Rejected`` if it has no way to do so.
         """
 
     def off_for(self, host: str, seconds: float) -> None:
-        """Power off now, and on again after ``seconds`` by the controller's timer: one command."""
+        """Power off now, and have the BMC's timer power on after ``seconds``, in one command."""
 
     def off(self, host: str) -> None:
-        """Cut the power until ``power_on`` is called; a fault needs a witness for that."""
+        """Cut the power until ``power_on`` is called; a fault that does so needs a witness host."""
 
     def power_on(self, host: str) -> None:
-        """Switch on; no error when it is on already."""
+        """Switch the machine on. It is not an error if it is on already."""
 
     def restore_policy(self, host: str) -> str:
-        """What the machine does when mains power returns, as a Redfish value."""
+        """Return what the machine does when mains power returns, as a Redfish value."""
 
 
 class PracticeUps(Protocol):
-    """A UPS that plays histories of the mains: the rack's. Each call raises ``DriverError``."""
+    """The rack's emulated UPS, which plays scripted outages. Methods raise ``DriverError``."""
 
     def course(self) -> Course:
-        """How the last history went, or goes."""
+        """Return the progress of the latest simulated outage."""
 
     def play(self, order: Order) -> None:
-        """Begin a history, which goes on without the harness."""
+        """Start a simulated outage, which continues even if the harness disappears."""
 
     def restore(self) -> None:
-        """End it, and begin to bring every machine back; no error when there is none."""
+        """End the simulated outage, if there is one, and start powering every machine on."""
 
 
 class ConsoleRecording(Protocol):
-    """A machine's serial console while it boots."""
+    """A recording of a machine's serial console while it boots."""
 
     def shown(self) -> str:
-        """The text since the start, so far. Bounded, never raises."""
+        """Return the text recorded so far. Never raises or hangs."""
 
     def end(self) -> str:
-        """Stop; the text since the start. Bounded, never raises."""
+        """Stop recording and return the recorded text. Never raises or hangs."""
 
 
 def no_console(_: str) -> ConsoleRecording | None:
-    """For a site without consoles."""
+    """Return no recording; this is the default for sites without serial consoles."""
     return None
 
 
 class DeadManControl(Protocol):
-    """Dead-men on the hosts: they undo a fault when the harness cannot."""
+    """Control of dead-man timers, which revert a fault on its host if the harness cannot."""
 
     def arm(self, deadman: DeadMan, actions: Sequence[Undo]) -> None:
-        """Install it and verify that it is armed.
+        """Install a dead-man timer and verify that it is armed.
 
-        Raises ``DriverError`` when that is not proven.
+        Raises ``DriverError`` if that cannot be verified.
         """
 
     def renew(self, deadman: DeadMan) -> None:
-        """Renew its lease.
+        """Postpone the expiry of a dead-man timer.
 
-        Raises ``Rejected`` when it has fired, another ``DriverError`` without an answer.
+        Raises ``Rejected`` if it has already fired, and another ``DriverError`` if its host does
+        not answer.
         """
 
     def disarm(self, deadman: DeadMan) -> tuple[str, ...]:
-        """Remove it; returns what is left of it. Raises ``DriverError``."""
+        """Remove a dead-man timer and return any leftovers. Raises ``DriverError``."""
 
     def traces(self, host: str) -> tuple[str, ...]:
-        """Files and units of any dead-man on a host. Raises ``DriverError``."""
+        """List the files and units of dead-man timers on a host. Raises ``DriverError``."""
 
 
 class GuestControl(Protocol):
     """Control of guests through the hypervisor's API."""
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        """Every declared guest, by name; an unreadable fact says why."""
+        """Return the facts of every declared guest by name; an unreadable fact has an error."""
 
     def status(self, guest: str) -> str:
-        """``running`` or ``stopped``. Raises ``DriverError``."""
+        """Return the guest's status, ``running`` or ``stopped``. Raises ``DriverError``."""
 
     def vitals(self, guest: str) -> Vitals:
-        """Its present uptime and memory. Raises ``DriverError``."""
+        """Return the guest's current uptime and memory use. Raises ``DriverError``."""
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        """Shut it down and start it again, both by the hypervisor; the task's exit status.
+        """Have the hypervisor shut the guest down and start it; return the task's exit status.
 
-        Raises ``DriverError`` when that failed or took longer than ``timeout_s`` seconds.
+        Raises ``DriverError`` if that fails or takes longer than ``timeout_s`` seconds.
         """
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """Whether the node has finished starting its guests since a wall-clock time (seconds).
+        """Return whether the node has finished autostarting guests since a wall-clock time.
 
-        After that, a guest that is stopped does not come back by itself, unless high
-        availability starts it.
+        After that, a stopped guest will not start by itself, unless high availability starts it.
         Raises ``DriverError``.
         """
 
 
 class ClusterView(Protocol):
-    """Quorum and membership as the API shows them."""
+    """Read-only access to the cluster's quorum, membership, tasks and storage."""
 
     def quorate(self) -> Observed[bool]:
-        """Whether the surviving side has quorum."""
+        """Return whether the reachable part of the cluster has quorum."""
 
     def online(self) -> Observed[tuple[str, ...]]:
-        """Names of the nodes that are online."""
+        """Return the names of the nodes that are online."""
 
     def standalone(self) -> Observed[bool]:
-        """Whether there is a single node without a cluster, so that there are no votes."""
+        """Return whether this is a single node without a cluster, and so without votes."""
 
     def tasks(self) -> Observed[tuple[RunningTask, ...]]:
-        """Unfinished tasks on all nodes; unknown while a node is offline. Bounded, never raises."""
+        """Return the unfinished tasks of all nodes. Never raises or hangs.
+
+        The result is unknown while a node is offline.
+        """
 
     def stores(self) -> Observed[tuple[Store, ...]]:
-        """Every enabled store of every node; unknown while a node is offline.
+        """Return the enabled storage of every node. Never raises or hangs.
 
-        Bounded, never raises.
+        The result is unknown while a node is offline.
         """
 
     def high_availability(self) -> Observed[HighAvailability]:
-        """Which guests start elsewhere when their node is lost; bounded, never raises."""
+        """Return which guests move to another node when theirs fails. Never raises or hangs."""
 
     def memory(self) -> Observed[Memory]:
-        """Memory of nodes and guests; bounded, never raises."""
+        """Return the memory of nodes and guests. Never raises or hangs."""
 
 
 class Circumstances(Protocol):
-    """Facts about hosts for guards; each question is bounded, and none of them raises."""
+    """The facts about hosts that safety guards need. No method raises or hangs."""
 
     def here(self) -> Observed[Here]:
-        """The machine that the harness runs on."""
+        """Describe the machine that the harness runs on."""
 
     def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
-        """Running backups, scrubs, resyncs and upgrades, in words, by host."""
+        """Describe the backups, scrubs, resyncs and upgrades that are running on each host."""
 
     def storage(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
-        """Damage of arrays and pools, by host."""
+        """Return the health of the RAID arrays and storage pools of each host."""
 
     def mounts(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Mount, ...]]]:
-        """Everything mounted, and whether it answers, by host."""
+        """Return each host's mounts, and whether they respond."""
 
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
-        """The newest file below a directory, empty files left out; an error when there is none."""
+        """Find the newest non-empty file below a directory; the fact is an error without one."""
 
     def ups(self, host: str, name: str) -> Observed[str]:
-        """``ups.status`` of a power supply known to a host's NUT server, such as ``OL CHRG``."""
+        """Return ``ups.status``, such as ``OL CHRG``, of a UPS that a host's NUT server knows."""
 
     def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
         """Return the address that each host sees our login come from."""
@@ -282,133 +291,136 @@ class Circumstances(Protocol):
         """Return, for each host, the addresses that belong to it or to a guest on it."""
 
     def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
-        """Files and commands with which a person can restore a host, by host; no secrets.
+        """Return, for each host, notes without secrets for restoring it manually.
 
-        ``hosts`` maps each to the guests, by id, whose configurations to include.
+        ``hosts`` maps each host to the ids of the guests whose configurations to include.
         """
 
 
 Tunnel = Callable[[int, float], socket.socket]
-"""Connects to one address through a jump host, given a port and a timeout in seconds."""
+"""A callable that connects through a jump host, given a port and a timeout in seconds."""
 
 AddressKind = Literal["A", "AAAA"]
 """DNS record types of IPv4 and IPv6 addresses."""
 
 
 class NameLookup(Protocol):
-    """Asks one DNS server for the addresses of one name, or for the names of one address."""
+    """An interface for forward and reverse lookups at a given DNS server."""
 
     def ask(self, server: str, name: str, kind: AddressKind = "A") -> Observed[tuple[str, ...]]:
-        """Sorted addresses of a kind, or the error text; bounded, never raises."""
+        """Return a name's sorted addresses of one record type, or an error. Never raises."""
 
     def pointers(self, server: str, address: str) -> Observed[tuple[str, ...]]:
-        """Sorted names of an address, or the error text; bounded, never raises."""
+        """Return the sorted PTR names of an address, or an error. Never raises or hangs."""
 
 
 class CertificateLook(Protocol):
-    """Reads the certificate of a TLS endpoint."""
+    """An interface that reads the certificate of a TLS endpoint."""
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
-        """Facts of the certificate at ``host:port``; bounded, never raises."""
+        """Describe the certificate presented at ``host:port``. Never raises or hangs."""
 
 
 class OfferLook(Protocol):
-    """Asks for DHCP offers on an interface, without taking an address."""
+    """An interface that discovers DHCP servers without taking a lease."""
 
     def look(self, interface: str) -> Observed[tuple[str, ...]]:
-        """Addresses of all DHCP servers that offer there; bounded, never raises."""
+        """List the DHCP servers that make offers on an interface. Never raises or hangs."""
 
 
 class LeaseAttempt(Protocol):
-    """Takes a DHCP lease on an interface, has it renewed, and releases it."""
+    """An interface that tests a DHCP server by taking, renewing and releasing a lease."""
 
     def attempt(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
-        """The result at one server; bounded, never raises."""
+        """Take, renew and release a lease at one server. Never raises or hangs."""
 
 
 class K3sApi(Protocol):
-    """The API of a k3s cluster. ``servers`` maps names to address and port."""
+    """A client of a k3s cluster's API."""
 
     @property
     def servers(self) -> Mapping[str, tuple[str, int]]:
-        """Every declared server."""
+        """Return the address and port of every declared server, by name."""
 
     @property
     def ca(self) -> Path:
-        """The CA file with which the servers are verified."""
+        """Return the CA file that verifies the servers' certificates."""
 
     def version(self) -> str:
-        """The cluster's version, from any server. Raises ``DriverError``."""
+        """Return the cluster's version, from any server. Raises ``DriverError``."""
 
     def nodes(self) -> tuple[K3sNode, ...]:
-        """Every node of the cluster, from any server. Raises ``DriverError``."""
+        """Return all nodes of the cluster, from any server. Raises ``DriverError``."""
 
     def failing(self, server: str) -> tuple[str, ...]:
-        """The checks that make one server not ready. Raises ``DriverError``."""
+        """Return the readiness checks that fail on one server. Raises ``DriverError``."""
 
 
 class AddressSource(Protocol):
-    """What assigns the site's addresses."""
+    """The system that assigns the site's IP addresses, such as MAAS."""
 
     def observe(self) -> MaasFacts:
-        """Every fact, or why it is unknown; bounded, never raises."""
+        """Read all facts; an unreadable fact has an error. Never raises or hangs."""
 
 
 class ImageSync(Protocol):
-    """Imports of boot images, which cost their machine memory, CPU and disk."""
+    """Control of boot image imports, which load their machine's memory, CPU and disk."""
 
     def start_import(self) -> None:
-        """Begin one; it may fail later without an error. Raises ``DriverError``."""
+        """Start an image import, which may later fail silently. Raises ``DriverError``."""
 
     def stop_import(self) -> None:
-        """End it; no error when none runs. Raises ``DriverError``."""
+        """Stop the running image import, if there is one. Raises ``DriverError``."""
 
     def importing(self) -> bool:
-        """Whether one runs; ``False`` proves nothing (``docs/maas.md``). Raises ``DriverError``."""
+        """Return whether an import is reported as running. Raises ``DriverError``.
+
+        ``False`` does not prove that none is running; see ``docs/maas.md``.
+        """
 
     def last_import(self) -> int:
-        """A number that grows with every import that really starts. Raises ``DriverError``."""
+        """Return a number that grows with every import that starts. Raises ``DriverError``."""
 
     def incomplete(self) -> tuple[str, ...]:
-        """Names of the images whose newest version is incomplete. Raises ``DriverError``."""
+        """Name the images whose newest version is incomplete. Raises ``DriverError``."""
 
 
 class FactsSource(Protocol):
-    """Takes a snapshot of the whole site."""
+    """A callable that takes a snapshot of the whole site."""
 
     def __call__(self) -> SiteFacts:
-        """All facts now; a silent host is an error in its facts and delays no other."""
+        """Read all facts now. A silent host gets errors in its facts and delays no other host."""
 
 
 class ProbeSession(Protocol):
-    """Probes that ask repeatedly while a drill runs."""
+    """A set of probes that sample their targets repeatedly while a drill runs."""
 
     def start(self) -> None:
-        """Start asking, in the background."""
+        """Start probing in the background."""
 
     def held(self, subject: str) -> float | None:
-        """Seconds for which every probe of ``subject`` has been good without interruption.
+        """Return for how many seconds every probe of ``subject`` has succeeded continuously.
 
-        ``None`` while one of them fails or has not answered yet.
+        Returns ``None`` while one of the probes fails or has no sample yet.
         """
 
     def seen_down(self, subject: str, since: float) -> bool:
-        """Whether a working probe of ``subject`` failed at every question from ``since`` (seconds
-        on the drill's clock) until now, without a silence between them.
+        """Return whether a working probe of ``subject`` has failed continuously since ``since``.
 
-        Not the opposite of ``held``: while nothing could be asked, neither is true.
+        ``since`` is in seconds on the drill's clock, and a gap in the samples breaks the
+        continuity. This is not the opposite of ``held``: while no probe can be sent, neither holds.
         """
 
     def subjects(self) -> frozenset[str]:
-        """Names of everything that is probed."""
+        """Return the names of all probed subjects."""
 
     def stop(self) -> tuple[Series, ...]:
-        """End asking; returns all samples."""
+        """Stop probing and return all samples."""
 
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """A site's drivers, behind protocols. Only ``blackstart.wiring`` connects them."""
+    """A site's drivers, behind protocols. Only ``blackstart.wiring`` constructs them."""
 
     inventory: Inventory
     clock: Clock
@@ -420,38 +432,40 @@ class Site:
     certificates: CertificateLook
     facts: FactsSource
     probes: Callable[[], ProbeSession]
-    """Makes a new session of the site's probes."""
+    """Creates a new session of the site's probes."""
     leases: Callable[[], Mapping[str, Observed[LeaseTrial]]]
-    """Tries a lease at each DHCP server that allows it; only for drills, see ``docs/dhcp.md``."""
+    """Tests a lease at each DHCP server that allows it. For drills only; see ``docs/dhcp.md``."""
     deadmen: DeadManControl
     circumstances: Circumstances
     every: Callable[[float, Callable[[], None]], AbstractContextManager[None]]
-    """Calls a function every so many seconds, in the background, while a block runs."""
+    """Calls a function at an interval of seconds, in the background, while a block runs."""
     host_boots: Callable[[], Mapping[str, HostBootFacts]] = dict
-    """Facts of hosts about their next boot, by name; for checks, not for drills."""
+    """Reads each host's facts about its next boot. For checks, not for drills."""
     images: ImageSync | None = None
-    """Set where the inventory declares a MAAS."""
+    """Control of MAAS image imports, if the inventory declares a MAAS."""
     readiness: Callable[[], Readiness] | None = None
-    """Facts for checks only; bounded, never raises ``DriverError``."""
+    """Reads the facts that only checks need. Never hangs or raises ``DriverError``."""
     archives: ArchiveLook | None = None
-    """Set where the hypervisors can read backups of their guests."""
+    """Reads guest configurations from backups, if the hypervisor supports that."""
     backups: BackupList | None = None
-    """Set with ``archives``."""
+    """Lists the backups of guests; present whenever ``archives`` is."""
     greetings: Mapping[str, Callable[[], object]] = field(default_factory=dict)
-    """The first question to each endpoint, by its name in ``reachability``."""
+    """A first, cheap request that tests each endpoint, keyed by its name in ``reachability``."""
     reachability: Reachability = field(default_factory=Reachability)
     record_console: Callable[[str], ConsoleRecording | None] = no_console
-    """Starts to record a host's serial console; ``None`` where it cannot be had."""
+    """Starts recording a host's serial console; returns ``None`` if it has none."""
     made_at: float = 0.0
-    """When its machines were made, in seconds since the epoch, where they are a rack's: an older
-    fault was on others, and has ended with them."""
+    """When the rack's machines were created, in seconds since the epoch.
+
+    A fault older than this was injected on previous machines and ended with them.
+    """
     simulated: bool = False
-    """Whether it exists only in memory, so that its drills prove nothing."""
+    """Whether the site exists only in memory, so that its drills prove nothing."""
     ups: PracticeUps | None = None
-    """Set on the rack alone: no order ever goes to an owner's UPS."""
+    """The emulated UPS, on the rack only: a user's real UPS never receives commands."""
     host_power: Callable[[], Mapping[str, HostBootFacts]] | None = None
-    """As ``host_boots``, but only what nodes do when the mains fail: it takes far less time."""
+    """Reads only what nodes do when mains power fails; a much faster ``host_boots``."""
     poll_s: float = 1.0
-    """Seconds between two looks at the probes while a wait for steady state is about to end."""
+    """Seconds between polls of the probes near the end of a wait for steady state."""
     census: Census | None = None
-    """What its hosts run that the inventory omits; ``None`` where no census was taken."""
+    """What the hosts run that the inventory omits; ``None`` if that was not looked up."""

@@ -1,7 +1,7 @@
-"""Runs calls that may hang, so that the caller never waits longer than the bound.
+"""Run calls that may hang, so that the caller never waits longer than a timeout.
 
 The threads are daemons on purpose: ``concurrent.futures`` joins its threads when the interpreter
-exits, so a single call stuck in a dead peer would keep a drill from ending.
+exits, so a single call stuck on a dead peer would keep a drill from ending.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ K = TypeVar("K")
 V = TypeVar("V")
 KILL_AFTER_S = 2
 TIMEOUT_EXITS = (124, 137)
-"""timeout(1): 124 when TERM was enough, 137 when it took KILL."""
+"""Exit statuses of timeout(1): 124 if TERM ended the command, 137 if it took KILL."""
 
 
 class Abandoned(TimedOut):
-    """The call did not return within the bound; its thread was abandoned."""
+    """A call did not return within its timeout, and its thread was left running."""
 
 
 _Outcome = tuple[K, V | BaseException]
@@ -33,11 +33,11 @@ _Outcome = tuple[K, V | BaseException]
 def gather(
     calls: Mapping[K, Callable[[], V]], *, workers: int, timeout_s: float
 ) -> dict[K, V | DriverError]:
-    """Make all calls, at most ``workers`` at once, within ``timeout_s`` seconds in total.
+    """Run the calls in up to ``workers`` threads, within ``timeout_s`` seconds in total.
 
-    A call that raised ``DriverError`` gives that error; one that did not end in time, or never
-    started, gives ``Abandoned``. Its thread goes on, so a call must have a bound of its own. Any
-    other exception is a defect and is raised here.
+    The result of a call that raised ``DriverError`` is that error. The result of one that did not
+    end in time, or never started, is ``Abandoned``; its thread continues, so each call needs a
+    timeout of its own. Any other exception is a bug and is re-raised.
     """
     answers = _answers(calls, workers, timeout_s)
     late = Abandoned(f"no answer within {timeout_s:.0f} s")
@@ -45,11 +45,11 @@ def gather(
 
 
 Part = tuple[Callable[[], Any], Callable[[DriverError], Any]]
-"""A question, and the result that takes its place when it fails or comes too late."""
+"""A call, and a function that builds its fallback result if it fails or times out."""
 
 
 def gather_parts(parts: Mapping[K, Part], *, workers: int, timeout_s: float) -> dict[K, Any]:
-    """``gather`` for a table of parts; no result is an error."""
+    """Run calls like ``gather``, but replace each error with that call's fallback result."""
     calls = {key: ask for key, (ask, _) in parts.items()}
     return {
         key: parts[key][1](answer) if isinstance(answer, DriverError) else answer
@@ -58,7 +58,7 @@ def gather_parts(parts: Mapping[K, Part], *, workers: int, timeout_s: float) -> 
 
 
 def observe(source: str, read: Callable[[], V]) -> Observed[V]:
-    """What ``read`` returns, as a fact; a driver's error or an unparsable answer is its error."""
+    """Call ``read`` and wrap its result in a fact; driver and parse errors become its error."""
     try:
         return Observed(source=source, value=read())
     except DriverError as error:
@@ -106,15 +106,15 @@ def _work(
             return
         try:
             done.put((key, call()))
-        except BaseException as error:  # the caller raises it
+        except BaseException as error:  # re-raised in the calling thread
             done.put((key, error))
 
 
 def first(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
-    """The first result of several calls made at once.
+    """Run several calls concurrently and return the first successful result.
 
-    Raises the combined errors when all raised ``DriverError``, and ``Abandoned`` after
-    ``timeout_s`` seconds.
+    Raises their combined errors if all raise ``DriverError``, and ``Abandoned`` after ``timeout_s``
+    seconds.
     """
     done: queue.SimpleQueue[_Outcome[K, V]] = queue.SimpleQueue()
     for number, item in enumerate(calls.items()):
@@ -139,7 +139,7 @@ def first(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
 
 
 def combine_errors(failures: Sequence[DriverError]) -> DriverError:
-    """One error with all messages: ``TimedOut`` if each is one, else ``Unreachable``."""
+    """Merge errors into one: ``TimedOut`` if all are timeouts, else ``Unreachable``."""
     if len(failures) == 1:
         return failures[0]
     kind = TimedOut if all(isinstance(it, TimedOut) for it in failures) else Unreachable
@@ -147,7 +147,7 @@ def combine_errors(failures: Sequence[DriverError]) -> DriverError:
 
 
 def call_with_timeout(call: Callable[[], V], *, timeout_s: float, what: str) -> V:
-    """The result of one call, or ``Abandoned`` naming ``what`` after ``timeout_s`` seconds."""
+    """Return the result of a call, or raise ``Abandoned``, naming ``what``, on a timeout."""
     answers = _answers({what: call}, 1, timeout_s)
     if what not in answers:
         raise Abandoned(f"{what}: no answer within {timeout_s:.0f} s")
@@ -158,9 +158,9 @@ def call_with_timeout(call: Callable[[], V], *, timeout_s: float, what: str) -> 
 
 
 def bounded(command: str, bound_s: int) -> str:
-    """``command`` with a time limit of ``bound_s`` seconds on the host itself.
+    """Wrap a shell command in timeout(1), so that the host ends it after ``bound_s`` seconds.
 
-    ``exit $?`` turns a death by signal into an exit status (128 + n): sshd would report it as
+    ``exit $?`` turns death by a signal into an exit status (128 + n). sshd would report it as
     ``exit-signal``, which paramiko does not pass on.
     """
     return f"timeout -k {KILL_AFTER_S} {bound_s} sh -c {shlex.quote(command)}; exit $?"

@@ -1,4 +1,4 @@
-"""Addresses inside a guest, as QEMU's guest agent and LXC tell them."""
+"""Parse the addresses inside a guest, as QEMU's guest agent and LXC report them."""
 
 from __future__ import annotations
 
@@ -8,13 +8,16 @@ from typing import Any
 
 from blackstart.model.families import canonical
 
-# Created by container engines and overlays inside the guest: not the guest's own address.
+# Interfaces of container engines and overlay networks, which do not carry the guest's address.
 _INNER = re.compile(r"^(lo$|docker|br-[0-9a-f]{12}$|veth|cni|flannel|cali|kube|virbr|lxc|podman)")
 _TYPES = frozenset({"ipv4", "inet", "ipv6", "inet6"})
 
 
 def addresses_by_mac(interfaces: Iterable[Mapping[str, Any]]) -> dict[str, tuple[str, ...]]:
-    """Addresses by MAC, without link-local IPv6 addresses (``guest-network-get-interfaces``)."""
+    """Map each MAC address in ``guest-network-get-interfaces`` to its IP addresses.
+
+    Link-local IPv6 addresses are omitted.
+    """
     found: dict[str, tuple[str, ...]] = {}
     for interface in interfaces:
         mac = str(interface.get("hardware-address") or interface.get("hwaddr") or "").lower()

@@ -1,15 +1,14 @@
-"""HTTPS for every API: a small JSON client, which certificates to trust, what an error means.
+"""The HTTPS client shared by all API drivers: JSON requests, certificate trust, error mapping.
 
-``requests`` by default trusts the bundle of its ``certifi`` package, which lacks a CA that the
-owner installed on the machine, and lets ``REQUESTS_CA_BUNDLE`` override it; so a path is always
-given.
+By default, ``requests`` trusts the bundle of its ``certifi`` package, which lacks any CA that the
+user installed, and lets ``REQUESTS_CA_BUNDLE`` override it. So a CA path is always passed.
 
 requests and urllib3 read a body until the server ends it. If it never does (a streaming device, a
-broken proxy), the call's bound releases the caller, but the abandoned thread would go on and fill
-the memory of the machine that runs the drill. So a body has a maximum size.
+broken proxy), the timeout releases the caller, but the abandoned thread would continue and fill the
+memory of the machine that runs the drill. So a body has a maximum size.
 
-HTTP libraries refuse characters that are not allowed in a header (RFC 9110, 5.5), and quote the
-whole header in the error; so it is checked before.
+HTTP libraries reject characters that are not allowed in a header (RFC 9110, 5.5), and quote the
+whole header in the error. So secrets are validated before they go into a header.
 """
 
 from __future__ import annotations
@@ -33,8 +32,8 @@ from blackstart.model.parts import with_colons
 # urllib3.util.ssl_.assert_fingerprint
 _ANOTHER = re.compile(r'^Fingerprints did not match\. .* got "([0-9a-f]{64})"$')
 
-# What OpenSSL says of a first answer that is not of TLS; the second from version 3.2 on, which
-# Python does not know by a name.
+# OpenSSL's errors for a first response that is not TLS. The second is from version 3.2 on, and
+# Python has no name for it.
 _NOT_OF_TLS = ("wrong version number", "record layer failure")
 
 VERIFY_FAILED = "certificate verify failed"
@@ -44,15 +43,15 @@ BROKE = "the connection was closed before the response arrived"
 _PRESENTED = "the server's certificate is not the pinned one: its fingerprint is "
 
 MAX_BYTES = 64 << 20
-"""Maximum size of an unpacked answer; a machine takes about 40 KiB in MAAS' ``machines/``."""
+"""The maximum size of a decompressed response; MAAS' ``machines/`` has 40 KiB per machine."""
 CHUNK = 1 << 16
 _CONNECTIONS = 32
-"""So many idle connections to a server are kept."""
+"""The number of idle connections that are kept per server."""
 _ReadTimeout = urllib3.exceptions.ReadTimeoutError
 
 
 class NoTls(Unreachable):
-    """The port answers, but not with TLS; nothing was sent."""
+    """The port answers but does not speak TLS; no request was sent."""
 
 
 class ConnectionBroken(Unreachable):
@@ -74,11 +73,11 @@ class RootCause(str):
 
 
 class TooLarge(requests.RequestException):
-    """The body is larger than ``MAX_BYTES``; its connection cannot be reused."""
+    """The response body exceeds ``MAX_BYTES``; its connection cannot be reused."""
 
 
 def read_body(chunks: Iterable[bytes]) -> bytes:
-    """The complete body. Raises ``TooLarge``."""
+    """Join the chunks of a response body. Raises ``TooLarge`` beyond ``MAX_BYTES``."""
     parts: list[bytes] = []
     size = 0
     for chunk in chunks:
@@ -90,21 +89,21 @@ def read_body(chunks: Iterable[bytes]) -> bytes:
 
 
 def for_private_cas(context: ssl.SSLContext) -> ssl.SSLContext:
-    """Have a context verify signatures, names and dates as curl and Python 3.12 do.
+    """Turn off strict X.509 mode, to verify certificates as curl and Python 3.12 do.
 
-    Python 3.13 also demands extensions that many private CAs lack, among them those that older
-    releases of Proxmox VE made for a cluster.
+    Python 3.13 also demands extensions that many private CAs lack, including the cluster CAs of
+    older Proxmox VE releases.
     """
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
 
 class Limited(HTTPAdapter):
-    """Connections that read a whole answer, up to the maximum size.
+    """An HTTP adapter that limits the size of responses and can pin a certificate.
 
-    With a ``fingerprint`` only the certificate with this SHA-256 is accepted: urllib3 compares it
-    on every new connection after the handshake, before anything is sent. An ``identity`` has the
-    client's own certificate.
+    With ``fingerprint``, only the certificate with this SHA-256 is accepted: urllib3 compares it
+    after the handshake of every new connection, before anything is sent. ``identity`` holds the
+    client certificate.
     """
 
     def __init__(
@@ -118,11 +117,11 @@ class Limited(HTTPAdapter):
         super().__init__(pool_maxsize=_CONNECTIONS)
 
     def init_poolmanager(self, *args: Any, **settings: Any) -> None:
-        """As in ``requests``, with the fingerprint and the identity added."""
+        """Create the connection pool with the pinned fingerprint and the client certificate."""
         super().init_poolmanager(*args, **self._tls | settings)
 
     def send(self, *args: Any, **settings: Any) -> requests.Response:
-        """As in ``requests``, but with the body read. Also raises ``TooLarge``."""
+        """Send a request and read the whole response body. May also raise ``TooLarge``."""
         response = super().send(*args, **settings)
         try:
             response._content = read_body(response.iter_content(CHUNK))
@@ -133,26 +132,26 @@ class Limited(HTTPAdapter):
 
 
 def limit(session: requests.Session) -> None:
-    """Limit the size of every answer to a session."""
+    """Limit the size of every response that a session receives."""
     for scheme in ("https://", "http://"):
         session.mount(scheme, Limited())
 
 
 def pin(session: requests.Session, fingerprint: str) -> None:
-    """Have a session accept only the certificate with this SHA-256.
+    """Make a session accept only the certificate with this SHA-256 fingerprint.
 
-    Its issuer, names and dates are then not checked.
+    The certificate's issuer, names and dates are then not checked.
     """
-    session.verify = False  # against any CA
+    session.verify = False  # the fingerprint replaces verification against a CA
     session.mount("https://", Limited(fingerprint))
 
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """How a server's certificate is verified: by a pinned SHA-256, else with a CA file.
+    """How a server's certificate is verified: by a pinned SHA-256, or else with a CA file.
 
-    With neither, with the system's own store. ``identity`` has the client's own certificate, if the
-    server wants one.
+    With neither, the system's CA store is used. ``identity`` holds the client certificate, if the
+    server requires one.
     """
 
     ca: Path | None = None
@@ -161,7 +160,7 @@ class Trust:
 
 
 class Bounds(NamedTuple):
-    """Seconds for a connection with its TLS handshake, for each wait for bytes, for all of it."""
+    """Timeouts in seconds: for connecting with TLS, for each read, and for the whole call."""
 
     connect_s: float
     read_s: float
@@ -169,7 +168,7 @@ class Bounds(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """A server's response, whatever its status. ``location`` is the target of a redirect."""
+    """An HTTP response with any status. ``location`` is the target of a redirect."""
 
     status: int
     reason: str
@@ -178,11 +177,11 @@ class Answer(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The body as text."""
+        """Return the body decoded as text."""
         return self.body.decode(errors="replace")
 
     def json(self) -> Any:
-        """The body read as JSON. Raises ``ValueError`` for anything else."""
+        """Parse the body as JSON. Raises ``ValueError`` if it is invalid."""
         try:
             return json.loads(self.body)
         except RecursionError:
@@ -190,11 +189,11 @@ class Answer(NamedTuple):
 
 
 class JsonApi:
-    """The API of one server. Thread-safe; connections are kept and used again.
+    """A thread-safe JSON client for one server, which reuses its connections.
 
-    A request goes to this server alone: no redirect is followed, and neither a proxy nor
-    credentials are taken from the environment. A GET whose connection broke is sent once more,
-    because a server may close an idle connection at any time; nothing else is ever sent twice.
+    A request goes only to this server: redirects are not followed, and no proxy or credentials are
+    taken from the environment. A GET whose connection broke is retried once, because a server may
+    close an idle connection at any time; nothing else is ever sent twice.
     """
 
     def __init__(
@@ -206,11 +205,11 @@ class JsonApi:
         headers: Callable[[], Mapping[str, str]],
         trust: Trust,
     ) -> None:
-        """``name`` begins every error; ``declared`` says where the inventory has ``ca`` and
-        ``fingerprint``, with ``{}`` for either. ``headers``, with the login, are made anew for
-        each request.
+        """Create a client. Raises ``UsageError`` if there is nothing to verify TLS against.
 
-        Raises ``UsageError`` when there is nothing to verify TLS against.
+        ``name`` prefixes every error. ``declared`` names the inventory key of ``ca`` and
+        ``fingerprint``, with ``{}`` for either. ``headers`` builds the authentication headers for
+        each request.
         """
         self._url = url.rstrip("/")
         self._name = name
@@ -230,27 +229,28 @@ class JsonApi:
         query: Mapping[str, Any] | None = None,
         body: object = None,
     ) -> Answer:
-        """The answer to one request, also when it is a refusal. ``body`` is sent as JSON.
+        """Send a request, with ``body`` as JSON, and return the response whatever its status.
 
-        Raises ``Unreachable``, ``Untrusted`` or ``TimedOut`` without an answer, and ``Rejected``
-        for one that is too large.
+        Raises ``Unreachable``, ``Untrusted`` or ``TimedOut`` if there is no response, and
+        ``Rejected`` if it is too large.
         """
 
         def send(*, again: bool) -> Answer:
             try:
-                url = f"{self._url}/{path.lstrip('/')}"  # what follows a host without / is its name
+                # without the slash, the path would extend the host name
+                url = f"{self._url}/{path.lstrip('/')}"
                 request = requests.Request(
                     method, url, self._own_headers(), params=query, json=body
                 )
                 return self._send(request.prepare(), bounds)
-            # Also what neither of both wraps, such as a CA file that is gone by now.
+            # OSError also covers what requests and urllib3 do not wrap, such as a deleted CA file.
             except (OSError, urllib3.exceptions.HTTPError) as error:
                 if not again or not _broke(error):
-                    # Without its cause, which knows the request and so the login.
+                    # Drop the cause: it refers to the request, and so to the credentials.
                     raise no_answer(error, self._name, self._declared, bounds) from None
             return send(again=False)
 
-        # requests bounds each wait for bytes, not their sum: hence the second bound.
+        # requests limits each read, not their sum, so a total timeout is needed too.
         return call_with_timeout(
             lambda: send(again=method == "GET"), timeout_s=bounds.call_s, what=self._name
         )
@@ -264,11 +264,10 @@ class JsonApi:
         return accepted | dict(self._headers())
 
     def _send(self, request: requests.PreparedRequest, bounds: Bounds) -> Answer:
-        """Not through a session, which would look into the environment, and at where a redirect
-        leads.
+        """Send a prepared request without a session, which would use proxies and redirects.
 
-        A command gets a connection of its own: on an idle one that the server is just closing it
-        would be lost, and nobody could tell whether it was.
+        Anything but a GET uses a new connection. On an idle one that the server is just closing,
+        the request would be lost, and nobody could tell whether it had arrived.
         """
         fresh = request.method != "GET"
         trust = self._trust
@@ -285,13 +284,13 @@ class JsonApi:
 
 
 def _broke(error: Exception) -> bool:
-    """Whether the connection ended in place of an answer."""
+    """Return whether the server closed the connection instead of responding."""
     cause = error.args[0] if error.args else None
     return isinstance(cause, urllib3.exceptions.ProtocolError)
 
 
 def no_answer(error: Exception, name: str, declared: str, bounds: Bounds) -> DriverError:
-    """Why there was no answer, in the operating system's or OpenSSL's words where it has any."""
+    """Convert a connection error to a ``DriverError``, quoting the OS or OpenSSL if possible."""
     kind: type[DriverError] = Unreachable
     match error:
         case TooLarge():
@@ -312,10 +311,10 @@ def no_answer(error: Exception, name: str, declared: str, bounds: Bounds) -> Dri
 
 
 def tls_failure(error: BaseException, declared: str) -> str:
-    """Why there is no TLS connection; for a certificate that was refused, where it says which
-    would be accepted: ``declared`` has ``{}`` for ``ca`` or ``fingerprint``.
+    """Explain a failed TLS connection, naming the inventory key for a rejected certificate.
 
-    A connection that was closed or is none of TLS has shown no certificate.
+    ``declared`` names that key, with ``{}`` for ``ca`` or ``fingerprint``. No key is named if the
+    connection was closed or is not TLS, because no certificate was presented.
     """
     cause = root_cause(error)
     if cause.code == "closed":
@@ -327,10 +326,10 @@ def tls_failure(error: BaseException, declared: str) -> str:
 
 
 def trust_store(ca: Path | None) -> str:
-    """Path of the CA file or directory with which to verify.
+    """Return the path of the CA file or directory to verify certificates with.
 
-    Raises ``UsageError`` when the declared file does not exist, or none is declared and the system
-    has no store (``ssl.get_default_verify_paths``).
+    Raises ``UsageError`` if the declared file does not exist, or if none is declared and the system
+    has no CA store (``ssl.get_default_verify_paths``).
     """
     if ca is not None:
         if not ca.is_file():
@@ -344,14 +343,14 @@ def trust_store(ca: Path | None) -> str:
 
 
 def unanswered(cause: RootCause) -> type[Unreachable]:
-    """``Untrusted`` when the certificate is the root cause, ``NoTls`` when there is none."""
+    """Choose the exception class for a connection error: ``Untrusted``, ``NoTls`` or generic."""
     if cause.code == "no_tls":
         return NoTls
     return Untrusted if cause.code in ("unverified", "not_pinned") else Unreachable
 
 
 def root_cause(error: BaseException) -> RootCause:
-    """The message of the operating system or OpenSSL at the bottom of a chain of exceptions."""
+    """Return the message of the OS or OpenSSL at the bottom of a chain of exceptions."""
     words = str(error)
     for seen in _chain(error):
         if isinstance(seen, ssl.SSLCertVerificationError):
@@ -371,7 +370,7 @@ def root_cause(error: BaseException) -> RootCause:
 
 
 def _chain(error: BaseException) -> Iterator[BaseException]:
-    """An exception and what led to it, also what requests and urllib3 wrap in an argument."""
+    """Yield an exception and its causes, including those wrapped by requests and urllib3."""
     seen: BaseException | None = error
     while seen is not None:
         yield seen
@@ -383,7 +382,10 @@ _WORD = re.compile(r"[!-~]+")
 
 
 def header_word(text: str, what: str) -> str:
-    """Checks that a secret is printable ASCII without a blank. Raises ``UsageError`` without it."""
+    """Return a secret that is safe to put into an HTTP header: printable ASCII, no spaces.
+
+    Raises ``UsageError`` otherwise, without showing the secret.
+    """
     if not _WORD.fullmatch(text):
         raise UsageError(
             f"{what} must be printable ASCII without spaces; check whether a second line, a "

@@ -1,4 +1,4 @@
-"""What the driver of a hypervisor offers; ``blackstart.drivers.hypervisors`` lists them."""
+"""The interface of a hypervisor driver; ``blackstart.drivers.hypervisors`` lists the drivers."""
 
 from __future__ import annotations
 
@@ -31,18 +31,18 @@ F_co = TypeVar("F_co", bound=Record, covariant=True)
 
 
 class Secrets(Protocol):
-    """Resolves the inventory's references. Both raise ``UsageError``."""
+    """A resolver of the inventory's secret references. Its methods raise ``UsageError``."""
 
     def text(self, reference: str) -> str:
-        """A secret."""
+        """Return the secret that a reference points to."""
 
     def authority(self, reference: str | None) -> Path | None:
-        """A CA file; ``None`` for the system's own store."""
+        """Return the CA file that a reference points to; ``None`` means the system's CA store."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wires:
-    """What a driver is connected with. ``closing`` takes what must be closed at the end."""
+    """The dependencies that a driver is built from. ``closing`` collects its cleanup callbacks."""
 
     inventory: Inventory
     runner: CommandRunner
@@ -54,7 +54,7 @@ class Wires:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """What the API of a cluster offers beside the control of guests; a site has at most one."""
+    """What a cluster's API provides besides guest control; a site has at most one cluster."""
 
     view: ClusterView
     facts: Callable[[], ProxmoxFacts]
@@ -65,72 +65,75 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True)
 class Connected:
-    """One hypervisor of a site, on all its nodes."""
+    """The ready-to-use drivers of one hypervisor, covering all of its nodes."""
 
     guests: GuestControl
     cluster: Cluster | None = None
 
 
 class HypervisorDriver(ABC):
-    """Any hypervisor."""
+    """The base class of all hypervisor drivers."""
 
     api: Api
     signs: tuple[str, ...]
-    """Paths (shell patterns) of which one exists on such a host; for discovery."""
+    """Path patterns by which discovery recognises a host with this hypervisor."""
 
     @abstractmethod
     def connect(self, wires: Wires) -> Connected | None:
-        """Its drivers, without opening a connection; ``None`` where the site does not have it."""
+        """Build the drivers without connecting; ``None`` if the site lacks this hypervisor."""
 
     def questions(self, wires: Wires) -> Mapping[str, Question]:  # noqa: ARG002
-        """What the doctor asks of its own endpoints, by their names."""
+        """Return the tests that ``blackstart doctor`` runs on this hypervisor's endpoints."""
         return {}
 
 
 class SshHypervisor(HypervisorDriver, Generic[F_co]):
-    """A hypervisor whose command line is run on each node, over the ssh connection to it."""
+    """A hypervisor that is managed by running its command-line tool on each node over ssh."""
 
     facts: type[F_co]
-    """The record of a host, for checks."""
+    """The record type that holds a host's facts for checks."""
     readiness_field: str
-    """The field of ``Readiness`` that has these records, by host."""
+    """The field of ``Readiness`` that holds those records, by host."""
     fixes: Mapping[str, str]
-    """The doctor's remedies, by a part of the error; the last key is empty. ``{user}`` logs in."""
+    """The fixes that the doctor suggests, keyed by a substring of the error.
+
+    The last key is empty and matches every error. ``{user}`` stands for the login user.
+    """
     program: str
-    """Its command line, as the source of facts."""
+    """The name of the command-line tool, shown as the source of facts."""
 
     def connect(self, wires: Wires) -> Connected | None:
-        """The control of its guests, where a node is declared with it."""
+        """Build the guest control, if any node is declared with this hypervisor."""
         if not nodes_with(wires.inventory, self.api):
             return None
         return Connected(self.control(wires.runner, wires.inventory))
 
     @abstractmethod
     def control(self, runner: CommandRunner, inventory: Inventory) -> GuestControl:
-        """The control of the declared guests on all its nodes."""
+        """Build the control of the declared guests on all nodes with this hypervisor."""
 
     @abstractmethod
     def ask(self, runner: CommandRunner, inventory: Inventory, host: str) -> Mapping[str, Answer]:
-        """A host's answers, without secrets: ``blackstart look`` saves them.
+        """Return a host's raw output without secrets, as ``blackstart look`` saves it.
 
         Raises ``DriverError``.
         """
 
     @abstractmethod
     def read(self, runner: CommandRunner, inventory: Inventory, host: str) -> F_co:
-        """The facts in these answers, for checks; bounded, never raises ``DriverError``."""
+        """Read a host's hypervisor facts for checks. Never hangs or raises ``DriverError``."""
 
     @abstractmethod
     def private_names(self, answers: Mapping[str, Answer], generic: frozenset[str]) -> set[str]:
-        """The owner's names in these answers, except ``generic`` ones; a bug report hides them."""
+        """Return the user's own names in the output, except ``generic`` ones, for anonymising."""
 
     @abstractmethod
     def greet(self, runner: CommandRunner, inventory: Inventory, host: str) -> str:
-        """A few words on a host whose hypervisor answers. Raises ``DriverError``."""
+        """Test that a host's hypervisor responds, and summarise it. Raises ``DriverError``."""
 
     @abstractmethod
     def survey(self, runner: CommandRunner, host: str) -> Domains:
-        """Every guest of a host, for discovery; never raises ``DriverError``."""
+        """Read every guest of a host, for discovery. Never raises ``DriverError``."""
 
     @abstractmethod
     def undeclared(self, runner: CommandRunner, inventory: Inventory, host: str) -> Domains:

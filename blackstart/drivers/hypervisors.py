@@ -1,4 +1,4 @@
-"""The drivers of all hypervisors, and one ``GuestControl`` over those that a site has."""
+"""The registry of hypervisor drivers, and one ``GuestControl`` for all hypervisors of a site."""
 
 from __future__ import annotations
 
@@ -28,16 +28,16 @@ OVER_SSH: Mapping[Api, SshHypervisor[Record]] = {
     api: it for api, it in DRIVERS.items() if isinstance(it, SshHypervisor)
 }
 OBSERVE_S = paced(45.0)
-"""Longer than any control's own bound."""
+"""The timeout for observing all guests; longer than that of any single driver."""
 
 
 def ssh_driver_of(inventory: Inventory, host: str) -> SshHypervisor[Record] | None:
-    """The driver of a node whose hypervisor is asked over ssh; ``None`` for any other host."""
+    """Return the driver of a node whose hypervisor is managed over ssh, else ``None``."""
     return OVER_SSH.get(hypervisor_of(inventory, host).api)
 
 
 def connect_all(wires: Wires) -> Connected:
-    """All hypervisors of a site as one. Guests that none of them controls have unknown facts."""
+    """Combine all hypervisors of a site. Guests that none of them controls get unknown facts."""
     inventory = wires.inventory
     connected = {api: it for api, driver in DRIVERS.items() if (it := driver.connect(wires))}
     absent = NoGuestControl(guests_under(inventory, WITHOUT_API))
@@ -50,14 +50,14 @@ def connect_all(wires: Wires) -> Connected:
 
 
 class GuestsByNode:
-    """Asks, for each guest and node, the control of its hypervisor."""
+    """A ``GuestControl`` that routes each call to the driver of the node's hypervisor."""
 
     def __init__(self, inventory: Inventory, controls: Mapping[Api, GuestControl]) -> None:
         self._inventory = inventory
         self._controls = controls
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        """Every declared guest, by name; all controls are asked in parallel."""
+        """Return the facts of every declared guest, querying all hypervisors in parallel."""
         looks = {api: control.observe for api, control in self._controls.items()}
         answers = gather(looks, workers=len(looks), timeout_s=OBSERVE_S)
         found: dict[str, GuestFacts] = {}
@@ -71,19 +71,19 @@ class GuestsByNode:
         return found
 
     def status(self, guest: str) -> str:
-        """As its control. Raises ``DriverError``."""
+        """Return the guest's status from its hypervisor. Raises ``DriverError``."""
         return self._of(guest).status(guest)
 
     def vitals(self, guest: str) -> Vitals:
-        """As its control. Raises ``DriverError``."""
+        """Return the guest's uptime and memory from its hypervisor. Raises ``DriverError``."""
         return self._of(guest).vitals(guest)
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        """As its control. Raises ``DriverError``."""
+        """Reboot the guest through its hypervisor. Raises ``DriverError``."""
         return self._of(guest).reboot(guest, timeout_s=timeout_s)
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """As the node's control. Raises ``DriverError``."""
+        """Ask the node's hypervisor whether it has started its guests. Raises ``DriverError``."""
         return self._at(node).starts_finished(node, since_wall)
 
     def _of(self, guest: str) -> GuestControl:

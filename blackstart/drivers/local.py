@@ -1,4 +1,4 @@
-"""Runs commands on this machine itself, without ssh."""
+"""Run commands on this machine itself, without ssh."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
 from blackstart.errors import TimedOut
 
 GRACE_S = 4.0
-"""For timeout(1), which ends the command itself, by KILL if need be."""
+"""Extra time for timeout(1) to end the command itself, with KILL if necessary."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalRunner:
-    """``CommandRunner`` for the hosts in ``here``, which are this machine; ``others`` has the rest.
+    """A ``CommandRunner`` that runs commands locally for the hosts in ``here``. Thread-safe.
 
-    Commands run as the user of this process, or as root through ``sudo``. Thread-safe.
+    Other hosts are delegated to ``others``. Commands run as the user of this process, or as root
+    through ``sudo``.
     """
 
     here: Collection[str]
@@ -33,7 +34,7 @@ class LocalRunner:
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
-        """As over ssh, with the same bound and the same errors."""
+        """Run a command with the same timeout behaviour and errors as over ssh."""
         if host not in self.here:
             return self.others.run(host, command, timeout_s=timeout_s, stdin=stdin)
         if self.sudo is None:
@@ -72,6 +73,6 @@ class LocalRunner:
         return CommandResult(done.returncode, stdout, stderr)
 
     def forget(self, host: str) -> None:
-        """There is no connection to this machine."""
+        """Drop the connection to a remote host; this machine has none to drop."""
         if host not in self.here:
             self.others.forget(host)

@@ -1,4 +1,4 @@
-"""Asks one DNS server one question: a name's addresses of one family, or an address's names."""
+"""Send single forward and reverse DNS queries to a given server."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ ATTEMPTS = 2
 
 
 class DnsLookup:
-    """``NameLookup`` over UDP, and over TCP when the answer does not fit (RFC 7766)."""
+    """The ``NameLookup`` implementation: UDP, with TCP for truncated answers (RFC 7766)."""
 
     def __init__(
         self,
@@ -34,7 +34,7 @@ class DnsLookup:
         port: int = 53,
         tunnels: Mapping[str, Tunnel] | None = None,
     ) -> None:
-        """``timeout_s`` limits each of two attempts: a single lost datagram proves nothing.
+        """Set the timeout of each of two attempts; a single lost datagram proves nothing.
 
         A server whose address is in ``tunnels`` is queried over TCP through its jump host.
         """
@@ -43,21 +43,21 @@ class DnsLookup:
         self._port = port
 
     def ask(self, server: str, name: str, kind: AddressKind = "A") -> Observed[tuple[str, ...]]:
-        """Addresses of a kind that ``server`` (an address) gives, sorted, CNAMEs followed.
+        """Return the sorted addresses of a name from the DNS server at ``server``.
 
-        A server that answers without an address has answered: the value is then empty, and the
-        source ends with the response (``NXDOMAIN``, ``SERVFAIL``, ``REFUSED``, ... of RFC 1035, or
-        ``NODATA`` for a name that has other records). The fact is unknown only without an answer:
-        ``timeout``, or the connection's own error.
+        CNAMEs are followed. A response without an address gives an empty value, and the source then
+        ends with the response code (``NXDOMAIN``, ``SERVFAIL``, ``REFUSED``, ... of RFC 1035, or
+        ``NODATA`` for a name with other records). The fact is unknown only if there is no response;
+        its error is then ``timeout`` or the connection's error.
         """
         source = f"dns @{server}: {name} {kind}"
         asked = dns.rdatatype.from_text(kind)
         return self._question(server, dns.name.from_text(name), asked, source)
 
     def pointers(self, server: str, address: str) -> Observed[tuple[str, ...]]:
-        """Names that ``server`` gives for an address, sorted, as ``ask`` gives addresses.
+        """Return the sorted PTR names of an address, in lower case and without the final dot.
 
-        In lower case and without the final dot.
+        Errors are reported as in ``ask``.
         """
         name = dns.reversename.from_address(address)
         return self._question(server, name, dns.rdatatype.PTR, f"dns @{server}: {address} PTR")

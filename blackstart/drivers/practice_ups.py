@@ -1,4 +1,4 @@
-"""The rack's UPS, at the management controller of its host. No real UPS has this interface."""
+"""Control the rack's emulated UPS through a host's BMC. No real UPS has this interface."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from blackstart.model.practice_ups import PATH, Course, Order
 
 @dataclass(frozen=True, slots=True)
 class RackUps:
-    """``PracticeUps`` through the controller of ``host``."""
+    """The ``PracticeUps`` implementation, which talks to the BMC of ``host``."""
 
     controllers: RedfishPower
     host: str
 
     def course(self) -> Course:
-        """How the last history went, or goes."""
+        """Return the progress of the latest simulated outage."""
         try:
             return Course.model_validate(self.controllers.read(self.host, PATH).get("Course"))
         except ValidationError as error:
@@ -28,9 +28,9 @@ class RackUps:
             ) from error
 
     def play(self, order: Order) -> None:
-        """Begin a history: one command, sent once."""
+        """Start a simulated outage with a single command, which is never repeated."""
         self.controllers.post(self.host, f"{PATH}/Play", order.model_dump(mode="json"))
 
     def restore(self) -> None:
-        """End the history, and begin to bring every machine back."""
+        """End the simulated outage and start powering every machine on."""
         self.controllers.post(self.host, f"{PATH}/Restore", {})

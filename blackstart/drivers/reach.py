@@ -1,4 +1,4 @@
-"""Turns the answer of an endpoint into a state and a remedy, for ``blackstart doctor``."""
+"""Build the result of an endpoint test for ``blackstart doctor``: a state and a fix."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ Question = Callable[[], tuple[Reach, ...]]
 
 
 def reached(thing: str, said: str) -> Reach:
-    """The endpoint answers, and shows what is needed."""
+    """Build the result for an endpoint that answers and provides what is needed."""
     return Reach(thing=thing, state=State.REACHED, said=said)
 
 
 def wrong(thing: str, said: str, fix: str) -> Reach:
-    """The endpoint answers, and something must be corrected."""
+    """Build the result for an endpoint that answers but is misconfigured."""
     return Reach(thing=thing, state=State.WRONG, said=said, fix=fix)
 
 
 def failed(thing: str, error: DriverError, fix: str = "") -> Reach:
-    """The endpoint refused (wrong), or did not answer (away)."""
+    """Build the result for an error: "wrong" if the endpoint refused, "away" if it is silent."""
     refusing = isinstance(error, LoginRefused | Untrusted | NoTls)
     away = isinstance(error, Unreachable | TimedOut) and not refusing
     return Reach(thing=thing, state=State.AWAY if away else State.WRONG, said=str(error), fix=fix)

@@ -1,6 +1,6 @@
-"""Which endpoints did not answer their first question, and the deadline for the others.
+"""Track which endpoints failed their first request, and the deadline for the others.
 
-An endpoint that hangs costs its timeout only once, and not in every snapshot of the site.
+An endpoint that hangs then costs its timeout only once, not in every snapshot of the site.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ LEAST_S = 0.1
 
 
 class Reachability:
-    """Shared by a site's drivers and collectors; every endpoint counts as up until ``skipping``.
+    """The endpoints that are known to be down, shared by a site's drivers and collectors.
 
-    Thread-safe: drivers only read it.
+    Every endpoint counts as up outside ``skipping``. Thread-safe, as drivers only read it.
     """
 
     def __init__(self) -> None:
@@ -26,7 +26,7 @@ class Reachability:
 
     @contextmanager
     def skipping(self, down: Mapping[str, DriverError]) -> Iterator[None]:
-        """Endpoints that are down, with their first error: they are not asked within the block."""
+        """Mark these endpoints as down within the block, each with the error that it first gave."""
         self._down = dict(down)
         try:
             yield
@@ -34,7 +34,7 @@ class Reachability:
             self._down, self._until = {}, None
 
     def set_deadline(self, until: float) -> None:
-        """Questions end at ``until`` at the latest (seconds of ``time.monotonic``)."""
+        """Set the time (of ``time.monotonic``) by which all requests must end."""
         self._until = until
 
     def raise_if_down(self, name: str) -> None:
@@ -43,11 +43,11 @@ class Reachability:
             raise self._down[name]
 
     def is_down(self, name: str) -> bool:
-        """Whether this endpoint did not answer the first question."""
+        """Return whether this endpoint failed its first request."""
         return name in self._down
 
     def bound(self, seconds: float) -> float:
-        """``seconds``, or the time left until the deadline if that is shorter."""
+        """Return ``seconds``, or the time left until the deadline if that is shorter."""
         if self._until is None:
             return seconds
         return max(min(seconds, self._until - time.monotonic()), LEAST_S)

@@ -1,11 +1,11 @@
-"""Builds a shell script of bounded sections, and splits its output again.
+"""Build one shell script from many commands ("sections"), and split its output again.
 
-Each section is a command under timeout(1), so that one that hangs (a dead NFS mount, D-Bus without
-an answer) costs only its own bound. Marks go to both streams and contain a token, so that a
-command's output cannot imitate them.
+Each section runs under timeout(1), so that one that hangs (a dead NFS mount, a silent D-Bus) costs
+only its own timeout. Markers go to both streams and contain a random token, so that a command's
+output cannot imitate them.
 
 The number of processes matters: starting one takes 50 ms on an emulated processor, and a script
-that starts seventy of them causes the load that makes its own bounds too short.
+that starts seventy causes enough load to hit its own timeouts.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from blackstart.pace import paced_seconds
 KILL_AFTER_S = 1
 LOGIN_S = paced_seconds(15)
 FOUND = (0, 1)
-"""Exit statuses of grep(1) without an error: lines or none."""
+"""The exit statuses of grep(1) that are not errors: some lines matched, or none."""
 NOT_REACHED = "the script timed out or ended before it reached this command"
 CUT_OFF = "the script timed out or ended while this command was running"
 NO_RIGHT = "no permission to read "
@@ -38,11 +38,13 @@ hidden() {{
 }}
 closed() {{ [ -e "$1" ] && [ ! -r "$1" ] && printf '{NO_RIGHT}%s\\n' "$1"; }}
 """
-"""Shell text: ``hidden PATH`` is true where a path may be missing to this user only, and
-``closed PATH`` where this user may not read it. Both print a line that makes the section one
-without an answer."""
+"""Shell functions that detect missing permissions.
+
+``hidden PATH`` is true if a path may only seem to be missing to this user, and ``closed PATH`` if
+this user may not read it. Both print a line that marks the section as failed.
+"""
 _DENIED = re.compile(r"(\S*sh|cat|cut|grep|sed|stat): .*: Permission denied")
-"""An error of the shell or a text tool, after which a script goes on as if the file were empty."""
+"""Matches a permission error after which a script continues as if the file were empty."""
 _TIMED_OUT = (124, 137)  # timeout(1): ended by TERM, by KILL
 _PART = re.compile(r"^#: (\w+)\n", re.MULTILINE)
 _COMMENT = re.compile(r"^ *#.*\n", re.MULTILINE)
@@ -80,10 +82,10 @@ blocked() { [ -O / ] || (
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """One question: ``line`` is shell text, ``seconds`` its bound.
+    """One command of a host script: ``line`` is its shell text, and ``seconds`` its timeout.
 
-    ``statuses`` are the exit statuses with a valid output; ``source`` describes the question to
-    people.
+    ``statuses`` are the exit statuses with valid output. ``source`` describes the command in
+    evidence.
     """
 
     name: str
@@ -95,7 +97,7 @@ class Section:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The output of one section, or in ``error`` why there is none."""
+    """The output lines of one section, or an ``error`` that says why there are none."""
 
     lines: tuple[str, ...] = ()
     error: str | None = None
@@ -104,11 +106,11 @@ class Answer:
 
     @property
     def is_there(self) -> bool:
-        """Whether the section ended, well or not."""
+        """Return whether the section ran to its end, successfully or not."""
         return self.error not in (NOT_REACHED, CUT_OFF)
 
     def output(self) -> tuple[str, ...]:
-        """The lines. Raises ``Rejected`` when the section failed."""
+        """Return the output lines. Raises ``Rejected`` if the section failed."""
         if self.error is not None:
             raise Rejected(self.error)
         return self.lines
@@ -120,7 +122,7 @@ class Answer:
 
 
 class ShellFile:
-    """The scripts in ``NAME.sh`` beside a module ``NAME.py``; a line ``#: PART`` begins each.
+    """The scripts in ``NAME.sh`` beside a module ``NAME.py``; a line ``#: PART`` starts each.
 
     Comment lines are not sent to hosts. The file is read on first use.
     """
@@ -130,7 +132,7 @@ class ShellFile:
 
     @cached_property
     def parts(self) -> Mapping[str, str]:
-        """The text of each part by its name, with its placeholders."""
+        """Return the text of each part by name, with its placeholders unfilled."""
         _, *pieces = _PART.split(self._path.read_text(encoding="utf-8"))
         return {
             name: _COMMENT.sub("", text).strip("\n") + "\n"
@@ -138,9 +140,9 @@ class ShellFile:
         }
 
     def __call__(self, part: str, **values: object) -> str:
-        """One script, with each ``@NAME@`` replaced by that value, which the caller quotes.
+        """Return one script with each ``@NAME@`` replaced by its value, which the caller quotes.
 
-        Raises ``ValueError`` unless the values are exactly those that the script names.
+        Raises ``ValueError`` unless the values match the script's placeholders exactly.
         """
         text = self.parts[part]
         if mismatched := {*_PLACEHOLDER.findall(text)} ^ {*values}:
@@ -152,11 +154,11 @@ class ShellFile:
 
 
 class NotUnderstood(ValueError):
-    """A section printed something unexpected; the text shows it."""
+    """A section printed unexpected output, which the message quotes."""
 
 
 def either(lines: tuple[str, ...], yes: str, no: str) -> bool:
-    """True for the only line ``yes``, false for ``no``. Raises ``NotUnderstood`` otherwise."""
+    """Parse output that must be the one line ``yes`` or ``no``. Raises ``NotUnderstood``."""
     if lines not in ((yes,), (no,)):
         raise NotUnderstood(repr(lines)[:120])
     return lines == (yes,)
@@ -165,7 +167,7 @@ def either(lines: tuple[str, ...], yes: str, no: str) -> bool:
 def program(
     name: str, seconds: int, *words: str, statuses: tuple[int, ...] = (0,), source: str = ""
 ) -> Section:
-    """A program with its arguments, bounded."""
+    """Build a section that runs a program with its arguments under a timeout."""
     seconds = paced_seconds(seconds)
     line = f"{_timeout(seconds)} {shlex.join(words)}"
     return Section(name, seconds, line, statuses, source)
@@ -174,9 +176,10 @@ def program(
 def shell(
     name: str, seconds: int, text: str, *, statuses: tuple[int, ...] = (0,), source: str = ""
 ) -> Section:
-    """Shell text in its own shell, bounded; the script's arguments are $1 and $2.
+    """Build a section that runs shell text in its own shell, under a timeout.
 
-    ``exec`` before the last command saves a process: few shells do so by themselves.
+    The script's arguments are $1 and $2. ``exec`` before the last command saves a process; few
+    shells do that by themselves.
     """
     seconds = paced_seconds(seconds)
     line = f'{_timeout(seconds)} sh -c {shlex.quote(text)} sh "$1" "$2"'
@@ -184,7 +187,7 @@ def shell(
 
 
 def builtin(name: str, text: str, *, source: str = "") -> Section:
-    """Shell text without a process of its own, for reads that cannot hang (procfs)."""
+    """Build a section without its own process or timeout, for reads that cannot hang (procfs)."""
     return Section(name, 0, text, source=source)
 
 
@@ -210,7 +213,7 @@ def needing_access(
 
 
 def where_there_is(section: Section, *paths: str, otherwise: str = ":") -> Section:
-    """The same, run only where one of these paths exists, to save processes elsewhere.
+    """Make a section run only on hosts where one of these paths exists, to save processes.
 
     ``otherwise`` is the shell text for the other hosts. If the login cannot tell whether the paths
     exist, the section fails.
@@ -221,7 +224,7 @@ def where_there_is(section: Section, *paths: str, otherwise: str = ":") -> Secti
 
 
 def where_installed(section: Section, name: str, otherwise: str) -> Section:
-    """The same, run only where there is a program of this name; ``otherwise`` as above."""
+    """Make a section run only if the named program is installed, and ``otherwise`` if not."""
     asked = f"command -v {name} >/dev/null 2>&1"
     return replace(section, line=f"if {asked}; then {section.line}\nelse {otherwise}; fi")
 
@@ -231,13 +234,13 @@ def _timeout(seconds: int) -> str:
 
 
 def script(sections: Iterable[Section], token: str) -> str:
-    """A POSIX shell script that runs the sections one after the other."""
+    """Build a POSIX shell script that runs the sections one after another."""
     runs = [f"begin {item.name}\n{{ {item.line}\n}} </dev/null; end $?" for item in sections]
     return "\n".join([f"mark={shlex.quote(f'@@{token}')}", _PROLOGUE, _BLOCKED, *runs, ""])
 
 
 def longest(sections: Iterable[Section]) -> int:
-    """The most seconds that the script can take."""
+    """Return the longest time in seconds that a script of these sections can take."""
     return sum(item.seconds + KILL_AFTER_S for item in sections) + 1
 
 
@@ -251,8 +254,8 @@ def run(
 ) -> Mapping[str, Answer]:
     """Run the sections on a host in one round trip, within ``timeout_s`` seconds.
 
-    Sections that ended in time keep their answer. Raises the runner's error when there was no
-    output at all.
+    Sections that ended in time keep their output. Raises the runner's error if there was no output
+    at all.
     """
     token = secrets.token_hex(8)
     bound_s = min(timeout_s, longest(sections) + LOGIN_S)
@@ -274,14 +277,14 @@ def output_of(
 
 
 def outputs(answers: Mapping[str, Answer]) -> dict[str, tuple[str, ...]]:
-    """The lines of each section. Raises ``Rejected``, naming all sections that failed."""
+    """Return the lines of each section. Raises ``Rejected``, naming all failed sections."""
     if failed := [f"{name}: {it.error}" for name, it in answers.items() if it.error is not None]:
         raise Rejected("; ".join(failed))
     return {name: answer.lines for name, answer in answers.items()}
 
 
 def read(sections: Iterable[Section], token: str, stdout: str, stderr: str) -> Mapping[str, Answer]:
-    """The answer of each section. Text outside the marks (a login's greeting) is ignored."""
+    """Split a script's output by section, ignoring other text such as a login banner."""
     out, errors = _split(stdout, token), _split(stderr, token)
     return {
         item.name: _answer(item, out.get(item.name), errors.get(item.name)) for item in sections
@@ -317,7 +320,7 @@ def _answer(section: Section, out: _Part | None, errors: _Part | None) -> Answer
         return Answer(error=CUT_OFF)
     if error := _failure(section, status, lines, errors[0] if errors else []):
         return Answer(error=error, timed_out=status in _TIMED_OUT)
-    # A mark is always on its own line, which adds one empty line before it.
+    # A marker always starts a new line, which adds one empty line before it.
     return Answer(lines=tuple(lines[:-1] if lines and not lines[-1] else lines))
 
 

@@ -35,11 +35,11 @@ _AS_ROOT_LOGIN = (
 _SKIP_PASSWORD = f"while IFS= read -r line && [ \"$line\" != '{END_OF_PASSWORD}' ]; do :; done; "
 _PROBE = 'if [ "$(id -u)" = 0 ]; then echo root; else LC_ALL=C sudo -n -H -- sh -c "echo sudo"; fi'
 _PASSWORD_PROBE = 'LC_ALL=C sudo -k -S -p "" -H -- sh -c "echo sudo"'  # noqa: S105 - a command
-# The words of sudo, and of sudo-rs.
+# The messages of sudo and of sudo-rs.
 _ASKS_FOR_PASSWORD = ("password is required", "authentication is required")
 
 Run = Callable[[str, float, str | None], CommandResult]
-"""Runs a command as the login user, given a timeout in seconds and standard input."""
+"""A callable that runs a command as the login user, given a timeout and standard input."""
 
 
 class Privilege(enum.Enum):
@@ -54,7 +54,7 @@ class Privilege(enum.Enum):
 
     @property
     def uses_sudo(self) -> bool:
-        """Whether commands are wrapped in sudo."""
+        """Return whether commands are wrapped in sudo."""
         return self in (Privilege.SUDO, Privilege.SUDO_WITH_PASSWORD)
 
 

@@ -1,4 +1,4 @@
-"""testinfra's ``Host`` on top of a runner's own connection, for authors of scenarios and checks.
+"""Provide testinfra's ``Host`` over a runner's connection, for authors of scenarios and checks.
 
 ``host.service("ssh").is_running`` then needs no second login. Only this file imports testinfra.
 """
@@ -33,7 +33,7 @@ class RunnerBackend(BaseBackend):  # type: ignore[misc]  # testinfra ships no ty
         self._encoding = "utf-8"  # testinfra would ask the host's Python, a round trip each
 
     def run(self, command: str, *args: str, **_: Any) -> TestinfraResult:
-        """Run ``command``, its ``%s`` filled with quoted ``args``, bounded in time."""
+        """Run ``command`` with a timeout, after filling its ``%s`` with the quoted ``args``."""
         line = self.get_command(command, *args)
         result = self._runner.run(self.hostname, line, timeout_s=self._timeout_s)
         return self.result(
@@ -42,9 +42,9 @@ class RunnerBackend(BaseBackend):  # type: ignore[misc]  # testinfra ships no ty
 
 
 def as_testinfra(runner: CommandRunner, name: str, *, timeout_s: float = COMMAND_TIMEOUT_S) -> Host:
-    """testinfra's ``Host`` for one host of the inventory.
+    """Return testinfra's ``Host`` for one host of the inventory.
 
-    Each command takes at most ``timeout_s`` seconds and raises the runner's ``Unreachable`` and
+    Each command takes at most ``timeout_s`` seconds, and raises the runner's ``Unreachable`` and
     ``TimedOut``.
     """
     backend = RunnerBackend(runner, name, timeout_s)
@@ -54,20 +54,20 @@ def as_testinfra(runner: CommandRunner, name: str, *, timeout_s: float = COMMAND
 
 
 class NamedHost(str, Host):  # type: ignore[misc]
-    """A host of the inventory for a check: its name, and testinfra's ``Host`` for it.
+    """A host as checks receive it: both its name as a string and testinfra's ``Host``.
 
-    It is connected when it is asked for the first time, and not tried again once it is away. What
-    its modules cannot read is ``Unproven``, where testinfra fails.
+    It connects on first use, and does not retry once it is unreachable. Where a testinfra module
+    would fail an assertion because it cannot read something, ``Unproven`` is raised.
     """
 
     connect: Callable[[], CommandRunner] | None = None
 
     def __init__(self, _name: str) -> None:
-        """``Host`` would want a backend, which a mere name does not need."""
+        """Skip ``Host.__init__``, which requires a backend; that is created on first use."""
 
     @cached_property
     def backend(self) -> RunnerBackend:
-        """testinfra's way to the host."""
+        """Return the testinfra backend that runs commands on this host."""
         if self.connect is None:
             raise Unproven(f"commands can be run on {self} only while its check is running")
         return RunnerBackend(_Once(self.connect()), str(self), COMMAND_TIMEOUT_S)
@@ -88,7 +88,7 @@ class NamedHost(str, Host):  # type: ignore[misc]
 
 
 class _Asking(Host):  # type: ignore[misc]
-    """What testinfra's modules ask with: another exit status than they expect is no answer."""
+    """The ``Host`` for testinfra's modules, on which an unexpected exit status is ``Unproven``."""
 
     def run_expect(
         self, expected: list[int], command: str, *args: str, **kwargs: Any
@@ -108,7 +108,7 @@ class _Asking(Host):  # type: ignore[misc]
 
 
 class _Once:
-    """A runner that does not try a host again which it could not reach."""
+    """A runner that does not retry a host after it was unreachable once."""
 
     def __init__(self, runner: CommandRunner) -> None:
         self._runner = runner

@@ -1,4 +1,4 @@
-"""The machine's own clock, and bounded waiting on any clock (with tenacity)."""
+"""The system clock, and polling with a timeout on any clock."""
 
 from __future__ import annotations
 
@@ -14,19 +14,18 @@ from blackstart.drivers.base import Clock
 
 
 class SystemClock:
-    """Real time. ``Clock`` of ``drivers/base.py``; tests and cases use a simulated one."""
+    """The ``Clock`` for real time; tests and simulations use a virtual one."""
 
     def monotonic(self) -> float:
-        """Seconds that only move forward, whatever NTP does to the wall clock.
+        """Return seconds that only increase, whatever NTP does to the wall clock.
 
-        They include the time in which this machine was suspended (clock_gettime(2):
-        ``CLOCK_BOOTTIME``): leases expire and outages go on meanwhile. ``CLOCK_MONOTONIC`` leaves
-        it out.
+        They include time in suspend (``CLOCK_BOOTTIME`` of clock_gettime(2)), because leases expire
+        and outages continue meanwhile. ``CLOCK_MONOTONIC`` leaves that time out.
         """
         return time.clock_gettime(time.CLOCK_BOOTTIME)
 
     def wall(self) -> float:
-        """Seconds since the epoch."""
+        """Return the seconds since the epoch."""
         return time.time()
 
     def sleep(self, seconds: float) -> None:
@@ -36,10 +35,10 @@ class SystemClock:
 
 @contextmanager
 def every(seconds: float, action: Callable[[], None]) -> Iterator[None]:
-    """Call ``action`` every so many seconds, in its own thread, while the block runs.
+    """Call ``action`` at an interval of ``seconds``, in its own thread, while the block runs.
 
-    It must be bounded and catch its expected errors. No call begins after the block has ended; a
-    running one is not waited for.
+    ``action`` must not hang, and must catch its expected errors. No call starts after the block has
+    ended; a running one is not waited for.
     """
     over = threading.Event()
 
@@ -60,10 +59,9 @@ T = TypeVar("T")
 def wait_for(
     clock: Clock, look: Callable[[], T | None], *, bound_s: float, poll_s: float = 1.0
 ) -> T | None:
-    """Call ``look`` every ``poll_s`` seconds until it returns a value, at most ``bound_s`` seconds.
+    """Call ``look`` every ``poll_s`` seconds until it returns a value, and return that value.
 
-    Returns that value, or ``None`` when the bound was reached. Exceptions of ``look`` are passed
-    on.
+    Returns ``None`` after ``bound_s`` seconds. Exceptions from ``look`` propagate.
     """
     deadline = clock.monotonic() + bound_s
 

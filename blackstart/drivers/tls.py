@@ -1,8 +1,8 @@
-"""Reads the certificate of a TLS endpoint, and whether it is valid.
+"""Read the certificate of a TLS endpoint, and check whether it is valid.
 
-An invalid certificate is the interesting one: after an address change its names still have the old
-address. So after a failed verification a second connection is made without verification, only to
-read the certificate: the handshake is made, nothing is sent, the connection is closed.
+An invalid certificate is the interesting case: after an address change, it still names the old
+address. So if verification fails, a second connection is made without verification, only to read
+the certificate. Nothing is sent after its handshake.
 """
 
 from __future__ import annotations
@@ -28,19 +28,20 @@ OWN_CERTIFICATE = "/etc/pve/local/pve-ssl.pem, or pveproxy-ssl.pem if that exist
 
 
 class TlsLook:
-    """``CertificateLook`` over the standard library's TLS."""
+    """The ``CertificateLook`` implementation, based on the standard library's ``ssl``."""
 
     def __init__(
         self, *, timeout_s: float = TIMEOUT_S, tunnels: Mapping[str, Tunnel] | None = None
     ) -> None:
-        """``timeout_s`` bounds connecting and handshake separately, in each of two connections."""
+        """Set the timeout that applies to each connect and each handshake separately."""
         self._timeout_s = timeout_s
         self._tunnels = tunnels or {}
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
-        """Facts of the certificate at ``host:port``; ``verified`` covers the CA, the dates and
-        that ``host`` (an address) is among its names. An endpoint that does not answer is an
-        error in all three.
+        """Describe the certificate presented at ``host:port``.
+
+        ``verified`` covers the CA, the dates, and that ``host`` (an address) is among its names. If
+        the endpoint does not answer, all three facts are errors.
         """
         source = f"tls {host}:{port}"
         verified: Observed[bool]
@@ -90,7 +91,7 @@ def _trusting(ca: Path | None) -> ssl.SSLContext:
 
 
 def _looking() -> ssl.SSLContext:
-    """A context without verification, for a connection over which nothing is sent."""
+    """Create a context without verification, for a connection over which nothing is sent."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -122,10 +123,10 @@ def _nothing(source: str, error: str, verified: Observed[bool] | None) -> Certif
 
 
 def compare_first(host: str, port: int, error: str) -> str:
-    """What to do about a refused certificate; empty for any other error.
+    """Suggest how to handle a rejected certificate; return an empty text for any other error.
 
-    Names the certificate that is presented now, by the host or by an impostor: a person must
-    compare it with the one on the host before pinning it.
+    The advice shows the fingerprint that is presented now, possibly by an impostor, so the user
+    must compare it with the one on the host before pinning it.
     """
     if VERIFY_FAILED not in error:
         return ""

@@ -1,1 +1,1 @@
-"""Probes: timed, bounded questions, asked repeatedly while a fault is active."""
+"""Probes: timed requests with a timeout, repeated while a fault is active."""

@@ -1,7 +1,7 @@
-"""The interface of a probe, and how its own errors differ from its target's.
+"""The interface of a probe, and how its own errors are told apart from its target's.
 
-A probe that cannot ask must not look like a target that is down: every past incident had a
-monitoring gap that looked like an outage, or hid one.
+A probe that cannot send must not look like a target that is down: a gap in monitoring can look like
+an outage, or hide one.
 """
 
 from __future__ import annotations
@@ -29,53 +29,53 @@ OURS = frozenset(
         errno.EPERM,
     }
 )
-"""Errors (errno(3)) of the asking machine: no permission, no route, no resources."""
+"""The errno values that blame the probing machine: no permission, route or resources."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """Whether the target answered correctly; ``detail`` says what was wrong."""
+    """The result of one probe request; ``detail`` says what was wrong."""
 
     ok: bool
     detail: str = ""
 
 
 class NotAsked(Exception):
-    """This question could not be sent now, which says nothing about the target; a later one may."""
+    """A request could not be sent this time. That says nothing about the target."""
 
 
 OnAnswer = Callable[[Answer | Exception], None]
-"""Takes what a question ended with, once. An exception is the asking machine's own."""
+"""A callback that receives a request's result, or an error of the probing machine, once."""
 
 
 class Probe(Protocol):
-    """One question to one target. ``close`` releases everything that it holds open."""
+    """A repeatable request to one target. ``close`` releases everything that it holds open."""
 
     @property
     def name(self) -> str:
-        """Unique among the probes of a drill: ``icmp pve1``."""
+        """Return a name that is unique among the probes of a drill, such as ``icmp pve1``."""
 
     @property
     def kind(self) -> str:
-        """``icmp``, ``tcp``, ``dns`` or ``http``."""
+        """Return the probe's protocol, such as ``icmp``, ``tcp``, ``dns`` or ``http``."""
 
     @property
     def subject(self) -> str:
-        """The full name (``blackstart.model.subjects``) of what it measures."""
+        """Return the full name of the probed subject (see ``blackstart.model.subjects``)."""
 
     @property
     def timeout_s(self) -> float:
-        """Seconds after which a missing answer counts as down."""
+        """Return the seconds after which a missing reply counts as down."""
 
     @property
     def max_rate_hz(self) -> float | None:
-        """The maximum rate of this probe, whatever the drill's rate is."""
+        """Return the maximum rate of this probe, which overrides a higher rate of the drill."""
 
     async def ask(self) -> Answer:
-        """Ask once, within ``timeout_s`` seconds.
+        """Send one request and wait at most ``timeout_s`` seconds for the reply.
 
-        Raises ``ProbeBroken`` when the error is this machine's and not the target's, and
-        ``NotAsked`` when only this one question could not be sent.
+        Raises ``ProbeBroken`` if this machine is at fault rather than the target, and ``NotAsked``
+        if only this one request could not be sent.
         """
 
     async def close(self) -> None:
@@ -84,16 +84,16 @@ class Probe(Protocol):
 
 @runtime_checkable
 class QuickProbe(Probe, Protocol):
-    """One that needs no task for a question: a task costs more than the question itself."""
+    """A probe that reports through a callback, since an asyncio task costs more than a request."""
 
     def send(self, told: OnAnswer) -> None:
-        """Ask once; ``told`` is called within ``timeout_s`` seconds. Raises as ``ask`` does."""
+        """Send one request, and call ``told`` within ``timeout_s`` seconds. Raises like ``ask``."""
 
 
 def down(error: BaseException) -> Answer:
-    """The answer for an error of the target.
+    """Convert an error of the target to a failed ``Answer``.
 
-    Raises ``ProbeBroken`` when the error, or its cause, is this machine's own.
+    Raises ``ProbeBroken`` if the error, or one of its causes, lies with this machine.
     """
     cause: BaseException | None = error
     detail = str(error) or type(error).__name__

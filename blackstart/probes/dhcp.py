@@ -1,8 +1,8 @@
-"""Probes a DHCP server as an unknown client would: does it offer an address?
+"""Probe whether a DHCP server offers an address to an unknown client.
 
-It sends only a DISCOVER and accepts nothing, so that no lease is written. A server that cannot
-write its lease file still makes offers; a real lease shows that (``drivers/dhcp/client.py``, where
-the inventory allows it).
+The probe sends only DISCOVER and accepts nothing, so no lease is written. A server that cannot
+write its lease file still makes offers; only a real lease shows that (``drivers/dhcp/client.py``,
+if the inventory allows it).
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from blackstart.pace import paced
 from blackstart.probes.base import Answer
 
 MAX_DISCOVERS_HZ = 0.2
-"""Every question writes two lines to the server's log, and a ping where it checks addresses."""
+"""The maximum rate; each DISCOVER adds two lines to the server's log, and may cause a ping."""
 RACK_DISCOVERS_HZ = 1 / paced(1.0)
 
 
 @dataclass(slots=True)
 class DhcpProbe:
-    """Whether the server at an address offers within ``timeout_s`` seconds.
+    """A probe of whether a DHCP server makes an offer within ``timeout_s`` seconds.
 
-    Shorter ones are made as long as a server may take that is well.
+    A shorter timeout is raised to the time that a healthy server may take.
     """
 
     name: str
@@ -41,7 +41,7 @@ class DhcpProbe:
         self._client = DhcpClient(self.wire)
 
     async def ask(self) -> Answer:
-        """Ask once. Raises ``ProbeBroken`` when this machine cannot."""
+        """Send one DISCOVER. Raises ``ProbeBroken`` if this machine cannot send it."""
         try:
             offers = await self._client.offers(self.timeout_s, until=self.server)
         except OSError as error:
@@ -58,4 +58,4 @@ class DhcpProbe:
         )
 
     async def close(self) -> None:
-        """There is nothing to close."""
+        """Do nothing, as this probe keeps nothing open."""

@@ -1,12 +1,12 @@
-"""One DNS query over UDP (dnspython): does the server return the declared addresses?
+"""Probe whether a DNS server returns the declared addresses.
 
-Each question is one datagram without a retry, so that an answer belongs to one instant. Resolvers
-limit a client's rate (BIND: ``rate-limit``), and a probe must not cause an outage: a server gets at
-most 5 queries a second.
+Each query is one UDP datagram without a retry, so that a result belongs to one instant. Resolvers
+limit a client's rate (BIND: ``rate-limit``), and a probe must not cause an outage, so a server gets
+at most 5 queries a second.
 
-A server that forwards to another one answers from its cache while that one is down, until the TTL
-ends. Such answers are not authoritative (RFC 1035, AA); so every few seconds the probe also asks
-for a name that cannot be cached.
+A forwarding server answers from its cache while its upstream is down, until the TTL ends. Such
+answers are not authoritative (RFC 1035, AA), so every few seconds the probe also queries a name
+that cannot be cached.
 """
 
 from __future__ import annotations
@@ -38,14 +38,15 @@ MAX_QUERIES_HZ = 5.0
 UNCACHED_EVERY_S = 2.0
 KINDS = {dns.rdatatype.A: 4, dns.rdatatype.AAAA: 6}
 BACKEND = dns.asyncbackend.get_backend("asyncio")
-"""Loaded here: dnspython would load it during the first question's timeout."""
+"""dnspython's asyncio backend, loaded early so that this does not delay the first query."""
 
 
 @dataclass(slots=True)
 class DnsProbe:
-    """Asks one server for the declared names in turn; each must have exactly its addresses.
+    """A probe that queries one server for the declared names in rotation.
 
-    A name with addresses of both families takes two turns.
+    Each name must resolve to exactly its declared addresses. A name with both IPv4 and IPv6
+    addresses takes two queries.
     """
 
     name: str
@@ -73,10 +74,10 @@ class DnsProbe:
         )
 
     async def ask(self) -> Answer:
-        """Ask for the next name. Raises ``ProbeBroken`` when this machine cannot ask.
+        """Query the next name. Raises ``ProbeBroken`` if this machine cannot send the query.
 
-        A correct answer that may come from a cache says so in its detail, while the server does not
-        answer for uncached names.
+        While the server fails for uncached names, the detail of a correct answer notes that it may
+        come from a cache.
         """
         name, kind = next(self._turn)
         deadline = asyncio.get_running_loop().time() + self.timeout_s
@@ -112,9 +113,9 @@ class DnsProbe:
         return await dns.asyncquery.udp(query, self.server, port=self.port, backend=BACKEND)
 
     async def _forwards(self, name: str, deadline: float) -> str:
-        """Ask for a new name in the same zone; returns why there was no answer.
+        """Query a random name in the same zone; return why that failed, or an empty text.
 
-        That the name does not exist is an answer: it comes from a server of the zone.
+        NXDOMAIN counts as success, because it comes from a server of the zone.
         """
         fresh = f"blackstart-{secrets.token_hex(6)}.{name.partition('.')[2]}".rstrip(".")
         try:
@@ -145,4 +146,4 @@ class DnsProbe:
         return Answer(True)
 
     async def close(self) -> None:
-        """There is nothing to close."""
+        """Do nothing, as this probe keeps nothing open."""

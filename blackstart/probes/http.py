@@ -1,6 +1,6 @@
-"""One HTTP request (httpx): does the service return the declared status?
+"""Probe whether an HTTP service returns the declared status.
 
-Each question has a new connection, as for a new client; TLS is verified, and a redirect is not
+Each request uses a new connection, as a new client would. TLS is verified, and redirects are not
 followed.
 """
 
@@ -19,9 +19,9 @@ from blackstart.probes.base import Answer, down
 
 
 def trust(ca: Path | None) -> ssl.SSLContext:
-    """TLS verification against one CA file, or the machine's own store.
+    """Create a TLS context that verifies against a CA file, or the system's CA store.
 
-    Raises ``UsageError`` when the file cannot be read as certificates.
+    Raises ``UsageError`` if the file does not contain readable certificates.
     """
     try:
         return for_private_cas(ssl.create_default_context(cafile=None if ca is None else str(ca)))
@@ -31,7 +31,7 @@ def trust(ca: Path | None) -> ssl.SSLContext:
 
 @dataclass(slots=True)
 class HttpProbe:
-    """Whether GET ``url`` returns ``expect_status``. Only the head of the answer is read."""
+    """A probe of whether GET ``url`` returns ``expect_status``. The body is not read."""
 
     name: str
     subject: str
@@ -44,7 +44,7 @@ class HttpProbe:
     _client: httpx.AsyncClient | None = field(default=None, init=False)
 
     async def ask(self) -> Answer:
-        """One GET. Raises ``ProbeBroken`` when this machine cannot ask."""
+        """Send one GET. Raises ``ProbeBroken`` if this machine cannot send it."""
         client = self._open()
         try:
             async with asyncio.timeout(self.timeout_s):
@@ -61,7 +61,7 @@ class HttpProbe:
                 verify=self.tls,
                 trust_env=False,
                 follow_redirects=False,
-                timeout=None,  # noqa: S113 - asyncio.timeout bounds the whole question
+                timeout=None,  # noqa: S113 - asyncio.timeout limits the whole request
                 limits=httpx.Limits(max_keepalive_connections=0),
             )
         return self._client

@@ -1,8 +1,8 @@
-"""ICMP echo (RFC 792, RFC 4443). icmplib opens the sockets and explains the errors.
+"""Probe hosts with ICMP echo (RFC 792, RFC 4443). icmplib opens the sockets and decodes errors.
 
-One socket for each family serves all targets: a raw socket receives every ICMP packet of the
-machine, so that one socket for each question (icmplib's ``async_ping``) would process questions
-times answers. Without privileges, ``net.ipv4.ping_group_range`` (icmp(7)) must allow the group.
+One socket per IP version serves all targets. A raw socket receives every ICMP packet of the
+machine, so with one socket per request (icmplib's ``async_ping``) the work would grow
+quadratically. Without privileges, ``net.ipv4.ping_group_range`` (icmp(7)) must allow the group.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ from blackstart.errors import ProbeBroken
 from blackstart.model.families import family
 from blackstart.probes.base import Answer, NotAsked, OnAnswer, down
 
-# --- Ends what waits too long, with one timer for all that is due at about the same time.
+# --- Timeouts, with one timer for all requests that expire at about the same time
 #
-# ``asyncio.timeout`` makes and cancels a timer for every question, which costs more than to ask it.
+# ``asyncio.timeout`` creates and cancels a timer per request, which costs more than the request.
 
 TICK_S = 0.01
-"""Seconds by which a wait may exceed its bound."""
+"""The granularity of timeouts, in seconds."""
 
 
 class Bounds:
-    """Bounds of questions, by their numbers, on the running event loop.
+    """A timer wheel for numbered requests, on the running event loop.
 
-    ``late`` is called with each whose time is over.
+    ``late`` is called with the number of each request that times out.
     """
 
     def __init__(self, late: Callable[[int], None]) -> None:
@@ -49,7 +49,7 @@ class Bounds:
         self._ticks: dict[int, set[int]] = {}
 
     def after(self, seconds: float) -> set[int]:
-        """Those that are late after so many seconds. Add questions, and discard answered ones."""
+        """Return the set of requests that expire after ``seconds``; callers add and discard."""
         loop = asyncio.get_running_loop()
         tick = int((loop.time() + seconds) / TICK_S) + 1
         waiting = self._ticks.get(tick)
@@ -63,23 +63,23 @@ class Bounds:
             self._late(number)
 
 
-# --- Echo requests and what answers them, as bytes (RFC 792, RFC 4443).
+# --- Encoding echo requests and decoding replies (RFC 792, RFC 4443)
 #
-# icmplib builds each request anew, with a checksum in a loop of Python, a look-up of the address
-# and two socket options; with its reader, that was two thirds of the processor time of a question.
-# Here only the sequence number and the checksum change from one request to the next.
+# icmplib builds each request anew, with a checksum loop in Python, an address lookup and two socket
+# options. With its reader, that is two thirds of the processor time of a ping. Here only the
+# sequence number and the checksum change from one request to the next.
 
 PAYLOAD = b"blackstart probe"
 REQUESTS = {4: 8, 6: 128}
 REPLIES = {4: 0, 6: 129}
 FAILURES = {4: frozenset({3, 11, 12}), 6: frozenset({1, 3, 4})}
-"""Types that say that a request was not delivered. Others, such as a redirect, do not."""
+"""The ICMP types that report an undelivered request. Others, such as a redirect, do not."""
 _HEADER = Struct("!BBHHH")
 _IPV6_HEADER = 40
 
 
 class Heard(NamedTuple):
-    """An ICMP message about an echo request: the reply, or why there is none."""
+    """A decoded ICMP message about an echo request: its reply, or a delivery error."""
 
     kind: int
     code: int
@@ -89,7 +89,7 @@ class Heard(NamedTuple):
 
 @dataclass(slots=True)
 class Echo:
-    """The requests of one socket. ``headed``: the socket gives IP headers, too (raw, IPv4)."""
+    """The echo codec of one socket. ``headed``: received packets include the IP header."""
 
     version: int
     ident: int
@@ -103,7 +103,7 @@ class Echo:
         self._sum = sum(word for (word,) in iter_unpack("!H", header + PAYLOAD))
 
     def request(self, sequence: int) -> bytes:
-        """The request with this number (16 bits). For IPv6 the kernel makes the checksum."""
+        """Encode the echo request with this sequence number. For IPv6 the kernel sets the sum."""
         total = self._sum + sequence
         total = (total & 0xFFFF) + (total >> 16)
         total = (total & 0xFFFF) + (total >> 16)
@@ -111,7 +111,7 @@ class Echo:
         return _HEADER.pack(self._request, 0, checksum, self.ident, sequence) + PAYLOAD
 
     def hear(self, packet: bytes) -> Heard | None:
-        """What a received packet says about an echo request; ``None`` for every other packet."""
+        """Decode a packet about an echo request; return ``None`` for any other packet."""
         try:
             start = (packet[0] & 15) * 4 if self.headed else 0
             kind, code, _, ident, sequence = _HEADER.unpack_from(packet, start)
@@ -125,28 +125,33 @@ class Echo:
         return Heard(kind, code, ident, sequence) if kind == REPLIES[self.version] else None
 
 
-# --- ICMP echo (RFC 792, RFC 4443). icmplib opens the sockets and explains the errors.
+# --- The shared sockets and the probe
 
 REMEDY = (
     "no permission to send ICMP; run as root, or add your group to the sysctl "
     "net.ipv4.ping_group_range"
 )
 BUFFER = 1 << 22
-"""Bytes for packets on their way out and in. The usual 208 KiB hold a few hundred small ones, and
-all targets share them with dead neighbours, whose packets wait for an answer to ARP."""
+"""The size of the send and receive buffers in bytes.
+
+The default of 208 KiB holds a few hundred small packets, and all targets share it with dead
+neighbours, whose packets wait for an ARP reply.
+"""
 _FORCED = {socket.SO_SNDBUF: 32, socket.SO_RCVBUF: 33}
-"""Options for the privileged, beyond the system's limits (socket(7)); Python does not name them."""
+"""SO_SNDBUFFORCE and SO_RCVBUFFORCE, which Python lacks; root can exceed limits with them."""
 ANSWERED = Answer(True)
 AT_ONCE = 8192
-"""The most packets read in a row, more than the buffer holds: who asks faster than he reads takes
-his own delay for an outage."""
+"""The most packets to read in a row, which is more than the buffer holds.
+
+If sending outpaced reading, the probe would mistake its own delay for an outage.
+"""
 _SOL_RAW, _ICMP_FILTER = 255, 1
-"""Of raw(7), for the types that a socket does not want; Python does not name them."""
+"""The raw(7) constants for filtering ICMP types, which Python lacks."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Line:
-    """An open socket of one family."""
+    """An open ICMP socket of one IP version, with its codec."""
 
     opened: ICMPv4Socket | ICMPv6Socket
     sock: socket.socket
@@ -154,7 +159,7 @@ class _Line:
 
 
 class EchoSocket:
-    """ICMP sockets on the running event loop; a number assigns answers to questions."""
+    """The shared ICMP sockets of a drill, which match replies to requests by sequence number."""
 
     def __init__(self) -> None:
         self._lines: dict[int, _Line] = {}
@@ -164,9 +169,9 @@ class EchoSocket:
         self._sequence = count(1)
 
     def ask(self, address: str, timeout_s: float, told: OnAnswer) -> None:
-        """One echo request; ``told`` is called once, after ``timeout_s`` at the latest.
+        """Send one echo request, and call ``told`` once, within ``timeout_s`` seconds.
 
-        Raises ``OSError``, ``ProbeBroken`` or ``NotAsked`` when it was not sent.
+        Raises ``OSError``, ``ProbeBroken`` or ``NotAsked`` if the request was not sent.
         """
         line, destination = self._ways.get(address) or self._way(address)
         number = next(self._sequence) & 0xFFFF
@@ -192,7 +197,7 @@ class EchoSocket:
             told(outcome)
 
     def _way(self, address: str) -> tuple[_Line, Any]:
-        """The socket for an address, and the address as the socket wants it."""
+        """Look up and cache the socket and the socket address for a target."""
         line = self._line(family(address) or 4)
         found = socket.getaddrinfo(address, None, line.sock.family, line.sock.type)
         self._ways[address] = line, found[0][4]
@@ -218,7 +223,7 @@ class EchoSocket:
         try:
             for _ in range(AT_ONCE):
                 heard = line.echo.hear(line.sock.recv(1024))
-                # The kernel gives a ping socket a number of its own, and filters by it.
+                # The kernel assigns a ping socket its own identifier, and filters by it.
                 if heard is None or (raw and heard.ident != ident):
                     continue
                 self._tell(heard.sequence, _outcome(line.echo.version, heard))
@@ -250,7 +255,7 @@ def _widen(sock: socket.socket) -> None:
 
 
 def _outcome(version: int, heard: Heard) -> Answer | Exception:
-    """What an ICMP message says of the target; an error is this machine's own."""
+    """Convert an ICMP message to an ``Answer``, or to an exception if this machine is at fault."""
     if heard.kind == REPLIES[version]:
         return ANSWERED
     try:
@@ -273,7 +278,7 @@ def _outcome(version: int, heard: Heard) -> Answer | Exception:
 
 
 def _permitted_socket(version: int) -> ICMPv4Socket | ICMPv6Socket:
-    """A ping socket, for which the kernel filters the answers, else a raw one."""
+    """Open a ping socket, whose replies the kernel filters, or else a raw socket."""
     for privileged in (False, True):
         try:
             return (ICMPv6Socket if version == 6 else ICMPv4Socket)(privileged=privileged)
@@ -286,7 +291,7 @@ def _permitted_socket(version: int) -> ICMPv4Socket | ICMPv6Socket:
 
 @dataclass(frozen=True, slots=True)
 class IcmpProbe:
-    """Whether an address answers to echo. Probes of one drill share ``sockets``."""
+    """A probe of whether an address replies to ping. All probes of a drill share ``sockets``."""
 
     name: str
     subject: str
@@ -297,14 +302,14 @@ class IcmpProbe:
     max_rate_hz: float | None = None
 
     def send(self, told: OnAnswer) -> None:
-        """One echo request. Raises ``ProbeBroken`` without permission or route, or ``NotAsked``."""
+        """Send one ping. Raises ``NotAsked``, or ``ProbeBroken`` without permission or route."""
         try:
             self.sockets.ask(self.address, self.timeout_s, told)
         except OSError as error:
             told(down(error))
 
     async def ask(self) -> Answer:
-        """The same for a single question."""
+        """Send one ping and wait for its result."""
         answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
 
         def told(outcome: Answer | Exception) -> None:
@@ -319,5 +324,5 @@ class IcmpProbe:
         return await answer
 
     async def close(self) -> None:
-        """Close the shared socket; the first closed probe does it for all."""
+        """Close the shared sockets; the first probe to be closed does this for all."""
         await self.sockets.close()

@@ -20,14 +20,14 @@ from blackstart.probes.base import Answer
 
 MAX_RATE_HZ = 1.0
 LOGIN_S = paced(15.0)
-"""For a new connection, even if its answer is late: a booting host is slow to accept a login."""
+"""The time for a new connection, even if the result is late; a booting host is slow."""
 ROUND_TRIP_S = paced(3.0)
 _NOT_FOUND = 127
 
 
 @dataclass(slots=True)
 class BlockingProbe:
-    """Runs a blocking request in a thread of its own, one request at a time."""
+    """A probe that runs a blocking request in its own thread, one request at a time."""
 
     name: str
     subject: str

@@ -1,7 +1,7 @@
-"""Probes a network mount on the host that mounts it: does its server answer?
+"""Probe whether a network mount responds, from the host that mounts it.
 
-It uses the existing connection to the host. A hung mount must not accumulate processes: each mount
-has at most one open question, and all mounts of a host share a rate.
+The probe uses the existing connection to the host. A hung mount must not accumulate processes, so
+each mount has at most one pending request, and all mounts of a host share a rate limit.
 """
 
 from __future__ import annotations
@@ -17,18 +17,20 @@ from blackstart.pace import paced
 from blackstart.probes.base import Answer
 
 MAX_QUESTIONS_HZ = 1.0
-"""For all mounts of a host together: every question starts five processes there."""
+"""The maximum rate for all mounts of a host together; each request starts five processes."""
 RACK_QUESTIONS_HZ = 0.2
-"""On emulated processors these five take most of a second: at 1 Hz they caused an outage."""
+"""The lower rate on the rack, whose emulated processors cannot sustain 1 Hz."""
 ROUND_TRIP_S = paced(5.0)
 LOGIN_S = paced(15.0)
-"""Time for a new connection, although the answer is too late by then: to give up earlier would keep
-other clients from logging in to a host that is booting."""
+"""The time allowed for a new connection, although the result is too late by then.
+
+Giving up earlier would keep other clients from logging in to a host that is booting.
+"""
 
 
 @dataclass(slots=True)
 class MountProbe:
-    """Whether the mount at ``path`` on ``host`` answers within ``bound_s`` seconds."""
+    """A probe of whether the mount at ``path`` on ``host`` responds within ``bound_s`` seconds."""
 
     name: str
     subject: str
@@ -38,7 +40,7 @@ class MountProbe:
     bound_s: int
     max_rate_hz: float | None = MAX_QUESTIONS_HZ
     kind: str = "mount"
-    # With one thread: a question that is due waits for the open one.
+    # A single thread, so that a new request waits for the pending one.
     _thread: ThreadPoolExecutor = field(init=False)
 
     def __post_init__(self) -> None:
@@ -46,11 +48,11 @@ class MountProbe:
 
     @property
     def timeout_s(self) -> float:
-        """Seconds: those of the question, and a round trip to the host."""
+        """Return the timeout of the command on the host, plus one round trip."""
         return self.bound_s + ROUND_TRIP_S
 
     async def ask(self) -> Answer:
-        """Ask once. Raises ``ProbeBroken`` when the host lacks a program for it."""
+        """Test the mount once. Raises ``ProbeBroken`` if the host lacks a required program."""
         try:
             async with asyncio.timeout(self.timeout_s):
                 return await asyncio.get_running_loop().run_in_executor(self._thread, self._look)
@@ -72,5 +74,5 @@ class MountProbe:
         return Answer(seen.state is MountState.ANSWERS, seen.detail)
 
     async def close(self) -> None:
-        """An open question is bounded and ends by itself."""
+        """Drop waiting requests; a running one ends by its own timeout."""
         self._thread.shutdown(wait=False, cancel_futures=True)

@@ -1,4 +1,4 @@
-"""The probes for an inventory."""
+"""Build the probes for an inventory."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from blackstart.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountPr
 from blackstart.probes.tcp import TcpProbe
 
 ResolvePath = Callable[[str], Path]
-"""Resolves a reference of the inventory (``file:``, ``rack:``) to a file."""
+"""A callable that resolves an inventory reference (``file:``, ``rack:``) to a path."""
 
 
 def probes_for(
@@ -35,11 +35,11 @@ def probes_for(
     runner: CommandRunner,
     tunnels: Mapping[str, Tunnel] = MappingProxyType({}),
 ) -> list[Probe]:
-    """ICMP for nodes and guests, TCP and HTTP for services, DNS and DHCP for servers, mounts.
+    """Build the probes for all declared nodes, guests, servers, services and mounts.
 
-    Guests declared as off are left out. ``runner`` tests mounts on their hosts. Addresses in
-    ``tunnels`` are probed through their jump hosts. Raises
-    ``UsageError`` for a service on an ssh port and for an unreadable CA.
+    Guests that are declared as off are left out. ``runner`` tests mounts on their hosts. Addresses
+    in ``tunnels`` are probed through their jump hosts. Raises ``UsageError`` for a service on an
+    ssh port and for an unreadable CA.
     """
     return [
         *_hosts(inventory, runner, tunnels),
@@ -117,7 +117,7 @@ def _services(
         full_name = subject("service", name)
         if service.tcp is not None:
             host, port = endpoint_parts(service.tcp)
-            # Created in any case: it refuses the ports of sshd.
+            # Always construct it, because the constructor rejects ssh ports.
             probe: Probe = TcpProbe(f"tcp {name}", full_name, host, port, timeout_s, ssh_ports)
             if host in tunnels:
                 probe = _instead(probe, partial(jump.connect, tunnels[host], port, timeout_s))

@@ -1,7 +1,7 @@
-"""Asks all probes repeatedly and on time, in its own thread.
+"""Run all probes repeatedly and on schedule, in a background thread.
 
-Every probe has its own deadlines on a monotonic clock, counted from the start and not from the last
-answer, so that a slow answer delays no other question. When a question is due and as many are open
+Every probe has its own schedule on a monotonic clock, counted from the start and not from the last
+reply, so that a slow reply delays no other request. If a request is due while as many are pending
 as fit into one timeout, it is skipped and counted, never queued. After a pause of this machine
 there are missing samples (``blackstart.model.samples.gaps``), not a burst of late ones.
 """
@@ -25,16 +25,16 @@ from blackstart.pace import paced
 from blackstart.probes.base import Answer, NotAsked, OnAnswer, Probe, QuickProbe
 
 OWN_BOUND_S = paced(1.0)
-"""Seconds that a probe may exceed its own bound before it counts as broken."""
+"""The seconds by which a probe may overrun its own timeout before it counts as broken."""
 SPREAD_S = 2.0
-"""The most seconds over which first questions are spread: steady state waits for all answers."""
+"""The longest period over which first requests are spread; steady state waits for them all."""
 SECOND_S = 3.0
-"""The most seconds from a probe's first question to its second: steady state needs both."""
+"""The longest time from a probe's first request to its second; steady state needs both."""
 BREATH_S = 0.001
-"""Seconds from one look for due questions to the next: those of many targets are asked together."""
+"""The shortest sleep of the scheduler, so that requests to many targets are batched."""
 BEAT_S = 0.1
 STALL_S = 0.5
-"""Seconds of delay of the heartbeat that mean that this machine was paused."""
+"""The heartbeat delay in seconds from which this machine counts as having been paused."""
 
 
 @dataclass(slots=True)
@@ -65,20 +65,20 @@ class _Track:
         )
 
     def add(self, sample: Sample) -> None:
-        """Keep a sample in the order of asking."""
+        """Insert a sample, keeping the samples in the order in which they were requested."""
         if self.samples and self.samples[-1].at > sample.at:
             insort(self.samples, sample, key=_asked_at)
         else:
             self.samples.append(sample)
 
     def settled(self) -> list[Sample]:
-        """Samples before the oldest question that is still open."""
+        """Return the samples that precede the oldest pending request."""
         if not self.open:
             return self.samples
         return self.samples[: bisect_left(self.samples, min(self.open), key=_asked_at)]
 
     def held(self, now: float) -> float | None:
-        """Seconds of unbroken good samples; ``None`` when down, silent or broken."""
+        """Return the seconds of continuous success; ``None`` if down, silent or broken."""
         settled = self.settled()
         silence_s = longest_silence_s(self.period_s)
         since = held_since(settled, silence_s)
@@ -90,7 +90,7 @@ class _Track:
         return last - since
 
     def failing(self, since: float, now: float) -> bool:
-        """Whether it works, and every answer since ``since`` was bad, without a silence."""
+        """Return whether the probe works and has failed without a gap since ``since``."""
         settled = self.settled()
         if self.broken is not None or not settled or settled[-1].ok:
             return False
@@ -105,9 +105,9 @@ def _asked_at(sample: Sample) -> float:
 
 
 class ProbeRunner:
-    """Runs probes between ``start`` and ``stop``; any thread may read the results meanwhile.
+    """A scheduler that runs probes between ``start`` and ``stop``; any thread may read results.
 
-    ``rate_hz`` questions a second go to each target, fewer where a probe has a lower limit.
+    Each target gets ``rate_hz`` requests a second, or fewer if its probe has a lower limit.
     """
 
     def __init__(self, probes: Sequence[Probe], clock: Clock, rate_hz: float) -> None:
@@ -121,7 +121,7 @@ class ProbeRunner:
         for track in self._tracks:
             self._by_subject.setdefault(track.probe.subject, []).append(track)
         self._questions: list[tuple[float, asyncio.Task[None]]] = []
-        """Those of the last moments and all that are open, each with the end of its bound."""
+        """The tasks of pending and just finished requests, each with its deadline."""
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ended = asyncio.Event()
         self._stalled_at = -math.inf
@@ -129,14 +129,15 @@ class ProbeRunner:
         self._thread = threading.Thread(target=self._work, name="probes", daemon=True)
 
     def start(self) -> None:
-        """Start asking, in the background. A runner runs once."""
-        # A full collection looks at all that was imported, and no question is sent for 20 to 50 ms.
+        """Start probing in the background. A runner can be started only once."""
+        # A full garbage collection scans everything imported, and would stall requests for 20 to 50
+        # ms.
         gc.freeze()
         self._thread.start()
         self._ready.wait()
 
     def stop(self) -> tuple[Series, ...]:
-        """End asking and wait for open questions (one timeout at most); returns all samples."""
+        """Stop probing, wait up to one timeout for pending requests, and return all samples."""
         if self._loop is not None and self._thread.is_alive():
             self._loop.call_soon_threadsafe(self._ended.set)
             longest_s = max((track.probe.timeout_s for track in self._tracks), default=0.0)
@@ -146,19 +147,19 @@ class ProbeRunner:
             return tuple(track.series() for track in self._tracks)
 
     def latest(self) -> dict[str, Sample]:
-        """The newest sample of every probe that has any, by the probe's name."""
+        """Return the newest sample of every probe that has one, by probe name."""
         with self._lock:
             return {track.probe.name: track.samples[-1] for track in self._tracks if track.samples}
 
     def subjects(self) -> frozenset[str]:
-        """Full names of everything that is probed."""
+        """Return the full names of all probed subjects."""
         return frozenset(self._by_subject)
 
     def held(self, subject: str) -> float | None:
-        """Seconds for which every probe of ``subject`` has been good without interruption.
+        """Return for how many seconds every probe of ``subject`` has succeeded continuously.
 
-        ``None`` while one of them fails, is broken, or has not answered; ``KeyError`` for an
-        unknown subject.
+        Returns ``None`` while one of them fails, is broken or has no sample. Raises ``KeyError``
+        for an unknown subject.
         """
         tracks, now = self._by_subject[subject], self._clock.monotonic()
         with self._lock:
@@ -171,20 +172,20 @@ class ProbeRunner:
         return shortest
 
     def seen_down(self, subject: str, since: float) -> bool:
-        """Whether a working probe of ``subject`` has failed all the time since an instant.
+        """Return whether a working probe of ``subject`` has failed continuously since ``since``.
 
-        ``KeyError`` for an unknown subject.
+        Raises ``KeyError`` for an unknown subject.
         """
         tracks, now = self._by_subject[subject], self._clock.monotonic()
         with self._lock:
             return any(track.failing(since, now) for track in tracks)
 
-    # -- in the thread --------------------------------------------------------------
+    # The methods below run in the probe thread.
 
     def _work(self) -> None:
         try:
             asyncio.run(self._run())
-        except Exception as error:  # after any error nothing is proven
+        except Exception as error:  # after any error, no probe's samples can be trusted
             with self._lock:
                 for track in self._tracks:
                     track.broken = track.broken or f"the probe thread crashed: {error!r}"
@@ -210,9 +211,10 @@ class ProbeRunner:
             asking.result()
 
     async def _beat(self) -> None:
-        """Detects a paused harness, whose timeouts prove nothing; ends what exceeds its bound.
+        """Detect pauses of the harness, which invalidate timeouts, and cancel overdue requests.
 
-        One look at all open questions: ``asyncio.timeout`` would make a timer for each.
+        One scan covers all pending requests, whereas ``asyncio.timeout`` would need a timer for
+        each.
         """
         loop = asyncio.get_running_loop()
         while True:
@@ -227,7 +229,7 @@ class ProbeRunner:
                     task.cancel()
 
     async def _settle(self) -> None:
-        """Wait until no question is open; what exceeds its bound is given up."""
+        """Wait until no request is pending, and cancel those that overrun their timeout."""
         loop = asyncio.get_running_loop()
         longest_s = max((track.probe.timeout_s for track in self._tracks), default=0.0)
         until = loop.time() + longest_s + OWN_BOUND_S
@@ -237,9 +239,9 @@ class ProbeRunner:
             task.cancel()
 
     async def _ask_on_time(self, began: float) -> None:
-        """Ask every question when it is due. One task does it for all: one each costs more."""
+        """Send every request when it is due, from a single task, which is cheaper than one each."""
         loop = asyncio.get_running_loop()
-        # Spread over the period: a burst would measure itself.
+        # Spread the first requests over the period, since a burst would distort the latencies.
         firsts = [
             began + min(track.period_s, SPREAD_S) * place / len(self._tracks)
             for place, track in enumerate(self._tracks)
@@ -277,7 +279,7 @@ class ProbeRunner:
         self._questions.append((until, asyncio.create_task(work)))
 
     def _send(self, track: _Track, send: Callable[[OnAnswer], None], now: float) -> None:
-        """A question without a task; only an answer that is not good needs one."""
+        """Send a request without a task; only a failed result needs a task to evaluate it."""
         at = self._begin(track)
 
         def told(outcome: Answer | Exception) -> None:
@@ -320,7 +322,7 @@ class ProbeRunner:
     async def _judge(
         self, track: _Track, at: float, latency_s: float, outcome: Answer | BaseException
     ) -> None:
-        """Keep what says something of the target; a defect of the probe is no outage."""
+        """Record a request's outcome as a sample; an error of the probe itself is not an outage."""
         sample: Sample | None = None
         trouble: str | None = None
         bound_s = track.probe.timeout_s
@@ -348,12 +350,12 @@ class ProbeRunner:
             self._end(track, at, sample, trouble)
 
     async def _stalled_since(self, at: float) -> bool:
-        """Whether this machine was paused after ``at``, so that a timeout proves nothing."""
+        """Return whether this machine was paused after ``at``, so that a timeout proves nothing."""
         await asyncio.sleep(0)  # a late heartbeat is processed first
         return self._stalled_at >= at
 
     def _withdraw(self, track: _Track) -> None:
-        """Remove a question whose result says nothing about its target."""
+        """Count a request as skipped, because its result says nothing about its target."""
         with self._lock:
             track.asked -= 1
             track.skipped += 1

@@ -1,9 +1,9 @@
-"""A plain TCP connection, opened and closed again; refused for ssh ports.
+"""Probe a TCP port by opening and closing a connection; ssh ports are refused.
 
 OpenSSH 9.8 and later penalises addresses that connect and do not authenticate (sshd_config(5),
 PerSourcePenalties); on Debian 13, 40 plain connections at 10 Hz locked the same address out of real
-logins. So port 22, declared ssh ports, and every server that greets with an SSH banner (RFC 4253,
-section 4.2) are refused.
+logins. So port 22, declared ssh ports, and every server that sends an ssh banner (RFC 4253, section
+4.2) are refused.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ BANNER_WAIT_S = 0.3
 
 @dataclass(slots=True)
 class TcpProbe:
-    """Whether a port accepts connections.
+    """A probe of whether a TCP port accepts connections.
 
     Raises ``UsageError`` for port 22 and for ``ssh_ports``.
     """
@@ -45,7 +45,7 @@ class TcpProbe:
             )
 
     async def ask(self) -> Answer:
-        """Connect once. Raises ``ProbeBroken`` for a server that greets with an SSH banner."""
+        """Connect once. Raises ``ProbeBroken`` if the server sends an ssh banner."""
         if self._is_ssh:
             raise ProbeBroken(self._refusal())
         try:
@@ -67,14 +67,14 @@ class TcpProbe:
         return Answer(True)
 
     async def _look_at_greeting(self, reader: asyncio.StreamReader) -> None:
-        """Only once for each probe: most services wait for the client to speak."""
+        """Wait briefly for an ssh banner, once per probe; most services send nothing first."""
         try:
             async with asyncio.timeout(BANNER_WAIT_S):
                 greeting = await reader.read(len(SSH_BANNER))
         except TimeoutError:
             greeting = b""
         except OSError:
-            return  # it ended after it had accepted; the next question looks again
+            return  # the connection ended after it was accepted; the next request checks again
         self._greeting_known = True
         if greeting == SSH_BANNER:
             self._is_ssh = True
@@ -84,4 +84,4 @@ class TcpProbe:
         return f"{self.host}:{self.port} sent an ssh banner, and ssh ports must not be probed"
 
     async def close(self) -> None:
-        """There is nothing to close."""
+        """Do nothing, as this probe keeps nothing open."""

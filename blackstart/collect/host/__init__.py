@@ -1,1 +1,1 @@
-"""Facts that a host reports about itself: one subject for each file, with questions and parsers."""
+"""Facts that a host reports about itself: one module per subject, with commands and parsers."""

@@ -59,7 +59,7 @@ READ: Mapping[str, tuple[str, ...]] = {
     "unit_needs": _OWN_UNITS,
     "upgrades": (*_APT, _DAEMON_JSON),
 }
-"""By section: patterns of files whose content it reads."""
+"""For each section, the patterns of the files whose content it reads."""
 
 FIND: Mapping[str, tuple[str, ...]] = {
     "cluster_file": ("/etc/corosync/corosync.conf",),
@@ -75,7 +75,7 @@ FIND: Mapping[str, tuple[str, ...]] = {
     "units": ("/etc/systemd/system/*.*",),
     "user_units": ("/run/user/*/systemd/generator", _LINGER),
 }
-"""By section: patterns of files of which it needs only the name, size or age."""
+"""For each section, the patterns of the files of which it needs only name, size or age."""
 
 # Without the database of udev, lsblk shows UUIDs and labels to root alone.
 _NEEDS_UDEV = f"""\

@@ -1,7 +1,7 @@
-"""Commands in scripts that a boot runs: rc.local, cron's ``@reboot``, units, ifupdown's scripts.
+"""Find the commands that run at boot: in rc.local, cron's ``@reboot``, units, ifupdown scripts.
 
-Formats: crontab(5), systemd.service(5), interfaces(5). Of scripts that these start by their path,
-the commands count as well.
+Formats: crontab(5), systemd.service(5), interfaces(5). Commands in scripts that these call by path
+are included.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from blackstart.model.host_acts import BootAct
 from blackstart.model.host_boot import VolatileUse
 from blackstart.model.observed import Observed
 
-# --- What a boot needs and makes in the directories that it empties: /run, /tmp, /dev/shm.
+# --- What a boot uses and creates in the directories that start empty: /run, /tmp, /dev/shm
 #
 # Formats: systemd.exec(5), tmpfiles.d(5).
 
@@ -26,8 +26,11 @@ _RUN = re.compile(r"^(%t|/var/run)/")
 
 
 def read_volatile(lines: Lines) -> tuple[VolatileUse, ...]:
-    """``volatile FILE KEY WORD...``. A script's lines count for what starts it (``by FILE
-    SCRIPT``). Raises ``ValueError``."""
+    """Parse the uses of /run, /tmp and /dev/shm from ``volatile FILE KEY WORD...`` lines.
+
+    A script's lines are attributed to the file that calls it (``by FILE SCRIPT``). Raises
+    ``ValueError``.
+    """
     by: dict[str, set[str]] = {}
     uses: list[VolatileUse] = []
     for kind, file, key, *words in map(str.split, lines):
@@ -43,13 +46,17 @@ def read_volatile(lines: Lines) -> tuple[VolatileUse, ...]:
     return tuple(uses)
 
 
-# --- Commands in scripts that a boot runs: rc.local, cron's ``@reboot``, units, ifupdown's scripts.
+# --- Commands that run at boot
 
 _WORD = re.compile(r"\S+")
 
 
 def read_acts(lines: Lines) -> tuple[BootAct, ...]:
-    """``act FILE PROGRAM WORD...`` and ``by FILE SCRIPT``. Raises ``ValueError``."""
+    """Parse the commands that run at boot. Raises ``ValueError``.
+
+    The lines are ``act FILE PROGRAM WORD...``, and ``by FILE SCRIPT`` for a file that calls a
+    script.
+    """
     by: dict[str, set[str]] = {}
     rows: list[list[str]] = []
     for line in lines:

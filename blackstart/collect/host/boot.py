@@ -1,4 +1,4 @@
-"""Reads every host's facts about its next boot: one bounded script each, in parallel."""
+"""Read every host's facts about its next boot, with one script per host, in parallel."""
 
 from __future__ import annotations
 
@@ -65,20 +65,21 @@ SECTIONS = with_access_checks(
         key=lambda section: section.seconds > 0,
     )
 )
-"""Sections that cannot hang come first."""
+"""All sections of the boot script; those that cannot hang come first."""
 OF_POWER = tuple(it for it in SECTIONS if it in UPS.sections or it.name == "container")
-"""Enough to know what a host does when the mains fail."""
+"""The sections that show what a host does when mains power fails."""
 GRACE_S = paced(3.0)
 DEADLINE_S = paced(45.0)
-"""For one answer of a host."""
+"""The timeout of one run of the script on a host."""
 
 
 @dataclass(frozen=True, slots=True)
 class HostBoots:
-    """Reads hosts over one command runner, each within ``deadline_s`` seconds.
+    """A callable that reads the boot facts of all hosts, each within ``deadline_s`` seconds.
 
-    A slow one that gets on has as long again for the rest, where no other host is away. ``only``
-    these hosts, where there is more than one reader. Facts of other ``sections`` stay unknown.
+    A slow host that makes progress gets extra time for the remaining sections, unless another host
+    is unreachable. ``only`` restricts the hosts, if several readers share a site. Facts that are
+    not covered by ``sections`` stay unknown.
     """
 
     inventory: Inventory
@@ -89,7 +90,7 @@ class HostBoots:
     sections: tuple[Section, ...] = SECTIONS
 
     def __call__(self) -> Mapping[str, HostBootFacts]:
-        """Facts of every node, and of every running guest into which the harness may log in."""
+        """Read the boot facts of every node, and of every running guest that allows a login."""
         bound_s = self.reachability.bound(self.deadline_s)
         whole_s = self.reachability.bound(self.deadline_s * (1 + times_as_long(self.inventory)))
         until = time.monotonic() + whole_s
@@ -118,10 +119,10 @@ def look_at_boot(
     until: float = 0.0,
     sections: tuple[Section, ...] = SECTIONS,
 ) -> HostBootFacts:
-    """Read one host, within ``timeout_s`` seconds; without an answer, every fact is an error.
+    """Read one host within ``timeout_s`` seconds; if it is silent, every fact is an error.
 
-    What it did not get to is asked again, until the instant ``until`` at most, as long as each
-    answer has something new. What was cut off comes last then: it may hang for good.
+    Unfinished sections are run again until the time ``until``, as long as each run makes progress.
+    A section that was cut off goes last in the next run, because it may hang forever.
     """
     answers: dict[str, Answer] = {}
     left = sections
@@ -141,7 +142,7 @@ def look_at_boot(
 
 
 def understand(host: str, answers: Mapping[str, Answer]) -> HostBootFacts:
-    """The facts of one host; each unreadable one says why."""
+    """Parse one host's output into boot facts; an unreadable fact has an error."""
     reader = Reader(host, SECTIONS, answers)
     facts: dict[str, Any] = {}
     for subject in SUBJECTS:

@@ -19,7 +19,10 @@ _SH = ShellFile(__file__)
 
 
 def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile, ...]:
-    """Join ``KIND RELEASE PATH`` of each file with ``STATE PATH REASON``. Raises ``ValueError``."""
+    """Join the list of boot files with their verification results. Raises ``ValueError``.
+
+    ``listed`` has ``KIND RELEASE PATH`` for each file, and ``lines`` has ``STATE PATH REASON``.
+    """
     results = {path: (state, why) for state, path, why in (f"{it} ".split(" ", 2) for it in lines)}
     if not all(path.startswith("/") for path in results):
         raise NotUnderstood(lines[0][:80])
@@ -49,7 +52,7 @@ def _boot_files(reader: Reader) -> Observed[tuple[BootFile, ...]]:
 
 
 def read_grub_images(lines: Lines) -> tuple[GrubImage, ...]:
-    """Parse ``STATE DISK DIRECTORY``. Raises ``ValueError``."""
+    """Parse the state of each disk's GRUB core image from ``STATE DISK DIRECTORY`` lines."""
     keys = ("state", "disk", "directory")
     return tuple(GrubImage.model_validate(dict(zip(keys, it.split(), strict=True))) for it in lines)
 

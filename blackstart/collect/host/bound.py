@@ -1,7 +1,7 @@
-"""At which single addresses servers are told to listen.
+"""Find the specific addresses that servers are configured to listen on.
 
-Only servers that need the address when they start: BIND looks for new ones by itself, and dnsmasq
-wants them only with ``bind-interfaces``.
+Only servers that need the address when they start are covered: BIND picks up new ones by itself,
+and dnsmasq needs them only with ``bind-interfaces``.
 """
 
 from __future__ import annotations
@@ -20,11 +20,12 @@ from blackstart.model.observed import Observed
 
 @dataclass(frozen=True, slots=True)
 class _Server:
-    """Files of one server (a pattern whose groups its units have in their names), and its option.
+    """How to find the listen addresses of one kind of server in its configuration.
 
-    ``last``: a later line takes the place of an earlier one. ``lasts``: it starts without an
-    address that is not there, and never listens at it. ``only`` and ``unless`` are options with and
-    without which it wants the address. ``names``: the option names interfaces instead.
+    ``files`` is a path regex whose groups fill in the names in ``units``. ``last``: a later line
+    replaces an earlier one. ``lasts``: the server starts even if the address is missing, and then
+    never listens on it. The address is needed only with the option ``only``, and not with the
+    option ``unless``. ``names``: the option lists interfaces instead of addresses.
     """
 
     files: str
@@ -95,7 +96,7 @@ _ANY = ("0.0.0.0", "::")  # noqa: S104 - no address is bound here
 
 
 def read_bound(files: Files) -> tuple[BoundService, ...]:
-    """Each single address, and the unit that listens there."""
+    """Return each specific listen address in the server configurations, with its unit."""
     return tuple(found for server in _SERVERS for found in _of(server, files))
 
 
@@ -114,7 +115,7 @@ def _of(server: _Server, files: Files) -> Iterator[BoundService]:
                 match = option.match(text)
                 if match is None:
                     continue
-                # An empty one takes all earlier ones back (systemd.socket(5)).
+                # An empty value resets all earlier ones (systemd.socket(5)).
                 if server.last or not match[1].strip():
                     listed.clear()
                 listed += [
@@ -139,8 +140,11 @@ def _interfaces(text: str) -> Iterator[str]:
 
 
 def _addresses(text: str) -> Iterator[str]:
-    """The addresses with which a list begins. HAProxy's ``transparent`` lets it listen before they
-    are there, as does a dash with Redis."""
+    """Yield the specific addresses at the start of an option's value.
+
+    Addresses that need not exist are skipped: those with HAProxy's ``transparent``, or with a
+    leading dash for Redis.
+    """
     words = re.split(r"[\s,;'\"]+", text.strip(" \t'\""))
     if "transparent" in words:
         return
@@ -155,7 +159,7 @@ def _addresses(text: str) -> Iterator[str]:
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     bound = reader.of_all("listen addresses in the server configurations in /etc", read_bound)
-    # The checks know no loopback interface, and would take its further addresses for missing.
+    # The checks ignore the loopback interface, and would consider its extra addresses missing.
     own = reader.fact("cards", read_loopback).value or ()
     return {
         "bound": part(

@@ -1,7 +1,7 @@
-"""What was done by hand: a name, iSCSI logins, routing, programs left running.
+"""Find manual changes that a reboot loses: host name, iSCSI logins, routing, leftover programs.
 
-Formats: hostname(5), iscsiadm(8), /run/systemd/sessions (systemd-logind(8); ``closing`` is a
-session whose login has ended, and of which processes are left).
+Formats: hostname(5), iscsiadm(8), /run/systemd/sessions (systemd-logind(8); a ``closing`` session
+is one whose login has ended but whose processes remain).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from blackstart.pace import paced_seconds
 NAME = "/etc/hostname"
 OPENS = "opens"
 STARTUPS = ("automatic", "manual", "onboot", "unknown")
-"""Of a session (iscsiadm(8)); ``unknown`` without a record."""
+"""The values of an iSCSI session's ``node.startup``; ``unknown`` if it has no record."""
 KUBELET = "/var/lib/kubelet/config.yaml"
 _FLAGS = (
     *("/etc/default/kubelet", "/etc/sysconfig/kubelet", "/var/lib/kubelet/kubeadm-flags.env"),
@@ -39,18 +39,18 @@ _BEARS_SWAP = re.compile(r"failSwapOn:\s*false|--fail-swap-on=false", re.IGNOREC
 
 
 def read_name(rows: Rows) -> str:
-    """The first word that is no comment; empty for none."""
+    """Return the host name in ``/etc/hostname``, or an empty text if there is none."""
     words = (text.split() for _, text in rows if text.strip() and not text.startswith("#"))
     return next((found[0] for found in words), "")
 
 
 def read_early_name(lines: Lines) -> str:
-    """The name that the kernel's command line gives; empty for none. Raises ``ValueError``."""
+    """Return the host name on the kernel command line, if any. Raises ``ValueError``."""
     return "".join(line.removeprefix("name ") for line in _early(lines) if line != OPENS)
 
 
 def read_opened_early(lines: Lines) -> bool:
-    """Whether volumes may be opened with the root. Raises ``ValueError``."""
+    """Return whether encrypted volumes may be opened in the initrd. Raises ``ValueError``."""
     return OPENS in _early(lines)
 
 
@@ -62,19 +62,19 @@ def _early(lines: Lines) -> Lines:
 
 
 def read_bears_swap(files: Files) -> bool:
-    """Whether kubelet is told to start beside swap space."""
+    """Return whether kubelet is configured to start even with swap enabled."""
     rows = (text for path in files if "kubelet" in path for _, text in files[path])
     return any(_BEARS_SWAP.search(text) for text in rows)
 
 
 def read_rootless(lines: Lines) -> dict[int, bool]:
-    """``NUMBER LINGERS`` of each user whose own Docker runs. Raises ``ValueError``."""
+    """Map each uid that runs rootless Docker to whether it lingers. Raises ``ValueError``."""
     pairs = (line.split() for line in lines)
     return {int(number): lingers == "yes" for number, lingers in pairs}
 
 
 def read_iscsi(lines: Lines) -> tuple[IscsiSession, ...]:
-    """``TARGET STARTUP DISK...``. Raises ``ValueError``."""
+    """Parse iSCSI sessions from ``TARGET STARTUP DISK...`` lines. Raises ``ValueError``."""
     found = []
     for line in lines:
         target, startup, *disks = line.split()
@@ -85,9 +85,10 @@ def read_iscsi(lines: Lines) -> tuple[IscsiSession, ...]:
 
 
 def read_left(lines: Lines) -> ByHand:
-    """Numbers of processes that a person left running, all that listen, and what a boot runs.
+    """Parse the listening programs that were left running from a login. Raises ``ValueError``.
 
-    Raises ``ValueError``.
+    The output has their process ids, all listening sockets, and the files that might restart them
+    at boot.
     """
     if not lines:
         return ByHand()
@@ -109,18 +110,18 @@ def read_left(lines: Lines) -> ByHand:
 
 
 def read_routing(lines: Lines) -> Routing:
-    """Whether the host forwards packets, and whether anything would make it do so again."""
+    """Parse whether the host forwards packets, and whether that is configured persistently."""
     return _ROUTES["\n".join(lines)]
 
 
 def _written_name(reader: Reader) -> Observed[str]:
-    """The name of the next boot: the kernel's command line comes before the file."""
+    """Return the host name after the next boot; the kernel command line overrides the file."""
     given = reader.fact("early", read_early_name)
     return given if given.value or given.error else reader.of_file(NAME, read_name)
 
 
 def _routing(reader: Reader) -> Observed[Routing]:
-    """Forwarding, which a daemon's script outside /etc may turn on as well."""
+    """Return the state of IP forwarding, counting boot scripts outside /etc as persistent."""
     found = reader.fact("routing", read_routing)
     if found.value != "by hand":
         return found

@@ -1,8 +1,8 @@
-"""A host's answers as a file for a bug report: secrets removed, names and addresses replaced.
+"""Save a host's output for a bug report, with secrets removed and names and addresses replaced.
 
 The same name gets the same replacement everywhere, and addresses of one network stay in one
-network, so that checks say of the file what they say of the host. Tests read it as it is
-(``tests/looks``).
+network, so that checks give the same results for the file as for the host. The tests in
+``tests/looks`` read such files unchanged.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from blackstart.redaction import mask
 WHOLE = "whole host"
 HOST, DOMAIN = "a1", "lab.test"
 NETWORKS = ("192.0.2", "198.51.100", "203.0.113")
-"""Reserved for documentation (RFC 5737)."""
+"""The IPv4 networks that are reserved for documentation (RFC 5737)."""
 GENERIC = frozenset(
     {
         *("backup", "data", "debian", "dhcp", "dns", "docker", "home", "host", "k3s", "local"),
@@ -29,7 +29,7 @@ GENERIC = frozenset(
         *("server", "storage", "ubuntu"),
     }
 )
-"""Names that say nothing of their owner and are part of paths such as /etc/pve."""
+"""Names that are kept, because they identify nobody and occur in paths such as /etc/pve."""
 _V4 = re.compile(r"(?<![\d.])(\d{1,3}(?:\.\d{1,3}){3})(?![\d.]*\d)")
 _V6 = re.compile(r"(?<![\w:.])([0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7})(?![\w:])")
 _MAC = re.compile(r"(?<![\w:])((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})(?![\w:])")
@@ -43,14 +43,14 @@ _SERIAL = re.compile(
 
 @dataclass
 class Pseudonyms:
-    """Replaces what tells whose host it is, the same thing by the same thing each time."""
+    """An anonymiser that consistently replaces the names and addresses that identify a host."""
 
     names: Mapping[str, str]
-    """What is called how: whole words, in any case."""
+    """The replacement of each name, matched as a whole word and ignoring case."""
     _given: dict[str, dict[str, str]] = field(default_factory=dict)
 
     def hide(self, text: str) -> str:
-        """One line without secrets, names, addresses and serial numbers."""
+        """Remove secrets from a line, and replace its names, addresses and serial numbers."""
         text = _PERSON.sub(f"person@{DOMAIN}", mask(text))
         text = _MAC.sub(lambda match: self._mac(match[1].lower()), text)
         text = _MAC_NAME.sub(lambda match: f"enx{self._card(match[1])}", text)
@@ -101,8 +101,11 @@ class Pseudonyms:
 
 
 def pseudonyms(answers: Mapping[str, Answer], declared: Iterable[str], domain: str) -> Pseudonyms:
-    """Names of the host, of its neighbours in /etc/hosts, of people with a home, of what its
-    hypervisor has, and declared."""
+    """Build the anonymiser for a host's output.
+
+    It replaces the host's name, the names in /etc/hosts, users with a home directory, the names of
+    the hypervisor's objects, and the ``declared`` names.
+    """
     own = next(iter(answers["own_name"].lines), "")
     files = answers["files"].lines
     listed = [
@@ -131,7 +134,7 @@ def pseudonyms(answers: Mapping[str, Answer], declared: Iterable[str], domain: s
 
 
 def _of_hypervisors(answers: Mapping[str, Answer]) -> Iterator[str]:
-    """The sections of a hypervisor are named ``API.SECTION``."""
+    """Yield the private names in the hypervisors' sections, which are named ``API.SECTION``."""
     for api, driver in OVER_SSH.items():
         own = {
             key.partition(".")[2]: it for key, it in answers.items() if key.startswith(f"{api}.")
@@ -140,7 +143,7 @@ def _of_hypervisors(answers: Mapping[str, Answer]) -> Iterator[str]:
 
 
 def capture(answers: Mapping[str, Answer], names: Pseudonyms) -> str:
-    """All sections, one after the other, as ``tests/looks`` reads them."""
+    """Format all sections, anonymised, as a ``.look`` file for ``tests/looks``."""
     parts = [f"== {WHOLE}"]
     for section, answer in answers.items():
         if answer.error is not None:

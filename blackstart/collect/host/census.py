@@ -1,4 +1,4 @@
-"""Reads a host's hypervisors, network mounts and Docker containers, in one round trip."""
+"""Read a host's hypervisors, network mounts and Docker containers, in one round trip."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from blackstart.model.host_storage import Mounted
 from blackstart.model.inventory import Inventory
 from blackstart.model.observed import Observed, missing_because
 
-# libvirt counts where it has domains. Only root sees them; for others its socket must do.
+# libvirt counts only if it has domains. Only root sees those; for others, its socket must do.
 _LIBVIRT = """
 for driver in qemu lxc; do
     for path in /run/libvirt/$driver/*.xml /etc/libvirt/$driver/*.xml; do
@@ -45,7 +45,10 @@ _OF_ENGINES = (*mounting.COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/container
 
 @dataclass(frozen=True, slots=True)
 class HostContents:
-    """``kinds``: its hypervisors by ``api:``, libvirt by its URIs. The rest is only undeclared."""
+    """A host's hypervisors, and its undeclared mounts and containers.
+
+    ``kinds`` names each hypervisor by its ``api:`` value, and libvirt by its URIs.
+    """
 
     kinds: Observed[tuple[str, ...]]
     mounts: Observed[tuple[FoundMount, ...]]
@@ -55,7 +58,7 @@ class HostContents:
 def read_contents(
     runner: CommandRunner, inventory: Inventory, host: str, *, containers: bool, timeout_s: float
 ) -> HostContents:
-    """Read one host, and Docker only with ``containers``. Raises ``DriverError``."""
+    """Read a host's hypervisors, mounts and, if requested, containers. Raises ``DriverError``."""
     sections = (*_SECTIONS, *(_DOCKER if containers else ()))
     reader = Reader(host, sections, run(runner, host, sections, timeout_s=timeout_s))
     mounted = reader.fact("mounted", lambda lines: tuple(read_mounted(lines)))
@@ -86,7 +89,7 @@ def _containers(reader: Reader, inventory: Inventory, host: str) -> Observed[tup
     declared = tuple(f"{project.directory.rstrip('/')}/" for project in projects)
 
     def services(docker: DockerFacts) -> tuple[str, ...]:
-        """Leave out commands that end by themselves, and tasks that an orchestrator renames."""
+        """Name the long-running containers, omitting one-off commands and Swarm tasks."""
         return tuple(
             sorted(
                 it.name
@@ -100,7 +103,7 @@ def _containers(reader: Reader, inventory: Inventory, host: str) -> Observed[tup
 
 
 def _network_mounts(now: Iterable[Mounted], fstab: Iterable[FstabLine]) -> Iterator[FoundMount]:
-    """Yield what is mounted from a server, then the entries of fstab, which take precedence."""
+    """Yield the current network mounts, then those in fstab, which take precedence."""
     mounted = {it.target: it for it in now if mounting.is_network(it.fstype)}
     for path, item in mounted.items():
         theirs = any(f"{path}/".startswith(f"{top}/") for top in _OF_ENGINES)

@@ -1,4 +1,4 @@
-"""Asks the configuration checker of each active service, such as ``nginx -t``."""
+"""Run the configuration test of each active service, such as ``nginx -t``."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ _HINDERED = re.compile(
     r"not permitted|Read-only file system|Temporary failure in name resolution|you must be root"
     r"|Cannot allocate memory|Protocol not supported"
 )
-"""Errors that are about the checker's circumstances, not about the configuration."""
+"""Matches errors that come from the test's environment, not from the configuration."""
 _TIMESTAMP = re.compile(
     r"^\[?(\d\d-\w{3}-)?[\d/:TZ. -]{10,}\]?:? *|(?<=\]) (\d+#\d+:| *\(\d+\) :)|\b\d{10}: "
     r"|^\d+:[CM] [\w :.]+ # "
 )
-"""Times and process ids, which would make the same finding differ between runs."""
+"""Matches times and process ids, which would make the same finding differ between runs."""
 _LONGEST = 300
 
 
 def _results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
-    """Yield each unit, its checker's message, and whether the checker could do its work."""
+    """Yield each unit, its test's message, and whether the test could run."""
     for line in filter(None, lines):
         match = _LINE.fullmatch(line)
         if match is None:
@@ -39,12 +39,12 @@ def _results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
 
 
 def read_refused(lines: Lines) -> dict[str, str]:
-    """Parse the lines ``UNIT MESSAGE`` of checkers that reject a configuration."""
+    """Parse the ``UNIT MESSAGE`` lines of services whose configuration test failed."""
     return {unit: message for unit, message, checked in _results(lines) if checked}
 
 
 def read_unchecked(lines: Lines) -> dict[str, str]:
-    """Parse the lines ``unchecked UNIT REASON``, and those of checkers that were hindered."""
+    """Return the services whose configuration test could not run, with the reasons."""
     return {unit: message for unit, message, checked in _results(lines) if not checked}
 
 

@@ -1,4 +1,4 @@
-"""What keeps a service from starting at the next boot: conditions, passwords, users' own units.
+"""Find what keeps a service from starting at boot: unit conditions, passphrases, user units.
 
 Formats: systemd.unit(5), "Conditions and Asserts"; openvpn(8), ``auth-user-pass`` and ``askpass``;
 ssl_certificate_key of nginx, SSLCertificateKeyFile of Apache.
@@ -19,10 +19,10 @@ _YES = {"yes": True, "no": False}
 
 
 def read_conditions(lines: Lines) -> tuple[Condition, ...]:
-    """``FILE KEY=VALUE`` of each that does not hold. Raises ``ValueError``.
+    """Parse the unmet unit conditions from ``FILE KEY=VALUE`` lines. Raises ``ValueError``.
 
-    An empty one (``FILE reset``) takes all earlier ones of its unit back, ``FILE reset KEY`` those
-    of one setting.
+    ``FILE reset`` clears all earlier conditions of its unit, and ``FILE reset KEY`` those of one
+    setting.
     """
     found: list[Condition] = []
     for line in lines:
@@ -37,7 +37,7 @@ def read_conditions(lines: Lines) -> tuple[Condition, ...]:
             found = [it for it in found if it.unit != unit or not it.text.startswith(taken)]
         else:
             found.append(Condition(unit=unit, file=file, text=text))
-    # These have a tree of files of their own.
+    # These units have their own root directory, so the host's paths do not apply.
     apart = {it.unit for it in found if it.text.startswith("Root")}
     return tuple(
         it for it in found if it.unit not in apart or it.text.startswith(("Condition", "Assert"))
@@ -45,7 +45,7 @@ def read_conditions(lines: Lines) -> tuple[Condition, ...]:
 
 
 def read_typed(lines: Lines) -> tuple[TypedKey, ...]:
-    """``UNIT FILE``. Raises ``ValueError``."""
+    """Parse the services that prompt for a passphrase from ``UNIT FILE`` lines."""
     pairs = [line.split(" ", 1) for line in lines]
     if not all(unit.endswith(".service") and file.startswith("/") for unit, file in pairs):
         raise NotUnderstood(lines[0][:80])
@@ -53,7 +53,10 @@ def read_typed(lines: Lines) -> tuple[TypedKey, ...]:
 
 
 def read_user_units(lines: Lines) -> tuple[UserUnit, ...]:
-    """``USER LINGERS STARTS KIND UNIT``. Raises ``ValueError`` or ``KeyError``."""
+    """Parse systemd user units from ``USER LINGERS STARTS KIND UNIT`` lines.
+
+    Raises ``ValueError`` or ``KeyError``.
+    """
     found = []
     for line in lines:
         user, lingers, starts, kind, name = line.split()

@@ -1,4 +1,4 @@
-"""Rules of modprobe.d(5) that no boot has applied yet, and the devices in use."""
+"""Read the modprobe.d(5) rules that changed since boot, and the drivers that devices use."""
 
 from __future__ import annotations
 
@@ -23,9 +23,10 @@ def _line(text: str) -> Line:
 
 
 def read_changes(lines: Lines) -> DriverChanges:
-    """``rule`` and ``given`` with ``FILE:LINE:TEXT``, ``device NAME MODULE [ID]``, ``vfio``.
+    """Parse new modprobe rules and the devices in use. Raises ``ValueError`` or ``KeyError``.
 
-    Raises ``ValueError`` or ``KeyError``.
+    The lines are ``rule`` or ``given`` with ``FILE:LINE:TEXT``, ``device NAME MODULE [ID]``, and
+    ``vfio``.
     """
     rows: dict[str, list[str]] = {"rule": [], "given": [], "device": [], "vfio": []}
     for line in dict.fromkeys(lines):

@@ -1,8 +1,8 @@
-"""The Docker engine of a host, and the Compose files that would recreate its containers.
+"""Read a host's Docker engine, and the Compose files that would recreate its containers.
 
-The question must not start an engine that is down, which any ``docker`` command does through its
-socket unit: so systemd is asked first, and a stopped engine is left alone. A login whose context is
-another host's engine (``docker context use``) is asked for its own.
+Any ``docker`` command would socket-activate a stopped engine, so systemd is asked first and a
+stopped engine is left alone. The host's own engine is queried even if the login's context points to
+another (``docker context use``).
 """
 
 from __future__ import annotations
@@ -34,26 +34,28 @@ from blackstart.model.host_docker import (
 from blackstart.model.located import Line
 from blackstart.model.observed import Observed, missing_because
 
-# --- When a container began, beside its engine, from the times that both give.
+# --- When a container started, relative to its engine
 
 READY = "%a %Y-%m-%d %H:%M:%S.%f %Z"
-"""How systemctl(1) writes a time, with ``--timestamp=us+utc``."""
+"""The time format of systemctl(1) with ``--timestamp=us+utc``."""
 BEGAN = "%Y-%m-%dT%H:%M:%S.%f"
 
 
 def lead_s(started: str | None, ready: str) -> float | None:
-    """Seconds from a container's start to the moment when its engine was ready; it starts its
-    containers before that. Negative for one that began later, ``None`` where a time is not known.
+    """Return how many seconds before the engine was ready a container started.
+
+    The engine starts its containers before it reports readiness, so the result is negative for a
+    container that was started later. Returns ``None`` if a time is unknown.
     """
     try:
-        # Docker counts in nanoseconds, and leaves zeros at the end out.
+        # Docker prints nanoseconds, without trailing zeros.
         began = datetime.strptime((started or "").rstrip("Z")[:26], BEGAN)
         return (datetime.strptime(ready, READY) - began).total_seconds()
     except ValueError:
         return None
 
 
-# --- The Docker engine of a host, and the Compose files that would recreate its containers.
+# --- The engine, its containers and their Compose files
 
 ABSENT, ACTIVE = "absent", "active"
 _CLIENT = ("docker", f"echo {ABSENT}")
@@ -74,7 +76,7 @@ _FIELDS = (
     ".HostConfig.NetworkMode",
     f'index .Config.Labels "{_COMPOSE}.depends_on"',
     f'index .Config.Labels "{_COMPOSE}.config-hash"',
-    # A command that a person or a job runs in the foreground, and that is removed or typed into.
+    # A command run in the foreground by a person or a job, which is auto-removed or interactive.
     "and .Config.AttachStdout (or .HostConfig.AutoRemove .Config.OpenStdin)",
     ".State.StartedAt",
     f'index .Config.Labels "{_COMPOSE}.project.working_dir"',
@@ -88,7 +90,7 @@ _ASKED_FIRST = _SH("asked_first")
 _ENGINE = _ASKED_FIRST + _SH("engine", FORMAT=inspect_format(_FIELDS), LISTENERS=_SH("listeners"))
 
 _NO_FILES = ("-", "*/-", "/dev/stdin", "/dev/fd/*", "/proc/*/fd/*", "*://*", "git@*")
-"""Definitions that came through a pipe, or from a registry or repository."""
+"""Patterns of Compose definitions that came from a pipe, a registry or a repository."""
 _DEFINITIONS = _ASKED_FIRST + _SH("definitions", NO_FILES="|".join(_NO_FILES))
 _ABOUT = ("volume", "version", "locked", "next", "ready", "volatile", "listens")
 _UNTOLD = (None,) * len(_FIELDS)
@@ -104,7 +106,7 @@ _PROJECT = re.compile(r" (?:-p|--project-name)[= ]+(\S+)")
 
 
 def read_engine(lines: Lines, definitions: Lines) -> DockerFacts:
-    """Combine both sections. Raises ``ValueError`` when they are not understood."""
+    """Parse the output about the engine and its Compose files. Raises ``ValueError``."""
     match lines:
         case ["absent"]:
             return DockerFacts(engine="absent")
@@ -115,7 +117,7 @@ def read_engine(lines: Lines, definitions: Lines) -> DockerFacts:
             said = [json.loads(line) for line in rest[end:] if line]
             about = {kind: [row[1:] for row in said if row[0] == kind] for kind in _ABOUT}
             records = [(*row, *_UNTOLD)[: len(_FIELDS)] for row in said if row[0] not in _ABOUT]
-            # Of a volume that is a directory by another name, this is the directory.
+            # For a volume that is a bind mount of a directory, this is that directory.
             bound = {name: path for name, kind, path in about["volume"] if kind in ("none", "")}
             ready = "".join(time for (time,) in about["ready"])
             containers = [_container(record, bound, ready, about["listens"]) for record in records]
@@ -134,7 +136,7 @@ def read_engine(lines: Lines, definitions: Lines) -> DockerFacts:
 
 
 def _home(path: str) -> str:
-    """The engine's data directory, from the path of a container's file in it."""
+    """Derive the engine's data directory from the path of a container's file in it."""
     return path.partition("/containers/")[0]
 
 
@@ -193,7 +195,10 @@ def _is_relative(name: str) -> bool:
 
 
 def _in_directory(files: tuple[str, ...], directory: str) -> tuple[str, ...]:
-    """Whole paths. Compose 1 records files as they were typed, and the first one's directory."""
+    """Make Compose file paths absolute.
+
+    Compose 1 records the files as they were typed, along with the first one's directory.
+    """
     if not (files and directory):
         return files
     typed = f"{posixpath.dirname(files[0])}/"
@@ -204,7 +209,7 @@ def _in_directory(files: tuple[str, ...], directory: str) -> tuple[str, ...]:
 
 
 def _port(port: str, item: Mapping[str, str]) -> str:
-    """``80/tcp``, with the one address that it is published at before it."""
+    """Format a published port as ``80/tcp``, prefixed with its address if it has a specific one."""
     where = "" if item["HostIp"] in _EVERYWHERE else f"{item['HostIp']}:"
     return f"{where}{item.get('HostPort', '')}/{port.partition('/')[2] or 'tcp'}"
 
@@ -246,7 +251,10 @@ def read_starters(lines: Lines) -> tuple[Starter, ...]:
 
 
 def _starter(file: str, texts: Sequence[str]) -> Starter:
-    """The containers and projects of one unit. Compose finds its files in the working directory."""
+    """Parse the containers and Compose projects that one unit starts.
+
+    Compose finds its files in the unit's working directory.
+    """
     composes = [text for text in texts if text.startswith("compose")]
     places = [text.removeprefix(_PLACE).lstrip("-") for text in texts if text.startswith(_PLACE)]
     started = [text.partition("start")[2].split() for text in texts if text.startswith("docker ")]
@@ -263,7 +271,7 @@ def _starter(file: str, texts: Sequence[str]) -> Starter:
 
 
 def read_refusal(lines: Lines) -> str:
-    """Why Docker refuses its settings; empty where it accepts them. Raises ``ValueError``."""
+    """Return why dockerd rejects its configuration, or an empty text. Raises ``ValueError``."""
     match lines:
         case []:
             return ""
@@ -273,7 +281,7 @@ def read_refusal(lines: Lines) -> str:
 
 
 def read_waits(files: Files) -> tuple[Line, ...]:
-    """The ``ExecStartPre=`` commands of the engine's unit."""
+    """Return the ``ExecStartPre=`` commands that were added to docker.service."""
     return tuple(
         Line(file=path, line=number, text=text.partition("=")[2])
         for path, rows in files.items()

@@ -1,6 +1,6 @@
-"""The configuration files of a host, in one section: each line with its number, for evidence.
+"""Transfer a host's configuration files in one section, with line numbers for evidence.
 
-A mark ends each line, so that a carriage return is visible. Possible secrets stay on the host.
+A marker ends each line, so that a carriage return is visible. Possible secrets stay on the host.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _SHOW = _SH("show", MOST_ROWS=MOST_ROWS)
 
 
 def files_section(subjects: Iterable[Subject]) -> Section:
-    """One section with the files of all subjects."""
+    """Build the single section that prints the configuration files of all subjects."""
     subjects = tuple(subjects)
     kept: dict[str, list[str]] = {}
     for subject in subjects:

@@ -1,6 +1,7 @@
-"""Compares the live firewall with the rules that a boot loads.
+"""Compare the live firewall with the rules that are loaded at boot.
 
-The comparison is by effect: both sets of rules judge the connections that the host serves now.
+The comparison is by effect: both rule sets are evaluated for the connections that the host serves
+now.
 """
 
 from __future__ import annotations
@@ -34,18 +35,18 @@ from blackstart.model.host_access import SavedFirewall
 from blackstart.model.observed import Observed
 
 EPHEMERAL = 32768
-"""Ports from here on are assigned at random, and differ after a boot."""
+"""The first ephemeral port; these are assigned at random and differ after a boot."""
 WIREGUARD = 51820
 MOST_INTERFACES, MOST_SOURCES = 8, 8
 _NOT_SERVED = {("udp", 68), ("udp", 546)}
-"""Ports of DHCP clients."""
+"""The ports of DHCP clients, which are not services."""
 _FORWARDERS = ("docker-proxy", "conmon")
-"""They hold a published port, whose packets are forwarded to a container instead."""
+"""Programs that hold a published port whose packets are forwarded to a container."""
 _SHARED = (("ip", "filter"), ("ip6", "filter"))
-"""The tables of iptables, to which Docker, libvirt, Tailscale and others add rules at each boot."""
+"""The iptables tables to which Docker, libvirt, Tailscale and others add rules at each boot."""
 _SOURCE = re.compile(r'(?: -s |"saddr"\}\}, "right": (?:\{"prefix": \{"addr": )?")([0-9a-f.:]+)')
 _ELSEWHERE = ip_address("203.0.113.1")
-"""Stands for a machine beyond the router. Nothing is ever sent."""
+"""An example address beyond the router, for evaluating rules. Nothing is ever sent to it."""
 _SH = ShellFile(__file__)
 
 Interface = IPv4Interface | IPv6Interface
@@ -53,7 +54,7 @@ Interface = IPv4Interface | IPv6Interface
 
 @dataclass
 class _Host:
-    """What the script says about the host's network, by the first word of each line."""
+    """The host's network state as the script prints it, grouped by the first word of each line."""
 
     lines: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
 
@@ -131,7 +132,7 @@ def _connections(host: _Host, live: str, *, shared: bool) -> Iterator[tuple[str,
 
 
 def _is_lost(first: Packet, live: Ruleset, saved: Ruleset, *, established: bool) -> bool:
-    """Whether the live rules certainly accept a connection, and the saved ones certainly do not.
+    """Return whether the live rules surely accept a connection and the saved ones surely do not.
 
     An ``established`` connection is known to pass the tables that the file does not define.
     """

@@ -1,4 +1,4 @@
-"""Translates the filter table of ``iptables -S`` or iptables-save(8) into rules to evaluate."""
+"""Translate the filter table of ``iptables -S`` or iptables-save(8) into rules to evaluate."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def _is_interface(name: str, text: str) -> bool:
     return name.startswith(text[:-1]) if text.endswith("+") else name == text
 
 
-def _holds(option: str, text: str, packet: Packet) -> bool | None:  # noqa: PLR0911 - one an option
+def _holds(option: str, text: str, packet: Packet) -> bool | None:  # noqa: PLR0911
     items = text.split(",")
     match option:
         case "-p":

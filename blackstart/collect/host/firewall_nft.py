@@ -1,4 +1,4 @@
-"""Translates ``nft -j list ruleset`` into rules that can be evaluated (libnftables-json(5))."""
+"""Translate ``nft -j list ruleset`` into rules that can be evaluated (libnftables-json(5))."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ Sets = Mapping[str, list[Any] | None]
 """The elements of a table's named sets and maps; ``None`` where they are not listed."""
 
 TERSE = "terse "
-"""Precedes a ruleset that was too large to be listed with the elements of its sets."""
+"""The prefix of a ruleset that was too large to list with the elements of its sets."""
 _ABSENT, _UNKNOWN = object(), object()
-"""A field that this kind of packet does not have, and one that is not modelled."""
+"""Sentinels for a field that this kind of packet lacks, and for one that is not modelled."""
 _VERDICTS: Mapping[str, Action] = {
     "accept": "accept",
     "drop": "drop",
@@ -87,7 +87,7 @@ def _equals(value: object, literal: object) -> bool | None:
     return value == literal if isinstance(literal, int) else None
 
 
-def _contains(pattern: Any, value: Any, sets: Sets) -> bool | None:  # noqa: PLR0911 - one a form
+def _contains(pattern: Any, value: Any, sets: Sets) -> bool | None:  # noqa: PLR0911
     if value is _UNKNOWN:
         return None
     match pattern:

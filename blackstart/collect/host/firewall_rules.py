@@ -1,4 +1,4 @@
-"""Evaluates firewall rules for one packet, independently of their syntax.
+"""Evaluate firewall rules for one packet, independently of their syntax.
 
 A condition that is not understood may be true or false, so the result is the set of possible
 verdicts. Callers draw conclusions only from a set with one member.
@@ -50,7 +50,7 @@ class Packet:
 
 
 Condition = Callable[[Packet], bool | None]
-"""Returns ``None`` where it cannot tell."""
+"""A test of a packet, which returns ``None`` if it cannot be evaluated."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
-"""What daemons and their hook scripts set at boot: addresses, routes, NAT, kernel settings.
+"""Find what daemons and hook scripts configure at boot: addresses, routes, NAT, sysctls.
 
-The search begins at units, cron's ``@reboot`` and the daemons' own files, and follows each script
-or configuration that these name, wherever it lies. A file counts if a boot starts its daemon.
+The search starts at units, cron's ``@reboot`` and the daemons' own files, and follows each script
+or configuration that these name, wherever it is. A file counts if its daemon starts at boot.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _ADDRESS_ONLY = {
     "/etc/keepalived/conf.d/*": "keepalived",
     "/etc/ctdb/public_addresses": "ctdb",
 }
-"""These add addresses to an interface that something else brings up."""
+"""Files of daemons that only add addresses to an interface that something else brings up."""
 _DAEMONS = {
     **_ADDRESS_ONLY,
     "/etc/frr/*.conf": "frr",
@@ -46,7 +46,7 @@ _DAEMONS = {
     "/etc/networkd-dispatcher/configured.d/*": "networkd-dispatcher",
     "/usr/lib/networkd-dispatcher/routable.d/*": "networkd-dispatcher",
 }
-"""Files, and the services that read them; ``{}`` is the file's name without its suffix."""
+"""Daemons' files and the services that read them; ``{}`` is the file name without suffix."""
 _INTERFACES = "/etc/network/interfaces"
 _READ = (
     *("/etc/systemd/system/*.service", "/etc/systemd/system/*.service.d/*.conf"),
@@ -73,10 +73,11 @@ HOOKS = shell(
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """One line that sets something; ``origin`` is the file that a boot or a daemon reads itself.
+    """A line of a script or configuration file that changes a network or kernel setting.
 
-    ``card`` is the interface in whose block it stands (frr.conf). The kind ``closed`` stands for a
-    file that this login may not read, ``runtime`` for a line that writes configuration below /run.
+    ``origin`` is the file that the boot or a daemon reads directly. ``card`` is the interface whose
+    block contains the line (frr.conf). The kind ``closed`` stands for a file that this login may
+    not read, and ``runtime`` for a line that writes configuration below /run.
     """
 
     origin: str
@@ -86,7 +87,10 @@ class Statement:
 
 
 def read_hooks(lines: Lines) -> tuple[Statement, ...]:
-    """``KIND FILE WORD...`` and ``by FILE OTHER``. Raises ``ValueError``."""
+    """Parse statements from ``KIND FILE WORD...`` and ``by FILE OTHER`` lines.
+
+    Raises ``ValueError``.
+    """
     rows = [line.split() for line in lines]
     by: dict[str, set[str]] = {}
     values: dict[str, set[str]] = {}
@@ -103,7 +107,7 @@ def read_hooks(lines: Lines) -> tuple[Statement, ...]:
         if kind == "interface":
             blocks[file] = "".join(words[:1])
         elif kind not in ("by", "value"):
-            # A variable may have any address that its file names.
+            # A variable may hold any address that its file mentions.
             meant = frozenset(words).union(values.get(file, ()) if "$" in words else ())
             found += [Statement(it, kind, meant, blocks.get(file, "")) for it in _origins(file, by)]
     return tuple(found)
@@ -111,7 +115,7 @@ def read_hooks(lines: Lines) -> tuple[Statement, ...]:
 
 def _origins(file: str, by: dict[str, set[str]]) -> list[str]:
     found = [file]
-    for one in found:  # grows meanwhile
+    for one in found:  # the list grows during the loop
         found += sorted(by.get(one, set()) - {*found})
     return [it for it in found if _pattern(it, (*_READ, *_EXECUTED))]
 
@@ -121,7 +125,7 @@ def _pattern(file: str, patterns: Iterable[str]) -> str:
 
 
 def _readers(file: str) -> list[str]:
-    """Patterns of the units that read a file; none for one that every boot reads."""
+    """Return patterns of the units that read a file; none if every boot reads it."""
     if own := re.search(r"/systemd/system/([^/]+\.service)", file):
         return [own[1].replace("@.", "@*.")]
     names = _DAEMONS.get(_pattern(file, _DAEMONS), "").split()
@@ -146,7 +150,7 @@ def _at_boot(found: Iterable[Statement], units: Iterable[Unit]) -> Iterator[Stat
 
 
 def set_at_boot(reader: Reader) -> Observed[tuple[Statement, ...]]:
-    """The statements that the next boot carries out."""
+    """Return the statements that the next boot will execute."""
     found = reader.fact(HOOKS.name, read_hooks)
     if found.value is None:
         return found
@@ -158,7 +162,7 @@ def set_at_boot(reader: Reader) -> Observed[tuple[Statement, ...]]:
 
 
 def _sets(found: Iterable[Statement], item: Unwritten) -> bool:
-    """Whether one of these statements makes this setting."""
+    """Return whether one of these statements applies this setting."""
     words = item.text.split()
     wanted = {words[0].partition("/")[0]}
     if item.kind == "sysctl":
@@ -177,7 +181,10 @@ def _sets(found: Iterable[Statement], item: Unwritten) -> bool:
 
 
 def brings_up(found: Iterable[Statement], card: Card) -> bool | None:
-    """Whether they bring an interface up with all of its IPv4 addresses; ``None``: not seen."""
+    """Return whether the statements bring an interface up with all of its IPv4 addresses.
+
+    Returns ``None`` if that cannot be determined.
+    """
     # A command in a stanza runs only when that stanza is brought up.
     found = [it for it in found if not it.origin.startswith(_INTERFACES)]
     names = {card.name, *card.other_names}
@@ -195,7 +202,7 @@ def brings_up(found: Iterable[Statement], card: Card) -> bool | None:
 def not_set_again(
     reader: Reader, found: Observed[tuple[Unwritten, ...]]
 ) -> Observed[tuple[Unwritten, ...]]:
-    """Those of these settings that no daemon or script makes at boot."""
+    """Filter run-time settings down to those that no daemon or script restores at boot."""
     if not found.value:
         return found
     stated = set_at_boot(reader)

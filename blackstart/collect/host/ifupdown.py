@@ -1,6 +1,7 @@
-"""``/etc/network/interfaces`` and the files it sources: interfaces(5), bridge-utils-interfaces(5).
+"""Parse ``/etc/network/interfaces`` and the files that it sources.
 
-Both spellings of an option (``bridge_ports`` of ifupdown, ``bridge-ports`` of ifupdown2) count.
+Formats: interfaces(5), bridge-utils-interfaces(5). Both spellings of an option count
+(``bridge_ports`` of ifupdown, ``bridge-ports`` of ifupdown2).
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from blackstart.model.observed import Observed
 
 MAIN = "/etc/network/interfaces"
 GENERATED = f"{MAIN}.d/sdn"
-"""Written by the cluster for its software-defined networks (pvesdn(1))."""
+"""The file that Proxmox VE generates for its software-defined networks (pvesdn(1))."""
 _VLAN_NAME = re.compile(r"^(?:vlan(\d+)|[^.:]+\.(\d+))$")
 _RANGE = re.compile(r"([^\[]*)\[(\d+)-(\d+)\](.*)")
 _PLAIN = re.compile(r"[A-Za-z0-9_-]+")
@@ -31,8 +32,10 @@ _NO_PORTS = {"none", "all"}
 _PATTERNS = {"regex", "glob"}
 _AT_BOOT = {"auto", "hotplug", "ovs"}
 SUCCESSOR = "/etc/network/ifupdown2/ifupdown2.conf"
-"""Only there with ifupdown2, whose service brings up ``allow-hotplug`` as well. With the other one
-udev does, and nothing waits for it."""
+"""A file that exists only with ifupdown2, whose service also brings up ``allow-hotplug``.
+
+With classic ifupdown, udev brings those interfaces up, and nothing waits for them.
+"""
 _SH = ShellFile(__file__)
 
 
@@ -44,7 +47,7 @@ class _Interface:
 
 
 def read_interfaces(files: Mapping[str, Rows]) -> tuple[Stanza, ...]:
-    """The declared interfaces without the loopback; empty where ifupdown configures nothing."""
+    """Parse the declared interfaces except the loopback; empty if ifupdown configures none."""
     declared: dict[str, _Interface] = {}
     classes: dict[str, set[str]] = {}
     current: _Interface | None = None
@@ -56,7 +59,7 @@ def read_interfaces(files: Mapping[str, Rows]) -> tuple[Stanza, ...]:
             case ["iface", name, *_]:
                 current = declared.setdefault(_ALIAS.sub("", name), _Interface(file, number))
             case ["mapping", *names]:
-                # A script chooses one of several stanzas for the card.
+                # A script chooses one of several stanzas for the NIC.
                 for name in names:
                     declared.setdefault(name, _Interface(file, number))
                 current = None
@@ -94,10 +97,10 @@ def read_interfaces(files: Mapping[str, Rows]) -> tuple[Stanza, ...]:
 
 
 def _selects(pattern: str, name: str) -> bool:
-    """Whether a word of an ``auto`` line selects an interface.
+    """Return whether a word of an ``auto`` line selects an interface.
 
-    ``all`` and ``swp[1-12]`` are ifupdown2's, ``/eth*`` and ``/eth*/1=lan`` ifupdown's patterns
-    (interfaces(5)), ``/^...$/`` is a regular expression of ifupdown2.
+    ``all``, ``swp[1-12]`` and the regex ``/^...$/`` are ifupdown2's patterns; ``/eth*`` and
+    ``/eth*/1=lan`` are ifupdown's (interfaces(5)).
     """
     if pattern in ("all", name):
         return True
@@ -120,14 +123,14 @@ def _selects(pattern: str, name: str) -> bool:
 
 
 def read_generated(files: Mapping[str, Rows]) -> GeneratedNetwork:
-    """Whether a boot reads the cluster's generated network; ``none`` where there is none."""
+    """Return whether Proxmox VE's SDN file is sourced at boot; ``none`` if there is none."""
     if not files.get(GENERATED):
         return "none"
     return "read" if GENERATED in _read_at_boot(files) else "not read"
 
 
 def _statements(files: Mapping[str, Rows]) -> Iterator[tuple[str, int, list[str]]]:
-    """Words of each logical line, with its first line number; a backslash joins two lines."""
+    """Yield the file, first line number and words of each line, joining continuation lines."""
     for file in _read_at_boot(files):
         begun, joined = 0, ""
         for number, text in files[file]:
@@ -142,9 +145,9 @@ def _statements(files: Mapping[str, Rows]) -> Iterator[tuple[str, int, list[str]
 
 
 def _read_at_boot(files: Mapping[str, Rows]) -> list[str]:
-    """The main file and all files that it sources, directly or not, by shell patterns."""
+    """Return the main file and all files that it sources, directly or indirectly."""
     found = [MAIN] if MAIN in files else []
-    for file in found:  # grows meanwhile
+    for file in found:  # the list grows during the loop
         for _, text in files[file]:
             match text.split():
                 case [("source" | "source-directory") as word, pattern, *_]:
@@ -160,7 +163,10 @@ def _read_at_boot(files: Mapping[str, Rows]) -> list[str]:
 
 
 def _is_meant(file: str, pattern: str, word: str) -> bool:
-    """An asterisk matches no slash; in a directory only plain names count (interfaces(5))."""
+    """Return whether a ``source`` or ``source-directory`` pattern includes a file.
+
+    An asterisk matches no slash, and in a directory only plain names count (interfaces(5)).
+    """
     if file.count("/") != pattern.count("/") or not fnmatchcase(file, pattern):
         return False
     return word == "source" or _PLAIN.fullmatch(posixpath.basename(file)) is not None
@@ -171,7 +177,7 @@ def _stanza(name: str, interface: _Interface, *, auto: bool, late: bool, ifupdow
     ports = [
         port
         for key in _PORTS
-        # Words of a remark behind the ports name none, and both programs pass over them.
+        # A comment after the ports names no port, and both programs skip it.
         for port in takewhile(
             lambda word: word not in _PATTERNS and word[0] != "#", options.get(key, "").split()
         )

@@ -1,8 +1,8 @@
-"""The kernels that a host could boot, the boot loader, and the timeout of its menu.
+"""Read the kernels that a host could boot, its boot loader, and the timeout of the boot menu.
 
-Formats: the GRUB manual (``timeout``: unset or negative waits for a key, for as long as it
-takes), and the boot loader interface of systemd (``LoaderInfo``: its name, in UTF-16 behind four
-bytes of attributes).
+Formats: the GRUB manual (an unset or negative ``timeout`` waits for a key forever), and systemd's
+boot loader interface (``LoaderInfo`` has the loader's name in UTF-16, after four bytes of
+attributes).
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ _LINE = re.compile(r"^(/[^:]+):(\d+):([^#]*)")
 _TIMEOUT = re.compile(r"""(?:^|[\s;])((?:set\s+)?timeout=["']?(-?\d+)["']?)(?=[\s;]|$)""")
 _SUPERUSERS = re.compile(r"""(?:^|[\s;])superusers=["']?[^\s"';]""")
 _BOOT_POOLS: dict[str, BootPool] = {"none": "none", "read": "read", "not read": "not read"}
-# What package managers leave, which no boot loader offers (grub-mkconfig(8)).
+# Files left by package managers, which no boot loader offers (grub-mkconfig(8)).
 _LEFT_OVER = re.compile(r"\.(dpkg-\w+|rpmsave|rpmnew|sig)$")
 _UNPRINTED = re.compile(r"[^ -~]")
 
 
 def read_kernels(lines: Lines) -> Kernels:
-    """Kernels on disk and the running one; pins are read separately."""
+    """Parse the installed kernels and the running one; pin files are read separately."""
     kinds = ("running", "image", "initrd", "modules", "firmware", "saved", "given", "microcode")
     found: dict[str, list[str]] = {kind: [] for kind in kinds}
     for line in lines:
@@ -48,14 +48,14 @@ def read_kernels(lines: Lines) -> Kernels:
             found[kind].append(release)
     (running,) = found["running"]
     images = [it for it in found["image"] if not _LEFT_OVER.search(it)]
-    # A boot loader fills up each file to a multiple of four bytes.
+    # A boot loader pads each file to a multiple of four bytes.
     microcode = sum(int(size) + 3 for size in found["microcode"])
     return Kernels(
         running=running,
         images=tuple(sorted(images)),
         initrds=tuple(sorted(found["initrd"])),
         modules=tuple(sorted(found["modules"])),
-        # GRUB boots the entry that is written or saved as its default, where that names a release.
+        # GRUB boots its configured or saved default entry, if that names a release.
         pinned=max((it for it in images if it in "".join(found["saved"])), default=""),
         firmware=tuple(sorted(found["firmware"])),
         bare=any(int(size) <= microcode for size in found["given"]),
@@ -63,17 +63,17 @@ def read_kernels(lines: Lines) -> Kernels:
 
 
 def read_words(rows: Rows) -> Lines:
-    """The lines of a file that are not empty."""
+    """Return the non-empty lines of a file, stripped."""
     return tuple(text.strip() for _, text in rows if text.strip())
 
 
 def read_pin(files: Files) -> str:
-    """The pinned kernel: a pin for the next boot takes precedence over the permanent one."""
+    """Return the pinned kernel; a pin for the next boot overrides the permanent one."""
     return next((words[0] for path in PINS if (words := read_words(files.get(path, ())))), "")
 
 
 def read_loader(lines: Lines) -> BootLoader:
-    """The loader's name for the firmware, and signs of GRUB. Raises ``ValueError``."""
+    """Parse the boot loader's name and the evidence of GRUB. Raises ``ValueError``."""
     named, grub = "", []
     for line in lines:
         kind, _, rest = line.partition(" ")
@@ -87,7 +87,7 @@ def read_loader(lines: Lines) -> BootLoader:
 
 
 def read_menus(lines: Lines) -> tuple[MenuTimeout, ...]:
-    """Every numeric timeout of a menu. Raises ``ValueError``."""
+    """Parse every numeric ``timeout`` in the GRUB menus. Raises ``ValueError``."""
     found = []
     for line in lines:
         match = _LINE.match(line)
@@ -101,10 +101,10 @@ def read_menus(lines: Lines) -> tuple[MenuTimeout, ...]:
 
 
 def read_stops(lines: Lines) -> tuple[Line, ...]:
-    """Settings with which a boot waits for a person at GRUB, or ends in a rescue shell.
+    """Find GRUB settings that make a boot wait for a person or end in a rescue shell.
 
-    With ``superusers`` an entry that is not ``--unrestricted`` wants a password. Entries of Fedora
-    and its kin are elsewhere (``blscfg``), and are not restricted.
+    With ``superusers``, an entry that is not ``--unrestricted`` asks for a password. Fedora and its
+    relatives keep their entries elsewhere (``blscfg``), and those are not restricted.
     """
     rows = [
         Line(file=match[1], line=int(match[2]), text=match[3].strip())
@@ -114,7 +114,7 @@ def read_stops(lines: Lines) -> tuple[Line, ...]:
     found: list[Line] = []
     for file in dict.fromkeys(row.file for row in rows):
         own = [row for row in rows if row.file == file]
-        # The first entry is the one that boots by itself.
+        # The first entry is the one that boots by default.
         entry = [it.text for it in own if it.line == _first(own, "menuentry")]
         if entry and "--unrestricted" not in entry and not any(it.text == "blscfg" for it in own):
             found += [row for row in own if _SUPERUSERS.search(row.text)]
@@ -128,13 +128,13 @@ def _first(rows: Iterable[Line], word: str) -> int:
 
 
 def read_boot_pool(lines: Lines) -> BootPool:
-    """Whether GRUB can read the ZFS that the kernels are on, in the script's own words."""
+    """Parse whether GRUB can read the ZFS pool that holds the kernels."""
     (word,) = lines
     return _BOOT_POOLS[word]
 
 
 def _kernels(reader: Reader) -> Observed[Kernels]:
-    """Kernels on disk, and which of them is pinned."""
+    """Return the installed kernels, including which of them is pinned."""
     seen = reader.fact("kernels", read_kernels)
     pinned = reader.of_all(PINS[1], read_pin)
     if seen.value is None or pinned.value is None:

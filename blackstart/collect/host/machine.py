@@ -1,4 +1,4 @@
-"""The kind of machine, how its last boot ended, and what was killed since the present one."""
+"""Read the kind of machine, how its previous boot ended, and its OOM kills since boot."""
 
 from __future__ import annotations
 
@@ -22,8 +22,7 @@ from blackstart.model.host_boot import ClusterFile, LastEnd
 from blackstart.model.observed import Observed
 
 _JOURNAL = ("journalctl", "-b", "-q", "--no-pager")
-# Message ids of systemd (sd-messages.h): a unit failed and why; a process of it was killed for
-# memory.
+# Message ids of systemd (sd-messages.h): a unit failed; a unit's process was OOM-killed.
 _FAILED, _KILLED = (
     "MESSAGE_ID=d9b373ed55a64feb8242e02dbe79a49c",
     "MESSAGE_ID=fe6faa94e7774663a0da52717891d8ef",
@@ -48,7 +47,7 @@ _CONTROLLER = "if [ -e /dev/ipmi0 ]; then echo yes; else echo no; fi"
 
 
 def read_container(lines: Lines) -> str:
-    """Kind of container, empty for none."""
+    """Parse the type of container that the host runs in; empty if it is not a container."""
     word, _, kind = (lines[0] if lines else "").partition(" ")
     if word != "container":
         raise NotUnderstood(repr(lines[:1]))
@@ -56,17 +55,17 @@ def read_container(lines: Lines) -> str:
 
 
 def read_virtual(lines: Lines) -> bool:
-    """Whether it is a virtual machine."""
+    """Parse whether the host is a virtual machine."""
     return read_container(lines) == "" and "virtual" in lines
 
 
 def read_clock(lines: Lines) -> bool:
-    """Whether the clock is in sync (timedatectl(1))."""
+    """Parse whether the clock is synchronised (timedatectl(1))."""
     return either(lines, "NTPSynchronized=yes", "NTPSynchronized=no")
 
 
 def read_failures(lines: Lines) -> Lines:
-    """systemd's lines about a kill for memory or a failed scope."""
+    """Select systemd's log lines about an OOM kill or a failed scope."""
     return tuple(
         line
         for line in lines
@@ -75,22 +74,22 @@ def read_failures(lines: Lines) -> Lines:
 
 
 def read_last_end(lines: Lines) -> LastEnd:
-    """How the boot before this one ended."""
+    """Parse how the previous boot ended, such as cleanly or abruptly."""
     (word,) = lines
     return _ENDS[word]
 
 
 def read_cluster_file(lines: Lines) -> ClusterFile:
-    """The result of comparing the two files."""
+    """Parse whether the local corosync.conf matches the cluster's copy."""
     (word,) = lines
     return _CLUSTER_FILE[word]
 
 
 def _killed(reader: Reader, container: Observed[str]) -> Observed[Lines]:
-    """Kills for want of memory, and failed scopes; a container does not see the kernel's lines.
+    """Return the log lines about OOM kills and failed scopes since boot.
 
-    The kernel's counter decides: a journal may have been truncated, or have lost lines while memory
-    was short.
+    A container cannot see the kernel's lines. Elsewhere the kernel's counter decides, because the
+    journal may have been truncated or have lost lines while memory was short.
     """
     failures = reader.fact("failures", read_failures)
     if container.value:

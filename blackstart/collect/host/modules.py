@@ -1,4 +1,4 @@
-"""Kernel modules that are in use, and the kernels that have them: modules.dep(5)."""
+"""Read the kernel modules in use, and which installed kernels have them (modules.dep(5))."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _MODULE = re.compile(r"^/lib/modules/([^/]+)/modules\.(?:dep|builtin):(.*/([^/]+
 
 
 def _modules(lines: Lines) -> Iterator[tuple[str, str, str]]:
-    """Name, kernel release and file. In a name, hyphen and underscore are the same."""
+    """Yield each module's name, kernel release and file; ``-`` and ``_`` in names are equal."""
     names: dict[str, str] = {}
     for line in lines:
         match = _MODULE.match(line)
@@ -30,7 +30,7 @@ def _modules(lines: Lines) -> Iterator[tuple[str, str, str]]:
 
 
 def read_built(lines: Lines) -> dict[str, tuple[str, ...]]:
-    """Kernels by the module that they have, from ``/lib/modules/RELEASE/modules.dep:PATH``."""
+    """Map each module to the kernel releases that have it."""
     releases: dict[str, set[str]] = {}
     for name, release, _ in _modules(lines):
         releases.setdefault(name, set()).add(release)
@@ -38,7 +38,7 @@ def read_built(lines: Lines) -> dict[str, tuple[str, ...]]:
 
 
 def read_module_files(lines: Lines) -> dict[str, str]:
-    """A file of each module, from the same lines."""
+    """Map each module to one of its files."""
     return {name: file for name, _, file in _modules(lines)}
 
 

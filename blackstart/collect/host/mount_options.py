@@ -18,7 +18,10 @@ MOUNT_OPTIONS = shell(
 
 
 def read_mount_options(lines: Lines) -> tuple[MountOption, ...]:
-    """Parse ``STATE LINE NAME``. Raises ``ValueError`` or ``KeyError``."""
+    """Parse the rejected or unchecked fstab options from ``STATE LINE NAME`` lines.
+
+    Raises ``ValueError`` or ``KeyError``.
+    """
     return tuple(
         MountOption(line=int(number), name=name, rejected=_REJECTED[state])
         for state, number, name in map(str.split, lines)

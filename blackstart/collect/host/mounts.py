@@ -1,4 +1,4 @@
-"""What a host mounts and unlocks at boot, fstab(5) and crypttab(5), and its present mounts."""
+"""Read a host's current mounts, and what it mounts and unlocks at boot (fstab(5), crypttab(5))."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from blackstart.model.mounting import COMES_AND_GOES
 from blackstart.model.observed import Observed, missing_because
 from blackstart.pace import paced_seconds
 
-# --- Disks, partitions and volumes: lsblk(8).
+# --- Disks, partitions and volumes
 
 
 def read_devices(lines: Lines) -> tuple[BlockDevice, ...]:
-    """Block devices, from the JSON of lsblk(8)."""
+    """Parse the block devices from the JSON output of lsblk(8)."""
     return tuple(
         BlockDevice(
             path=item["path"],
@@ -38,7 +38,7 @@ def read_devices(lines: Lines) -> tuple[BlockDevice, ...]:
     )
 
 
-# --- What a host mounts and unlocks at boot, fstab(5) and crypttab(5), and its present mounts.
+# --- fstab, crypttab and current mounts
 
 READ_S = 5
 FSTAB, CRYPTTAB = "/etc/fstab", "/etc/crypttab"
@@ -57,11 +57,11 @@ _CONTENT: dict[str, Content] = {
 _MOUNTED = """while read -r line; do printf '%s\\n' "$line"; done </proc/self/mounts"""
 _SH = ShellFile(__file__)
 _LOCAL = "ext2|ext3|ext4|xfs|btrfs|zfs|vfat|f2fs|jfs|bcachefs"
-"""On block devices of the host; any other type may have a dead server."""
+"""File system types on local block devices; any other type may have a dead server."""
 
 
 def each_mount(script: str, **values: str) -> str:
-    """Shell text that runs a part of ``mounts.sh`` for every mounted file system."""
+    """Build shell text that runs a part of ``mounts.sh`` for every mounted file system."""
     return _SH(
         "each_mount",
         COMES_AND_GOES="|".join(f"{directory}/*" for directory in COMES_AND_GOES),
@@ -70,7 +70,7 @@ def each_mount(script: str, **values: str) -> str:
 
 
 def read_fstab(rows: Rows) -> tuple[tuple[FstabLine, ...], tuple[Line, ...]]:
-    """The entries, and the lines that programs reject or misread."""
+    """Parse fstab into its entries, and the lines that programs would reject or misread."""
     entries: list[FstabLine] = []
     misread: list[Line] = []
     for number, text in rows:
@@ -96,9 +96,9 @@ def read_fstab(rows: Rows) -> tuple[tuple[FstabLine, ...], tuple[Line, ...]]:
 
 
 def read_crypttab(rows: Rows, keys: Collection[str]) -> tuple[CryptLine, ...]:
-    """The entries; ``keys`` are the existing key files.
+    """Parse the entries of crypttab; ``keys`` lists the key files that exist.
 
-    Raises ``ValueError`` on an incomplete line.
+    Raises ``ValueError`` for an incomplete line.
     """
     found = []
     for number, text in rows:
@@ -131,7 +131,7 @@ def read_crypttab(rows: Rows, keys: Collection[str]) -> tuple[CryptLine, ...]:
 
 
 def read_mounted(lines: Collection[str]) -> Iterator[Mounted]:
-    """Lines of ``/proc/self/mounts``. Raises ``ValueError`` on anything else."""
+    """Parse the lines of ``/proc/self/mounts``. Raises ``ValueError`` for invalid ones."""
     for line in lines:
         source, target, fstype, options, *_ = line.split(" ")
         if not target.startswith("/"):
@@ -145,7 +145,7 @@ def read_mounted(lines: Collection[str]) -> Iterator[Mounted]:
 
 
 def read_content(lines: Lines) -> dict[str, Content]:
-    """What was found in each mount; of two at one path only the upper one is visible."""
+    """Parse whether each mount has content; of two at one path, only the upper is visible."""
     found: dict[str, Content] = {}
     for line in lines:
         said, _, target = line.partition(" ")
@@ -154,13 +154,13 @@ def read_content(lines: Lines) -> dict[str, Content]:
 
 
 def read_mount_files(lines: Lines) -> dict[str, bool]:
-    """Files that options of fstab name, and whether they are there. Raises ``KeyError``."""
+    """Map each file that an fstab option names to whether it exists. Raises ``KeyError``."""
     pairs = (line.partition(" ") for line in lines if not line.startswith(("store ", "real ")))
     return {unescape(path): {"there": True, "gone": False}[said] for said, _, path in pairs}
 
 
 def read_real_paths(lines: Lines) -> dict[str, str]:
-    """Where paths of fstab lead, once links are followed."""
+    """Map the paths in fstab to their real paths, with symbolic links resolved."""
     rows = (line.split(" ", 2) for line in lines if line.startswith("real "))
     return {unescape(path).rstrip("/"): real for _, path, real in rows}
 
@@ -171,10 +171,10 @@ def at_real_paths(
     mounted: Collection[Mounted],
     sources: Mapping[str, str],
 ) -> tuple[FstabLine, ...]:
-    """The entries with the paths at which they are mounted; ``sources`` are devices by their tags.
+    """Rewrite fstab entries to use real paths; ``sources`` maps tags such as UUIDs to devices.
 
-    Where the host has not said where a path leads, a mount of the same source with the same last
-    name, and without an entry of its own, is taken for it.
+    If the host did not resolve a path, a mount is assumed to belong to the entry if it has the same
+    source and base name, and no entry of its own.
     """
     real = dict(real)
     written, targets = {it.path for it in entries}, {it.target for it in mounted}
@@ -198,7 +198,7 @@ def at_real_paths(
 
 
 def read_store_paths(lines: Lines) -> Lines:
-    """Directories of Proxmox VE's stores with disks, images or scripts of guests."""
+    """Return the directories of Proxmox VE storage that hold guests' disks, images or scripts."""
     return tuple(line.removeprefix("store ") for line in lines if line.startswith("store "))
 
 
@@ -207,7 +207,7 @@ def _is_comment(text: str) -> bool:
 
 
 def _wrong_number(fields: list[str]) -> bool:
-    """Whether one of the last two fields is not a number; a comment may follow."""
+    """Return whether fstab's dump or pass field is not a number; a comment may follow."""
     numbers = takewhile(lambda field: not field.startswith("#"), fields[4:6])
     return any(not field.isdigit() for field in numbers)
 
@@ -223,12 +223,12 @@ def _plain_spec(spec: str) -> str:
 
 
 def _plain_option(option: str) -> str:
-    """Without the password in ``user=NAME%PASSWORD`` (mount.cifs(8))."""
+    """Remove the password from a ``user=NAME%PASSWORD`` option (mount.cifs(8))."""
     return option.partition("%")[0] if option.startswith("user") else option
 
 
 def _crypttab(reader: Reader) -> Observed[tuple[CryptLine, ...]]:
-    """Encrypted volumes, and which of their keys exist."""
+    """Return the encrypted volumes, and which of their key files exist."""
     keys = reader.fact("crypt_keys", frozenset)
     if keys.value is None:
         return missing_because(keys)

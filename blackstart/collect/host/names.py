@@ -1,4 +1,4 @@
-"""A host's name and its resolvers: hosts(5), resolv.conf(5)."""
+"""Read a host's name and its DNS resolvers (hosts(5), resolv.conf(5))."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ TEMPLATES = "/etc/cloud/templates/hosts."
 _MANAGED = "'manage_etc_hosts' as True"
 STUB, BEHIND_STUB = "/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"
 BEHIND_DNSMASQ = "/run/NetworkManager/no-stub-resolv.conf"
-# 2: the name is unknown, which is an answer.
+# getent exits with 2 if the name is unknown, which is a valid result.
 _OWN_NAME = """\
 read -r own </proc/sys/kernel/hostname; printf '%s\\n' "$own"
 exec getent ahosts "$own" """
 
 
 def read_hosts(rows: Rows) -> tuple[HostsLine, ...]:
-    """The entries; a ``#`` begins a comment anywhere."""
+    """Parse the entries of a hosts file; a ``#`` starts a comment anywhere."""
     lines = ((number, text.partition("#")[0].split()) for number, text in rows)
     return tuple(
         HostsLine(file=HOSTS, line=number, address=fields[0], names=tuple(fields[1:]))
@@ -33,13 +33,13 @@ def read_hosts(rows: Rows) -> tuple[HostsLine, ...]:
 
 
 def read_lasting_hosts(files: Files) -> tuple[HostsLine, ...]:
-    """The entries, and which of them are gone after a boot."""
+    """Parse ``/etc/hosts``, marking the entries that cloud-init will remove at the next boot."""
     rows = files.get(HOSTS, ())
     templates = [read_hosts(files[path]) for path in files if path.startswith(TEMPLATES)]
     if not templates or not any(_MANAGED in text for _, text in rows):
         return read_hosts(rows)
     kept = {(line.address, name) for lines in templates for line in lines for name in line.names}
-    # Where the host's own name belongs, as `127.0.1.1 {{fqdn}} {{hostname}}`.
+    # Template lines for the host's own name, such as `127.0.1.1 {{fqdn}} {{hostname}}`.
     filled = {address for address, name in kept if name.startswith(("{", "$"))}
     return tuple(
         line
@@ -50,13 +50,16 @@ def read_lasting_hosts(files: Files) -> tuple[HostsLine, ...]:
 
 
 def read_own_name(lines: Lines) -> OwnName:
-    """The name, then the output of getent(1), with up to three lines for an address."""
+    """Parse the host's name, and the addresses that getent(1) resolves it to."""
     name, *rest = lines
     return OwnName(name=name, addresses=tuple(dict.fromkeys(line.split()[0] for line in rest)))
 
 
 def read_resolvers(files: Files) -> Lines:
-    """Name servers; for the stub of systemd-resolved or NetworkManager alone, those behind it."""
+    """Return the name servers; for a local stub resolver, return its upstream servers.
+
+    The stubs of systemd-resolved and NetworkManager are recognised.
+    """
     servers = _nameservers(files.get(STUB, ()))
     if servers == ("127.0.0.53",):
         return _nameservers(files.get(BEHIND_STUB, ()))
@@ -66,14 +69,14 @@ def read_resolvers(files: Files) -> Lines:
 
 
 def read_stub_is_off(files: Files) -> bool:
-    """Whether systemd-resolved is told not to listen (resolved.conf(5), DNSStubListener)."""
+    """Return whether systemd-resolved's stub listener is disabled (``DNSStubListener``)."""
     rows = (text for path in files if path.startswith(RESOLVED) for _, text in files[path])
     said = [text.partition("=")[2] for text in rows if text.startswith("DNSStubListener=")]
     return bool(said) and said[-1].strip().lower() in ("no", "false", "off", "0")
 
 
 def read_search(files: Files) -> str:
-    """The first domain that names are searched in; empty without one."""
+    """Return the first DNS search domain, or an empty text."""
     for path in (STUB, BEHIND_STUB):
         for _, text in files.get(path, ()):
             match text.split():

@@ -1,4 +1,4 @@
-"""Interfaces, VLANs and listening ports at present: ip(8), bridge(8), systemd.link(5)."""
+"""Read the current interfaces, VLANs and listening ports (ip(8), bridge(8), systemd.link(5))."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SETTINGS = ("/etc/sysctl.d", "/run/sysctl.d", "/usr/local/lib/sysctl.d", "/usr/l
 _NONLOCAL = re.compile(r"^-?net[./]ipv(4|6)[./]ip_nonlocal_bind\s*=\s*(\d+)")
 _EVERYWHERE = re.compile(r"0+:")
 _MAPPED = "0000000000000000FFFF0000"
-"""How /proc/net/tcp6 begins an IPv4 address."""
+"""The prefix of an IPv4-mapped address in /proc/net/tcp6."""
 _PORT = re.compile(r"(?<=\]):\d+$|(?<=\.\d):\d+$|(?<=\.\d\d):\d+$|(?<=\.\d\d\d):\d+$")
 SSH_SERVER, SSH_UNIT = "/etc/ssh/sshd_config", "/etc/systemd/system/ssh.service"
 DHCPCD = "/etc/dhcpcd.conf"
@@ -57,12 +57,12 @@ done
 
 
 def read_cards(lines: Sequence[str]) -> tuple[Card, ...]:
-    """All interfaces except the loopback.
+    """Parse all interfaces except the loopback from ``ip -j addr``.
 
-    Raises ``ValueError`` or ``KeyError`` on invalid input.
+    Raises ``ValueError`` or ``KeyError`` for invalid input.
     """
     cards = tuple(_card(item) for item in _listed(lines) if item and _is_card(item))
-    # VRRP's address comes to a machine that has another one.
+    # A VRRP address is added to a machine that has another address, so a sole address is not one.
     own = [it for card in cards if not card.kind for it in card.addresses if ":" not in it]
     return tuple(
         card.model_copy(update={"alone": ()}) if [*card.alone] == own else card for card in cards
@@ -77,7 +77,7 @@ def read_loopback(lines: Sequence[str]) -> Lines:
 
 
 def read_bridging(lines: Sequence[str]) -> dict[str, Bridging]:
-    """VLANs by port. Raises ``ValueError`` or ``KeyError`` on invalid input."""
+    """Parse the VLANs of each bridge port. Raises ``ValueError`` or ``KeyError``."""
     found: dict[str, Bridging] = {}
     for port in _listed(lines):
         vlans: list[int] = []
@@ -91,7 +91,7 @@ def read_bridging(lines: Sequence[str]) -> dict[str, Bridging]:
 
 
 def read_pinned(files: Files) -> Lines:
-    """Names set by a ``.link`` file (systemd.link(5)), or by a udev rule with a MAC address."""
+    """Return the interface names set by ``.link`` files or by udev rules with a MAC address."""
     rules = (text for path, rows in files.items() if path.endswith(".rules") for _, text in rows)
     by_rule = (_UDEV_NAME.search(text) for text in rules if _UDEV_MAC.search(text))
     return tuple(name[1] for name in by_rule if name is not None) + tuple(
@@ -105,20 +105,20 @@ def read_pinned(files: Files) -> Lines:
 
 
 def read_ports(lines: Lines) -> tuple[int, ...]:
-    """Listening ports, from ``ADDRESS:PORT`` in hexadecimal."""
+    """Parse the listening ports from hexadecimal ``ADDRESS:PORT`` lines."""
     return tuple(sorted({int(line.rpartition(":")[2], 16) for line in lines}))
 
 
 def read_wide_ports(lines: Lines) -> tuple[int, ...]:
-    """Those at which a program listens at every address."""
+    """Return the ports on which a program listens on all addresses."""
     everywhere = read_ports(tuple(line for line in lines if _EVERYWHERE.match(line)))
     return tuple(port for port in read_ports(lines) if port in everywhere)
 
 
 def read_served(lines: Lines) -> frozenset[str]:
-    """Return the IPv4 addresses with a port of their own.
+    """Return the IPv4 addresses that are the only listen address of some port.
 
-    A server that opens a port at several addresses may simply take all that it finds.
+    A server that opens a port on several addresses may simply take all that it finds.
     """
     by_port: dict[str, set[str]] = {}
     for line in lines:
@@ -129,7 +129,7 @@ def read_served(lines: Lines) -> frozenset[str]:
 
 
 def read_nonlocal(files: Files) -> tuple[int, ...]:
-    """IP versions (4, 6) for which programs may bind to an address that no interface has yet."""
+    """Return the IP versions (4, 6) for which ``ip_nonlocal_bind`` is configured."""
     by_name = {
         posixpath.basename(path): rows
         for directory in reversed(SETTINGS)
@@ -146,7 +146,7 @@ def read_nonlocal(files: Files) -> tuple[int, ...]:
 
 
 def read_ssh_addresses(files: Files) -> tuple[Line, ...]:
-    """Each ``ListenAddress`` of sshd_config(5), its text the address without a port."""
+    """Return each ``ListenAddress`` of sshd_config(5), as the address without a port."""
     return tuple(
         Line(file=path, line=number, text=_PORT.sub("", text.split()[1]).strip("[]"))
         for path, rows in files.items()
@@ -157,7 +157,7 @@ def read_ssh_addresses(files: Files) -> tuple[Line, ...]:
 
 
 def read_ssh_start(files: Files) -> tuple[Line, ...]:
-    """How the owner has changed the start of Debian's ssh.service: waits and retries."""
+    """Return the local overrides of Debian's ssh.service that add waits or retries."""
     return tuple(
         Line(file=path, line=number, text=text)
         for path, rows in files.items()
@@ -184,7 +184,7 @@ def dhcpcd_ignores(rows: Rows, name: str) -> bool:
 
 
 def _listed(lines: Sequence[str]) -> list[dict[str, Any]]:
-    """A JSON list; older versions print nothing for an empty one."""
+    """Parse a JSON list; older versions of iproute2 print nothing for an empty one."""
     found = json.loads("".join(lines) or "[]")
     if not isinstance(found, list):
         raise ValueError(f"expected a JSON list, got {found!r:.40}")
@@ -211,7 +211,7 @@ def _card(item: dict[str, Any]) -> Card:
         alone=tuple(
             it["local"]
             for it in _addresses(item)
-            # Clouds lease out such addresses, and tunnels have them, too.
+            # Cloud providers lease /32 addresses, and tunnels have them too.
             if it.get("prefixlen") == 32 and not it.get("dynamic") and kind not in TUNNELS
         ),
         leased=tuple(it["local"] for it in _addresses(item) if it.get("dynamic")),
@@ -227,7 +227,7 @@ def _addresses(item: dict[str, Any]) -> Iterator[dict[str, Any]]:
 
 
 def _cards(reader: Reader) -> Observed[tuple[Card, ...]]:
-    """Return the interfaces, with which of them a daemon brings up or dhcpcd ignores."""
+    """Return the interfaces, noting which a daemon brings up and which dhcpcd ignores."""
     stated = set_at_boot(reader).value
     dhcpcd = reader.of_file(DHCPCD, lambda rows: rows).value or ()
     served = reader.fact("listening", read_served).value or frozenset()

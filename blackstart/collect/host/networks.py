@@ -1,4 +1,4 @@
-"""Interfaces that systemd-networkd or NetworkManager configures at boot."""
+"""Find the interfaces that systemd-networkd or NetworkManager configures at boot."""
 
 from __future__ import annotations
 
@@ -19,24 +19,24 @@ from blackstart.model.host_units import NETWORK_MANAGER, NETWORKD
 from blackstart.model.observed import Observed
 from blackstart.model.vlans import DEFAULT, read_default
 
-# --- Files with sections: systemd.syntax(7), nm-settings-keyfile(5).
+# --- INI-style files: systemd.syntax(7), nm-settings-keyfile(5)
 
 _MAC = re.compile("[0-9a-f]{12}|[0-9a-f]{40}")
-"""Of a card, or of an InfiniBand port."""
+"""Matches the hexadecimal digits of an Ethernet or InfiniBand hardware address."""
 YES = {"yes", "true", "on", "1"}
 NO = {"no", "false", "off", "0"}
 
 
 @dataclass(frozen=True, slots=True)
 class IniSection:
-    """A section; an option may occur several times."""
+    """A section of an INI file, in which an option may occur several times."""
 
     name: str
     line: int
     options: dict[str, list[str]] = field(default_factory=dict)
 
     def words(self, option: str) -> list[str]:
-        """All words of an option; an empty value resets those before it (systemd.syntax(7))."""
+        """Return all words of an option; an empty value resets earlier ones (systemd.syntax(7))."""
         found: list[str] = []
         for value in self.options.get(option, ()):
             found = [*found, *value.split()] if value else []
@@ -45,27 +45,27 @@ class IniSection:
 
 @dataclass(frozen=True, slots=True)
 class IniFile:
-    """A file with its sections, in their order."""
+    """A parsed INI file, with its sections in order."""
 
     path: str
     sections: tuple[IniSection, ...]
 
     def of(self, name: str) -> list[IniSection]:
-        """All sections of a name."""
+        """Return all sections with this name."""
         return [section for section in self.sections if section.name == name]
 
     def last(self, name: str, option: str, otherwise: str = "") -> str:
-        """The last value of an option."""
+        """Return the last value of an option in the named sections, or ``otherwise``."""
         found = [value for section in self.of(name) for value in section.options.get(option, ())]
         return found[-1] if found else otherwise
 
     def words(self, name: str, option: str) -> list[str]:
-        """All words of an option."""
+        """Return all words of an option in the named sections."""
         return [word for section in self.of(name) for word in section.words(option)]
 
 
 def read_sections(rows: Rows) -> Iterator[IniSection]:
-    """The sections of one file; the first has no name."""
+    """Parse an INI file into sections; the first has no name."""
     current = IniSection("", 1)
     for number, text in rows:
         line = text.strip()
@@ -79,22 +79,24 @@ def read_sections(rows: Rows) -> Iterator[IniSection]:
 
 
 def plain_mac(text: str) -> str:
-    """A MAC address in small letters with colons. Both programs also read one with hyphens, and
-    systemd one with dots (systemd.link(5), MACAddress=)."""
+    """Normalize a MAC address to lower case with colons.
+
+    NetworkManager and systemd also accept hyphens, and systemd accepts dots (systemd.link(5)).
+    """
     digits = re.sub("[-:.]", "", text).lower()
     return ":".join(re.findall("..", digits)) if _MAC.fullmatch(digits) else text.lower()
 
 
 def number(text: str) -> int | None:
-    """A whole number, if it is one."""
+    """Parse a non-negative integer; return ``None`` for any other text."""
     return int(text) if text.isdecimal() else None
 
 
-# --- What NetworkManager does at boot: nm-settings-keyfile(5), and Red Hat's older ``ifcfg`` files.
+# --- NetworkManager: nm-settings-keyfile(5), and Red Hat's older ``ifcfg`` files
 
 PROFILES = tuple(f"{top}/NetworkManager/system-connections" for top in ("/etc", "/run", "/usr/lib"))
 IFCFG = "/etc/sysconfig/network-scripts"
-# Backups, temporary files and keys, which are no profiles.
+# Backups, temporary files and keys, which are not profiles.
 _NO_KEYFILE = re.compile(r"(~|\.[A-Za-z0-9]{6}|\.(?i:pem|der))$")
 _NO_IFCFG = re.compile(r"(~|\.(bak|orig|rej|rpmnew|augnew|augtmp))$", re.IGNORECASE)
 _SHELL = re.compile(r"""^\s*(\w+)=(?:"([^"]*)"|'([^']*)'|([^\s#]*))""")
@@ -102,7 +104,7 @@ _SHELL = re.compile(r"""^\s*(\w+)=(?:"([^"]*)"|'([^']*)'|([^\s#]*))""")
 
 @dataclass(frozen=True, slots=True)
 class _Profile:
-    """A connection; ``name`` is empty where it fits several cards, or one that is not there."""
+    """A NetworkManager connection; ``name`` is empty if it fits several NICs or a missing one."""
 
     path: str
     uuid: str
@@ -121,7 +123,7 @@ class _Profile:
     parent: str = ""
 
     def fits(self, name: str) -> bool:
-        """Whether it is for any card, or for some by patterns (nm-settings(5), match)."""
+        """Return whether this generic profile applies to an interface (nm-settings(5), match)."""
         must: list[bool] = []
         may: list[bool] = []
         for word in self.patterns:
@@ -132,7 +134,7 @@ class _Profile:
 
 
 def read_network_manager(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
-    """Interfaces with a profile of their own."""
+    """Return the interfaces that have a NetworkManager profile of their own."""
     by_mac = {card.mac: card.name for card in cards if card.mac and not card.kind}
     profiles: dict[str, _Profile] = {}
     for directory in PROFILES:
@@ -140,7 +142,7 @@ def read_network_manager(files: Files, cards: Iterable[Card]) -> tuple[Stanza, .
             if posixpath.dirname(path) != directory or _NO_KEYFILE.search(path):
                 continue
             file = IniFile(path, tuple(read_sections(files[path])))
-            # It notes in this way what others have made, such as docker0.
+            # NetworkManager records interfaces created by others, such as docker0, as volatile.
             if file.last(".nmmeta", "volatile").lower() not in YES:
                 profile = _profile(file, by_mac)
                 profiles.setdefault(profile.uuid or path, profile)
@@ -173,7 +175,7 @@ def _profile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
         uuid=file.last("connection", "uuid"),
         kind=kind,
         name=name or by_mac.get(mac, "") or (f"{parent}.{vlan}" if parent and vlan else ""),
-        # One that belongs to a person is there only while that person is logged in.
+        # A profile restricted to a user is active only while that user is logged in.
         auto=file.last("connection", "autoconnect").lower() not in NO
         and not file.last("connection", "permissions"),
         mac=mac,
@@ -194,7 +196,7 @@ def _profile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
 
 
 def _assigned(rows: Rows) -> dict[str, str]:
-    """Variables of a shell file; a comment may follow a value."""
+    """Parse the variable assignments of a shell file; a comment may follow a value."""
     found = (_SHELL.match(text) for _, text in rows)
     return {match[1]: match[2] or match[3] or match[4] or "" for match in found if match}
 
@@ -226,7 +228,7 @@ def _ifcfg(path: str, said: Mapping[str, str], by_mac: Mapping[str, str]) -> _Pr
 
 
 def _by_manager(name: str, profiles: Mapping[str, _Profile], carriers: Mapping[str, str]) -> Stanza:
-    """One interface, with all its profiles; a started port starts what carries it."""
+    """Merge all profiles of one interface; activating a port also activates its controller."""
     own = {key: item for key, item in profiles.items() if item.name == name}
     first = next((item for item in own.values() if item.auto), next(iter(own.values())))
     ports = [profiles[key] for key, carrier in carriers.items() if carrier == name]
@@ -257,21 +259,21 @@ def _by_manager(name: str, profiles: Mapping[str, _Profile], carriers: Mapping[s
     )
 
 
-# --- What systemd-networkd does at boot: systemd.network(5), systemd.netdev(5).
+# --- systemd-networkd: systemd.network(5), systemd.netdev(5)
 #
-# Of netplan, what it has generated for this program is read (netplan-generate(8)).
+# For netplan, the files that it has generated for networkd are read (netplan-generate(8)).
 
 VENDORS = "/usr/lib/systemd/network"
 _LEFT_DOWN = {"manual", "down", "always-down"}
 _TYPED = {"bridge", "bond", "team", "vlan", "vxlan", "wireguard"}
-"""Kinds of virtual interfaces that networkd matches by ``Type=``; it calls the others ether."""
+"""Kinds of virtual interfaces that networkd matches by ``Type=``; the others are ``ether``."""
 _NAMED, _BY_MAC = "Name", ("MACAddress", "PermanentMACAddress")
 _CARRIED_BY = ("Bridge", "Bond")
 _PASSED = ("VLAN", "PVID", "EgressUntagged")
 
 
 def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
-    """What networkd does with each interface that exists or that its files name."""
+    """Return how networkd configures each interface that exists or that its files name."""
     by_name = {card.name: card for card in cards if card.name != "lo"}
     own = _networkd_files(files)
     made = {
@@ -303,7 +305,7 @@ def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
             unclear[name] = file
         else:
             applied[name] = file
-    # Without them, a host whose only file is for another card looks as if it had none.
+    # Keep unmatched files, or a host whose only file is for another NIC would seem to have none.
     idle = [
         (" ".join(_macs(file, *_BY_MAC)) or file.path, file)
         for file in networks
@@ -311,12 +313,12 @@ def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
         and not file.path.startswith(VENDORS)
         and not any(file.last("Network", option) for option in _CARRIED_BY)
     ]
-    # Another program may bring up what networkd only makes.
+    # Another program may bring up an interface that networkd only creates.
     applied = {**made, **applied}
     gone = _gone(networks, {card.mac for card in by_name.values()})
     return (
         *(_by_networkd(name, applied, made, gone) for name in applied),
-        # Whoever configures a card, some file is about it.
+        # For these NICs it is only known that some file may apply.
         *(
             _meant(name, file)
             for name, file in unclear.items()
@@ -327,7 +329,7 @@ def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
 
 
 def _networkd_files(files: Files) -> list[IniFile]:
-    """By file name; of two with one name the first directory's counts. Drop-ins are added."""
+    """Load networkd's files with their drop-ins, sorted by name; the first directory wins."""
     chosen: dict[str, str] = {}
     for directory in (*LINK_DIRECTORIES, VENDORS):
         for path in files:
@@ -347,7 +349,7 @@ def _networkd_files(files: Files) -> list[IniFile]:
 
 
 def _applied(networks: Iterable[IniFile], name: str, card: Card | None) -> IniFile | None:
-    """The first file that matches, or may match."""
+    """Return the first ``.network`` file that matches, or may match, an interface."""
     for file in networks:
         names = file.words("Match", _NAMED)
         if names and not _is_listed(names, name, *(card.other_names if card else ())):
@@ -368,13 +370,13 @@ def _applied(networks: Iterable[IniFile], name: str, card: Card | None) -> IniFi
 
 
 def _is_certain(file: IniFile, card: Card | None) -> bool:
-    """Whether all conditions of a file are known here."""
+    """Return whether all ``[Match]`` conditions of a file can be evaluated here."""
     keys = {key for section in file.of("Match") for key in section.options}
     return card is None or keys <= {_NAMED, *_BY_MAC, "Type", "Kind"}
 
 
 def _meant(name: str, file: IniFile) -> Stanza:
-    """A card that a file may be about, and nothing else is known of it."""
+    """Build a minimal stanza for a NIC that a file may apply to."""
     return Stanza(
         file=file.path,
         line=1,
@@ -394,13 +396,16 @@ def _macs(file: IniFile, *options: str) -> list[str]:
 
 
 def _has_mac(file: IniFile, card: Card) -> bool:
-    """Whether a file is for this address, or for any; only hardware has a permanent one."""
+    """Return whether a file's MAC conditions, if any, match an interface.
+
+    Only a physical NIC has a permanent MAC address.
+    """
     wanted = _macs(file, *_BY_MAC)
     return not wanted or card.mac in (_macs(file, _BY_MAC[0]) if card.kind else wanted)
 
 
 def _is_listed(patterns: list[str], *names: str) -> bool:
-    """Globs; an exclamation mark before the first inverts them all."""
+    """Match names against globs; an exclamation mark before the first inverts them all."""
     if not patterns:
         return True
     inverted = patterns[0].startswith("!")
@@ -410,7 +415,7 @@ def _is_listed(patterns: list[str], *names: str) -> bool:
 
 
 def _gone(networks: Iterable[IniFile], there: set[str]) -> dict[str, str]:
-    """By bridge or bond: the MAC address of a port that no card has."""
+    """Map each bridge or bond to the MAC address of a configured port that no NIC has."""
     return {
         file.last("Network", option): macs[0]
         for file in networks
@@ -456,10 +461,10 @@ def _by_networkd(
     )
 
 
-# --- Network configuration below /run: a boot empties it, so only what is generated again counts.
+# --- Network configuration below /run, which survives a boot only if it is generated again
 #
 # Generators are netplan-generate(8), systemd-network-generator(8), nm-initrd-generator(8), and
-# NetworkManager itself for a wired card without a profile.
+# NetworkManager itself for a wired NIC without a profile.
 
 _SH = ShellFile(__file__)
 _OF_NETPLAN = re.compile(r"(?:10-)?netplan-(.+)\.(network|netdev|nmconnection)")
@@ -470,7 +475,7 @@ _MARKS = ("nm-generated=true", "org.freedesktop.NetworkManager.origin=nm-initrd-
 
 
 def fate(path: str, files: Files) -> Fate:
-    """Whether a file of systemd-networkd or NetworkManager is there after a boot."""
+    """Return whether a file of systemd-networkd or NetworkManager will exist after a boot."""
     name = PurePosixPath(path).name
     if not path.startswith(("/run/systemd/network/", "/run/NetworkManager/system-connections/")):
         return "stays"
@@ -481,11 +486,14 @@ def fate(path: str, files: Files) -> Fate:
 
 
 def _by_netplan(name: str, files: Files, *, wireless: bool) -> Fate:
-    """A profile that may be ``wireless`` has the name of its network behind its own."""
+    """Return whether netplan will generate the file for this name again at boot.
+
+    A ``wireless`` profile may have the name of its network appended.
+    """
     words = {
         word
         for path, rows in files.items()
-        # An initrd with a network leaves a file for each card, under the card's name.
+        # An initrd with networking leaves a file for each NIC, under the NIC's name.
         if path.startswith(("/etc/netplan/", "/usr/lib/netplan/", f"/run/netplan/{name}.yaml"))
         for _, text in rows
         for word in text.split()
@@ -495,7 +503,7 @@ def _by_netplan(name: str, files: Files, *, wireless: bool) -> Fate:
     return "unseen" if "?" in words or not re.fullmatch(r"[\w.-]+", name) else "gone"
 
 
-# --- Interfaces that systemd-networkd or NetworkManager configures at boot.
+# --- Combining both
 
 
 def _stanzas(files: Files, cards: tuple[Card, ...]) -> tuple[Stanza, ...]:
@@ -503,13 +511,14 @@ def _stanzas(files: Files, cards: tuple[Card, ...]) -> tuple[Stanza, ...]:
 
 
 def _with_fates(files: Files, cards: tuple[Card, ...], reader: Reader) -> tuple[Stanza, ...]:
-    """What is configured now, and which of it no file configures once /run is emptied."""
+    """Return the configured interfaces, marking those whose configuration is lost with /run."""
     found = _stanzas(files, cards)
     fates = {path: fate(path, files) for path in files}
     if all(fates[stanza.file] == "stays" for stanza in found):
         return found
     lasting = _stanzas({path: files[path] for path in files if fates[path] == "stays"}, cards)
-    # systemd's own files are for containers and tunnels, by conditions that are not judged here.
+    # systemd's own files are for containers and tunnels, with conditions that are not evaluated
+    # here.
     kept = {(it.by, it.name) for it in lasting if not it.file.startswith(f"{VENDORS}/80-")}
     stated = set_at_boot(reader).value
     scripted = stated is None or any(it.kind == "runtime" for it in stated)
@@ -522,7 +531,7 @@ def _with_fates(files: Files, cards: tuple[Card, ...], reader: Reader) -> tuple[
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    # Unknown cards are told by the fact of that name.
+    # If the interfaces could not be read, the fact "cards" reports that.
     cards = reader.fact("cards", read_cards).value or ()
     return {
         "managed": reader.of_all(

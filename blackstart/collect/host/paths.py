@@ -1,4 +1,4 @@
-"""Whether paths exist on a host, and how much memory ZFS may use: no API shows these."""
+"""Read whether paths exist on a host, and the minimum size of the ZFS cache; no API has these."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from blackstart.model.readiness import HostFiles
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(14.0)
-# A path on a dead mount hangs its reader, so these are read in a bounded shell.
+# A path on a dead mount hangs its reader, so these are tested under a timeout.
 _PATHS = """\
 for path in %s; do
     if [ -e "$path" ]; then echo "yes $path"; else echo "no $path"; fi
 done"""
 # The cache shrinks to c_min when memory runs short (zfs(4), zfs_arc_min). By default it may take
-# half of all memory, which guests may be promised as well.
+# half of all memory, which may also be assigned to guests.
 _ARC = """\
 if [ -r /proc/spl/kstat/zfs/arcstats ]; then
     while read -r key type value; do
@@ -29,13 +29,13 @@ else echo 0; fi"""
 
 
 def file_sections(paths: Sequence[str]) -> tuple[Section, ...]:
-    """The sections for ZFS' cache and for these paths."""
+    """Build the sections that read the ZFS cache's minimum size and test these paths."""
     arc = builtin("arc", _ARC)
     return (arc, shell("paths", 5, _PATHS % shlex.join(paths))) if paths else (arc,)
 
 
 def look_at_files(runner: CommandRunner, host: str, paths: Iterable[str]) -> Observed[HostFiles]:
-    """Which of these absolute paths exist; never raises ``DriverError``."""
+    """Test which of these absolute paths exist on a host. Never raises ``DriverError``."""
     wanted = sorted(set(paths))
 
     def read() -> HostFiles:

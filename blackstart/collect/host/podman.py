@@ -1,8 +1,8 @@
-"""Running containers of Podman, root's and those of users, and what a boot would start again.
+"""Read the running Podman containers of root and of users, and whether a boot restarts them.
 
-Podman has no engine that starts containers: a unit of their own does (a quadlet, ``podman generate
-systemd``), or ``podman-restart.service``, which before Podman 5.8 leaves ``unless-stopped`` out.
-Units of a user start at boot only where the user lingers (loginctl(1), enable-linger).
+Podman has no daemon that starts containers. That takes a unit per container (a quadlet, ``podman
+generate systemd``), or ``podman-restart.service``, which ignores ``unless-stopped`` before Podman
+5.8. A user's units start at boot only if the user lingers (loginctl(1), enable-linger).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _FIELDS = (
     *('index .Config.Labels "PODMAN_SYSTEMD_UNIT"', 'index .Config.Labels "manager"'),
     'index .Config.Labels "com.github.containers.toolbox"',
 )
-# "true detached" for one that `podman run --rm` was told to leave in the background.
+# Gives "true detached" for a container that `podman run --rm` started in the background.
 _DETACHED = (
     "{{range .Config.CreateCommand}}"
     '{{if eq . "-d" "--detach" "-dt" "-td" "-dit" "-itd"}} detached{{end}}{{end}}'
@@ -36,8 +36,11 @@ _AGAIN = {"none": (), "always": ("always",), "both": ("always", "unless-stopped"
 
 
 def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
-    """Parse ``owner NUMBER LINGERS AGAIN``, an optional ``survives DIRECTORY``, then that owner's
-    containers. Raises ``ValueError``."""
+    """Parse the running Podman containers of each user. Raises ``ValueError``.
+
+    Each user has a line ``owner NUMBER LINGERS AGAIN``, optionally ``survives DIRECTORY``, and then
+    one line per container.
+    """
     found = []
     number, lingers, again, surviving = "", "", "", ""
     for line in lines:
@@ -57,7 +60,8 @@ def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
                 name=name,
                 owner=int(number),
                 restart_policy=policy or "no",
-                # Of a job (units remove theirs, too), the frame of a pod, or a person's shell.
+                # A one-off job (units auto-remove theirs too), a pod's infra container, or a
+                # toolbox.
                 passing=(removed == "true" and not unit)
                 or "true" in (infra, toolbox)
                 or manager == "distrobox",

@@ -1,4 +1,4 @@
-"""Checks a service's Python imports or configuration files without running any of its code.
+"""Check a service's Python imports or configuration files without running any of its code.
 
 The host runs this file with ``python -c``, so it must work on Python 3.5. It prints one
 tab-separated line for each problem: kind, name and detail. It never prints a file's content.
@@ -18,7 +18,7 @@ import sys
 
 CHANGES_THE_PATH = re.compile(rb"sys\.path|addsitedir|os\.exec|activate_this")
 JSON_EXTENSIONS = re.compile(r"""("(?:\\.|[^"\\])*")|//.*|#.*|/\*[\s\S]*?\*/|,(?=\s*[\]}])""")
-"""Comments and trailing commas, which many programs accept. Group 1 is a string, which is kept."""
+"""Matches comments and trailing commas, which many programs accept; group 1 is a string."""
 
 
 def report(kind: str, name: str, detail: str) -> None:

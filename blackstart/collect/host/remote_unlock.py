@@ -1,4 +1,4 @@
-"""How an initrd with Dropbear gets its address: initramfs-tools(7), ``ip``."""
+"""Read how an initrd with Dropbear gets its IP address (``ip`` in initramfs-tools(7))."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _SH = ShellFile(__file__)
 
 
 def read_address(lines: Lines) -> tuple[Line, ...]:
-    """``FILE:LINE:VALUE``. Raises ``ValueError``."""
+    """Parse the initrd's ``ip`` settings from ``FILE:LINE:VALUE`` lines. Raises ``ValueError``."""
     return tuple(
         Line(file=file, line=int(number), text=value.partition("#")[0].strip("\"' \t"))
         for file, number, value in (line.split(":", 2) for line in lines)

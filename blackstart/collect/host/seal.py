@@ -1,4 +1,4 @@
-"""Runs a script in a mount namespace in which the host is read-only."""
+"""Run a script in a mount namespace in which the host's file systems are read-only."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The SELinux types of the programs that the owner's units start: selinux_config(5)."""
+"""Read the SELinux types of the programs that locally added units start (selinux_config(5))."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ _SH = ShellFile(__file__)
 
 
 def read_labels(lines: Lines) -> tuple[LabelledProgram, ...]:
-    """``UNIT CONTEXT SECONDS PATH``. Raises ``ValueError`` or ``IndexError``."""
+    """Parse programs' SELinux labels from ``UNIT CONTEXT SECONDS PATH`` lines.
+
+    Raises ``ValueError`` or ``IndexError``.
+    """
     return tuple(
         LabelledProgram(
             unit=unit,

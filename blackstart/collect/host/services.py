@@ -1,4 +1,4 @@
-"""Reads what active services need, whether systemd accepts their units, and what has changed.
+"""Read what active services need, whether systemd accepts their units, and what has changed.
 
 Formats: systemd.exec(5), ldd(1), and the messages of ``systemd-analyze verify``.
 """
@@ -20,11 +20,11 @@ from blackstart.model.host_services import ChangedService, RejectedUnit, UnmetNe
 from blackstart.model.observed import Observed
 
 STARTUP_S = 1.0
-"""A file that changes this soon after the start was written by the start itself."""
+"""A file that changes within this time of a service's start was written by the start itself."""
 
 _SH = ShellFile(__file__)
 _PROBE = "import sys; del sys.path[0]\n" + Path(__file__).with_name("python_probe.py").read_text()
-"""``python -c`` puts the service's directory first in the search path, even for the probe."""
+"""The source of ``python_probe``, which first drops the service's directory from sys.path."""
 _DEFAULT = "default target: "
 _RUNTIME_MASK = "masked until the next boot: "
 _NOT_PLANNED = re.compile(r"(\S+): Failed to create \S+/start: (.*)")
@@ -39,7 +39,10 @@ _REPLACED = re.compile(r"/proc/(\d+)/maps: (/.*) \(deleted\)")
 
 
 def read_needs(lines: Lines) -> tuple[UnmetNeed, ...]:
-    """Parse tab-separated lines of unit, kind, name and detail. Raises ``ValueError``."""
+    """Parse services' unmet needs from tab-separated lines of unit, kind, name and detail.
+
+    Raises ``ValueError``.
+    """
     keys = ("unit", "kind", "name", "detail")
     return tuple(
         UnmetNeed.model_validate(dict(zip(keys, line.split("\t", 3), strict=True)))
@@ -78,7 +81,7 @@ def read_rejected(lines: Lines) -> tuple[RejectedUnit, ...]:
 
 
 def read_changed(lines: Lines) -> tuple[ChangedService, ...]:
-    """Match the files that each service uses with their change times. Raises ``ValueError``."""
+    """Find the services whose files changed after they started. Raises ``ValueError``."""
     uses: dict[str, list[str]] = {}
     pids: dict[str, str] = {}
     started: dict[str, float] = {}

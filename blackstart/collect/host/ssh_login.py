@@ -1,6 +1,6 @@
-"""Decides whether sshd would accept the present login after a restart.
+"""Decide whether sshd would accept the current login after a restart.
 
-Evaluates the output of ``sshd -T -C`` for the login's user and addresses, as sshd_config(5)
+This evaluates the output of ``sshd -T -C`` for the login's user and addresses, as sshd_config(5)
 describes.
 """
 
@@ -31,7 +31,7 @@ _REFUSING = {
     "maxsessions": ("MaxSessions", "0"),
     "refuseconnection": ("RefuseConnection", "yes"),
 }
-"""Settings, and the value with which a login by key cannot run a command."""
+"""The sshd settings, with their values, that keep a key login from running commands."""
 
 
 @dataclass
@@ -108,7 +108,7 @@ def _account_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
 
 
 def _obstacles(login: _Login) -> Iterator[tuple[str, str]]:
-    """Yield each problem with the setting behind it."""
+    """Yield each reason why sshd would refuse the login, with the setting that causes it."""
     if "socket" not in login.flags and not _is_listening(login):
         listening = ", ".join(login.config["listenaddress"])
         problem = f"sshd would listen at {listening}, not at {login.address} port {login.port}"

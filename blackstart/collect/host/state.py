@@ -1,6 +1,6 @@
-"""The present state of a host, which a drill compares before and after: one script, one connection.
+"""Read the current state of a host, which a drill compares before and after a fault.
 
-The most important questions that cannot hang come first.
+One script reads it all. The most important commands that cannot hang come first.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ STATE = (
     OOM_COUNT,
     program("addresses", 3, "ip", "-br", "addr", "show", source="ip -br addr"),
     MOUNTS,
-    # 1 for every state but "running"; the word is a valid answer all the same.
+    # It exits with 1 for every state but "running"; the output is valid all the same.
     program(
         "state",
         5,
@@ -93,7 +93,7 @@ STATE = (
 
 @dataclass(frozen=True, slots=True)
 class HostReading:
-    """A host's facts, and the cluster's votes as it counts them (votequorum(5))."""
+    """A host's facts, and the cluster's votes as this host counts them (votequorum(5))."""
 
     facts: HostFacts
     votes: Observed[int]
@@ -101,9 +101,9 @@ class HostReading:
 
 
 def look_at_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostReading:
-    """Read all facts of a host, within ``timeout_s`` seconds; never raises ``DriverError``.
+    """Read a host's state within ``timeout_s`` seconds. Never raises ``DriverError``.
 
-    Without an answer, every fact is an error.
+    If the host does not answer, every fact is an error.
     """
     try:
         answers = run(runner, host, STATE, timeout_s=timeout_s)
@@ -115,7 +115,7 @@ def look_at_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostR
 def look_at_mounts(
     runner: CommandRunner, host: str, *, timeout_s: float
 ) -> Observed[tuple[Mount, ...]]:
-    """Every mount of a host, within ``timeout_s`` seconds; never raises ``DriverError``."""
+    """Read a host's mounts within ``timeout_s`` seconds. Never raises ``DriverError``."""
     try:
         answers = run(runner, host, (MOUNTS,), timeout_s=timeout_s)
     except DriverError as error:
@@ -124,7 +124,7 @@ def look_at_mounts(
 
 
 def understand(host: str, answers: Mapping[str, Answer]) -> HostReading:
-    """The facts of one host; each unreadable one says why."""
+    """Parse one host's output into its state; an unreadable fact has an error."""
     reader = Reader(host, STATE, answers)
     kills = reader.fact("oom_count", read_count)
     return HostReading(
@@ -146,7 +146,7 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostReading:
 
 
 def nothing_read(host: str, error: str | DriverError) -> HostReading:
-    """The reading of a host that did not answer: every fact has the error."""
+    """Build the reading for a host that did not answer, with the error in every fact."""
     source = f"ssh {host}"
     return HostReading(
         facts=unread(HostFacts, source, error),
@@ -184,7 +184,7 @@ def _state(lines: Lines) -> str:
 
 
 def read_failed(lines: Lines) -> Lines:
-    """First column of ``UNIT LOAD ACTIVE SUB DESCRIPTION``."""
+    """Parse the names of failed units from ``systemctl list-units --state=failed``."""
     units = []
     for line in lines:
         fields = line.split()
@@ -203,7 +203,7 @@ def _memory(lines: Lines) -> int:
 
 
 def _addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
-    """Addresses by interface, without the loopback and the far end of tunnels.
+    """Parse the addresses of each interface, omitting the loopback and tunnels' peers.
 
     Link-local IPv6 addresses are left out, and so are interfaces without any other address.
     """
@@ -221,7 +221,7 @@ def _addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
 
 
 def _mounts(lines: Lines) -> tuple[Mount, ...]:
-    """``ANSWERS FSTYPE SOURCE TARGET``, with the octal escapes of proc_pid_mounts(5)."""
+    """Parse ``ANSWERS FSTYPE SOURCE TARGET`` lines, with the octal escapes of /proc/mounts."""
     found = []
     for line in lines:
         fields = [unescape(field) for field in line.split(" ")]
@@ -235,8 +235,11 @@ def _mounts(lines: Lines) -> tuple[Mount, ...]:
 
 
 def read_oom(lines: Lines, kills: int | None) -> Lines:
-    """The kernel's lines about kills, newest last. An incomplete journal proves nothing without the
-    kernel's count of ``kills``."""
+    """Return the kernel's log lines about OOM kills, newest last.
+
+    Raises ``NotUnderstood`` if the journal is incomplete and the kernel's count of ``kills`` cannot
+    make up for that.
+    """
     if not lines and kills != 0:
         raise NotUnderstood("the journal has no kernel messages from this boot")
     if lines == (HAS_LINES,) and kills is None:
@@ -245,7 +248,7 @@ def read_oom(lines: Lines, kills: int | None) -> Lines:
 
 
 def read_count(lines: Lines) -> int:
-    """A counter's value."""
+    """Parse output that consists of a single non-negative integer."""
     word = _one_word(lines)
     if not word.isdigit():
         raise NotUnderstood(repr(word))
@@ -253,7 +256,7 @@ def read_count(lines: Lines) -> int:
 
 
 def _count(lines: Lines, what: str) -> int:
-    """``Total votes: 3`` or ``Quorum: 2 Activity blocked`` of corosync-quorumtool(8)."""
+    """Parse a number such as ``Total votes: 3`` from the output of corosync-quorumtool(8)."""
     for line in lines:
         name, colon, rest = line.partition(":")
         if colon and name.strip() == what and rest.split()[:1] and rest.split()[0].isdigit():

@@ -1,4 +1,4 @@
-"""What is below a host's file systems (disks, arrays, thin pools, encrypted datasets), and exports.
+"""Read a host's disks, RAID arrays, thin pools, encrypted datasets and NFS exports.
 
 Formats: md(4), mdadm.conf(5), lvm.conf(5), zfsprops(7), exports(5).
 """
@@ -35,12 +35,14 @@ _LINK = ("-printf", "%p %l\\n")
 MDADM = ("/etc/mdadm/mdadm.conf", "/etc/mdadm.conf")
 ETAB, EXPORTS, MORE_EXPORTS = "/var/lib/nfs/etab", "/etc/exports", "/etc/exports.d/"
 _ARRAY = re.compile(r"^(md\S*) : (\S+)(?: \([\w-]+\))*(?: (raid\d+|linear)\b)?")
-# Metadata that a RAID controller's firmware keeps around its arrays: no array, always inactive.
+# The container of a firmware RAID's metadata, which is not an array and is always inactive.
 _CONTAINER = re.compile(r" super external:[^/]")
 ALONE = "-all"
 MANY_SLOTS = 12
-"""A NAS of QNAP or Synology mirrors its system to every disk that it could ever hold, so a mirror
-with this many slots is never full."""
+"""The number of slots from which a mirror is not expected to be fully populated.
+
+A QNAP or Synology NAS mirrors its system to every disk that it could ever hold.
+"""
 _MEMBERS = re.compile(r"\[(\d+)/(\d+)\]")
 # PENDING is an array that has not been written yet (md(4)).
 _WORK = re.compile(r"\b(resync|recovery|reshape|check|repair)\s*=(?!\s*PENDING)")
@@ -56,7 +58,7 @@ _WORDS = {"there": True, "asked": False, "gone": False, "fed": False}
 
 
 def read_links(lines: Lines) -> dict[str, str]:
-    """Links below /dev and their targets, as absolute paths."""
+    """Map the symbolic links below /dev to their absolute targets."""
     pairs = (line.partition(" ") for line in lines)
     return {
         path: posixpath.normpath(posixpath.join(posixpath.dirname(path), target))
@@ -65,7 +67,10 @@ def read_links(lines: Lines) -> dict[str, str]:
 
 
 def read_room(line: str) -> Room:
-    """``BLOCK-SIZE BLOCKS AVAILABLE INODES INODES-FREE PATH`` of stat(1), ``-f``."""
+    """Parse a file system's size and free space from a line of ``stat -f``.
+
+    The format is ``BLOCK-SIZE BLOCKS AVAILABLE INODES INODES-FREE PATH``.
+    """
     block, blocks, free, inodes, inodes_free, path = line.split(" ", 5)
     return Room(
         path=path,
@@ -77,13 +82,13 @@ def read_room(line: str) -> Room:
 
 
 def read_device_name(line: str) -> Line:
-    """``FILE:LINE:MATCH`` of grep(1)."""
+    """Parse a mention of a disk's device name from grep's ``FILE:LINE:MATCH``."""
     file, number, text = line.split(":", 2)
     return Line(file=file, line=int(number), text=text)
 
 
 def read_arrays(lines: Lines) -> tuple[Array, ...]:
-    """``/proc/mdstat``. Raises ``ValueError`` on invalid input."""
+    """Parse the software RAID arrays in ``/proc/mdstat``. Raises ``ValueError``."""
     found: list[Array] = []
     for line in lines:
         named, counted = _ARRAY.match(line), _MEMBERS.search(line)
@@ -105,7 +110,7 @@ def read_arrays(lines: Lines) -> tuple[Array, ...]:
 
 
 def read_datasets(lines: Lines) -> tuple[Dataset, ...]:
-    """Datasets with their own key, and whether it loads without a passphrase."""
+    """Parse the ZFS datasets with their own key, and whether it loads without a passphrase."""
     found = []
     for line in lines:
         word, key, name = line.split(" ", 2)
@@ -116,8 +121,11 @@ def read_datasets(lines: Lines) -> tuple[Dataset, ...]:
 
 
 def read_marked(lines: Lines, word: str) -> Lines:
-    """Return the names in lines of one kind: datasets with ``canmount=noauto``, or pools that are
-    missing from the cache (``uncached``) or from Proxmox VE's storage (``unstored``)."""
+    """Return the names of the ZFS datasets or pools in the lines that start with ``word``.
+
+    These are datasets with ``canmount=noauto``, or pools that are missing from the cache file
+    (``uncached``) or from Proxmox VE's storage (``unstored``).
+    """
     return tuple(line.split(" ", 2)[2] for line in lines if line.startswith(f"{word} "))
 
 
@@ -130,7 +138,7 @@ def read_pool_import(lines: Lines) -> PoolImport:
 
 
 def read_pool(line: str) -> Pool:
-    """``KIND HEALTH NAME``. Raises ``ValueError`` on invalid input."""
+    """Parse a storage pool's health from a ``KIND HEALTH NAME`` line. Raises ``ValueError``."""
     kind, health, name = line.split(None, 2)
     if kind not in ("zfs", "btrfs", "lvm") or not health.isupper():
         raise ValueError(line[:80])
@@ -138,10 +146,10 @@ def read_pool(line: str) -> Pool:
 
 
 def read_thin_checks(lines: Lines) -> tuple[Line, ...]:
-    """The relevant options of thin_check(8), each on one line.
+    """Return the effective ``thin_check_options`` of LVM, each joined into one line.
 
     ``lvmlocal.conf`` takes precedence over ``lvm.conf`` (lvm.conf(5)). Raises ``ValueError``, also
-    for options without an end.
+    for an unterminated value.
     """
     counting: tuple[Line, ...] = ()
     for file, rows in _by_file(lines).items():
@@ -165,14 +173,14 @@ def read_thin_checks(lines: Lines) -> tuple[Line, ...]:
 
 
 def read_active_volumes(lines: Lines) -> Lines:
-    """The only volumes and groups of LVM that a boot activates; ``*`` without such a list."""
+    """Return LVM's ``auto_activation_volume_list``, or ``*`` if all volumes are activated."""
     texts = ("\n".join(rows.values()) for rows in _by_file(lines).values())
     lists = [match[1] for text in texts for match in _ACTIVE.finditer(text)]
     return tuple(re.findall(r"[^\s\[\],\"']+", lists[-1])) if lists else ("*",)
 
 
 def _by_file(lines: Lines) -> dict[str, dict[int, str]]:
-    """``FILE:LINE:TEXT`` of grep(1), by file and number, without comments."""
+    """Group grep's ``FILE:LINE:TEXT`` output by file and line number, without comments."""
     found: dict[str, dict[int, str]] = {}
     for line in lines:
         match = _ROW.match(line)
@@ -184,11 +192,13 @@ def _by_file(lines: Lines) -> dict[str, dict[int, str]]:
 
 
 def read_declared_arrays(files: Files) -> Lines:
-    """UUIDs of ``ARRAY`` lines; empty where arrays are assembled as found, and with ``-all`` where
-    others are left alone (``AUTO -all``).
+    """Return the UUIDs of the ``ARRAY`` lines in mdadm.conf(5).
 
-    A line that begins with a blank continues the one before; keywords are case-insensitive and may
-    be cut to three letters; ``<ignore>`` arrays are never assembled (mdadm.conf(5)).
+    The result is empty if arrays are assembled as they are found, and ends with ``-all`` if other
+    arrays are not assembled (``AUTO -all``).
+
+    An indented line continues the previous one. Keywords are case-insensitive and may be cut to
+    three letters. ``<ignore>`` arrays are never assembled.
     """
     lines: list[list[str]] = []
     for _, text in (row for path in files if path.startswith(MDADM) for row in files[path]):
@@ -209,7 +219,7 @@ def read_declared_arrays(files: Files) -> Lines:
 
 
 def read_exports(files: Mapping[str, Rows]) -> Exports:
-    """The active exports (from the file that the kernel's server reads), and the configured."""
+    """Parse the active NFS exports (from etab) and the configured ones."""
     written = [path for path in files if path == EXPORTS or path.startswith(MORE_EXPORTS)]
     return Exports(
         now=tuple(dict.fromkeys(_paths(files.get(ETAB, ())))),
@@ -218,13 +228,13 @@ def read_exports(files: Mapping[str, Rows]) -> Exports:
 
 
 def read_export_links(lines: Lines) -> dict[str, str]:
-    """What each written path leads to: one line for each of the two."""
+    """Map each configured export path to its real path, from pairs of lines."""
     pairs = zip(lines[::2], lines[1::2], strict=True)
     return {posixpath.normpath(unescape(written)): path for written, path in pairs}
 
 
 def _exports(reader: Reader) -> Observed[Exports]:
-    """Both lists as exportfs names them, which are compared."""
+    """Return the active and configured exports, with links resolved as exportfs does."""
     seen, links = reader.of_all(ETAB, read_exports), reader.fact("export_links", read_export_links)
     if seen.value is None:
         return seen
@@ -235,7 +245,7 @@ def _exports(reader: Reader) -> Observed[Exports]:
 
 
 def _paths(rows: Rows) -> Iterator[str]:
-    """The first word of each logical line; it may be quoted."""
+    """Yield the exported path, which may be quoted, of each entry in an exports file."""
     joined = ""
     for _, text in rows:
         joined += text.strip() if not text.rstrip().endswith("\\") else text.strip()[:-1] + " "
@@ -269,7 +279,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-# The guards ask these two as well, see ``upkeep``.
+# The safety guards run these two sections as well; see ``upkeep``.
 ARRAYS = builtin("arrays", _ARRAYS, source="/proc/mdstat")
 POOLS = where_there_is(
     shell("pools", 8, _SH("pools"), source="zpool list, /sys/fs/btrfs, dmsetup"),

@@ -1,8 +1,8 @@
-"""A subject: the questions to a host about one matter, and the facts from its answers.
+"""The building blocks of the boot script: a ``Subject`` has the commands and parsers of a topic.
 
-A new fact is a field of ``HostBootFacts`` and a question with its parser, in the file of its
-subject; longer scripts are in the ``.sh`` file beside it. A new subject is such a file, and a name
-in ``SUBJECTS`` of ``boot.py``.
+To add a fact, add a field to ``HostBootFacts``, and a command with its parser to the module of its
+subject; longer scripts go into the ``.sh`` file beside it. To add a subject, create such a module
+and list it in ``SUBJECTS`` of ``boot.py``.
 """
 
 from __future__ import annotations
@@ -19,25 +19,25 @@ from blackstart.errors import Rejected
 from blackstart.model.cause import Cause, not_booted, only_root
 from blackstart.model.observed import Observed, missing_because
 
-# --- Reads the files that the boot script sends, with file names and line numbers.
+# --- Parsing the files that the boot script sends, with their names and line numbers
 
 _ROW = re.compile(r"^([1-9]\d*):(.*)$", re.DOTALL)
 Rows = tuple[tuple[int, str], ...]
-"""Numbers, from 1, and lines; a carriage return at the end of a line is kept."""
+"""A file's lines with their numbers, from 1; a trailing carriage return is kept."""
 HIDDEN_FILE = "hidden "
-"""Begins a line with a path or pattern below a directory that is closed to the login."""
+"""The prefix of a line with a path or pattern below a directory that the login cannot read."""
 _UNREADABLE = "cut: not readable"
 
 
 class NotWhole(ValueError):
-    """A file was transferred incompletely or changed."""
+    """A file was transferred incompletely, or was altered in transfer."""
 
 
 def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
-    """The files in ``file NAME`` and ``NUMBER:LINE|`` lines. Raises ``NotWhole``.
+    """Parse the files in ``file NAME`` and ``NUMBER:LINE|`` lines. Raises ``NotWhole``.
 
-    A mark ends each line, because readers of the stream treat a carriage return (and other line
-    ends of Unicode) as the end of one.
+    A marker ends each line, because readers of the stream treat a carriage return, and other
+    Unicode line breaks, as the end of a line.
     """
     found: dict[str, list[tuple[int, str]]] = {}
     name, open_row = "", ""
@@ -105,7 +105,7 @@ def _read_available(lines: Sequence[str]) -> Mapping[str, Rows]:
     return files
 
 
-# --- A subject: the questions to a host about one matter, and the facts from its answers.
+# --- Subjects, and turning their output into facts
 
 T = TypeVar("T")
 P = TypeVar("P")
@@ -129,12 +129,15 @@ Kept = Literal[
     "bound",
     "network",
 ]
-"""Which lines of a file may leave the host: all, all without passwords in mount options
-(``table``), or only lines with the words that its parser needs (see ``files.sh``)."""
+"""The filter that selects which lines of a file may leave the host (see ``files.sh``).
+
+``all`` keeps everything, ``table`` removes passwords from mount options, and the others keep only
+the lines that their parser needs.
+"""
 
 
 class Reader:
-    """One host's answers as facts; each unreadable one says why."""
+    """A helper that turns one host's output into facts; an unreadable fact has an error."""
 
     def __init__(
         self, host: str, sections: Iterable[Section], answers: Mapping[str, Answer]
@@ -148,7 +151,7 @@ class Reader:
         self._files = self.fact("files", _read_available) if "files" in self._sources else None
 
     def fact(self, section: str, understand: Callable[[Lines], T]) -> Observed[T]:
-        """One section as a fact."""
+        """Parse one section's output into a fact, using the parser ``understand``."""
         source = f"ssh {self._host}: {self._sources[section]}"
         answer = self._answers[section]
         if answer.error is not None:
@@ -156,13 +159,13 @@ class Reader:
         return observe(source, lambda: understand(answer.lines))
 
     def _behind(self, error: str) -> Cause | None:
-        """What hides this answer, if it hides others as well."""
+        """Return the shared cause of an error, if it is the lack of systemd or of root access."""
         if _NO_SYSTEMD.search(error):
             return not_booted(self._host, self._container)
         return None if self._is_root or not _NO_RIGHT.search(error) else only_root(self._host)
 
     def of_file(self, path: str, understand: Callable[[Rows], T]) -> Observed[T]:
-        """A fact from one file; a missing file is read as an empty one."""
+        """Derive a fact from one file; a missing file is treated as empty."""
         return self.of_all(path, lambda found: understand(found.get(path, ())))
 
     def of_all(self, named: str, understand: Callable[[Files], T]) -> Observed[T]:
@@ -192,10 +195,11 @@ class Reader:
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """``facts`` are fields of ``HostBootFacts`` by name.
+    """One topic of the boot script: its commands, the files that it reads, and its parser.
 
-    ``files`` are paths and patterns, with the lines kept of each; ``more_files`` is shell text that
-    shows others (``show FILE KEPT``).
+    ``facts`` returns fields of ``HostBootFacts`` by name. ``files`` maps paths and patterns to the
+    filter for their lines. ``more_files`` is shell text that prints further files (``show FILE
+    KEPT``).
     """
 
     facts: Callable[[Reader], Mapping[str, Observed[Any]]]
@@ -205,7 +209,7 @@ class Subject:
 
 
 def part(whole: Observed[T], part: Callable[[T], P]) -> Observed[P]:
-    """A part of a fact; unknown when the whole is."""
+    """Derive a fact from another one; the result is unknown if that one is."""
     if whole.value is None:
         return missing_because(whole)
     return Observed(source=whole.source, value=part(whole.value))

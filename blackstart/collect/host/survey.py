@@ -1,4 +1,4 @@
-"""What a host is and serves, for a first inventory: one bounded script that only reads."""
+"""Read what a host is and which services it offers, for a first inventory. Read-only."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from blackstart.errors import Rejected
 from blackstart.model.host_survey import HostSurvey, Kind, Listener
 
 MOST_LISTENERS = 500
-# Files that tell what a host is.
+# Files whose presence identifies the kind of host.
 _SIGNS: dict[Kind, tuple[str, ...]] = {
     **{api: driver.signs for api, driver in DRIVERS.items()},
     "k3s-server": ("/var/lib/rancher/k3s/server",),
@@ -58,7 +58,7 @@ SECTIONS = (
 
 
 def survey_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostSurvey:
-    """Read one host, within ``timeout_s`` seconds. Raises ``DriverError`` when it shows nothing."""
+    """Survey one host within ``timeout_s`` seconds. Raises ``DriverError`` if nothing runs."""
     answers = run(runner, host, SECTIONS, timeout_s=timeout_s)
     if all(answer.error is not None for answer in answers.values()):
         what = "the login succeeded, but scripts do not run there; they need sh and timeout(1)"
@@ -67,7 +67,7 @@ def survey_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostSu
 
 
 def understand(host: str, answers: Mapping[str, Answer]) -> HostSurvey:
-    """The facts of one host; each unreadable one says why."""
+    """Parse one host's output into a survey; an unreadable fact has an error."""
     reader = Reader(host, SECTIONS, answers)
     return HostSurvey(
         own_name=reader.fact("own_name", read_own_name),
@@ -78,7 +78,7 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostSurvey:
         mounted=reader.fact("mounted", lambda lines: tuple(read_mounted(lines))),
         fstab=reader.of_file(FSTAB, lambda rows: read_fstab(rows)[0]),
         exports=reader.of_all(ETAB, lambda files: read_exports(files).now),
-        # What the Compose files define now is no part of a first inventory.
+        # A first inventory does not need the current definitions in the Compose files.
         docker=reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))),
         container=reader.fact("container", read_container),
         power=reader.fact("power", read_power),
@@ -86,7 +86,7 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostSurvey:
 
 
 def read_listeners(lines: Lines) -> tuple[Listener, ...]:
-    """The ports that other machines can reach. Raises ``ValueError`` on invalid input."""
+    """Parse the listening ports that other machines can reach. Raises ``ValueError``."""
     found = set()
     for line in lines[:MOST_LISTENERS]:
         text, _, port = line.partition(":")
@@ -97,7 +97,7 @@ def read_listeners(lines: Lines) -> tuple[Listener, ...]:
 
 
 def _address(text: str) -> IPv4Address | IPv6Address:
-    """The kernel writes words of four bytes, each in the machine's order: the lowest byte first."""
+    """Parse an address of /proc/net/tcp, which is in little-endian words of four bytes."""
     raw = bytes.fromhex(text)
     address = ip_address(b"".join(raw[at : at + 4][::-1] for at in range(0, len(raw), 4)))
     mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None

@@ -1,4 +1,4 @@
-"""Retries sections that ran out of time, and reports those that still do as timeouts."""
+"""Retry script sections that timed out, and explain the timeouts that remain."""
 
 from __future__ import annotations
 

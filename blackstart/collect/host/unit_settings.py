@@ -6,7 +6,7 @@ from blackstart.drivers.sections import ShellFile
 from blackstart.pace import paced_seconds
 
 PROGRAM_S = paced_seconds(12)
-"""Timeout of one checker or probe."""
+"""The timeout of one configuration test or import probe."""
 
 _SH = ShellFile(__file__)
 

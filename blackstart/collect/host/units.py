@@ -1,4 +1,4 @@
-"""What systemd starts, and whether its emergency shell accepts a login: systemctl(1)."""
+"""Read what systemd starts, and whether its emergency shell accepts a login (systemctl(1))."""
 
 from __future__ import annotations
 
@@ -39,15 +39,16 @@ _OVERRIDES = "/etc/systemd/system/emergency.service.d"
 
 
 def read_autostarted(files: Files) -> tuple[str, ...]:
-    """The guests that libvirt has marked for a start at boot."""
+    """Return the names of the guests that libvirt has marked for autostart."""
     links = (path for path in files if path.startswith("/etc/libvirt/") and "/autostart/" in path)
     return tuple(path.rpartition("/")[2].removesuffix(".xml") for path in links)
 
 
 def read_units(lines: Sequence[str]) -> tuple[Unit, ...]:
-    """Each block of ``NAME=VALUE`` lines. Raises ``ValueError`` or ``KeyError`` on invalid input.
+    """Parse the units in the output of ``systemctl show``.
 
-    An empty answer is invalid: every systemd has units.
+    Raises ``ValueError`` or ``KeyError`` for invalid input, including empty output, since every
+    systemd has units.
     """
     units = {unit.name: unit for unit in map(_unit, _blocks(lines))}
     if not units:
@@ -56,7 +57,7 @@ def read_units(lines: Sequence[str]) -> tuple[Unit, ...]:
 
 
 def read_unit_files(lines: Sequence[str]) -> dict[str, str]:
-    """State of each existing unit file among those asked for. Raises ``ValueError`` otherwise."""
+    """Map each listed unit file to its state, such as ``enabled``. Raises ``ValueError``."""
     found = {}
     for line in lines:
         name, state, *_ = line.split()
@@ -67,7 +68,7 @@ def read_unit_files(lines: Sequence[str]) -> dict[str, str]:
 
 
 def read_forced(files: Files) -> bool:
-    """Whether the emergency shell asks for no password."""
+    """Return whether the emergency shell is configured to open without a password."""
     return any(
         text == "forced"
         for path, rows in files.items()
@@ -111,8 +112,10 @@ def _unit(block: dict[str, str]) -> Unit:
 
 
 def _retries(block: dict[str, str]) -> bool:
-    """Whether it is started again without end: by default systemd gives up after five starts within
-    10 s, and waits for 100 ms between them."""
+    """Return whether systemd keeps restarting a failing unit indefinitely.
+
+    By default it waits 100 ms between starts, and gives up after five starts within 10 s.
+    """
     pause = block.get("RestartUSec", "100ms")
     slow = not pause.endswith(("ms", "us")) and pause not in ("0", "1s")
     again = block.get("Restart") in ("always", "on-failure")
@@ -120,7 +123,7 @@ def _retries(block: dict[str, str]) -> bool:
 
 
 def _named(block: dict[str, str], *keys: str) -> tuple[str, ...]:
-    """Units of these properties; a name with a backslash is in quotes."""
+    """Return the units listed in these properties; a name with a backslash is quoted."""
     found: set[str] = set()
     for text in (block.get(key, "") for key in keys):
         found |= {*(shlex.split(text) if '"' in text else text.split())}
@@ -128,7 +131,7 @@ def _named(block: dict[str, str], *keys: str) -> tuple[str, ...]:
 
 
 def _emergency(reader: Reader) -> Observed[EmergencyShell]:
-    """Whether a person can log in when a required mount fails."""
+    """Return whether a person can log in to the emergency shell, as when a required mount fails."""
     locked = reader.fact("root", lambda lines: either(lines, "locked", "open"))
     forced = reader.of_all(_OVERRIDES, read_forced)
     if locked.value is None or forced.value is None:

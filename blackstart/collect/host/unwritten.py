@@ -1,7 +1,7 @@
-"""What was set on the running host and stands in no file: kernel settings, routes, NAT, interfaces.
+"""Find run-time settings that no file makes persistent: sysctls, routes, NAT, interfaces.
 
-Only what no program of the host sets by itself is asked for; a setting that is named in any file
-which a boot may read counts as written.
+Only settings that no program on the host applies by itself are examined. A setting counts as
+persistent if any file that may be read at boot mentions it.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _OPENED = ("services", "ports", "forward-ports", "source-ports")
 
 
 def read_unwritten(lines: Lines) -> tuple[Unwritten, ...]:
-    """``KIND TEXT``. Raises ``ValueError``."""
+    """Parse the non-persistent settings from ``KIND TEXT`` lines. Raises ``ValueError``."""
     found = []
     for line in lines:
         kind, _, text = line.partition(" ")
@@ -36,10 +36,11 @@ def read_unwritten(lines: Lines) -> tuple[Unwritten, ...]:
 
 
 def read_opened(lines: Lines) -> Lines:
-    """What firewalld lets in now and not after a boot, as ``--zone=public --add-port=80/tcp``.
+    """Return what firewalld allows now but not permanently, as options of firewall-cmd.
 
-    ``firewall-cmd --list-all-zones``, a line ``kept:``, and the same of what is permanent. Raises
-    ``ValueError`` where a script may open the same again.
+    An example is ``--zone=public --add-port=80/tcp``. The input is the output of ``firewall-cmd
+    --list-all-zones``, a line ``kept:``, and the same for the permanent configuration. Raises
+    ``ValueError`` if a script may open the same ports again.
     """
     if not lines:
         return ()

@@ -1,4 +1,4 @@
-"""Packages of Docker that apt would upgrade, by the lists that the host has now."""
+"""Read which Docker packages apt would upgrade, according to the host's current lists."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ _PACKAGES = ("containerd.io", "docker.io", "lxc-pve")
 
 
 def read_upgrades(lines: Lines) -> Upgrades:
-    """``installed`` and ``due`` with ``PACKAGE VERSION``, ``client NAME IMAGE DAY``, ``confined``.
+    """Parse installed and pending package versions, and clients of the Docker API.
 
-    Raises ``ValueError``.
+    The lines are ``installed`` or ``due`` with ``PACKAGE VERSION``, ``client NAME IMAGE DAY``, and
+    ``confined``. Raises ``ValueError``.
     """
     versions: dict[str, dict[str, str]] = {"installed": {}, "due": {}}
     clients = []

@@ -1,4 +1,4 @@
-"""A host's UPS software and what its servers say: NUT, apcupsd, Wake-on-LAN, past shutdowns."""
+"""Read a host's UPS software (NUT, apcupsd), its Wake-on-LAN setup and its past shutdowns."""
 
 from __future__ import annotations
 
@@ -46,11 +46,14 @@ FEDORA_HOOK_TIMEOUT_S = 45.0
 _STARTS_A_TIMER = ("START-TIMER", "START-TIMER-SHARED")
 _VERSION = re.compile(r"\d+\.\d+\.\d+")
 _Said = Mapping[str, list[str]]
-"""The rest of each line, by its first word."""
+"""The script's output lines, grouped by their first word, which is removed."""
 
 
 def read_ups(lines: Lines) -> tuple[MonitoredUps, ...]:
-    """``ups NAME ends|stays STATUS...``. Raises ``ValueError``."""
+    """Parse the monitored UPSes from ``ups NAME ends|stays STATUS...`` lines.
+
+    Raises ``ValueError``.
+    """
     monitored = []
     for line in lines:
         kind, name, order, *status = line.split()
@@ -63,7 +66,10 @@ def read_ups(lines: Lines) -> tuple[MonitoredUps, ...]:
 
 
 def read_power(lines: Lines) -> HostPower:
-    """The lines of ``power`` in ups.sh. Raises ``ValueError``."""
+    """Parse a host's UPS software and Wake-on-LAN setup (part ``power`` of ups.sh).
+
+    Raises ``ValueError``.
+    """
     blocks: list[list[str]] = []
     wakers: dict[str, list[str]] = {}
     delays_s: dict[str, float | None] = {}
@@ -101,7 +107,7 @@ def read_power(lines: Lines) -> HostPower:
 
 
 def _appliance(line: str) -> Appliance:
-    """``SYSTEM FILE cabled|client yes|no [SECONDS]``."""
+    """Parse the UPS settings of DSM or OPNsense: ``SYSTEM FILE cabled|client yes|no [SECONDS]``."""
     system, file, role, cuts, *seconds = line.split()
     return Appliance(
         system="DSM" if system == "DSM" else "OPNsense",
@@ -113,7 +119,7 @@ def _appliance(line: str) -> Appliance:
 
 
 def _pairs(lines: list[str]) -> dict[str, str]:
-    """``KEY VALUE`` lines; the last one of a key counts."""
+    """Parse ``KEY VALUE`` lines into a dict; the last line of a key wins."""
     return {key: value.strip() for key, _, value in (line.partition(" ") for line in lines)}
 
 
@@ -164,7 +170,10 @@ def _hook_timeout(said: _Said) -> float:
 
 
 def _hooks(said: _Said) -> Iterator[ShutdownHook]:
-    """Scripts that look at the flag. A ``killpower`` that exits with 99 replaces apcupsd's cut."""
+    """Yield the shutdown scripts that check the power-down flag or cut the UPS's power.
+
+    A ``killpower`` script that exits with 99 replaces apcupsd's own cut.
+    """
     own_cut = commands_for(said["cut-does"])
     disabled = ("exit", "99") in own_cut and action_of(own_cut) == "nothing"
     for path, *words in map(str.split, said["hook"]):
@@ -206,7 +215,7 @@ def _without_port(server: str) -> str:
 
 
 def _drivers(lines: list[str]) -> dict[str, dict[str, str]]:
-    """The sections of ups.conf; of what stands before the first, only ``pollinterval`` counts."""
+    """Parse the driver sections of ups.conf; of the global options, only ``pollinterval`` counts."""
     drivers: dict[str, dict[str, str]] = {}
     shared: dict[str, str] = {}
     section = shared
@@ -241,14 +250,14 @@ def _of_nut(said: _Said, directory: str) -> dict[str, Any]:
 
 
 def _notified(said: _Said, event: str) -> tuple[Command, ...]:
-    """What upsmon runs for an event: NOTIFYCMD, if the event has EXEC (upsmon.conf(5))."""
+    """Return the commands that upsmon runs for an event: NOTIFYCMD, if the event has EXEC."""
     if _pairs([it.upper() for it in said["notify"]]).get(event) != "ON":
         return ()
     return commands_for(said["notifier-does"] or said["notifier"], event)
 
 
 def _own_notifier(said: _Said, directory: str) -> Iterator[BatteryTimer]:
-    """A NOTIFYCMD that shuts down: its own conditions and pauses decide whether and when."""
+    """Yield a timer of unknown delay if NOTIFYCMD itself shuts the host down on battery."""
     if action_of(_notified(said, "ONBATT")) in ("force", "stop"):
         yield BatteryTimer(
             name="NOTIFYCMD",
@@ -281,7 +290,7 @@ def _timer_defect(said: _Said, directory: str) -> Defect | None:
         values = {"PIPEFN": "/run/nut/upssched.pipe", "LOCKFN": "/run/nut/upssched.lock"}
         lines = " and ".join(f"{key} {values.get(key, 'SCRIPT')}" for key in lacking)
         return Defect(
-            problem=f"upssched exits because {' and '.join(lacking)} must precede the first AT line",
+            problem=f"upssched exits, as {' and '.join(lacking)} must precede the first AT line",
             fix=f"add {lines} above the AT lines of {file}",
         )
     if matched and (paths := said["upssched-cannot-create"]):
@@ -320,7 +329,10 @@ def _scheduled(said: _Said, directory: str, event: str) -> Iterator[BatteryTimer
 
 
 def _of_apcupsd(said: _Said, directory: str) -> dict[str, Any]:
-    """apccontrol(8) runs the owner's ``doshutdown``, then shuts down unless that exits with 99."""
+    """Return apcupsd's shutdown command, action, delay and timer.
+
+    apccontrol(8) runs the user's ``doshutdown`` script, then shuts down unless that exits with 99.
+    """
     own = commands_for(said["command-does"])
     replaced = ("exit", "99") in own or said["command-does"] == ["?"]
     timeout = _pairs(said["set"]).get("TIMEOUT", "0")
@@ -340,9 +352,9 @@ def _of_apcupsd(said: _Said, directory: str) -> dict[str, Any]:
 
 
 def read_shutdowns(lines: Lines) -> tuple[float, ...]:
-    """Seconds from the start of each shutdown to the end of its journal, oldest first.
+    """Parse the durations of past shutdowns from the journal, in seconds, oldest first.
 
-    One that did not get to its end is left out. Raises ``ValueError``.
+    A shutdown that did not complete is left out. Raises ``ValueError``.
     """
     begun: dict[str, int] = {}
     took: dict[str, float] = {}

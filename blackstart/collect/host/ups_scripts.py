@@ -1,7 +1,7 @@
-"""What a shutdown command or a script of a UPS monitor does, from its outline (``ups.sh``).
+"""Work out what a UPS monitor's shutdown command or script does, from its outline.
 
-An outline has the shell's own words and known programs; every other word is ``?``. What cannot be
-followed is ``unknown``.
+An outline (see ``ups.sh``) keeps shell keywords and known programs, and replaces every other word
+with ``?``. Whatever cannot be followed is ``unknown``.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ _HARMLESS = frozenset(
     }
 )
 SENDS_MESSAGES = frozenset({"curl", "wget", "apprise", "ntfy"})
-"""Harmless in a timer's script. As a shutdown command they may call an API that stops the host."""
+"""Programs that are harmless in a timer script, but may stop the host as a shutdown command."""
 
 
 @dataclass
 class _Branch:
-    """A ``case``, an ``if`` or a function. ``taken``: an earlier branch was the one."""
+    """An open ``case``, ``if`` or function. ``taken``: an earlier branch of it has matched."""
 
     kind: str
     runs: bool = False
@@ -38,7 +38,7 @@ class _Branch:
 
 
 def commands_for(outline: Iterable[str], name: str = "") -> tuple[Command, ...]:
-    """The commands that may run when the script is called for the timer or event ``name``."""
+    """Return the commands that may run when the script is called for the timer or event ``name``."""
     words = deque(word for line in outline for word in (*line.split(), ";"))
     return tuple(_walk(words, name))
 
@@ -102,7 +102,7 @@ def _next_condition(words: deque[str], branch: _Branch, name: str) -> None:
 
 
 def _plain(command: Command) -> Command:
-    """Without ``sudo`` and the like, and without the directory of its program."""
+    """Strip prefixes such as ``sudo``, and the program's directory, from a command."""
     words = list(command)
     while words and words[0].rpartition("/")[2] in _BEFORE_A_PROGRAM:
         del words[0]
@@ -127,15 +127,18 @@ def _action(command: Command, harmless: frozenset[str]) -> Action:
 
 
 def action_of(commands: Iterable[Command], harmless: frozenset[str] = frozenset()) -> Action:
-    """What these commands do: the first way in which they shut down, if there is one."""
+    """Classify commands by the first one that shuts down, or else as unknown or harmless."""
     actions = [_action(command, harmless) for command in commands]
     acting = (action for action in actions if action in ("force", "stop"))
     return next(acting, "unknown" if "unknown" in actions else "nothing")
 
 
 def delay_of(commands: Iterable[Command]) -> float:
-    """Seconds until these commands shut down: each ``sleep``, and the time of shutdown(8), which is
-    ``+N`` minutes, or one minute where none is given."""
+    """Return the seconds until these commands shut the host down.
+
+    This adds up each ``sleep`` and the time argument of shutdown(8), which is ``+N`` minutes, or
+    one minute by default.
+    """
     seconds = 0.0
     for command in commands:
         program, *words = _plain(command)
@@ -149,5 +152,5 @@ def delay_of(commands: Iterable[Command]) -> float:
 
 
 def calls(commands: Iterable[Command], program: str) -> bool:
-    """Whether one of the commands runs this program."""
+    """Return whether one of the commands runs this program."""
     return any(_plain(command)[0] == program for command in commands)

@@ -1,8 +1,8 @@
-"""A DHCP client that asks as a new machine does, and keeps no address.
+"""A DHCP client that behaves like a new machine, and keeps no address.
 
-It has its own, locally administered MAC, so that its lease cannot be confused with a machine's, and
-it releases what it was given. An OFFER does not bind a server (RFC 2131, section 3.1), so listing
-the servers takes no address from the pool.
+It uses its own, locally administered MAC address, so that its lease cannot be confused with a real
+machine's, and it releases every lease. An OFFER does not bind a server (RFC 2131, section 3.1), so
+listing the servers takes no address from the pool.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from blackstart.model.dhcp_facts import LeaseTrial
 from blackstart.model.observed import Observed
 from blackstart.pace import paced
 
-# --- DHCP messages (RFC 2131, options of RFC 2132): encodes a client's, decodes a server's.
+# --- Encoding and decoding of DHCP messages (RFC 2131, options of RFC 2132)
 #
-# Our own reader, because the existing libraries accept truncated messages or have a licence that
-# this project cannot use (ADR 8). Anything that is not understood is an error.
+# Existing libraries accept truncated messages or have a licence that this project cannot use. Here,
+# anything that cannot be parsed is an error.
 
 _FIXED = struct.Struct("!BBBBIHH4s4s4s4s16s64s128s4s")
 _COOKIE = b"\x63\x82\x53\x63"
@@ -37,12 +37,12 @@ _MOST_SECS = 0xFFFF
 _ETHERNET = 1
 _MAC_BYTES = 6
 _SMALLEST = 300
-"""Bytes of a BOOTP message; some servers and relays drop shorter ones (RFC 1542, 2.1)."""
+"""The minimum size of a BOOTP message; servers and relays may drop shorter ones (RFC 1542)."""
 NOWHERE = IPv4Address(0)
 
 
 class Kind(IntEnum):
-    """Message types (RFC 2132, section 9.6)."""
+    """DHCP message types (RFC 2132, section 9.6)."""
 
     DISCOVER = 1
     OFFER = 2
@@ -55,7 +55,7 @@ class Kind(IntEnum):
 
 
 class Option(IntEnum):
-    """The options that are written or read; all others are skipped."""
+    """The DHCP options that this client sends or reads; all others are skipped."""
 
     PAD = 0
     REQUESTED_ADDRESS = 50
@@ -68,15 +68,15 @@ class Option(IntEnum):
 
 
 class Malformed(ValueError):
-    """These bytes are not a valid DHCP message; the text says why."""
+    """The bytes are not a valid DHCP message."""
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """The fields of a message that are used here.
+    """The fields of a DHCP message that this client uses.
 
-    ``given`` is ``yiaddr``, ``held`` is ``ciaddr``; ``lease_s`` in seconds. ``secs`` is for how
-    long a client has been asking (seconds, 0 to 65535); a server's answer has none.
+    ``given`` is ``yiaddr`` and ``held`` is ``ciaddr``. ``secs`` is how long the client has been
+    trying (0 to 65535 seconds); a server's reply does not set it.
     """
 
     kind: Kind
@@ -91,7 +91,7 @@ class Message:
 
 
 def encode(message: Message) -> bytes:
-    """The bytes of a client's message; it asks for a broadcast answer (RFC 2131, section 4.1)."""
+    """Encode a client's message, requesting a broadcast reply (RFC 2131, section 4.1)."""
     hardware = bytes.fromhex(message.mac.replace(":", ""))
     fixed = _FIXED.pack(
         *(1, _ETHERNET, _MAC_BYTES, 0, message.xid, min(message.secs, _MOST_SECS), _BROADCAST),
@@ -110,7 +110,7 @@ def encode(message: Message) -> bytes:
 
 
 def decode(data: bytes) -> Message:
-    """A server's message. Raises ``Malformed`` for anything else, and for a truncated one."""
+    """Decode a server's message. Raises ``Malformed`` if it is invalid or truncated."""
     if len(data) < _FIXED.size:
         raise Malformed(
             f"the message has {len(data)} bytes, but a DHCP message has at least {_FIXED.size}"
@@ -148,7 +148,7 @@ def _address(options: dict[int, bytes], option: Option) -> IPv4Address | None:
 
 
 def _options(body: bytes, name: bytes, file: bytes) -> dict[int, bytes]:
-    """All options; those with the same code are joined (RFC 3396), overloaded fields included."""
+    """Parse all options, including overloaded fields, and join repeated ones (RFC 3396)."""
     found: dict[int, bytes] = {}
     _gather(found, body)
     overload = found.get(Option.OVERLOAD, b"\0")
@@ -183,34 +183,42 @@ def _walk(field: bytes) -> Iterator[tuple[int, bytes]]:
     raise Malformed("the DHCP options have no end marker")
 
 
-# --- A DHCP client that asks as a new machine does, and keeps no address.
+# --- The client
 
 SERVER_PORT, CLIENT_PORT = 67, 68
 MAC = "02:62:6c:6b:73:74"
-"""Locally administered; the ASCII text ``blkst``, so that it is recognisable in a log."""
+"""The client's locally administered MAC address; it spells ``blkst``, to stand out in logs."""
 MOST_BYTES = 4096
 AGAIN_S = paced(2.0)
-"""Every open question repeats its request. A slow server that gets more of them than it answers
-drops those of its real clients, which then lose their leases."""
+"""The interval at which a request is repeated until it is answered.
+
+A slow server that receives more requests than it can answer drops those of its real clients, which
+then lose their leases.
+"""
 OFFER_S = paced(8.0)
-"""Within so many seconds every server that is there has offered. dnsmasq pings an address for 3 s
-before it offers it, and tries another one when that is in use (dhcp.c, PING_WAIT). A failover
-partner of ISC dhcpd leaves the first 3 s to the other server (``load balance max seconds``), and
-then pings for one."""
+"""The time within which every running DHCP server has made its offer.
+
+dnsmasq pings an address for 3 s before it offers it, and tries another one if that is in use
+(dhcp.c, PING_WAIT). A failover partner of ISC dhcpd leaves the first 3 s to the other server
+(``load balance max seconds``), and then pings for one more.
+"""
 
 _OWN_MAC = re.compile(r"[0-9a-f][26ae](:[0-9a-f]{2}){5}")
 
 
 @dataclass(frozen=True, slots=True)
 class Wire:
-    """The interface to ask on (packets leave by no other), and two endpoints."""
+    """The interface that DHCP packets are bound to, and the server and client endpoints."""
 
     interface: str
     server: tuple[str, int] = ("255.255.255.255", SERVER_PORT)
     client: tuple[str, int] = ("", CLIENT_PORT)
 
     def open(self) -> socket.socket:
-        """A socket there; the caller closes it. Raises ``OSError``, also without privileges."""
+        """Open a broadcast socket on the interface; the caller closes it.
+
+        Raises ``OSError``, for example without the necessary privileges.
+        """
         made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         try:
             made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -226,10 +234,10 @@ class Wire:
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """An address that a server leased to this client; ``lease_s`` in seconds.
+    """An address that a server offered or leased to this client.
 
-    ``xid`` is the number of the exchange, under which an offer is accepted (RFC 2131, 4.4.1), and
-    ``secs`` the seconds that it had lasted: relays and servers choose by them who answers.
+    ``xid`` is the transaction id under which an offer is accepted (RFC 2131, 4.4.1). ``secs`` is
+    how long the transaction had lasted; relays and servers use it to decide who answers.
     """
 
     address: IPv4Address
@@ -240,10 +248,10 @@ class Lease:
 
 
 class DhcpClient:
-    """Asks on one interface with one MAC. The caller bounds every question, in seconds."""
+    """A DHCP client for one interface and one MAC address. Timeouts are in seconds."""
 
     def __init__(self, wire: Wire, mac: str = MAC) -> None:
-        """Raises ``UsageError`` for a MAC that may belong to a real card."""
+        """Create a client. Raises ``UsageError`` if the MAC address may belong to a real NIC."""
         if not _OWN_MAC.fullmatch(mac):
             raise UsageError(
                 f"{mac} is not a locally administered MAC address, so it may belong to a real NIC"
@@ -252,10 +260,10 @@ class DhcpClient:
         self._mac = mac
 
     async def offers(self, window_s: float, until: IPv4Address | None = None) -> tuple[Lease, ...]:
-        """Every offer, without duplicates, sorted by server.
+        """Send DISCOVER and return one offer per server, sorted by server.
 
-        Listens for the whole window, or until the server ``until`` has offered. Raises ``OSError``
-        when this machine cannot ask.
+        Listens for the whole window, or until the server ``until`` has made an offer. Raises
+        ``OSError`` if this machine cannot send the request.
         """
         found: dict[IPv4Address, Lease] = {}
         async with aclosing(self._answers(self._message(Kind.DISCOVER), window_s)) as answers:
@@ -268,7 +276,7 @@ class DhcpClient:
         return tuple(found[server] for server in sorted(found))
 
     async def take(self, offered: Lease, timeout_s: float) -> Lease:
-        """Accept an offer made to this client. Raises as ``keep`` does."""
+        """Accept an offer and return the lease. Raises the same errors as ``keep``."""
         accept = replace(
             self._message(Kind.REQUEST, requested=offered.address, server=offered.server),
             xid=offered.xid,
@@ -277,16 +285,17 @@ class DhcpClient:
         return await self._request(offered, accept, timeout_s)
 
     async def keep(self, lease: Lease, timeout_s: float) -> Lease:
-        """Ask whether the lease is still valid, as a rebooted client does (INIT-REBOOT).
+        """Confirm that a lease is still valid, as a rebooted client does (INIT-REBOOT).
 
-        Not by a renewal: its answer goes to the leased address, which this machine does not have.
-        Raises ``Rejected`` for a NAK or another address, ``TimedOut`` without an answer.
+        A renewal would not work: its reply goes to the leased address, which this machine does not
+        have. Raises ``Rejected`` for a NAK or a different address, and ``TimedOut`` without a
+        reply.
         """
         ask = self._message(Kind.REQUEST, requested=lease.address)
         return await self._request(lease, ask, timeout_s)
 
     def give_back(self, lease: Lease) -> None:
-        """Release it; a server does not answer that. Raises ``OSError``."""
+        """Release a lease; servers do not reply to this. Raises ``OSError``."""
         release = self._message(Kind.RELEASE, held=lease.address, server=lease.server)
         with self._wire.open() as sock:
             sock.sendto(encode(release), (str(lease.server), self._wire.server[1]))
@@ -308,20 +317,20 @@ class DhcpClient:
         raise TimedOut(f"{lease.server} did not answer within {timeout_s:g} s")
 
     async def _answers(self, message: Message, window_s: float) -> AsyncGenerator[Message]:
-        """Every answer to a message until the window closes; it is sent again every 2 s.
+        """Send a message every 2 s, and yield every reply until the window closes.
 
-        A server that pings an address before it offers it drops requests of the same client in the
-        meantime (dhcpd: "already acking lease"), so a single request is not enough. ``secs`` grows
-        with each repetition, because a failover partner waits for that; a REQUEST that accepts an
-        offer repeats the value of the DISCOVER (RFC 2131, 4.4.1). An answer carries the ``secs``
-        that were sent last.
+        A single request is not enough: while a server pings an address before offering it, it drops
+        requests from the same client (dhcpd: "already acking lease"). ``secs`` grows with each
+        repetition, because a failover partner waits for that, but a REQUEST that accepts an offer
+        repeats the value of the DISCOVER (RFC 2131, 4.4.1). Each reply is given the ``secs`` that
+        were sent last.
         """
         accepts = message.kind is Kind.REQUEST and message.server is not None
         loop = asyncio.get_running_loop()
         again = time.monotonic()
         began, until = again, again + window_s
         with self._wire.open() as sock:
-            # Checked each time: while data is waiting, nothing is awaited and no timeout occurs.
+            # Check the deadline in every iteration: while data is waiting, no await times out.
             while (now := time.monotonic()) < until:
                 if now >= again:
                     if not accepts:
@@ -348,7 +357,7 @@ class DhcpClient:
 
 
 def _own(data: bytes, asked: Message) -> Message | None:
-    """The answer to this request; ``None`` for other clients' answers and invalid ones."""
+    """Decode a reply to this request; return ``None`` for invalid or other clients' replies."""
     try:
         answer = decode(data)
     except Malformed:
@@ -357,7 +366,7 @@ def _own(data: bytes, asked: Message) -> Message | None:
 
 
 def _lease(answer: Message, kind: Kind) -> Lease | None:
-    """The lease in an answer of that kind; ``None`` without server, address or time."""
+    """Extract the lease from a reply of the given type; ``None`` if a field is missing."""
     if answer.kind is not kind or answer.server is None or answer.lease_s is None:
         return None
     if answer.given == NOWHERE:
@@ -365,28 +374,28 @@ def _lease(answer: Message, kind: Kind) -> Lease | None:
     return Lease(answer.given, answer.server, answer.lease_s, answer.xid, answer.secs)
 
 
-# --- Takes a real lease, has it renewed, and releases it.
+# --- Testing a server with a real lease
 #
-# An offer is not a lease: a server that cannot write its lease file makes offers, and acknowledges
-# nothing. A guest needs the acknowledgement at boot and at half of its lease.
+# An offer is not a lease: a server that cannot write its lease file makes offers but acknowledges
+# nothing. A guest needs the acknowledgement at boot and halfway through its lease.
 
 GRACE_S = paced(3.0)
 
 
 class DhcpLeases:
-    """``LeaseAttempt`` with our own client."""
+    """The ``LeaseAttempt`` implementation, based on ``DhcpClient``."""
 
     def __init__(self, *, answer_s: float = OFFER_S, wire: Callable[[str], Wire] = Wire) -> None:
-        """``answer_s`` bounds each of the three questions."""
+        """Set ``answer_s`` as the timeout of each of the three requests."""
         self._answer_s = answer_s
         self._wire = wire
 
     def attempt(self, interface: str, server: IPv4Address) -> Observed[LeaseTrial]:
-        """Take, renew and release one lease. A problem of this machine is an error."""
+        """Take, renew and release one lease. A problem on this machine is the fact's error."""
         source = f"dhcp {interface}: REQUEST to {server}"
         client = DhcpClient(self._wire(interface))
         try:
-            # In a thread, so that an interrupted drill leaves no lease behind.
+            # Run in a thread, so that an interrupted drill still releases the lease.
             trial = call_with_timeout(
                 lambda: asyncio.run(self._attempt(client, server)),
                 timeout_s=3 * self._answer_s + GRACE_S,
@@ -408,7 +417,7 @@ class DhcpLeases:
         try:
             return await self._keep(client, offered)
         finally:
-            # Even without an acknowledgement: that may have been lost on the way here.
+            # Release even without an acknowledgement, which may only have been lost.
             client.give_back(offered)
 
     async def _keep(self, client: DhcpClient, offered: Lease) -> LeaseTrial:
@@ -428,21 +437,21 @@ class DhcpLeases:
         return LeaseTrial(address=address, lease_s=kept.lease_s)
 
 
-# --- Lists the DHCP servers on a network: every one that answers an unknown client.
+# --- Discovering the DHCP servers that answer an unknown client
 
 
 class DhcpOffers:
-    """``OfferLook`` with our own client."""
+    """The ``OfferLook`` implementation, based on ``DhcpClient``."""
 
     def __init__(self, *, window_s: float = OFFER_S, wire: Callable[[str], Wire] = Wire) -> None:
-        """``window_s`` is how long it listens: always the whole time, for a second server."""
+        """Set how long to listen; the whole window is always used, to catch a second server."""
         self._window_s = window_s
         self._wire = wire
 
     def look(self, interface: str) -> Observed[tuple[str, ...]]:
-        """All servers that offer; an empty result is valid.
+        """Return the addresses of all servers that make an offer, which may be none.
 
-        A problem of this machine is an error.
+        A problem on this machine is the fact's error.
         """
         source = f"dhcp {interface}: DISCOVER, {self._window_s:g} s"
         try:

@@ -1,1 +1,1 @@
-"""Files of DHCP servers: ISC dhcpd, Kea, and dnsmasq, which is in Pi-hole too."""
+"""Parsers for the files of DHCP servers: ISC dhcpd, Kea, dnsmasq (and Pi-hole), AdGuard Home."""

@@ -1,5 +1,8 @@
-"""The DHCP server of AdGuard Home: ``dhcp:`` of its configuration, and its ``leases.json``, which
-has what it reserves, too (internal/dhcpd of its source)."""
+"""Parse the DHCP settings and leases of AdGuard Home.
+
+The settings are under ``dhcp:`` in its configuration. ``leases.json`` holds both dynamic leases and
+reservations (see internal/dhcpd in its source).
+"""
 
 from __future__ import annotations
 
@@ -16,16 +19,16 @@ from blackstart.model.dhcp_facts import AddressRange, HostEntry, Lease
 from blackstart.model.families import family
 
 USUAL = "/opt/AdGuardHome"
-"""Its working directory, where its installer puts it."""
+"""The default working directory, where the installer puts AdGuard Home."""
 DAY_S = 24 * 3600
-"""How long a lease lasts where the configuration has 0."""
+"""The lease duration that applies if the configuration sets 0."""
 _SETTING = re.compile(r"""^\s+(\w+):\s*["']?([^"'#\s]*)""")
 
 
 def read_adguard(config: str, leases: str, files: Files) -> Configuration | None:
-    """Read both files; ``None`` while one is missing, and where it gives no addresses.
+    """Parse AdGuard Home's configuration and reservations. Raises ``Malformed``.
 
-    Raises ``Malformed``.
+    Returns ``None`` if a file has not been fetched yet, or if DHCP is disabled.
     """
     settings = dict(_settings("".join(text for _, text in files.at(config))))
     records = _records("".join(text for _, text in files.at(leases)))
@@ -54,7 +57,7 @@ def read_adguard(config: str, leases: str, files: Files) -> Configuration | None
 
 
 def read_adguard_leases(text: str) -> tuple[Lease, ...]:
-    """What it has given out for a time. Raises ``Malformed``."""
+    """Parse AdGuard Home's dynamic leases. Raises ``Malformed``."""
     try:
         return tuple(
             Lease(
@@ -72,7 +75,7 @@ def read_adguard_leases(text: str) -> tuple[Lease, ...]:
 
 
 def _settings(text: str) -> Iterator[tuple[str, str]]:
-    """The settings below ``dhcp:``; those for IPv6 have the same names and come last."""
+    """Yield the settings under ``dhcp:``, up to the IPv6 ones, which reuse the same names."""
     within = False
     for line in text.splitlines():
         if line[:1].strip():
@@ -84,7 +87,7 @@ def _settings(text: str) -> Iterator[tuple[str, str]]:
 
 
 def _records(text: str) -> list[Mapping[str, Any]]:
-    """The list of ``leases.json``; empty for an empty file."""
+    """Parse the records of ``leases.json``; an empty file has none."""
     try:
         found = json.loads(text or "{}").get("leases") or []
         if not all(isinstance(item["ip"], str) and isinstance(item["mac"], str) for item in found):

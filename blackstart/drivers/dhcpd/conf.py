@@ -1,7 +1,7 @@
-"""``dhcpd.conf``: host declarations, dynamic ranges, failover peers (dhcpd.conf(5)).
+"""Parse host declarations, dynamic ranges and failover peers in dhcpd.conf(5).
 
-Only statements that assign addresses are read. All others must be known to dhcpd, so that a damaged
-keyword cannot hide a declaration.
+Only statements that assign addresses are interpreted. All others must be known to dhcpd, so that a
+mistyped keyword cannot hide a declaration.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from blackstart.errors import Malformed
 from blackstart.model.dhcp_facts import AddressRange, HostEntry
 
 _HOLD_OTHERS = frozenset({"group", "pool", "shared-network", "subnet"})
-# Blocks in which no host and no IPv4 range can stand.
+# Blocks that cannot contain a host or an IPv4 range.
 _OPAQUE = frozenset(
     {"class", "else", "elsif", "failover", "if", "key", "on", "pool6"}
     | {"subclass", "subnet6", "switch", "zone"}
@@ -31,11 +31,12 @@ _QUOTE = '"'
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """What assigns addresses. ``partners`` are failover peers that a pool really uses.
+    """The parts of a DHCP server's configuration that assign addresses.
 
-    ``lease_s`` is the longest lease in seconds for a client that asks for no length.
-    ``lease_files`` are those that it names for its leases, the oldest first. Where none of them
-    exists, ``without_lease_file`` says why the leases are unknown; if it is empty, there are none.
+    ``partners`` are the failover peers that a pool actually uses. ``lease_s`` is the longest lease
+    that a client gets without requesting a length. ``lease_files`` are the server's lease files,
+    oldest first. If none of them exists, ``without_lease_file`` explains why the leases are
+    unknown; an empty text means that there are no leases.
     """
 
     hosts: tuple[HostEntry, ...]
@@ -48,7 +49,7 @@ class Configuration:
 
 @dataclass(slots=True)
 class _Found:
-    """``files`` are those that may be included, ``path`` the one that is being read."""
+    """The parser's state: ``files`` can be included, and ``path`` is being parsed."""
 
     files: Files | None = None
     path: str = ""
@@ -61,15 +62,15 @@ class _Found:
     lease_times: list[int] = field(default_factory=list)
     lease_limits: list[int] = field(default_factory=list)
     timed: bool = False
-    """Whether the block that is being read states a lease time."""
+    """Whether the current block sets a lease time."""
     untimed_ranges: int = 0
-    """Ranges for which no block that has been read to its end states one."""
+    """The number of ranges for which no completely parsed block sets a lease time."""
 
 
 def read_configuration(text: str, files: Files | None = None) -> Configuration:
-    """Read a configuration. Raises ``Malformed`` with the line of a statement that dhcpd refuses.
+    """Parse ``dhcpd.conf``. Raises ``Malformed`` for a statement that dhcpd would reject.
 
-    Also for an ``include`` without ``files``: the other file may have hosts and ranges.
+    An ``include`` without ``files`` is an error too, as the other file may have hosts and ranges.
     """
     found = _Found(files)
     for statement in statements(text):
@@ -85,7 +86,10 @@ def read_configuration(text: str, files: Files | None = None) -> Configuration:
 
 
 def _longest_lease(found: _Found) -> int:
-    """dhcpd's own default counts for a range without a time, up to ``max-lease-time``."""
+    """Return the longest lease time; dhcpd's default applies to ranges that set none.
+
+    That default is capped by ``max-lease-time``.
+    """
     if found.timed or (found.lease_times and not found.untimed_ranges):
         return max(found.lease_times)
     limit = max(found.lease_limits, default=_DEFAULT_S)
@@ -116,7 +120,7 @@ def _read(statement: Statement, found: _Found) -> None:
 
 
 def _block(statement: Statement, found: _Found) -> None:
-    """A block of further statements; its lease time holds for all ranges in it."""
+    """Parse a block of statements; its lease time applies to all ranges in it."""
     if statement.keyword == "subnet":
         found.networks.append(_network(statement))
     timed, untimed, limits = found.timed, found.untimed_ranges, len(found.lease_limits)
@@ -126,12 +130,12 @@ def _block(statement: Statement, found: _Found) -> None:
     if found.timed:
         found.untimed_ranges = untimed
     found.timed = timed
-    if not limits:  # a limit in one block says nothing of the others
+    if not limits:  # a limit in one block does not apply to the others
         found.lease_limits.clear()
 
 
 def _include(statement: Statement, found: _Found) -> None:
-    """``include "file";``, where a relative path begins at the root: systemd starts dhcpd there."""
+    """Parse an included file. A relative path starts at ``/``, where systemd starts dhcpd."""
     if found.files is None:
         raise Malformed(statement.line, "the statement includes another file, which was not read")
     (given,) = values.words(statement, 1)
@@ -165,7 +169,7 @@ def _host(statement: Statement, found: _Found) -> None:
 
 
 def _failover(statement: Statement, found: _Found) -> None:
-    """``failover peer "name" { … }`` declares; ``failover peer "name";`` in a pool uses it."""
+    """Record a failover peer: a block declares it, and a plain statement in a pool uses it."""
     given = statement.arguments
     if len(given) != 2 or given[0].lower() != "peer":
         raise Malformed(statement.line, "expected `failover peer NAME`")
@@ -173,7 +177,7 @@ def _failover(statement: Statement, found: _Found) -> None:
 
 
 def _range(statement: Statement) -> AddressRange:
-    """``range [dynamic-bootp] first [last];``."""
+    """Parse ``range [dynamic-bootp] first [last];``."""
     given = statement.arguments
     given = given[1:] if given[:1] == ("dynamic-bootp",) else given
     if len(given) not in (1, 2) or statement.block is not None:

@@ -1,6 +1,7 @@
-"""dnsmasq's configuration, which Pi-hole writes for itself too (dnsmasq(8), option.c).
+"""Parse the configuration of dnsmasq, which Pi-hole also uses (dnsmasq(8), option.c).
 
-Only options that assign addresses are read: dnsmasq does not start with one that it does not know.
+Only options that assign addresses are read. Typos need no handling, because dnsmasq does not start
+with an unknown option.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ _DEFAULT_S = 3600
 _WITHOUT_END_S = 2**32 - 1
 _LEASE_FIELDS = 4
 _BY_NAME = ("addn-hosts", "hostsdir")
-# Short options of its command line that matter here, with a value.
+# The relevant short command-line options that take a value.
 _SHORT = {"C": "conf-file", "7": "conf-dir", "F": "dhcp-range", "G": "dhcp-host"}
 _SHORT |= {"l": "dhcp-leasefile", "H": "addn-hosts"}
 _FLAGS = {"-9": "leasefile-ro", "-Z": "read-ethers", "-h": "no-hosts"}
@@ -46,7 +47,7 @@ class _Found:
 
 
 def options(words: Sequence[str]) -> str:
-    """The arguments of its command line as lines of a configuration, with its default file."""
+    """Convert dnsmasq's arguments to configuration lines, adding its default ``conf-file``."""
     lines: list[str] = []
     rest = iter(words)
     for word in rest:
@@ -67,9 +68,9 @@ def options(words: Sequence[str]) -> str:
 
 
 def read_dnsmasq(text: str, files: Files) -> Configuration | None:
-    """Read a configuration and all that it includes; ``None`` where it serves no DHCP.
+    """Parse a configuration and its includes; return ``None`` if it serves no DHCP.
 
-    Raises ``Malformed`` for a reservation that cannot be read.
+    Raises ``Malformed`` for an invalid reservation.
     """
     found = _Found(files)
     _read(text, found, "", 0)
@@ -109,7 +110,7 @@ def _read(text: str, found: _Found, path: str, depth: int) -> None:
 
 
 def _set(name: str, value: str, found: _Found) -> None:
-    """An option of the whole server; those that assign no address are passed over."""
+    """Apply a server-wide option; ignore those that do not affect addresses."""
     if name == "dhcp-range":
         _range(value, found)
     elif name == "dhcp-leasefile":
@@ -125,7 +126,7 @@ def _set(name: str, value: str, found: _Found) -> None:
 
 
 def _is_read(path: str, suffixes: Sequence[str]) -> bool:
-    """Whether ``conf-dir`` takes a file: ``.old`` leaves such files out, ``*.conf`` all others."""
+    """Return whether ``conf-dir`` loads a file: ``.old`` excludes, ``*.conf`` selects."""
     name = path.rpartition("/")[2]
     if name.endswith("~") or name.startswith(".") or (name[0] == name[-1] == "#"):
         return False
@@ -135,7 +136,7 @@ def _is_read(path: str, suffixes: Sequence[str]) -> bool:
 
 
 def _hosts(value: str, line: int, path: str) -> Iterator[HostEntry]:
-    """An entry for each MAC of a ``dhcp-host``; one without a MAC goes by name or client id."""
+    """Yield an entry per MAC address of a ``dhcp-host``, or one entry if it names none."""
     macs: list[str] = []
     addresses: list[str] = []
     name = ""
@@ -172,11 +173,11 @@ def _address(text: str) -> str | None:
 
 
 def _range(value: str, found: _Found) -> None:
-    """``[tag:…,][set:…,]FIRST,LAST|static|proxy[,MASK[,BROADCAST]][,TIME]``."""
+    """Parse ``[tag:…,][set:…,]FIRST,LAST|static|proxy[,MASK[,BROADCAST]][,TIME]``."""
     given = [part.strip() for part in value.split(",")]
     start = next((turn for turn, part in enumerate(given) if _address(part)), None)
     if start is None or given[start + 1 : start + 2] == ["proxy"]:
-        return  # IPv6, or another server gives the addresses
+        return  # IPv6, or another server assigns the addresses
     found.serves = True
     first, last = given[start], _address(given[start + 1]) if given[start + 1 :] else None
     if last is not None:
@@ -192,7 +193,7 @@ def _range(value: str, found: _Found) -> None:
 
 
 def _ethers(found: _Found) -> None:
-    """``MAC ADDRESS`` or ``MAC NAME`` in each line."""
+    """Add the reservations in ``/etc/ethers``: ``MAC ADDRESS`` or ``MAC NAME`` on each line."""
     for path, text in found.files.at("/etc/ethers"):
         for number, line in enumerate(text.splitlines(), 1):
             words = line.partition("#")[0].split()
@@ -201,7 +202,7 @@ def _ethers(found: _Found) -> None:
 
 
 def _with_address(found: _Found) -> Iterator[HostEntry]:
-    """The entries; one with a name alone has the address that dnsmasq's hosts files give it."""
+    """Yield the host entries, resolving those with only a name from dnsmasq's hosts files."""
     known: dict[str, str] = {}
     if any(host.name and not host.addresses for host in found.hosts):
         for place in found.names_in:
@@ -218,7 +219,10 @@ def _with_address(found: _Found) -> Iterator[HostEntry]:
 
 
 def read_dnsmasq_leases(text: str) -> tuple[Lease, ...]:
-    """``EXPIRY MAC ADDRESS NAME CLIENT`` in each line; 0 is no end. IPv6 follows after ``duid``."""
+    """Parse dnsmasq's IPv4 leases, ``EXPIRY MAC ADDRESS NAME CLIENT`` on each line.
+
+    An expiry of 0 means never. The IPv6 leases after the ``duid`` line are ignored.
+    """
     found = []
     for number, line in enumerate(text.splitlines(), 1):
         words = line.split()

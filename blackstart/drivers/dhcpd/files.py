@@ -1,4 +1,4 @@
-"""Files that include each other: a reader asks for them, and is told later what it lacked."""
+"""A cache of remote configuration files that records which files a parser still needs."""
 
 from __future__ import annotations
 
@@ -6,22 +6,22 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 File = tuple[str, str]
-"""Path and text."""
+"""A file's path and its text."""
 
 
 @dataclass(frozen=True, slots=True)
 class Files:
-    """Files of one server by the path that was asked for; a directory has all files in it.
+    """The fetched files of one server, by requested path; a directory maps to all of its files.
 
-    ``wanted`` collects the paths that a reader asked for and that are not here. What it made
-    without them is to be thrown away, and made again once they are.
+    ``wanted`` collects the paths that a parser requested but that have not been fetched. The caller
+    must then discard the parser's result, fetch them and parse again.
     """
 
     known: Mapping[str, tuple[File, ...]] = field(default_factory=dict)
     wanted: dict[str, None] = field(default_factory=dict)
 
     def at(self, path: str) -> tuple[File, ...]:
-        """The file, or the files of a directory; none where there is nothing."""
+        """Return the file at a path, or the files of a directory; empty if there is nothing."""
         if path not in self.known:
             self.wanted[path] = None
         return self.known.get(path, ())

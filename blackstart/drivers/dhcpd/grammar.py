@@ -1,9 +1,9 @@
-"""Statements of ISC dhcpd's files: ``dhcpd.conf`` and ``dhcpd.leases`` share one grammar.
+"""Parse the statement syntax that ISC dhcpd's ``dhcpd.conf`` and ``dhcpd.leases`` share.
 
 A statement is words up to a semicolon, or words and a block in braces (dhcpd.conf(5),
-dhcpd.leases(5); common/conflex.c and common/parse.c of ISC DHCP 4.4.3-P1, the last release).
-dhcpd warns and reads on. Here everything that it would warn about is an error, because a skipped
-entry looks the same as a missing one.
+dhcpd.leases(5); common/conflex.c and common/parse.c of ISC DHCP 4.4.3-P1, the last release). dhcpd
+warns about errors and continues. Here each of them raises, because a skipped entry looks the same
+as a missing one.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from blackstart.errors import Malformed
 MAX_CHARACTERS = 16 * 1024 * 1024
 MAX_DEPTH = 32
 
-# dhcpd accepts strings that span lines and never writes one (print.c, quotify_string):
-# here a missing quote affects one line and not the rest of the file.
+# dhcpd accepts strings that span lines but never writes one (print.c, quotify_string). Rejecting
+# them confines a missing quote to its own line.
 _TOKEN = re.compile(
     r"""(?P<space>[ \t\r\n]+)
       | (?P<comment>\#[^\n]*)
@@ -32,7 +32,7 @@ _TOKEN = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """Words as written (strings with their quotes), the line, and the block if any."""
+    """A dhcpd statement: its words (strings keep their quotes), line number and optional block."""
 
     words: tuple[str, ...]
     line: int
@@ -40,32 +40,32 @@ class Statement:
 
     @property
     def keyword(self) -> str:
-        """The first word, in lower case: dhcpd ignores case."""
+        """Return the first word in lower case, since dhcpd ignores case."""
         return self.words[0].lower()
 
     @property
     def arguments(self) -> tuple[str, ...]:
-        """All words but the first."""
+        """Return all words after the first."""
         return self.words[1:]
 
 
 @dataclass(slots=True)
 class _Open:
-    """A block that has not ended: its head, and its content so far."""
+    """A block whose closing brace has not been reached: its heading and its statements so far."""
 
     head: tuple[str, ...]
     line: int
     inside: list[Statement] = field(default_factory=list)
 
 
-class _Token(NamedTuple):  # made for every word: a frozen dataclass takes much longer
+class _Token(NamedTuple):  # created for every word; a frozen dataclass is much slower
     text: str
     line: int
     is_mark: bool
 
 
 def statements(text: str) -> tuple[Statement, ...]:
-    """All statements of a file. Raises ``Malformed`` with the line of an invalid one.
+    """Parse a file into statements. Raises ``Malformed`` with the line of an invalid one.
 
     Errors never quote the text, because ``dhcpd.conf`` contains keys.
     """
@@ -115,10 +115,10 @@ def _tokens(text: str) -> Iterator[_Token]:
 
 
 def _joined(tokens: Iterator[_Token]) -> Iterator[_Token]:
-    """Braces of a record's definition are joined into words and form no block.
+    """Mark the braces in an option definition as ordinary words, so they open no block.
 
-    ``option space.name code 1 = array of { ip-address, text };`` (dhcp-options(5)): no other
-    statement that begins with ``option`` has any.
+    An example is ``option space.name code 1 = array of { ip-address, text };`` (dhcp-options(5)).
+    No other statement that begins with ``option`` has braces.
     """
     keyword, defines, depth = "", False, 0
     for token in tokens:
@@ -136,7 +136,7 @@ def _joined(tokens: Iterator[_Token]) -> Iterator[_Token]:
 
 
 def _texts(words: list[_Token]) -> tuple[str, ...]:
-    """The words of one statement. Raises ``Malformed`` when its parentheses do not match."""
+    """Return the words of a statement. Raises ``Malformed`` for unbalanced parentheses."""
     depth = 0
     for word in words:
         depth += (word.text == "(") - (word.text == ")")

@@ -1,4 +1,4 @@
-"""Kea's DHCPv4 configuration and lease file (Kea Administrator Reference Manual, DHCPv4 server)."""
+"""Parse Kea's DHCPv4 configuration and lease file (Kea Administrator Reference Manual)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from blackstart.errors import Malformed
 from blackstart.model.dhcp_facts import AddressRange, HostEntry, Lease
 
 DATA = "/var/lib/kea"
-"""The data directory of its packages."""
+"""The data directory of Kea's distribution packages."""
 _DEFAULT_S = 7200
 _TOKEN = re.compile(
     r"""(?P<string>"(?:[^"\\]|\\.)*") | (?P<include><\?include\s*"(?P<path>[^"]+)"\s*\?>)
@@ -26,21 +26,21 @@ _TOKEN = re.compile(
 )
 _ACTIVE = "0"
 _OLDER = (".completed", ".2", ".1", "")
-"""Endings of the lease file while Kea cleans it up; the last record of an address counts."""
+"""Suffixes of the lease file during Kea's cleanup, oldest first; the last record wins."""
 
 Part = Mapping[str, Any]
 
 
 def read_kea(path: str, files: Files, data: str = DATA) -> Configuration | None:
-    """Read a configuration; ``None`` while a file is missing. Raises ``Malformed``.
+    """Parse Kea's configuration; return ``None`` if a file has not been fetched yet.
 
-    ``data`` is the directory of a lease file that is named without one.
+    ``data`` is the directory for a lease file with a relative name. Raises ``Malformed``.
     """
     text = _plain(path, files, 0)
     if files.wanted:
         return None
     try:
-        # Commas before a closing bracket are seen only once comments are gone.
+        # Trailing commas can be recognised only after the comments are gone.
         server = json.loads(_TOKEN.sub(_cleaned, text))["Dhcp4"]
         return _configuration(server, data)
     except json.JSONDecodeError as error:
@@ -54,7 +54,7 @@ def _cleaned(found: re.Match[str]) -> str:
 
 
 def _plain(path: str, files: Files, depth: int) -> str:
-    """The text without comments, with what it includes in its place."""
+    """Return a file's text with comments removed and includes expanded."""
     if depth > MAX_DEPTH:
         raise Malformed(1, f"includes are nested more than {MAX_DEPTH} levels deep", path=path)
 
@@ -87,21 +87,22 @@ def _configuration(server: Part, data: str) -> Configuration:
 
 
 def _lease_files(database: Part, data: str) -> tuple[tuple[str, ...], str]:
-    """``lease_files`` and ``without_lease_file`` of a ``Configuration``."""
+    """Return the paths of the lease files, and why leases are unknown if none of them exists."""
     if database.get("type", "memfile") != "memfile":
         return (), "Kea keeps its leases in a database, which blackstart does not read"
     if database.get("persist") is False:
         return (), "Kea writes no lease file (persist: false)"
     name = database.get("name")
     path = posixpath.join(data, name or "kea-leases4.csv")
-    # The data directory is compiled in, and older versions take the working directory for a name.
+    # The data directory is compiled in, and older versions resolve a relative name against the
+    # working directory.
     certain = posixpath.isabs(name) if name else data == DATA
     without = "" if certain else f"Kea's lease file is not in {data}"
     return tuple(f"{path}{ending}" for ending in _OLDER), without
 
 
 def _modes(part: Part, above: Mapping[str, bool] | None = None) -> dict[str, bool]:
-    """Whether reservations of the whole server and of a subnet count there; both are inherited."""
+    """Return whether global and subnet reservations apply in a scope; both are inherited."""
     modes = dict(above or {"global": False, "subnet": True})
     old = part.get("reservation-mode")  # until Kea 1.9
     if old is not None:
@@ -121,7 +122,7 @@ def _networks(server: Part) -> Iterator[tuple[Part, Mapping[str, bool]]]:
 
 
 def _hosts(part: Part, where: str) -> Iterator[HostEntry]:
-    """Reservations; one that goes by a client id or a port of a switch has no MAC."""
+    """Yield a scope's reservations; those by client id or switch port have no MAC address."""
     for item in part.get("reservations", ()):
         mac = item.get("hw-address")
         address = item.get("ip-address")
@@ -134,14 +135,14 @@ def _hosts(part: Part, where: str) -> Iterator[HostEntry]:
 
 
 def _mac(text: str) -> str:
-    """Kea takes colons, blanks or nothing between the octets."""
+    """Normalize a MAC address; Kea accepts colons, spaces or nothing between the octets."""
     parts = re.split("[: ]", text.lower().removeprefix("0x"))
     digits = "".join(part.zfill(2) for part in parts)
     return ":".join(digits[turn : turn + 2] for turn in range(0, len(digits), 2))
 
 
 def _range(text: str) -> AddressRange:
-    """``FIRST - LAST``, or a network."""
+    """Parse a pool, given as ``FIRST - LAST`` or as a network."""
     first, dash, last = (part.strip() for part in text.partition("-"))
     if dash:
         return AddressRange(first=str(IPv4Address(first)), last=str(IPv4Address(last)))
@@ -157,7 +158,7 @@ def _partners(server: Part) -> Iterator[str]:
 
 
 def read_kea_leases(text: str) -> tuple[Lease, ...]:
-    """The last record of each address; ``text`` has all lease files, each with its heading."""
+    """Parse Kea's concatenated CSV lease files, keeping the last record of each address."""
     heading: list[str] = []
     found: dict[str, Lease] = {}
     for number, row in enumerate(csv.reader(text.splitlines()), 1):

@@ -1,7 +1,7 @@
-"""``dhcpd.leases``: a log of leases and of host entries made while the server ran.
+"""Parse ``dhcpd.leases``, ISC dhcpd's log of leases and of host entries created at run time.
 
-The last record of each address and each name is valid; an update of a host entry is a record that
-deletes it and a new one (dhcpd.leases(5); server/db.c of ISC DHCP 4.4.3-P1).
+The last record of each address and each name is the valid one. An update of a host entry is a
+deletion followed by a new entry (dhcpd.leases(5); server/db.c of ISC DHCP 4.4.3-P1).
 """
 
 from __future__ import annotations
@@ -36,15 +36,15 @@ FAILOVER_STATES = frozenset(
 _SET = re.compile(r"""[\w.-]+ = (?:".*"|%?[\w:-]+)""", re.ASCII)
 
 
-# A record as db.c writes it: nothing but its first and last line begins at the left.
+# A record as db.c writes it: only its first and last lines are not indented.
 _LEASE = re.compile(r"^lease ([0-9.]{7,15}) \{\n(?:[ \t].*\n)+\}\n", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
 class LeaseFile:
-    """The last record of each address, host name and failover peer.
+    """The contents of a lease file: the last record of each address, host and failover peer.
 
-    Deleted hosts are kept as such.
+    Deleted hosts are included, marked as deleted.
     """
 
     leases: tuple[Lease, ...]
@@ -53,9 +53,9 @@ class LeaseFile:
 
 
 def read_leases(text: str) -> LeaseFile:
-    """Read a lease file. Raises ``Malformed`` with the line where it is damaged.
+    """Parse a lease file. Raises ``Malformed`` with the line at which it is damaged.
 
-    A file truncated between two records is read as an older state of it.
+    A file that is truncated between two records reads as an older state.
     """
     leases: dict[str, Lease] = {}
     hosts: dict[str, HostEntry] = {}
@@ -77,9 +77,9 @@ def read_leases(text: str) -> LeaseFile:
 
 
 def _without_earlier(text: str) -> str:
-    """The file without leases that a later record replaces, and with the same lines.
+    """Blank out the lease records that later ones supersede, keeping the line numbers.
 
-    Clients that renew every few minutes leave thousands, each of them slow to read.
+    Clients that renew every few minutes leave thousands of them, and each is slow to parse.
     """
     last = {found[1]: found.start() for found in _LEASE.finditer(text)}
     return _LEASE.sub(
@@ -103,10 +103,11 @@ def _host(record: Statement) -> HostEntry:
 
 
 def _check_update(was: HostEntry | None, now: HostEntry) -> None:
-    """dhcpd reuses the name of an entry that it made only after deleting it.
+    """Raise ``Malformed`` if a host record contradicts the previous one with its name.
 
-    Of two entries with one name it would keep the first (mdb.c, ``enter_host``). A deletion that is
-    not ``dynamic`` belongs to an entry in ``dhcpd.conf``.
+    dhcpd reuses the name of an entry that it created only after deleting it. Of two entries with
+    one name it would keep the first (mdb.c, ``enter_host``). A deletion that is not ``dynamic``
+    refers to an entry in ``dhcpd.conf``.
     """
     if was is None and now.deleted and now.dynamic:
         raise Malformed(
@@ -148,7 +149,7 @@ def _lease(record: Statement) -> Lease:
 
 
 def _failover(record: Statement) -> tuple[str, FailoverState]:
-    """``failover peer "NAME" state { my state STATE at TIME; partner state STATE at TIME; }``."""
+    """Parse ``failover peer "NAME" state { my state S at TIME; partner state S at TIME; }``."""
     given = record.arguments
     if len(given) != 3 or (given[0].lower(), given[2].lower()) != ("peer", "state"):
         raise Malformed(record.line, "expected `failover peer NAME state`")
@@ -166,7 +167,7 @@ def _failover(record: Statement) -> tuple[str, FailoverState]:
 
 
 def _check_set(statement: Statement) -> None:
-    """dhcpd discards the whole lease when this is damaged ("possibly corrupt lease file")."""
+    """Validate a ``set`` statement; dhcpd discards the whole lease if one is damaged."""
     given = statement.arguments
     if len(given) != 3 or not _SET.fullmatch(" ".join(given)):
         raise Malformed(statement.line, "expected `set NAME = VALUE`")

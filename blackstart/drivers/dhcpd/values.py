@@ -1,4 +1,4 @@
-"""Values of single statements in ISC dhcpd's files; an invalid one is ``Malformed``."""
+"""Parse the values of single statements in ISC dhcpd's files, raising ``Malformed``."""
 
 from __future__ import annotations
 
@@ -19,32 +19,32 @@ _ENTRY_NAME = re.compile(r"[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?", re.IGNORECASE)
 _TIME = re.compile(r"([0-9]{4})/([0-9]{1,2})/([0-9]{1,2}) ([0-9]{1,2}):([0-9]{2}):([0-9]{2})")
 _NEVER = "never"
 WITHOUT_END_S = 2**32 - 1
-"""An infinite lease in dhcpd (parse.c, parse_lease_time); also written as -1."""
+"""The duration of an infinite lease, also written as -1 (parse.c, parse_lease_time)."""
 
 
 def once(found: Statement | None, statement: Statement) -> Statement:
-    """The statement. Raises ``Malformed`` for a second one of its kind."""
+    """Return ``statement``, or raise ``Malformed`` if its block already had one (``found``)."""
     if found is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` appears twice in one block")
     return statement
 
 
 def alone(statement: Statement) -> Statement:
-    """A statement of one word. Raises ``Malformed`` for arguments or a block."""
+    """Return a statement that must be a single keyword, or raise ``Malformed``."""
     if statement.arguments or statement.block is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` takes no value")
     return statement
 
 
 def words(statement: Statement, count: int) -> tuple[str, ...]:
-    """The arguments. Raises ``Malformed`` when there are not ``count`` of them."""
+    """Return a statement's arguments. Raises ``Malformed`` unless there are ``count``."""
     if len(statement.arguments) != count or statement.block is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` takes {count} argument(s)")
     return statement.arguments
 
 
 def seconds(statement: Statement) -> int:
-    """A duration. Raises ``Malformed`` for anything else."""
+    """Parse a statement's argument as a duration in seconds. Raises ``Malformed``."""
     (text,) = words(statement, 1)
     if text in ("-1", "infinite"):
         return WITHOUT_END_S
@@ -54,7 +54,7 @@ def seconds(statement: Statement) -> int:
 
 
 def address(text: str, line: int) -> str:
-    """An IPv4 address in four decimal parts. Raises ``Malformed`` for anything else."""
+    """Parse a dotted-decimal IPv4 address. Raises ``Malformed``."""
     try:
         return str(IPv4Address(text))
     except AddressValueError:
@@ -62,7 +62,7 @@ def address(text: str, line: int) -> str:
 
 
 def hardware(statement: Statement) -> str | None:
-    """The MAC in lower case; ``None`` for hardware other than Ethernet."""
+    """Return the lower-case MAC address of a ``hardware`` statement; ``None`` unless Ethernet."""
     kind, octets = words(statement, 2)
     # db.c writes unknown types as unknown-N.
     if kind.lower() not in _HARDWARE_TYPES and not re.fullmatch(r"unknown-[0-9]{1,3}", kind):
@@ -78,7 +78,7 @@ def hardware(statement: Statement) -> str | None:
 
 
 def fixed_addresses(statement: Statement, *, names: bool) -> tuple[str, ...]:
-    """The addresses of ``fixed-address``; host names only where ``names`` are allowed."""
+    """Parse the addresses of ``fixed-address``; host names are accepted only with ``names``."""
     given = statement.arguments
     if not given or statement.block is not None or any(item != "," for item in given[1::2]):
         raise Malformed(statement.line, "`fixed-address` takes a comma-separated list of addresses")
@@ -91,7 +91,7 @@ def fixed_addresses(statement: Statement, *, names: bool) -> tuple[str, ...]:
 
 
 def entry_name(statement: Statement) -> str:
-    """The name of a ``host`` block, as written. Raises ``Malformed`` without a valid one."""
+    """Return the name of a ``host`` block. Raises ``Malformed`` if it is invalid."""
     given = statement.arguments
     if len(given) != 1:
         raise Malformed(statement.line, "`host` takes exactly one name")
@@ -102,9 +102,9 @@ def entry_name(statement: Statement) -> str:
 
 
 def moment(statement: Statement) -> float | None:
-    """A time of dhcpd.leases(5), in seconds since the epoch; ``None`` for ``never``.
+    """Parse a time of dhcpd.leases(5) into seconds since the epoch; ``None`` for ``never``.
 
-    ``W YYYY/MM/DD HH:MM:SS`` is always UTC; ``epoch N`` is ``db-time-format local``.
+    ``W YYYY/MM/DD HH:MM:SS`` is always UTC; ``epoch N`` comes from ``db-time-format local``.
     """
     given = statement.arguments
     if given == (_NEVER,) and statement.block is None:
@@ -127,9 +127,9 @@ def moment(statement: Statement) -> float | None:
 
 
 def host_entry(statement: Statement, *, other: frozenset[str], names: bool) -> HostEntry:
-    """A ``host`` block. ``other`` are the keywords allowed in it that set no address.
+    """Parse a ``host`` block. ``other`` lists the allowed keywords that set no address.
 
-    Raises ``Malformed`` for any other keyword: a typing error must not hide an address.
+    Raises ``Malformed`` for any other keyword, so that a typo cannot hide an address.
     """
     if statement.block is None:
         raise Malformed(statement.line, "the `host` statement has no block")

@@ -1,9 +1,8 @@
-"""The keywords with which a statement of ISC dhcpd may begin.
+"""The keywords that can begin a statement of ISC dhcpd.
 
-The lists are complete: 4.4.3-P1 is the last release (end of life announced in 2022), and any other
-word is a damaged one that may hide a declaration. Sources: confpars.c (``parse_statement``),
-parse.c (``parse_executable_statement``), stables.c (``server_options``), dhcpd.conf(5),
-dhcp-eval(5).
+The lists are complete: 4.4.3-P1 is the last release (end of life was announced in 2022), so any
+other word is a typo that may hide a declaration. Sources: confpars.c (``parse_statement``), parse.c
+(``parse_executable_statement``), stables.c (``server_options``), dhcpd.conf(5), dhcp-eval(5).
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ EXECUTABLE = _words(
     ignore let log on option parse-vendor-option prepend return send set supersede switch unset
     """
 )
-"""What dhcpd evaluates for a client; allowed in every block, also in records of leases."""
+"""Keywords of the statements that dhcpd evaluates per client; allowed in every block."""
 
 _SERVER_OPTIONS = _words(
     """
@@ -58,4 +57,4 @@ PARAMETERS = (
     """
     )
 )
-"""Allowed in ``dhcpd.conf``, but neither a block nor an address that is read here."""
+"""Keywords that are valid in ``dhcpd.conf`` but that the parser skips."""

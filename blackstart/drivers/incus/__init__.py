@@ -1,1 +1,1 @@
-"""Incus, through its command line over ssh."""
+"""The Incus driver, which runs the ``incus`` command over ssh."""

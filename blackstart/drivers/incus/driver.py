@@ -1,4 +1,4 @@
-"""Incus as one object."""
+"""The ``HypervisorDriver`` for Incus."""
 
 from __future__ import annotations
 
@@ -77,15 +77,15 @@ _OWN_WORDS = frozenset(
         ),
     }
 )
-"""Words of the answers themselves: an instance or pool that is called so keeps its name."""
+"""Words that Incus' output uses itself; an instance or pool with such a name is not anonymised."""
 _INTERFACE = re.compile(r"(eth|en|br|bond|vlan|incusbr)\w*\d")
 
 
 class IncusDriver(SshHypervisor[IncusFacts]):
-    """Incus, through incus(1)."""
+    """The hypervisor driver for Incus, based on incus(1)."""
 
     api = "incus"
-    # Its socket is there even where Incus is installed and has never been used.
+    # The socket is no sign: it exists even where Incus is installed but has never been used.
     signs = tuple(
         f"/var/lib/incus/{path}" for path in ("guestapi/sock", "containers/*", "virtual-machines/*")
     )
@@ -121,7 +121,7 @@ class IncusDriver(SshHypervisor[IncusFacts]):
         return guests.survey(runner, host, declared)
 
     def private_names(self, answers: Mapping[str, Answer], generic: frozenset[str]) -> set[str]:
-        """Names of instances, projects, devices, volumes, pools and networks."""
+        """Return the names of instances, projects, devices, volumes, pools and networks."""
         names: set[str] = set()
         for instance in incus_host.records("", answers, "instances", Instance).value or ():
             names |= {instance.name, instance.project, instance.id, *instance.devices}

@@ -1,11 +1,11 @@
-"""Instances of Incus, through its command line over ssh: ``GuestControl``.
+"""The ``GuestControl`` for Incus instances, which runs the ``incus`` command over ssh.
 
 Pitfalls:
 
-- A request through its socket starts the daemon, which then starts instances. So nothing is asked
+- A request to the socket starts the daemon, which then starts instances. So no request is made
   while the daemon is not running.
 - The addresses that Incus shows for a virtual machine without its agent are guesses from leases and
-  the host's neighbour table, not facts from inside.
+  the host's neighbour table, not facts from inside the guest.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from blackstart.pace import paced
 
 WORKERS = 4
 STEP_S = paced(20.0)
-"""For the lists of all hosts, and again for the state of all instances."""
+"""The timeout for listing all hosts, and again for reading the state of all instances."""
 LOOK_S = paced(15.0)
 _SH = ShellFile(__file__)
 STATE = shell("state", 6, _SH("state", MAY_ASK=MAY_ASK))
@@ -63,7 +63,7 @@ Addresses = dict[str, tuple[str, ...]]
 
 @dataclass(frozen=True, slots=True)
 class _Listing:
-    """The instances of one host, by id, and its pools."""
+    """The instances and storage pools of one host."""
 
     instances: Observed[tuple[Instance, ...]]
     pools: Observed[tuple[StoragePool, ...]]
@@ -78,7 +78,7 @@ class _State:
 
 
 class IncusGuests:
-    """The declared guests of all nodes with ``api: incus``. Thread-safe."""
+    """The control of the declared guests on all nodes with ``api: incus``. Thread-safe."""
 
     def __init__(self, runner: CommandRunner, inventory: Inventory) -> None:
         self._runner = runner
@@ -88,7 +88,7 @@ class IncusGuests:
         }
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        """Facts of every such guest, read in parallel, within about 40 s."""
+        """Read the facts of every declared Incus guest in parallel, within about 40 s."""
         listings = gather(
             {node: partial(_list, self._runner, node) for node, _ in self._places.values()},
             workers=WORKERS,
@@ -111,19 +111,19 @@ class IncusGuests:
         return facts | {name: it.facts for name, it in _read(self._runner, listed).items()}
 
     def status(self, guest: str) -> str:
-        """``running``, ``stopped``, or another state in Incus' word. Raises ``DriverError``."""
+        """Return ``running``, ``stopped`` or another Incus state. Raises ``DriverError``."""
         return self._state(guest).status
 
     def vitals(self, guest: str) -> Vitals:
-        """The age of its process, and its memory. Raises ``DriverError``."""
+        """Return the uptime and memory use of the instance. Raises ``DriverError``."""
         state = self._state(guest)
         running = state.status == "running"
         return Vitals(running=running, uptime_s=float(state.uptime_s), memory=state.memory)
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        """Shut it down and start it again; the daemon does both, even without the harness.
+        """Restart an instance. The daemon completes this even if the harness disappears.
 
-        Raises ``Rejected`` when that failed, ``TimedOut`` after ``timeout_s`` seconds.
+        Raises ``Rejected`` if it fails, and ``TimedOut`` after ``timeout_s`` seconds.
         """
         node, instance = self._place(guest)
         line = f"{MAY_ASK}\n{INCUS_CLI} restart --timeout {START_BOUND_S} {as_arguments(instance)}"
@@ -133,7 +133,7 @@ class IncusGuests:
         return "OK"
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """Whether the node has booted since then, and Incus will start nothing more by itself.
+        """Return whether the node has booted since then and Incus has finished autostarting.
 
         The time is compared with the node's own clock. Raises ``DriverError``.
         """
@@ -187,7 +187,7 @@ def _list(runner: CommandRunner, host: str) -> _Listing:
 def _read(
     runner: CommandRunner, listed: Mapping[str, tuple[str, Instance, _Listing]]
 ) -> dict[str, DomainSeen]:
-    """These instances, of which the running ones are asked for their state."""
+    """Describe the listed instances, querying the state of those that are running."""
     answers = gather(
         {
             key: partial(
@@ -248,7 +248,7 @@ def _seen(
 
 
 def _state(answer: Answer) -> _State:
-    """Raises ``Rejected``."""
+    """Parse an instance's status, uptime, memory and addresses. Raises ``Rejected``."""
     if answer.error is not None:
         raise Rejected(answer.error)
     try:
@@ -275,9 +275,10 @@ def _state(answer: Answer) -> _State:
 def _inside(
     source: str, instance: Instance, answer: Answer, addresses: Addresses
 ) -> tuple[Observed[bool], Observed[Addresses]]:
-    """Whether it has booted, and its addresses.
+    """Return whether an instance has booted, and its addresses.
 
-    systemd says so itself. A system with another init has booted once a card of it has an address.
+    systemd reports the boot state itself. A system with another init counts as booted once one of
+    its NICs has an address.
     """
     status, *output = answer.lines or ("",)
     state = answer.error or " ".join(output)
@@ -295,9 +296,9 @@ def _inside(
 
 
 def _config(instance: Instance, pools: Iterable[StoragePool]) -> dict[str, str]:
-    """What its next start has, with the keys that other hypervisors' configurations have.
+    """Return the configuration of an instance's next start, with Proxmox-style keys.
 
-    A volume is named by the directory of its pool, or as ``DRIVER:POOL`` where that is remote.
+    A volume is identified by its pool's directory, or as ``DRIVER:POOL`` if the pool is remote.
     """
     places = {
         pool.name: pool.directory or f"{_POOLS}/{pool.name}"

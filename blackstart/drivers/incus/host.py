@@ -1,7 +1,7 @@
-"""What an Incus host has: instances, pools and networks, and what their start needs of it.
+"""Read the instances, pools and networks of an Incus host, and what they need in order to start.
 
-Answers of Incus are reduced to records at once, one on each line: an instance's configuration may
-hold secrets (cloud-init, environment), and ``blackstart look`` saves what is left.
+Incus' output is immediately reduced to records, one per line: an instance's configuration may hold
+secrets (cloud-init, environment), and ``blackstart look`` saves what remains.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ Lines = tuple[str, ...]
 HOST_S = paced(25.0)
 PATHS_S = paced(12.0)
 SURPRISES = (ValueError, LookupError, TypeError, AttributeError)
-"""What reading an unexpected answer raises."""
+"""The exceptions that parsing unexpected output can raise."""
 _DUMP = "/var/lib/incus/database/global/db.bin"
 _LISTENS = "listens"
 _SH = ShellFile(__file__)
@@ -58,7 +58,7 @@ OF_GUESTS = (
     shell("instances", 8, _QUERY["instances"]),
     shell("pools", 8, _QUERY["pools"]),
 )
-"""The sections that the facts of guests need."""
+"""The script sections that are needed for the facts of guests."""
 SECTIONS = (
     program(
         "units",
@@ -84,12 +84,12 @@ _DEVICE_TYPES = ("disk", "nic", "unix-char", "unix-block")
 
 
 def paths_section(paths: Iterable[str]) -> Section:
-    """The question whether these paths exist; one on a dead mount hangs it."""
+    """Build the section that tests whether paths exist; it hangs on a dead mount."""
     return shell("paths", 6, HIDDEN + _SH("paths", PATHS=shlex.join(sorted(paths))))
 
 
 def ask(runner: CommandRunner, host: str) -> Mapping[str, Answer]:
-    """Ask for the definitions, and then for the paths that they name. Raises ``DriverError``."""
+    """Fetch the Incus definitions, then test the paths in them. Raises ``DriverError``."""
     answers = reduced(run(runner, host, SECTIONS, timeout_s=HOST_S))
     instances = records(host, answers, "instances", Instance).value or ()
     pools = records(host, answers, "pools", StoragePool).value or ()
@@ -104,7 +104,7 @@ def ask(runner: CommandRunner, host: str) -> Mapping[str, Answer]:
 
 
 def understand(host: str, answers: Mapping[str, Answer]) -> IncusFacts:
-    """The facts in the answers of ``ask``; each unreadable one says why."""
+    """Parse the output of ``ask`` into facts; an unreadable fact has an error."""
     return IncusFacts(
         instances=records(host, answers, "instances", Instance),
         pools=records(host, answers, "pools", StoragePool),
@@ -122,7 +122,7 @@ def understand(host: str, answers: Mapping[str, Answer]) -> IncusFacts:
 def records(
     host: str, answers: Mapping[str, Answer], section: str, kind: type[R]
 ) -> Observed[tuple[R, ...]]:
-    """The records of one reduced answer."""
+    """Parse one section of reduced output into records of the type ``kind``."""
     source = f"ssh {host}: incus query {_QUERIES[section].partition('?')[0]}"
     return _fact(source, answers[section], lambda lines: (*map(kind.model_validate_json, lines),))
 
@@ -137,13 +137,13 @@ def _fact(source: str, answer: Answer, read: Callable[[Lines], T]) -> Observed[T
 
 
 def not_understood(error: Exception) -> str:
-    """The first line of the error: further ones may quote the answer."""
+    """Describe a parse error by its first line only, since later ones may quote secrets."""
     first_line = str(error).partition("\n")[0]
     return f"the output could not be parsed: {type(error).__name__}: {first_line}"
 
 
 def reduced(answers: Mapping[str, Answer]) -> dict[str, Answer]:
-    """The same answers, with records in place of Incus' JSON, and its version in ``server``."""
+    """Replace Incus' JSON with secret-free records, and the ``server`` output with its version."""
     server = _reduce(answers["server"], _server)
     in_turn = server.error is None and _starts_all_in_turn(server.lines[0])
     readers: Mapping[str, Callable[[Any], Iterable[str]]] = {
@@ -174,7 +174,10 @@ def _dumped(items: Iterable[Record]) -> Iterator[str]:
 
 
 def _server(server: Any) -> Lines:
-    """Its version, and whether it listens. A cluster lists the instances of all its members."""
+    """Return the server's version, and a marker if it listens on the network.
+
+    An Incus cluster is rejected, because it lists the instances of all of its members.
+    """
     if server["environment"]["server_clustered"]:
         raise NotImplementedError(CLUSTERED)
     version = str(server["environment"]["server_version"])
@@ -182,7 +185,10 @@ def _server(server: Any) -> Lines:
 
 
 def _starts_all_in_turn(version: str) -> bool:
-    """From 6.0.6 and 6.21 on, instances without priority and delay start first, in no order."""
+    """Return whether this Incus version starts all instances one after another.
+
+    From 6.0.6 and 6.21 on, instances without priority and delay start first, in no order.
+    """
     return not at_least(version, "6.21" if at_least(version, "6.1") else "6.0.6")
 
 
@@ -210,7 +216,7 @@ def _instance(row: Any, *, in_turn: bool) -> Instance:
 
 
 def status_of(status: str) -> str:
-    """``running``, ``stopped``, or another state in Incus' word, such as ``frozen``."""
+    """Convert an Incus status to ``running``, ``stopped`` or another, such as ``frozen``."""
     return "running" if status == "Ready" else status.lower()
 
 
@@ -237,7 +243,7 @@ def _paths(lines: Lines) -> dict[str, bool | None]:
 
 
 def _units(lines: Lines) -> Iterator[IncusUnit]:
-    """A distribution may link a unit into a target without enabling it."""
+    """Parse Incus' systemd units; one may start at boot through a target link, unenabled."""
     for block in "\n".join(lines).strip().split("\n\n"):
         unit = dict(line.split("=", 1) for line in block.splitlines())
         state = unit.get("UnitFileState", "")

@@ -1,1 +1,1 @@
-"""libvirt, through virsh(1) over ssh."""
+"""The libvirt driver, which runs virsh(1) over ssh."""

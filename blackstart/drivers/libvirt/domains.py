@@ -1,4 +1,4 @@
-"""The domains of a libvirt host: which would start by themselves, and what their start needs."""
+"""Read the domains of a libvirt host: which ones autostart, and what they need to start."""
 
 from __future__ import annotations
 
@@ -42,10 +42,10 @@ from blackstart.pace import paced
 
 _SH = ShellFile(__file__)
 
-# --- The VLANs that each card of a libvirt guest gets at its next start, and who else may set them.
+# --- The VLANs that each guest NIC gets at its next start, and scripts that may set them
 
 LINES = "<interface |</interface>|<mac address=|<vlan|<tag id="
-"""What is read of a domain's XML, as a pattern for grep -E."""
+"""A pattern for grep -E that selects the NIC and VLAN lines of a domain's XML."""
 _PLACES = "/etc/udev/rules.d /etc/systemd/network /etc/systemd/system /etc/NetworkManager"
 SCRIPTS = shell("vlan_scripts", 4, _SH("vlan_scripts", PLACES=_PLACES))
 _TAG = re.compile(r"\s*<tag id='(\d+)'(?: nativeMode='(\w+)')?/>")
@@ -54,7 +54,10 @@ _NETWORK = re.compile(r"\s*<source network='([^']*)'.*")
 
 
 def read_cards(source: str, answer: Answer) -> Observed[tuple[GuestCard, ...]]:
-    """From lines of XML below ``domain UUID``, and ``port NAME MAC`` for cards of containers."""
+    """Parse guest NICs and their VLANs from the XML lines after each ``domain UUID`` line.
+
+    Lines of the form ``port NAME MAC`` name the host ports of containers' NICs.
+    """
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
     told = (line.split() for line in answer.lines if line.startswith("port "))
@@ -77,7 +80,7 @@ def _cards(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[GuestCard
         elif found := _TAG.match(line):
             tags.append((int(found[1]), found[2] is not None))
         elif "</interface>" in line and mac:
-            # Without a trunk, the one VLAN is the untagged one.
+            # Without a trunk, the only VLAN is the untagged one.
             native = [vlan for vlan, marked in tags if marked or len(tags) == 1]
             yield GuestCard(
                 domain=domain,
@@ -90,28 +93,28 @@ def _cards(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[GuestCard
 
 
 def read_scripts(source: str, answer: Answer) -> Observed[tuple[str, ...]]:
-    """Their paths."""
+    """Return the paths of the host's scripts that may set VLANs."""
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
     return Observed(source=source, value=tuple(filter(None, answer.lines)))
 
 
-# --- How each guest of libvirt last started or ended, by its log, and when the host itself did.
+# --- How each guest last started or stopped, according to its log, and when the host booted
 
 _LINE = re.compile(r"(\S+ \S+?): (starting up|shutting down)(?:, reason=(\w+))?")
 
 
 def logs_of(connection: Connection) -> str:
-    """The directory of its guests' logs."""
+    """Return the directory that holds the guest logs of a libvirt connection."""
     return f"/var/log/libvirt/{connection.driver}"
 
 
 ENDS = {it: shell("guest_ends", 8, _SH("ends", LOGS=logs_of(it))) for it in CONNECTIONS.values()}
-"""The question for them, by connection; ``read_ends`` reads its answer."""
+"""The section that reads the guests' logs, by connection; ``read_ends`` parses its output."""
 
 
 def read_ends(source: str, answer: Answer) -> Observed[GuestEnds]:
-    """From the lines of the script."""
+    """Parse the host's boot time, and each guest's last start or stop."""
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
     times: dict[str, float] = {}
@@ -133,14 +136,14 @@ def read_ends(source: str, answer: Answer) -> Observed[GuestEnds]:
     return Observed(source=source, value=ends)
 
 
-# --- The domains of a libvirt host: which would start by themselves, and what their start needs.
+# --- Domains, their disks, and the networks and pools that they use
 
 TIMEOUT_S = paced(25.0)
 NEEDS_S = paced(15.0)
 LIST_S = paced(15.0)
 WORKERS = 4
 EACH_S = paced(30.0)
-"""For all domains of a host, once they are listed."""
+"""The timeout for reading all domains of a host, once they are listed."""
 _DOMAINS = "every dominfo UUID:"
 _DRIVES = "drives() { every 'domblklist --inactive --details' Type; }"
 _USED = re.compile(r"\s*<source (network|pool)='([^']*)'.*")
@@ -175,14 +178,14 @@ LISTED = {
 def list_domains(
     runner: CommandRunner, host: str, connection: Connection = QEMU
 ) -> tuple[str, ...]:
-    """The UUIDs of all domains. Raises ``Rejected`` with virsh's words, and ``TimedOut``."""
+    """Return the UUIDs of all domains. Raises ``Rejected`` or ``TimedOut``."""
     answer = run(runner, host, (LISTED[connection],), timeout_s=LIST_S)["listed"]
     answer.raise_for_error(f"virsh on {host}")
     return tuple(line for line in answer.lines if line.strip())
 
 
 def look_at_domains(runner: CommandRunner, host: str, connection: Connection = QEMU) -> DomainFacts:
-    """All domains of a host, running or not; never raises ``DriverError``."""
+    """Read all domains of a host, running or not. Never raises ``DriverError``."""
     try:
         return understand_domains(host, ask_domains(runner, host, connection), connection)
     except DriverError as error:
@@ -190,7 +193,7 @@ def look_at_domains(runner: CommandRunner, host: str, connection: Connection = Q
 
 
 def ask_domains(runner: CommandRunner, host: str, connection: Connection) -> Mapping[str, Answer]:
-    """Ask for the definitions, and then for what they name. Raises ``DriverError``."""
+    """Fetch the domain definitions, then test what they refer to. Raises ``DriverError``."""
     answers = dict(run(runner, host, SECTIONS[connection], timeout_s=TIMEOUT_S))
     named: list[Named] = []
     if answers["domain_xml"].error is None:
@@ -211,7 +214,7 @@ def ask_domains(runner: CommandRunner, host: str, connection: Connection) -> Map
 def understand_domains(
     host: str, answers: Mapping[str, Answer], connection: Connection
 ) -> DomainFacts:
-    """The facts from the answers of ``ask_domains``; each unreadable one says why."""
+    """Parse the output of ``ask_domains`` into facts; an unreadable fact has an error."""
     source = f"ssh {host}: virsh"
     return DomainFacts(
         domains=_domains(f"{source} dominfo", answers["domains"]),
@@ -230,7 +233,7 @@ def understand_domains(
 
 
 def _named(answers: Mapping[str, Answer]) -> dict[str, list[Named]]:
-    """By the UUID of each domain. Raises ``ValueError``."""
+    """Return the host resources that each domain refers to, by UUID. Raises ``ValueError``."""
     found = documents(answers["domain_xml"].lines)
     networks = [it for it in found if it.tag == "network"]
     disks = _disks("", answers["disks"]).value or ()
@@ -310,7 +313,7 @@ def _seen(runner: CommandRunner, host: str, item: Domain, connection: Connection
 
 
 def _blocks(lines: Iterable[str], first: str) -> list[dict[str, str]]:
-    """Blocks of ``KEY: VALUE`` lines, of which ``first`` begins each."""
+    """Split ``KEY: VALUE`` lines into blocks, each starting at the key ``first``."""
     blocks: list[dict[str, str]] = []
     for line in lines:
         key, colon, value = line.partition(":")
@@ -363,7 +366,7 @@ def _disks(source: str, answer: Answer) -> Observed[tuple[Disk, ...]]:
 
 
 def _needed(source: str, answer: Answer) -> Observed[tuple[Needed, ...]]:
-    """Networks and pools, also those that a domain names without a definition."""
+    """Parse the networks and pools, including undefined ones that a domain refers to."""
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
     users: dict[tuple[str, str], list[str]] = {}

@@ -1,4 +1,4 @@
-"""libvirt as one object."""
+"""The ``HypervisorDriver`` for libvirt."""
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ _OWN_WORDS = frozenset(
         *("boot", "dev", "etc", "run", "srv", "sys", "tmp", "usr", "var", "nfs", "zfs", "test"),
     }
 )
-"""Words of answers about domains: a guest or pool that is called so keeps its name."""
+"""Words that virsh's output uses itself; a guest or pool with such a name is not anonymised."""
 _XML_WORD = re.compile(r'<(\w+)| (\w+)=(?=")|(?:(?<=type=)|(?<=mode=)|(?<=device=))"([\w-]+)"')
 
 
 class LibvirtDriver(SshHypervisor[DomainFacts]):
-    """libvirt, through virsh(1)."""
+    """The hypervisor driver for libvirt, based on virsh(1)."""
 
     api = "libvirt"
     signs = ("/run/libvirt/libvirt-sock", "/run/libvirt/virtqemud-sock")
@@ -68,7 +68,7 @@ class LibvirtDriver(SshHypervisor[DomainFacts]):
         return domains.survey_domains(runner, host, connection_of(inventory, host), declared)
 
     def private_names(self, answers: Mapping[str, Answer], generic: frozenset[str]) -> set[str]:
-        """Names of domains, networks and pools, and of files that are called after them."""
+        """Return the names of domains, networks and pools, and of files named after them."""
 
         def text_of(*sections: str) -> str:
             return "\n".join(line for it in sections for line in answers.get(it, Answer()).lines)

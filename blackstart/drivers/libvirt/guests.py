@@ -1,16 +1,16 @@
-"""Guests of libvirt, by virsh(1) over the ssh connection that is there: ``GuestControl``.
+"""The ``GuestControl`` for libvirt, which runs virsh(1) over the existing ssh connection.
 
-Not by libvirt-python: it is compiled against one version of libvirt, which the machine of the
-harness would need, and it would open a connection of its own, with its own keys and timeouts. virsh
-is on every such host, and its answers for scripts have kept their form for years.
+libvirt-python is not used: it is compiled against one version of libvirt, which the harness machine
+would need, and it would open its own connection, with its own keys and timeouts. virsh is on every
+libvirt host, and its output has been stable for years.
 
 Pitfalls:
 
-- The first question after a boot may start libvirt, by its socket, and libvirt then starts the
-  guests. So nothing is asked before it has run by itself.
-- ``virsh reboot`` asks the guest's own system and keeps the process, so it proves nothing about a
-  start. Here the guest is shut down and started again.
-- Autostart is tried once for each boot: a guest whose disk is not there yet stays off.
+- The first request after a boot may socket-activate libvirt, which then starts the guests. So no
+  request is made before libvirt has started by itself.
+- ``virsh reboot`` signals the guest's operating system and keeps the process, so it proves nothing
+  about a start. Here the guest is shut down and started again.
+- Autostart is tried once per boot: a guest whose disk is not available yet stays off.
 """
 
 from __future__ import annotations
@@ -38,25 +38,25 @@ from blackstart.model.observed import missing_because
 from blackstart.model.undo import START_BOUND_S
 from blackstart.pace import paced
 
-# --- What differs between guests of libvirt: how their own system is asked, and where their memory
-# is.
+# --- What differs between virtual machines and containers
 #
-# A virtual machine is asked through its agent. A container has none: its namespaces are entered by
-# the host, and not by ``virsh lxc-enter-namespace``, which refuses where libvirt has missed the
-# start of the first process.
+# A virtual machine is queried through its agent. A container has none, so the host enters its
+# namespaces directly: ``virsh lxc-enter-namespace`` refuses if libvirt missed the start of the
+# container's first process.
 
 Told = tuple[bool, dict[str, tuple[str, ...]]]
-"""Whether a guest has booted, and its addresses by MAC."""
+"""Whether a guest has booted, and its IP addresses by MAC address."""
 
 
 @dataclass(frozen=True, slots=True)
 class Inside:
-    """``question`` is shell text for the guest ``$1``, and ``name`` calls it in reports.
+    """The commands that query and shut down one kind of libvirt guest from the inside.
 
-    ``read`` takes its output and raises ``ValueError``, ``LookupError``, ``TypeError`` or
-    ``AttributeError`` for one that is none. ``process`` prints the age of the process ``$pid`` in
-    seconds, and the guest's memory in KiB; ``$info`` is the answer to ``dominfo``. ``shutdown``
-    asks the system of ``{domain}`` to power off.
+    ``question`` is shell text that queries the guest ``$1``, and ``name`` identifies it in reports.
+    ``read`` parses its output, raising ``ValueError``, ``LookupError``, ``TypeError`` or
+    ``AttributeError`` if that is invalid. ``process`` prints the age in seconds of the process
+    ``$pid`` and the guest's memory in KiB, given the output of ``dominfo`` in ``$info``.
+    ``shutdown`` tells the system of ``{domain}`` to power off.
     """
 
     name: str
@@ -94,8 +94,8 @@ _AGENT = Inside(
     process='ps -o etimes=,rss= -p "$pid"',
     shutdown=f"{QEMU.virsh} shutdown {{domain}}",
 )
-# The process that libvirt starts has one child, the first process of the container. A state that
-# systemctl cannot tell is an error: another init does not show whether it has booted.
+# The process that libvirt starts has one child, the container's init. If systemctl reports no
+# state, that is an error: another init does not show whether it has booted.
 _NAMESPACES = Inside(
     name="systemctl is-system-running",
     question=f"""\
@@ -115,20 +115,20 @@ exec nsenter --net --target "$first" ip -json address show""",
     read=_of_namespaces,
     process=r"""echo $(ps -o etimes= -p "$pid") \
         $(echo "$info" | sed -n 's/^Used memory: *\([0-9]*\) KiB/\1/p')""",
-    # `virsh shutdown` sends SIGTERM to a system without /run/initctl, and systemd then runs on.
+    # `virsh shutdown` sends SIGTERM to a system without /run/initctl, which systemd survives.
     shutdown=f"{LXC.virsh} lxc-enter-namespace --noseclabel {{domain}} /bin/kill -s RTMIN+4 1",
 )
 INSIDES: Mapping[Connection, Inside] = {QEMU: _AGENT, LXC: _NAMESPACES}
 
 
-# --- Guests of libvirt, by virsh(1) over the ssh connection that is there: ``GuestControl``.
+# --- Guest control
 
 WORKERS = 4
 OBSERVE_S = paced(30.0)
 LOOK_S = paced(15.0)
 STATES = {"idle": "running", "in shutdown": "running", "shut off": "stopped", "crashed": "stopped"}
-"""States of virsh's ``domstate`` in the words of ``GuestControl``; others stay as they are."""
-# An agent that has a channel and does not answer: a fact about the guest, no failed question.
+"""Maps states of ``virsh domstate`` to those of ``GuestControl``; others are unchanged."""
+# A configured agent that does not answer is a fact about the guest, not a failed query.
 _SILENT_INSIDE = re.compile(r"agent is not (connected|responding)|agent command timed out")
 # A row of ``domiflist``: a network's name may have spaces.
 _CARD = re.compile(
@@ -158,7 +158,7 @@ def _sections(connection: Connection) -> tuple[Section, ...]:
 
 @cache
 def _networked(connection: Connection) -> Section:
-    """What the host knows by itself: leases of libvirt's own networks, then its neighbours."""
+    """Build the section that lists a guest's addresses from libvirt's leases and from ARP."""
     return shell(
         "addresses",
         6,
@@ -177,10 +177,10 @@ _ADDRESS = re.compile(
 
 
 def _vitals(connection: Connection, domain: GuestId) -> str:
-    """Prints the state, and of a running guest the age of its process and its memory.
+    """Build a script that prints a guest's state and, if it runs, its uptime and memory.
 
-    libvirt does not tell the first. ``domname`` takes no name (virsh(1)), ``dominfo`` takes a name
-    or a UUID.
+    libvirt does not report the uptime, so the age of the process is used. ``domname`` takes no name
+    (virsh(1)), whereas ``dominfo`` takes a name or a UUID.
     """
     return rf"""
 {connection.has_started}
@@ -196,10 +196,10 @@ true"""
 
 
 def _reboot(connection: Connection, domain: GuestId, unit: str) -> str:
-    """Shuts a guest down and starts it.
+    """Build a script that shuts a guest down and starts it again.
 
-    In a unit of its own, so that the guest is started even when the harness is gone, or the guest
-    takes longer to shut down than the harness waits.
+    It runs in its own systemd unit, so that the guest is started even if the harness disappears or
+    the shutdown takes longer than the harness waits.
     """
     virsh, shutdown = connection.virsh, INSIDES[connection].shutdown.format(domain=domain)
     return f"""\
@@ -218,10 +218,10 @@ while ! {virsh} domstate {domain} | grep -q "shut off"; do sleep 1; done && \
 
 
 def _starts(connection: Connection) -> str:
-    """Prints when the host has booted, and whether libvirt has tried to start its guests.
+    """Build a script that prints the host's boot time and whether autostart has finished.
 
-    It answers only once it has tried to start every guest. libvirt-guests.service starts those
-    that it has stopped itself.
+    libvirt answers only after it has tried to start every guest. libvirt-guests.service starts the
+    guests that it stopped itself.
     """
     return f"""\
 awk '$1 == "btime" {{print $2}}' /proc/stat
@@ -231,7 +231,7 @@ then echo yes; else echo no; fi"""
 
 
 class LibvirtGuests:
-    """The declared guests of all nodes with ``api: libvirt``. Thread-safe."""
+    """The control of the declared guests on all nodes with ``api: libvirt``. Thread-safe."""
 
     def __init__(self, runner: CommandRunner, inventory: Inventory) -> None:
         self._runner = runner
@@ -242,7 +242,7 @@ class LibvirtGuests:
         }
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        """Facts of every such guest, read in parallel, within about 30 s."""
+        """Read the facts of every declared libvirt guest in parallel, within about 30 s."""
         readings = gather(
             {
                 name: partial(read_domain, self._runner, *place, self._connection(place[0]))
@@ -259,18 +259,18 @@ class LibvirtGuests:
         }
 
     def status(self, guest: str) -> str:
-        """``running``, ``stopped``, or another state in virsh's words. Raises ``DriverError``."""
+        """Return ``running``, ``stopped`` or another virsh state. Raises ``DriverError``."""
         return self._vitals(guest)[0]
 
     def vitals(self, guest: str) -> Vitals:
-        """Uptime and memory of its process. Raises ``DriverError``."""
+        """Return the uptime and memory use of the guest's process. Raises ``DriverError``."""
         return self._vitals(guest)[1]
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        """Shut it down and start it again, even when the harness is gone meanwhile.
+        """Shut the guest down and start it again, even if the harness disappears meanwhile.
 
-        Raises ``Rejected`` with the last lines when that failed, ``TimedOut`` after ``timeout_s``
-        seconds: the guest is then still started once it has shut down.
+        Raises ``Rejected`` with the last log lines if that fails, and ``TimedOut`` after
+        ``timeout_s`` seconds; the guest is then still started once it has shut down.
         """
         node, domain = self._place(guest)
         line = _reboot(self._connection(node), domain, f"blackstart-reboot-{domain}.service")
@@ -280,7 +280,7 @@ class LibvirtGuests:
         return "OK"
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """Whether the node has booted since then and libvirt has tried to start its guests.
+        """Return whether the node has booted since then and libvirt has finished autostarting.
 
         The time is compared with the node's own clock. Raises ``DriverError``.
         """
@@ -325,7 +325,7 @@ class LibvirtGuests:
 def read_domain(
     runner: CommandRunner, node: str, domain: GuestId, connection: Connection = QEMU
 ) -> GuestFacts:
-    """Facts of one guest. Raises ``DriverError`` when its host cannot be asked."""
+    """Read the facts of one guest. Raises ``DriverError`` if its host cannot be queried."""
     sections = _sections(connection)
     answers = run(runner, node, sections, arguments=(str(domain), ""), timeout_s=OBSERVE_S)
     source = f"ssh {node}: virsh"
@@ -353,7 +353,7 @@ def read_domain(
 def addresses_outside(
     runner: CommandRunner, node: str, domain: GuestId, connection: Connection = QEMU
 ) -> Mapping[str, tuple[str, ...]]:
-    """Addresses by MAC as the host knows them, without an agent. Raises ``DriverError``."""
+    """Return a guest's addresses by MAC as its host sees them. Raises ``DriverError``."""
     asked = (_networked(connection),)
     answer = run(runner, node, asked, arguments=(str(domain),), timeout_s=LOOK_S)
     found: dict[str, tuple[str, ...]] = {}
@@ -371,7 +371,7 @@ def _observed(source: str, answer: Answer) -> Observed[tuple[str, ...]]:
 
 
 def _field(info: Observed[tuple[str, ...]], name: str) -> Observed[str]:
-    """One line of ``dominfo``, as ``Autostart:      enable``."""
+    """Extract one field of ``dominfo``, such as ``Autostart: enable``."""
     if info.value is None:
         return missing_because(info)
     for line in info.value:
@@ -384,9 +384,9 @@ def _field(info: Observed[tuple[str, ...]], name: str) -> Observed[str]:
 def _config(
     source: str, domain: GuestId, info: Observed[tuple[str, ...]], answers: Mapping[str, Answer]
 ) -> Observed[dict[str, str]]:
-    """What its next start has, with the keys that other hypervisors' configurations have.
+    """Return the configuration of a domain's next start, with Proxmox-style keys.
 
-    An image is named by its path, a volume as ``POOL``'s own name for it.
+    An image is identified by its path, and a volume by its name in its pool.
     """
     cards = _observed(f"{source} domiflist {domain}", answers["cards"])
     disks = _observed(f"{source} domblklist {domain}", answers["disks"])
@@ -408,17 +408,17 @@ def _config(
 
 
 LOCAL = ("file", "block", "dir")
-"""Types of disks whose source is a path of the host."""
+"""The disk types whose source is a path on the host."""
 
 
 def rows(table: tuple[str, ...], *, columns: int) -> list[list[str]]:
-    """The rows of a table of virsh; only the last column may have spaces."""
+    """Split a virsh table into rows; only the last column may contain spaces."""
     body = [line for line in table if line.strip() and not line.startswith("---")][1:]
     return [row for line in body if len(row := line.split(None, columns - 1)) == columns]
 
 
 def key_of(target: str) -> str:
-    """``virtio0`` for ``vda``, ``rootfs`` for a container's ``/``."""
+    """Convert a disk target to a Proxmox-style key: ``vda`` to ``virtio0``, ``/`` to ``rootfs``."""
     if target == "/":
         return "rootfs"
     found = _TARGET.fullmatch(target)
@@ -433,7 +433,7 @@ def key_of(target: str) -> str:
 def _inside(
     source: str, inside: Inside, answers: Mapping[str, Answer], status: Observed[str]
 ) -> tuple[Observed[bool], Observed[dict[str, tuple[str, ...]]]]:
-    """Whether it has booted, and its addresses: both from the inside."""
+    """Return whether a guest has booted, and its addresses, as reported from inside it."""
     answer = answers["inside"]
     if answer.error is not None:
         interfaces = Observed[dict[str, tuple[str, ...]]](source=source, error=answer.error)

@@ -1,8 +1,8 @@
-"""The scripts that libvirt runs when a guest starts, and whether it can.
+"""Read the hook scripts that libvirt runs when a guest starts, and whether they can run.
 
-Asked of libvirt 9.0: it skips a script that is not executable, with a line in its log only. One
-that cannot be executed, or fails, keeps each guest from starting, and ends the running ones when
-libvirt itself is restarted.
+As observed with libvirt 9.0: a script without the executable bit is skipped, with only a log line.
+A script that cannot be executed, or that fails, keeps every guest from starting, and stops the
+running ones when libvirt itself is restarted.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ LOOK_S = paced(10.0)
 
 
 def hooks_of(connection: Connection) -> str:
-    """The script for all guests of a connection; more are in the directory with ``.d`` behind."""
+    """Return the path of a connection's hook script; further ones are in ``PATH.d``."""
     return f"/etc/libvirt/hooks/{connection.driver}"
 
 
 @cache
 def asked_hooks(connection: Connection) -> Section:
-    """The question for them; ``hooks`` reads its answer."""
-    # `-x` would tell what the user of this login may execute, so the mode is read. A file that is
-    # neither executable nor a script is a note. `^` is the end of a line that Windows wrote.
+    """Build the script section that inspects the hooks; ``hooks`` parses its output."""
+    # `-x` would show what the login user may execute, so the mode is read instead. A file that is
+    # neither executable nor a script is ignored. `^` stands for a Windows line ending.
     return shell("hooks", 4, f"{_LOOK}\n{_EACH.format(hook=hooks_of(connection))}")
 
 
@@ -61,7 +61,7 @@ done"""
 
 
 def hooks(source: str, answer: Answer) -> Observed[tuple[Hook, ...]]:
-    """Every hook of guests, in the order in which libvirt runs them."""
+    """Parse the hook scripts, in the order in which libvirt runs them."""
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
     rows = [line.split(" ", 2) for line in answer.lines if line]
@@ -73,7 +73,7 @@ def hooks(source: str, answer: Answer) -> Observed[tuple[Hook, ...]]:
 
 
 def must_survive_a_restart(runner: CommandRunner, host: str, connection: Connection = QEMU) -> None:
-    """Raises ``DriverError`` when a restart of libvirt would end the guests, or may do so."""
+    """Raise ``DriverError`` if restarting libvirt would, or might, stop the running guests."""
     answer = run(runner, host, (asked_hooks(connection),), timeout_s=LOOK_S)["hooks"]
     seen = hooks(f"ssh {host}: {hooks_of(connection)}", answer)
     if seen.value is None:

@@ -1,8 +1,9 @@
-"""Whether a libvirt host has what its domains name: the questions that their definitions raise.
+"""Check that a libvirt host has the files and devices that its domain definitions refer to.
 
-Each answer is a row with tabs: ``KIND NAME STATE``, of a path also where it leads; ``backing IMAGE
-FILE`` and ``data IMAGE FILE`` from the header of an image; ``named WORD FILE``, with ``makes``
-behind where that line makes an interface.
+The host prints tab-separated rows. ``KIND NAME STATE`` is the state of a resource, followed for a
+path by its real path. ``backing IMAGE FILE`` and ``data IMAGE FILE`` come from the header of an
+image. ``named WORD FILE`` says that a file mentions a resource, followed by ``makes`` if that line
+creates an interface.
 """
 
 from __future__ import annotations
@@ -21,12 +22,12 @@ from blackstart.model.domain_needs import Kind, Need
 from blackstart.model.libvirt_guests import Connection
 from blackstart.model.mounting import is_address
 
-# --- What definitions of libvirt name outside themselves: formatdomain, formatnetwork.
+# --- The host resources that libvirt definitions refer to (formatdomain, formatnetwork)
 
 NVRAM, TEMPLATE = "NVRAM", "NVRAM template"
 MEMORY = "path of a memory device"
 _NAMED: tuple[tuple[str, str, Kind, str], ...] = (
-    # Where, which attribute (none: the text), of which kind, and what it is to the domain.
+    # XPath, attribute (empty for the element's text), kind of resource, and role in the domain.
     ("os/kernel", "", "path", "kernel"),
     ("os/initrd", "", "path", "initrd"),
     ("os/dtb", "", "path", "device tree"),
@@ -85,7 +86,7 @@ _WRITTEN = (
     ("devices/*/source[@mode='server']", "path"),
     ("devices/graphics/listen", "socket"),
 )
-"""Files that a start makes, in a directory that it does not make."""
+"""XPaths and attributes of files that a start creates in a directory that must exist."""
 _LIBVIRTS = ("/var/lib/libvirt/qemu/", "/run/libvirt/", "/var/run/libvirt/", "/var/log/libvirt/")
 _QEMU = "{http://libvirt.org/schemas/domain/qemu/1.0}"
 _READ_BY_QEMU = re.compile(r"(?:^-(?:drive|fw_cfg|acpitable)\b.*?\bfile|,romfile|,evdev)=(/[^,]+)")
@@ -106,7 +107,10 @@ _DOCUMENT = re.compile(r"^<(domain|network)[ >].*?^</\1>", re.MULTILINE | re.DOT
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """A ``Need`` before the host was asked. ``asked`` are further words for that question."""
+    """A host resource that a domain refers to, before the host was checked for it.
+
+    ``asked`` holds further arguments for that check.
+    """
 
     kind: Kind
     name: str
@@ -116,7 +120,7 @@ class Named:
 
 
 def documents(lines: Iterable[str]) -> list[Element]:
-    """The domains or networks that virsh has printed. Raises ``ValueError``."""
+    """Parse the XML of the domains and networks that virsh printed. Raises ``ValueError``."""
     try:
         # Each begins with its root element, so none can declare an entity.
         return [fromstring(it[0]) for it in _DOCUMENT.finditer("\n".join(lines))]  # noqa: S314
@@ -125,7 +129,7 @@ def documents(lines: Iterable[str]) -> list[Element]:
 
 
 def reduced(lines: Iterable[str]) -> tuple[str, ...]:
-    """Definitions with only what is read here. Raises ``ValueError``.
+    """Strip XML definitions down to the parts that are needed. Raises ``ValueError``.
 
     Descriptions, metadata, command lines and variables may hold passwords.
     """
@@ -162,9 +166,10 @@ def _reduce(element: Element) -> None:
 def named_by(
     domain: Element, networks: Iterable[Element], volumes: Mapping[str, str]
 ) -> Iterator[Named]:
-    """Everything that a start of it needs. ``volumes``: paths of its drives, by their targets.
+    """Yield every host resource that a domain needs in order to start.
 
-    Raises ``ValueError`` for a number that is none.
+    ``volumes`` maps the targets of its drives to their paths. Raises ``ValueError`` for an invalid
+    number.
     """
     for disk in domain.iterfind("devices/disk"):
         yield from _images(disk, volumes)
@@ -172,8 +177,8 @@ def named_by(
         for element in domain.iterfind(where):
             name = element.get(key, "") if key else (element.text or "").strip()
             if role == MEMORY and not name.startswith(("/dev/dax", "/dev/pmem")):
-                name = dirname(name)  # QEMU makes a file that is missing
-            # QEMU looks for a firmware or ROM without a path in directories of its own.
+                name = dirname(name)  # QEMU creates the file if it is missing
+            # QEMU looks up a firmware or ROM without a path in its own directories.
             if name and (kind not in ("path", "socket") or name.startswith("/")):
                 yield Named(kind, name, role)
     for where, kind, name, role in _IMPLIED:
@@ -189,7 +194,7 @@ def named_by(
 
 
 def own_bridge(network: Element) -> str:
-    """The bridge that a network makes itself; empty where it uses interfaces of the host."""
+    """Return the bridge that a network creates itself; empty if it uses host interfaces."""
     makes = _value(network, "forward", "mode") in ("", "nat", "route", "open")
     return _value(network, "bridge", "name") if makes else ""
 
@@ -207,7 +212,11 @@ def _value(element: Element, where: str, key: str) -> str:
 
 
 def _images(disk: Element, volumes: Mapping[str, str]) -> Iterator[Named]:
-    """Where a definition ends without an empty ``<backingStore/>``, the image says what follows."""
+    """Yield the image files of a disk.
+
+    If the definition does not end with an empty ``<backingStore/>``, the image's header names the
+    next backing file.
+    """
     if _value(disk, "source", "startupPolicy") == "optional":
         return
     for layer in (disk, *disk.iter("backingStore"), *disk.iter("dataStore")):
@@ -269,11 +278,11 @@ def _devices(domain: Element) -> Iterator[Named]:
             yield Named("path", path, "SCSI device")
 
 
-# --- Whether a libvirt host has what its domains name: the questions that their definitions raise.
+# --- Checking the host for those resources
 
 _SH = ShellFile(__file__)
 DEEPEST = 200
-"""Layers of a backing chain: libvirt's own limit."""
+"""The maximum depth of a backing chain, which is libvirt's own limit."""
 STATES: Mapping[str, tuple[bool | None, str]] = {
     "there": (True, ""),
     "volatile": (True, ""),
@@ -294,7 +303,7 @@ _ASKED_OF_LIBVIRT = ("secret", "filter", "machine")
 
 
 def need_sections(named: Iterable[Named], connection: Connection) -> tuple[Section, ...]:
-    """The questions for all of these, each asked once."""
+    """Build the script sections that check the host for each of these resources once."""
     calls = {shlex.join((it.kind, it.name, *it.asked)): it for it in named}
     of_libvirt = [call for call, it in calls.items() if it.kind in _ASKED_OF_LIBVIRT]
     of_host = [call for call, it in calls.items() if it.kind not in _ASKED_OF_LIBVIRT]
@@ -310,7 +319,10 @@ def need_sections(named: Iterable[Named], connection: Connection) -> tuple[Secti
 
 
 def _signs(item: Named) -> tuple[str, ...]:
-    """Words by which a file that makes it is known; a script may have ``/run/guests/$1``."""
+    """Return the strings that a script which creates this resource would contain.
+
+    A script may use a variable for part of a path, as in ``/run/guests/$1``.
+    """
     if item.kind == "pci":
         return (*_VIRTUAL_FUNCTIONS, item.name, item.name.removeprefix("0000:"))
     if item.kind == "path":
@@ -321,9 +333,9 @@ def _signs(item: Named) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What a host has answered: the rest of each row, by its first two columns.
+    """The host's results for resources: the rest of each row, keyed by its first two columns.
 
-    ``bridges`` are those that networks of libvirt make, each with its network.
+    ``bridges`` maps each bridge that a libvirt network creates to that network.
     """
 
     rows: Mapping[tuple[str, str], list[tuple[str, str]]]
@@ -331,7 +343,7 @@ class Seen:
 
     @classmethod
     def of(cls, lines: Iterable[str], bridges: Mapping[str, str]) -> Seen:
-        """From the answers to ``need_sections``."""
+        """Parse the output of ``need_sections``."""
         rows: dict[tuple[str, str], list[tuple[str, str]]] = {}
         for line in lines:
             kind, name, state, real, *_ = (*line.split("\t"), "", "", "")
@@ -339,13 +351,13 @@ class Seen:
         return cls(rows, bridges)
 
     def needs(self, domain: str, named: Iterable[Named]) -> list[Need]:
-        """Those of one domain, with the files that its images name."""
+        """Return the state of one domain's resources, including its images' backing files."""
         found = [need for item in dict.fromkeys(named) for need in self._chain(domain, item)]
         nvram = next((it for it in found if it.role == NVRAM), None)
         template = next((it for it in found if it.role == TEMPLATE), None)
         if nvram is None:
             return found
-        # libvirt makes a missing NVRAM anew, from a template that it may look for by itself.
+        # libvirt recreates a missing NVRAM file from a template, which it may find by itself.
         rest = [it for it in found if it not in (nvram, template)]
         if nvram.there or (nvram.there is None and not (template and template.there)):
             return [*rest, nvram]
@@ -373,7 +385,7 @@ class Seen:
         there, why = STATES.get(state, (None, "could not be checked"))
         signs = _signs(item)
         if item.kind == "pci":
-            # A hook that names a device may bind it, and does not make it.
+            # A hook that names a device may bind it to a driver, but does not create it.
             signs = tuple(it for it in signs if (it in _VIRTUAL_FUNCTIONS) != (state == "unbound"))
         files = {row for word in signs for row in self.rows.get(("named", word), ())}
         return Need(

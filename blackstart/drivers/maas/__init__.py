@@ -1,1 +1,1 @@
-"""The MAAS API."""
+"""The driver for the MAAS API."""

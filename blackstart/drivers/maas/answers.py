@@ -1,7 +1,6 @@
-"""Answers of the MAAS API as facts (pure functions).
+"""Pure functions that parse responses of the MAAS API into facts.
 
-Field names and types are those of the vendor's schema (openapi of 3.6.5). Addresses and names
-are in ``maas_addresses``.
+Field names and types follow the vendor's schema (OpenAPI of 3.6.5).
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ T = TypeVar("T")
 
 
 def understood(read: Callable[P, T]) -> Callable[P, T]:
-    """Have a reader raise ``Rejected``, with its name, for an answer that violates the schema."""
+    """Decorate a parser so that it raises ``Rejected`` for a response that violates the schema."""
 
     @wraps(read)
     def reader(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -59,7 +58,7 @@ def understood(read: Callable[P, T]) -> Callable[P, T]:
 
 
 def records(answer: object) -> list[Json]:
-    """A list of objects. Raises ``TypeError`` when the answer is something else."""
+    """Return a response that must be a list of objects, or raise ``TypeError``."""
     if not isinstance(answer, list) or not all(isinstance(item, Mapping) for item in answer):
         raise TypeError(f"expected a list of objects, got {type(answer).__name__}")
     return answer
@@ -67,7 +66,7 @@ def records(answer: object) -> list[Json]:
 
 @understood
 def version(answer: Json) -> MaasVersion:
-    """``version/``. Raises ``Rejected`` for an unsupported series."""
+    """Parse ``version/``. Raises ``Rejected`` for an unsupported release series."""
     text = str(answer["version"])
     match = re.match(r"(\d+\.\d+)\b", text)
     if match is None:
@@ -79,18 +78,18 @@ def version(answer: Json) -> MaasVersion:
 
 @understood
 def administrator(answer: Json) -> bool:
-    """``users/?op=whoami``: whether lists are complete."""
+    """Parse from ``users/?op=whoami`` whether the user is an administrator, who sees all."""
     return flag(answer["is_superuser"])
 
 
 @understood
 def boolean(answer: object) -> bool:
-    """An answer that is only true or false."""
+    """Parse a response that is only true or false."""
     return flag(answer)
 
 
 def flag(value: object) -> bool:
-    """True or false. Raises ``TypeError`` for anything else."""
+    """Return a value that must be a boolean, or raise ``TypeError``."""
     if not isinstance(value, bool):
         raise TypeError(f"expected true or false, got {type(value).__name__}")
     return value
@@ -98,7 +97,7 @@ def flag(value: object) -> bool:
 
 @understood
 def rack_controllers(answer: object) -> tuple[RackController, ...]:
-    """``rackcontrollers/``."""
+    """Parse the rack controllers and their services from ``rackcontrollers/``."""
     return tuple(
         RackController(
             system_id=entry["system_id"],
@@ -114,13 +113,13 @@ def rack_controllers(answer: object) -> tuple[RackController, ...]:
 
 @understood
 def image_ids(answer: object) -> tuple[int, ...]:
-    """``boot-resources/``."""
+    """Parse the ids of the boot images from ``boot-resources/``."""
     return tuple(int(entry["id"]) for entry in records(answer))
 
 
 @understood
 def image(answer: Json) -> BootImage:
-    """``boot-resources/{id}/``: the newest of its versions, which sort as text (dates)."""
+    """Parse the newest version of ``boot-resources/{id}/``; versions are dates that sort as text."""
     versions: Json = answer["sets"]
     newest = max(versions, default=None)
     held: Json = versions[newest] if newest is not None else {"size": 0, "complete": False}
@@ -136,14 +135,14 @@ def image(answer: Json) -> BootImage:
 
 @understood
 def events(answer: Json) -> tuple[MaasEvent, ...]:
-    """``events/?op=query``, without the user who caused them."""
+    """Parse ``events/?op=query``, omitting the user who caused each event."""
     return tuple(
         MaasEvent.model_validate({name: entry[name] for name in MaasEvent.model_fields})
         for entry in records(answer["events"])
     )
 
 
-# --- MAAS' answers about addresses and names, as facts (pure functions).
+# --- Addresses and names
 
 # IPADDRESS_TYPE of maasserver/enum.py. 5 (DHCP) and 6 (Observed) reserve nothing: they only show
 # a lease.
@@ -153,7 +152,7 @@ _SEEN_ONLY = frozenset({5, 6})
 
 @understood
 def reserved_ips(answer: object, source: str) -> tuple[Reservation, ...]:
-    """``reservedips/`` (from 3.6)."""
+    """Parse the reservations in ``reservedips/``, which exists from MAAS 3.6 on."""
     return tuple(
         Reservation(
             ip=str(_address(entry["ip"])),
@@ -169,7 +168,7 @@ def reserved_ips(answer: object, source: str) -> tuple[Reservation, ...]:
 
 @understood
 def ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
-    """``ipaddresses/?all=true``, one for each interface behind an address."""
+    """Parse ``ipaddresses/?all=true`` into one reservation per interface of each address."""
     found = []
     for entry in records(answer):
         kind = entry["alloc_type"]
@@ -197,7 +196,7 @@ def ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
 def named(
     reservations: Iterable[Reservation], nodes: Iterable[MaasNode]
 ) -> tuple[Reservation, ...]:
-    """The reservations with the host name of the machine or device that has their MAC."""
+    """Add to each reservation the host name of the machine or device with its MAC address."""
     hostnames = {
         card.mac: node.hostname
         for node in nodes
@@ -212,13 +211,13 @@ def named(
 
 @understood
 def machines(answer: object) -> tuple[MaasNode, ...]:
-    """``machines/``."""
+    """Parse the machines and their interfaces from ``machines/``."""
     return tuple(_node(entry, "machine") for entry in records(answer))
 
 
 @understood
 def devices(answer: object) -> tuple[MaasNode, ...]:
-    """``devices/``."""
+    """Parse the devices and their interfaces from ``devices/``."""
     return tuple(_node(entry, "device") for entry in records(answer))
 
 
@@ -253,7 +252,7 @@ def _interface(entry: Json) -> Interface:
 
 @understood
 def subnets(answer: object) -> tuple[Subnet, ...]:
-    """``subnets/``. Raises ``Rejected`` for an empty list: MAAS itself is in a subnet."""
+    """Parse ``subnets/``. Raises ``Rejected`` for an empty list, as MAAS itself is in a subnet."""
     found = tuple(
         Subnet(
             id=entry["id"],
@@ -278,7 +277,7 @@ def subnets(answer: object) -> tuple[Subnet, ...]:
 
 @understood
 def dynamic_ranges(subnet: int, answer: object) -> tuple[DynamicRange, ...]:
-    """``subnets/{id}/?op=reserved_ip_ranges``.
+    """Parse a subnet's dynamic ranges from ``subnets/{id}/?op=reserved_ip_ranges``.
 
     MAAS splits a range at every address in it that also has another purpose; adjacent pieces are
     joined again here.
@@ -301,10 +300,9 @@ def dynamic_ranges(subnet: int, answer: object) -> tuple[DynamicRange, ...]:
 
 @understood
 def dns_records(answer: object) -> tuple[DnsRecord, ...]:
-    """``dnsresources/?all=true``, each record once.
+    """Parse ``dnsresources/?all=true`` into DNS records without duplicates.
 
-    A record made by a user is in the answer twice: among the implicit ones, with the id -1, and as
-    itself.
+    A record that a user created appears twice: as itself, and among the implicit ones with id -1.
     """
     found: dict[tuple[str, str, str], DnsRecord] = {}
     for entry in records(answer):
@@ -341,7 +339,7 @@ def _id(subnet: Json | None) -> int | None:
 
 
 def _address(text: object) -> IPv4Address | IPv6Address:
-    """Text only: ``ip_address`` also accepts a number and makes an address of it."""
+    """Parse an IP address, rejecting numbers, which ``ip_address`` would accept."""
     if not isinstance(text, str):
         raise TypeError(f"expected an address, got {type(text).__name__}")
     return ip_address(text)

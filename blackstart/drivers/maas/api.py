@@ -1,6 +1,6 @@
-"""Calls of the MAAS API 2.0: OAuth 1.0 PLAINTEXT (RFC 5849, 3.4.4), TLS verified, all bounded.
+"""A client for the MAAS API 2.0, with OAuth 1.0 PLAINTEXT (RFC 5849, 3.4.4) and verified TLS.
 
-MAAS' messages about a login are never passed on: its answer to a wrong signature contains the
+MAAS' authentication errors are never passed on: its response to a wrong signature contains the
 expected one, which is the secret itself.
 """
 
@@ -23,19 +23,21 @@ from blackstart.pace import paced
 from blackstart.redaction import remember
 
 CONNECT_S = paced(8.0)
-"""Includes the TLS handshake. 2 s were too short for a MAAS on an emulated processor that receives
-all questions of a snapshot at once."""
+"""The connect timeout, including the TLS handshake.
+
+2 s is too short for a MAAS on an emulated processor that gets all requests of a snapshot at once.
+"""
 READ_S = paced(10.0)
 CALL_S = paced(19.0)
 WORDS = 200
 DECLARED = "`{}:` of maas"
-"""Where ``ca`` and ``fingerprint`` stand in an inventory."""
+"""The inventory location of ``ca`` and ``fingerprint``, as a template for error messages."""
 GATEWAY = frozenset(
     {HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT}
 )
 NO_SUCH_ENDPOINT = "Unknown API endpoint"
 
-# MAAS' messages about a login (maasserver/api/auth.py, piston3/oauth.py), and their meaning.
+# MAAS' authentication errors (maasserver/api/auth.py, piston3/oauth.py), and their meaning.
 _EXPIRED = re.compile(r"Expired timestamp: given (\d+) and now (\d+)")
 _LOGINS = (
     ("Invalid API key", "MAAS does not know the consumer key (the first part of the API key)"),
@@ -52,7 +54,7 @@ _TITLE = re.compile(r"<title>(.*?)</title>", re.IGNORECASE | re.DOTALL)
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """An API key, ``CONSUMER:TOKEN:SECRET``; its text shows neither token nor secret."""
+    """A MAAS API key, ``CONSUMER:TOKEN:SECRET``; its repr shows neither token nor secret."""
 
     consumer: str
     token: str
@@ -62,7 +64,7 @@ class Key:
         return f"Key({self.consumer}:…)"
 
     def sign(self) -> str:
-        """The header ``Authorization`` for one request: MAAS accepts each nonce once."""
+        """Build the ``Authorization`` header for one request; MAAS accepts each nonce once."""
         fields = {
             "oauth_nonce": secrets.token_hex(16),
             "oauth_timestamp": str(int(time.time())),
@@ -76,7 +78,7 @@ class Key:
 
 
 def parse_key(text: str) -> Key:
-    """Split ``CONSUMER:TOKEN:SECRET``. Raises ``UsageError``, which does not show it."""
+    """Parse ``CONSUMER:TOKEN:SECRET``. Raises ``UsageError`` without showing the key."""
     parts = text.strip().split(":")
     if len(parts) != 3 or not all(re.fullmatch(r"[A-Za-z0-9]+", part) for part in parts):
         raise UsageError("the MAAS API key is not of the form CONSUMER:TOKEN:SECRET")
@@ -86,7 +88,7 @@ def parse_key(text: str) -> Key:
 
 
 class MaasApi:
-    """The API of one MAAS. Thread-safe."""
+    """A thread-safe client for the API of one MAAS."""
 
     def __init__(
         self,
@@ -97,11 +99,11 @@ class MaasApi:
         fingerprint: str | None = None,
         declared: str = DECLARED,
     ) -> None:
-        """``url`` ends with ``/MAAS``; ``ca`` and ``fingerprint`` have no effect with ``http://``.
+        """Create a client for a ``url`` that ends with ``/MAAS``.
 
-        ``fingerprint`` is the SHA-256 of the only accepted certificate, instead of a CA;
-        ``declared`` names the inventory keys of both. Raises ``UsageError`` when there is
-        nothing to verify TLS against.
+        ``fingerprint`` is the SHA-256 of the only accepted certificate, instead of ``ca``; neither
+        has an effect with ``http://``. ``declared`` names their inventory keys. Raises
+        ``UsageError`` if there is nothing to verify TLS against.
         """
         self._url = url.rstrip("/")
         self._api = JsonApi(
@@ -113,10 +115,10 @@ class MaasApi:
         )
 
     def get(self, path: str, /, **query: Any) -> Any:
-        """The JSON of ``GET path`` (which ends with a slash), within 19 s.
+        """Return the JSON of ``GET path``, which must end with a slash, within 19 s.
 
-        Raises ``Unreachable`` or ``TimedOut`` without an answer or with one of a gateway (502 to
-        504), and ``Rejected`` with MAAS' own message when it refused.
+        Raises ``Unreachable`` or ``TimedOut`` if there is no response or a gateway error (502 to
+        504), and ``Rejected`` with MAAS' own message if MAAS refuses.
         """
         answer = self._ask("GET", path, query)
         try:
@@ -125,7 +127,7 @@ class MaasApi:
             raise Rejected(f"MAAS did not respond with JSON: {_shortened(answer.text)}") from None
 
     def post(self, path: str, /, **query: Any) -> None:
-        """``POST path`` without a body, never sent twice; raises as ``get`` does."""
+        """Send ``POST path`` without a body, never twice. Raises the same errors as ``get``."""
         self._ask("POST", path, query)
 
     def close(self) -> None:
@@ -150,9 +152,9 @@ class MaasApi:
         return answer
 
     def _require_no_tls(self) -> None:
-        """Raises ``Rejected`` when an ``http://`` URL names a port with TLS.
+        """Raise ``Rejected`` if an ``http://`` URL points to a port that speaks TLS.
 
-        Some servers say so with a 400, others close the connection.
+        Some servers answer such a request with status 400; others close the connection.
         """
         url = urlsplit(self._url)
         if url.scheme == "http":
@@ -163,7 +165,7 @@ class MaasApi:
 
 
 def refused(status: int, text: str) -> DriverError:
-    """The meaning of an answer other than 200."""
+    """Convert a response with a status other than 200 to a ``DriverError``."""
     if status == HTTPStatus.UNAUTHORIZED:
         return Rejected(f"401 {_login(text)}")
     if status in GATEWAY:
@@ -192,7 +194,7 @@ def _login(text: str) -> str:
 
 
 def _shortened(text: str) -> str:
-    """One line of it; of a page only the title."""
+    """Shorten a response body to one line; for an HTML page, use only its title."""
     title = _TITLE.search(text)
     words = " ".join((title[1] if title else text).split())
     return words if len(words) <= WORDS else f"{words[:WORDS]}…"

@@ -1,4 +1,4 @@
-"""Addresses, names and services in MAAS (3.5 to 3.7): ``AddressSource``, ``ImageSync``.
+"""The ``AddressSource`` and ``ImageSync`` for MAAS 3.5 to 3.7.
 
 Pitfalls of this API:
 
@@ -36,7 +36,7 @@ OBSERVE_S = paced(30.0)
 EVENTS = 100
 """How many of the newest events are read; MAAS returns at most 1000."""
 IMPORT_BEGAN = "Started importing"
-"""What MAAS logs as an event once an import has reached its sources."""
+"""The event text that MAAS logs once an image import has reached its sources."""
 WITHOUT_RESERVED_IPS = "3.5"
 NO_ADMINISTRATOR = (
     "the API key does not belong to an administrator, and MAAS silently omits what other users "
@@ -63,21 +63,21 @@ IMAGES = "boot-resources/ID/"
 IMPORTING = "boot-resources/?op=is_importing"
 SYNC = "maas/?op=get_config&name=boot_images_auto_import"
 FILTERED = frozenset({HELD, NODES, DNS, RACKS, LOG})
-"""What MAAS returns completely only to administrators."""
+"""The requests that MAAS answers completely only for administrators."""
 
 T = TypeVar("T")
 
 
 class Maas:
-    """One MAAS. Thread-safe."""
+    """The driver for one MAAS: reads its facts and controls image imports. Thread-safe."""
 
     def __init__(self, api: MaasApi) -> None:
         self._api = api
 
     def observe(self) -> MaasFacts:
-        """Every fact, or why it is unknown; never raises, and takes at most about 50 s.
+        """Read all facts within about 50 s; an unreadable fact has an error. Never raises.
 
-        When the key is refused, nothing else is asked with it.
+        If the API key is rejected, no further request is made with it.
         """
         ask = self._api.get
         first = gather(
@@ -112,26 +112,25 @@ class Maas:
         )
 
     def start_import(self) -> None:
-        """Begin an import of boot images.
+        """Start an import of boot images. Raises ``DriverError``.
 
-        MAAS also accepts an import that then fails: ``BootImage.complete`` is the proof. Raises
-        ``DriverError``.
+        MAAS also accepts an import that then fails; only ``BootImage.complete`` proves success.
         """
         self._api.post("boot-resources/", op="import")
 
     def stop_import(self) -> None:
-        """End a running import; no error when none runs. Raises ``DriverError``."""
+        """Stop the running image import, if there is one. Raises ``DriverError``."""
         self._api.post("boot-resources/", op="stop_import")
 
     def importing(self) -> bool:
-        """Whether MAAS reports a running import: a database lock that may never be seen held.
+        """Return whether MAAS reports a running import. Raises ``DriverError``.
 
-        Raises ``DriverError``.
+        MAAS tests a database lock, which a poll may never find held.
         """
         return answers.boolean(self._api.get("boot-resources/", op="is_importing"))
 
     def last_import(self) -> int:
-        """The number of the event that reported the start of the last import; 0 without any.
+        """Return the id of the event for the start of the last import, or 0 if there is none.
 
         Raises ``DriverError``.
         """
@@ -139,7 +138,7 @@ class Maas:
         return max(began, default=0)
 
     def incomplete(self) -> tuple[str, ...]:
-        """Images whose newest version is incomplete. Raises ``DriverError``."""
+        """Name the images whose newest version is incomplete. Raises ``DriverError``."""
         return tuple(
             f"{image.name} {image.architecture}" for image in self._images() if not image.complete
         )
@@ -162,16 +161,15 @@ class Maas:
         }
 
     def _events(self) -> tuple[MaasEvent, ...]:
-        """The newest ones."""
         return answers.events(self._api.get("events/", op="query", level="DEBUG", limit=EVENTS))
 
     def _read(self, path: str, read: Callable[[Any], T]) -> T:
         return read(self._api.get(path))
 
     def _held(self, version: Observed[MaasVersion]) -> tuple[Reservation, ...]:
-        """All kinds of reservation, or none:
+        """Fetch all kinds of address reservation, and fail if any of the lists fails.
 
-        a single list would show reserved addresses as free.
+        A single list would show reserved addresses as free.
         """
         series = version.value.series if version.value else None
         held = () if series == WITHOUT_RESERVED_IPS else self._reserved_ips(series)
@@ -179,7 +177,7 @@ class Maas:
         return held + answers.ip_addresses(answer, f"maas GET {IP_ADDRESSES}")
 
     def _reserved_ips(self, series: str | None) -> tuple[Reservation, ...]:
-        """Available from 3.6; a MAAS of unknown version is asked."""
+        """Fetch ``reservedips/`` (MAAS 3.6 and later), tolerating 404 if the version is unknown."""
         try:
             answer = self._api.get(RESERVED_IPS)
         except Rejected as error:
@@ -192,7 +190,7 @@ class Maas:
         return self._read("machines/", answers.machines) + self._read("devices/", answers.devices)
 
     def _ranges(self) -> tuple[DynamicRange, ...]:
-        """As listed by each subnet, beside other uses of its addresses."""
+        """Fetch the dynamic ranges of every subnet."""
         return tuple(
             found
             for subnet in self._read(SUBNETS, answers.subnets)
@@ -207,7 +205,7 @@ class Maas:
 
 
 def _allowed(name: str, administrator: Observed[bool], call: Callable[[], T]) -> Callable[[], T]:
-    """The call, unless its answer would be filtered."""
+    """Return ``call``, or a call that raises if MAAS would filter the response for this user."""
 
     def refuse() -> T:
         refused = Rejected(administrator.error or NO_ADMINISTRATOR)
@@ -227,7 +225,7 @@ def _seen(what: str, found: Mapping[str, Any]) -> Observed[Any]:
 
 
 def _with_cause(administrator: Observed[bool]) -> Observed[bool]:
-    """Who the key's owner is. Without an answer to that nothing else is asked: a single cause."""
+    """Attach a cause to a failed ``whoami``, so that all skipped requests are reported as one."""
     if administrator.value is not None:
         return administrator
     said = (administrator.error or "no answer").removeprefix("MAAS: ")
@@ -239,7 +237,7 @@ def _with_cause(administrator: Observed[bool]) -> Observed[bool]:
 def _named(
     held: Observed[tuple[Reservation, ...]], nodes: Observed[tuple[MaasNode, ...]]
 ) -> Observed[tuple[Reservation, ...]]:
-    """The reservations with the names of their holders, as far as the nodes are known."""
+    """Add host names to the reservations, if the nodes could be read."""
     if held.value is None or nodes.value is None:
         return held
     return Observed(source=held.source, value=answers.named(held.value, nodes.value))

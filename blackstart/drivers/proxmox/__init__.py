@@ -1,1 +1,1 @@
-"""The Proxmox VE API."""
+"""The driver for the Proxmox VE API."""

@@ -1,9 +1,9 @@
-"""What the API can show: only this cluster, and only what the token may see; with the remedy.
+"""Check which privileges an API token has, and build the commands that grant missing ones.
 
 The API filters lists instead of refusing, so a token without a privilege gets an empty list and no
-error. Its privileges are therefore read before: ``access/permissions`` gives, by path, each
-privilege with 1 where it propagates and 0 where it holds only for the path itself
-(pve-access-control, RPCEnvironment.pm).
+error. Its privileges are therefore read first: ``access/permissions`` lists them by path, with 1 if
+a privilege propagates and 0 if it holds only for the path itself (pve-access-control,
+RPCEnvironment.pm).
 """
 
 from __future__ import annotations
@@ -45,10 +45,10 @@ T = TypeVar("T")
 
 
 def whole_cluster(api: Client) -> list[Json]:
-    """``cluster/status``, which names every member. Raises ``DriverError``.
+    """Fetch ``cluster/status`` and verify that it lists every declared node.
 
-    A standalone node answers only for itself, and each of two such nodes lacks the other. Raises
-    ``Rejected`` when a declared node is no member of the cluster that answers.
+    A standalone node answers only for itself, so each of two such nodes lacks the other. Raises
+    ``Rejected`` if a declared node is not a member, and other ``DriverError``s from the request.
     """
     status = answers.records(api.get(STATUS), STATUS)
     members = {str(it.get("name")) for it in status if it.get("type") == "node"}
@@ -63,9 +63,9 @@ def whole_cluster(api: Client) -> list[Json]:
 
 
 def rights_on(api: Client, path: str, *, below: bool = False) -> tuple[str, ...]:
-    """The privileges that the token has on a path, or on everything ``below`` it, too.
+    """Return the token's privileges on a path; with ``below``, only those that propagate.
 
-    Each has the value 1 when it propagates, else 0. Raises ``DriverError``.
+    Raises ``DriverError``.
     """
     if api.who == ROOT:
         return tuple(sorted(PRIVILEGES))
@@ -76,7 +76,7 @@ def rights_on(api: Client, path: str, *, below: bool = False) -> tuple[str, ...]
 
 
 def must_see(api: Client, path: str, privilege: str) -> None:
-    """Raises ``Rejected``, with the grant, when a list may be filtered for the token."""
+    """Raise ``Rejected``, with the command to fix it, if the token lacks a privilege on a path."""
     if api.who != ROOT and privilege not in rights_on(api, path, below=True):
         raise Rejected(
             f"the API token lacks {privilege} on {path}; grant it with: {remedy_at(api, path)}"
@@ -84,9 +84,9 @@ def must_see(api: Client, path: str, privilege: str) -> None:
 
 
 def observed(api: Client, source: str, ask: Callable[[], T]) -> Observed[T]:
-    """The answer, or why there is none; a refusal names the grant that would help.
+    """Call ``ask`` and wrap the result in a fact; a permission error names the fixing command.
 
-    An answer that violates the vendor's schema counts as none.
+    A response that violates the vendor's schema becomes the fact's error too.
     """
     try:
         with answers.understood(source):
@@ -97,7 +97,7 @@ def observed(api: Client, source: str, ask: Callable[[], T]) -> Observed[T]:
 
 
 def with_grant(api: Client, words: str) -> str:
-    """An error's words, with the command that helps where a privilege is missing."""
+    """Append the command that grants the privilege to a "Permission check failed" message."""
     forbidden = _FORBIDDEN.search(words)
     if forbidden is None:
         return words
@@ -106,12 +106,15 @@ def with_grant(api: Client, words: str) -> str:
 
 PERMISSIONS = "access/permissions"
 OWN_PRIVILEGES_SINCE = 9
-"""The major release from which a guest's agent has its own privileges, part of PVEAuditor."""
+"""The major release from which guest agents have their own privileges, part of PVEAuditor."""
 
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """One of ``privileges`` on ``path``, or on everything ``below`` it, and what it shows."""
+    """A required permission: one of ``privileges`` on ``path``, or on everything ``below`` it.
+
+    ``shows`` says what it is needed for.
+    """
 
     privileges: tuple[str, ...]
     path: str
@@ -119,12 +122,12 @@ class Need:
     shows: str
 
     def applies_to(self, path: str) -> bool:
-        """Whether it is needed on that path."""
+        """Return whether this permission is required on the given path."""
         return path == self.path or (self.below and path.startswith(f"{self.path}/"))
 
     @property
     def words(self) -> str:
-        """For a person."""
+        """Describe the permission and its purpose for an error message."""
         return f"{self.privileges[0]} on {self.path} ({self.shows})"
 
 
@@ -149,12 +152,12 @@ _VOLUMES = (
     Need(("Datastore.AllocateSpace",), "/storage", True, "verify, rehearse: backups"),
 )
 SNIPPETS = Need(("Datastore.Allocate",), "/storage", True, "verify: hook scripts, other snippets")
-"""It shows every other volume, too."""
+"""The permission for snippets, which also reveals every other volume."""
 REBOOTS = Need(("VM.PowerMgmt",), "/vms", True, "drill: guest-reboot")
 
 
 def needs(release: str) -> tuple[Need, ...]:
-    """Without these a Proxmox VE of that version (``9.1.7``) does not even show what it has."""
+    """Return the permissions for reading a Proxmox VE of the given version, such as ``9.1.7``."""
     return (*_ALWAYS, _agent(release))
 
 
@@ -164,12 +167,12 @@ def _agent(release: str) -> Need:
 
 
 def release_of(api: Client) -> str:
-    """The version of the node that answers; every token may ask. Raises ``DriverError``."""
+    """Return the node's version, which needs no privilege. Raises ``DriverError``."""
     return str(answers.record(api.get("version"), "version").get("version"))
 
 
 def missing(granted: Mapping[str, Any], wanted: Iterable[Need]) -> tuple[Need, ...]:
-    """Those of ``wanted`` that an answer of ``access/permissions`` lacks."""
+    """Return the wanted permissions that a response of ``access/permissions`` lacks."""
     return tuple(need for need in wanted if not _holds(granted.get(need.path), need))
 
 
@@ -181,7 +184,7 @@ def _holds(there: object, need: Need) -> bool:
 
 
 def lacking(api: Client, release: str) -> tuple[Need, ...]:
-    """Privileges that the token needs and lacks. Raises ``DriverError``."""
+    """Return the read permissions that the token lacks. Raises ``DriverError``."""
     if api.who == ROOT:
         return ()
     granted = answers.record(api.get(PERMISSIONS), PERMISSIONS)
@@ -199,10 +202,10 @@ _SHOWN_BY = {
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """A token's privileges by path, and the access list, which is empty to one that is no auditor.
+    """A token's privileges by path, and the access list, which only auditors can read.
 
-    An entry on a path replaces all that its user or token inherits there (pveum(1), Inheritance),
-    so a grant on ``/`` does not reach it.
+    An entry on a path replaces everything that its user or token inherits there (pveum(1),
+    Inheritance), so a grant on ``/`` does not reach such a path.
     """
 
     who: str
@@ -211,13 +214,13 @@ class Rights:
 
     @classmethod
     def of(cls, api: Client) -> Rights:
-        """As the cluster has them now. Raises ``DriverError``."""
+        """Fetch the token's current privileges and the access list. Raises ``DriverError``."""
         granted = answers.record(api.get(PERMISSIONS), PERMISSIONS)
         entries = () if missing(granted, (_ENTRIES,)) else answers.records(api.get(ACL), ACL)
         return cls(api.who, granted, tuple(entries))
 
     def for_guests(self, paths: Collection[str]) -> Rights:
-        """The same without what concerns other guests than those of these paths."""
+        """Return a copy without the entries of guests other than those in ``paths``."""
 
         def counts(path: object) -> bool:
             return path in paths or not str(path).startswith("/vms/")
@@ -226,10 +229,13 @@ class Rights:
         return Rights(self.who, granted, tuple(it for it in self.entries if counts(it.get("path"))))
 
     def lacked(self, release: str) -> tuple[Need, ...]:
-        """What verify, drill and rehearse need and the token lacks, each on its highest paths."""
+        """Return the permissions that the token lacks for verify, drill and rehearse.
+
+        Each is reported on the highest paths where it is missing.
+        """
         found: list[Need] = []
         for need in self._wanted(release):
-            # The answer has /mapping only where there is an entry on it or below it.
+            # The response has /mapping only if there is an entry on it or below it.
             if need is not _MAPPINGS and missing(self.granted, (need,)):
                 found.append(need)
                 continue
@@ -238,9 +244,9 @@ class Rights:
         return tuple(found)
 
     def command(self, release: str) -> str:
-        """The one line, for root on any node, after which the token lacks nothing.
+        """Build the command line, for root on any node, that grants all missing permissions.
 
-        A single guest, store or pool that its owner has hidden with ``NoAccess`` stays hidden.
+        A single guest, storage or pool that was hidden with ``NoAccess`` stays hidden.
         """
         wanted = self._wanted(release)
         steps = [grant(self.who, "/", _agent(release).privileges[0])]
@@ -254,9 +260,9 @@ class Rights:
         return " && ".join(steps)
 
     def hidden(self) -> Iterator[str]:
-        """Paths that it may not see although it sees the rest.
+        """Yield the individual paths that are hidden from the token.
 
-        A pool is among them when its guests and stores are hidden with it.
+        A pool is included if its guests and storage are hidden with it.
         """
         for path in sorted(self._listed()):
             kind, _, name = path.strip("/").partition("/")
@@ -265,7 +271,7 @@ class Rights:
                 yield path
 
     def reveal(self, path: str, release: Callable[[], str]) -> str:
-        """The command that shows a hidden path."""
+        """Build the command that gives the token access to a hidden path."""
         if barred := self._own(path, barred=True):
             return unbar(path, barred)
         role = define(_agent(release()).privileges[0])
@@ -283,7 +289,10 @@ class Rights:
         return {str(entry.get("path")) for entry in self.entries}
 
     def _own(self, path: str, *, barred: bool) -> tuple[str, ...]:
-        """Who of the token and its user has ``NoAccess`` on a path, or who has another role."""
+        """Return which of the token and its user have an entry on a path.
+
+        With ``barred``, only ``NoAccess`` entries count; otherwise only other roles.
+        """
         named = {
             str(entry.get("ugid"))
             for entry in self.entries
@@ -292,9 +301,10 @@ class Rights:
         return tuple(it for it in with_user(self.who) if it in named)
 
     def _replaced_for(self, path: str) -> tuple[str, ...]:
-        """Who of both inherits nothing on a path; a new entry would cost the other what it does.
+        """Return which of the token and its user inherit no privileges on a path.
 
-        An entry of a group, and any that the token may not read, shows only by its effect.
+        Only these can get a new entry: it would take the inherited privileges from the other. An
+        entry of a group, or one that the token may not read, shows only by its effect.
         """
         both, own = with_user(self.who), self._own(path, barred=False)
         here = self.granted.get(path)
@@ -306,7 +316,7 @@ class Rights:
 
 
 def hidden(api: Client) -> dict[str, str]:
-    """What the token may not see although it sees the rest, by path, with the command for it.
+    """Return the paths that are hidden from the token, each with the command to reveal it.
 
     Raises ``DriverError``.
     """
@@ -319,12 +329,12 @@ def hidden(api: Client) -> dict[str, str]:
 
 
 def granting(api: Client) -> str:
-    """The one grant for this token and cluster; without an answer, what every release takes."""
+    """Build the command that grants the token all it needs; a generic one if the API fails."""
     return remedy_at(api, "/")
 
 
 def remedy_at(api: Client, path: str) -> str:
-    """The same, or the command that shows a path where that alone is hidden."""
+    """Build the command that reveals ``path`` if it is hidden, or else grants all permissions."""
     with suppress(DriverError):
         rights = Rights.of(api)
         if path in rights.hidden():
@@ -334,7 +344,7 @@ def remedy_at(api: Client, path: str) -> str:
 
 
 def remedy(who: str, error: str) -> str:
-    """The remedy for a refusal in the API's own words; empty where they do not show one."""
+    """Suggest a fix for a 401 or 403 error of the API; return an empty text for any other."""
     if error.startswith("401"):
         listed = f"pveum user token list {shlex.quote(with_user(who)[0])}"
         return f"check that the API token exists and has not expired: {listed}"

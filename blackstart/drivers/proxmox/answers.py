@@ -1,6 +1,6 @@
-"""Answers of the Proxmox VE API as facts (pure functions).
+"""Pure functions that parse responses of the Proxmox VE API into facts.
 
-Field names and types are those of the vendor's schema (``apidoc.js`` of 9.1).
+Field names and types follow the vendor's schema (``apidoc.js`` of 9.1).
 """
 
 from __future__ import annotations
@@ -39,14 +39,14 @@ Json = Mapping[str, Any]
 
 
 def records(answer: object, what: str) -> list[Json]:
-    """A list of objects. Raises ``Rejected`` when the answer is something else."""
+    """Return a response that must be a list of objects, or raise ``Rejected``."""
     if not isinstance(answer, list) or not all(isinstance(item, Mapping) for item in answer):
         raise Rejected(f"{what}: expected a list of objects, got {type(answer).__name__}")
     return answer
 
 
 def record(answer: object, what: str) -> Json:
-    """One object. Raises ``Rejected`` when the answer is something else."""
+    """Return a response that must be a single object, or raise ``Rejected``."""
     if not isinstance(answer, Mapping):
         raise Rejected(f"{what}: expected an object, got {type(answer).__name__}")
     return answer
@@ -54,9 +54,9 @@ def record(answer: object, what: str) -> Json:
 
 @contextmanager
 def understood(what: str) -> Iterator[None]:
-    """Turns a missing field or a wrong type in an answer into ``Rejected``.
+    """Turn errors from a missing field or a wrong type in a response into ``Rejected``.
 
-    An agent's answer is written by root in the guest.
+    Responses cannot be trusted: root in a guest controls what its agent returns.
     """
     try:
         yield
@@ -65,7 +65,7 @@ def understood(what: str) -> Iterator[None]:
 
 
 def node_states(resources: Iterable[Json]) -> dict[str, str]:
-    """``online``, ``offline`` or ``unknown`` by node, from ``/cluster/resources``."""
+    """Map each node in ``/cluster/resources`` to ``online``, ``offline`` or ``unknown``."""
     return {
         str(item["node"]): str(item.get("status", "unknown"))
         for item in resources
@@ -74,7 +74,7 @@ def node_states(resources: Iterable[Json]) -> dict[str, str]:
 
 
 def placements(resources: Iterable[Json]) -> dict[tuple[str, int], str]:
-    """The node of each guest by kind and vmid, from ``/cluster/resources``."""
+    """Map the kind and vmid of each guest in ``/cluster/resources`` to its node."""
     return {
         (str(item["type"]), int(item["vmid"])): str(item["node"])
         for item in resources
@@ -83,9 +83,9 @@ def placements(resources: Iterable[Json]) -> dict[tuple[str, int], str]:
 
 
 def vitals(status: Json, what: str) -> Vitals:
-    """From ``status/current``; a stopped guest has neither uptime nor memory.
+    """Parse a guest's uptime and memory from ``status/current``; both are 0 if it is stopped.
 
-    Raises ``Rejected`` when a running guest shows none.
+    Raises ``Rejected`` if they are missing for a running guest.
     """
     running = status.get("status") == "running"
     try:
@@ -100,12 +100,11 @@ def vitals(status: Json, what: str) -> Vitals:
 
 
 def config_strings(config: Json) -> dict[str, str]:
-    """The configuration as text, as in the guest's file.
+    """Convert a guest's configuration to strings, as in its file, and remove possible secrets.
 
-    Without ``digest``, which is not in the file, and without fields that may contain a secret in
-    any form: the cloud-init password, notes, command lines, environments, and everything that
-    firmware passes to the guest (``smbios1``) except the machine's UUID. Of a container's own
-    entries (``lxc``) only mounts are kept.
+    Removed are ``digest`` (which is not in the file), the cloud-init password, notes, command
+    lines, environments, and everything in ``smbios1`` except the machine's UUID. Of a container's
+    raw ``lxc`` entries, only mounts are kept.
     """
     kept = {
         key: mask(str(value)) for key, value in sorted(config.items()) if key not in _NEVER_KEPT
@@ -119,20 +118,20 @@ def config_strings(config: Json) -> dict[str, str]:
 
 
 def starts_on_boot(config: Json) -> bool:
-    """``onboot``; off by default (qm.conf(5), pct.conf(5))."""
+    """Return whether ``onboot`` is set; it is off by default (qm.conf(5), pct.conf(5))."""
     return str(config.get("onboot", 0)) == "1"
 
 
 def agent_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
-    """Addresses by MAC, from QEMU's ``agent/network-get-interfaces``."""
+    """Parse IP addresses by MAC address from QEMU's ``agent/network-get-interfaces``."""
     outer = record(answer, "network-get-interfaces")
     return addresses_by_mac(records(outer.get("result"), "network-get-interfaces"))
 
 
 def container_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
-    """Addresses by MAC, from ``lxc/VMID/interfaces``; a stopped container answers null.
+    """Parse IP addresses by MAC address from ``lxc/VMID/interfaces``.
 
-    Raises ``Rejected`` for that: a stopped container has no address to judge.
+    Raises ``Rejected`` for null, which is the response for a stopped container.
     """
     if answer is None:
         raise Rejected("the container is stopped")
@@ -140,9 +139,9 @@ def container_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
 
 
 def quorate(status: Iterable[Json]) -> bool | None:
-    """Quorum from ``/cluster/status``; always ``True`` for a node without a cluster.
+    """Parse from ``/cluster/status`` whether there is quorum; a standalone node always has it.
 
-    ``None`` when there is neither a cluster nor a node in the answer.
+    Returns ``None`` if the response has neither a cluster nor a node.
     """
     entries = list(status)
     for item in entries:
@@ -152,13 +151,13 @@ def quorate(status: Iterable[Json]) -> bool | None:
 
 
 def standalone(status: Iterable[Json]) -> bool | None:
-    """Whether ``/cluster/status`` shows a node and no cluster; ``None`` when it shows neither."""
+    """Return whether ``/cluster/status`` has a node but no cluster; ``None`` if it has neither."""
     kinds = {str(item.get("type")) for item in status}
     return None if not kinds & {"cluster", "node"} else "cluster" not in kinds
 
 
 def online_nodes(status: Iterable[Json]) -> tuple[str, ...]:
-    """Names of the nodes that are online, from ``/cluster/status``."""
+    """Return the names of the online nodes in ``/cluster/status``."""
     return tuple(
         sorted(
             str(item["name"])
@@ -169,47 +168,48 @@ def online_nodes(status: Iterable[Json]) -> tuple[str, ...]:
 
 
 def succeeded(exitstatus: str) -> bool:
-    """Whether a task's exit status is a success: ``OK`` or ``WARNINGS: N``."""
+    """Return whether a task's exit status means success: ``OK`` or ``WARNINGS: N``."""
     return exitstatus == "OK" or exitstatus.startswith("WARNINGS:")
 
 
 def flag(value: object) -> bool:
-    """A boolean of the vendor's: 1, ``"1"``, true, ``yes`` or ``on``; off when missing."""
+    """Parse a Proxmox boolean: 1, ``"1"``, true, ``yes`` and ``on`` are true, all else false."""
     return value is True or str(value).lower() in ("1", "yes", "on", "true")
 
 
 def number(value: object) -> int | None:
-    """A whole number, sometimes given as text or as a float; ``None`` for anything else."""
+    """Parse an integer that may be given as text or as a float; return ``None`` if invalid."""
     try:
         return None if value is None or isinstance(value, bool) else int(float(str(value)))
     except (ValueError, OverflowError):
         return None
 
 
-# --- Answers of the Proxmox VE API about stores and their content, as records.
+# --- Storage and its content
 #
-# Lists are joined by commas in any order, numbers and switches are sometimes text, and every key
-# except a store's name may be missing.
+# Lists are joined by commas in any order, numbers and booleans are sometimes text, and every key
+# except the name of the storage may be missing.
 
 _HOST = re.compile(r"\[([^]]*)\](?::[0-9]+)?|([^:]*):[0-9]+")
 _SHARED_KINDS = frozenset(
     {"nfs", "cifs", "cephfs", "pbs", "rbd", "iscsi", "iscsidirect", "zfs", "esxi"}
 )
-"""Their plugins set ``shared`` themselves (PVE::Storage::Plugin); it is not in the file."""
+"""Storage types whose plugins set ``shared`` themselves (PVE::Storage::Plugin)."""
 _WHOLE_DEVICES = frozenset({"lvm", "iscsi", "iscsidirect"})
 _OFF = ("", "0", "no", "off", "false")
 
 
 def words(value: object) -> tuple[str, ...]:
-    """``images,rootdir`` or ``a b; c``, sorted.
+    """Split a list such as ``images,rootdir`` or ``a b; c`` into sorted words.
 
-    ``none`` is a word like any other: a store with it allows nothing; an empty value is unknown.
+    ``none`` is kept as a word: it means that a storage allows no content, whereas an empty value
+    means unknown.
     """
     return tuple(sorted({*re.split(r"[,;\s]+", str(value or ""))} - {""}))
 
 
 def definition(entry: Json) -> StoreDefinition:
-    """One entry of ``/storage``, which is a section of ``storage.cfg``."""
+    """Parse one entry of ``/storage``, which is a section of ``storage.cfg``."""
     kind = str(entry.get("type", ""))
     path = str(entry["path"]) if "path" in entry else None
     hosts = [entry.get("server"), entry.get("server2"), entry.get("portal"), entry.get("monhost")]
@@ -232,20 +232,20 @@ def definition(entry: Json) -> StoreDefinition:
 
 
 def _host(text: str) -> str:
-    """A server without its port; an IPv6 address with a port is in brackets."""
+    """Strip the port from a server address; an IPv6 address with a port is in brackets."""
     found = _HOST.fullmatch(text)
     return text if found is None else found[1] or found[2]
 
 
 def _mountpoint(value: str, path: str | None) -> str | None:
-    """Its own path, or the store's for ``yes`` (PVE::Storage::DirPlugin)."""
+    """Resolve ``is_mountpoint``: a path, or ``yes`` for the storage's own path (DirPlugin)."""
     if value.startswith("/"):
         return value
     return None if value.lower() in _OFF else path
 
 
 def store_state(entry: Json) -> StoreState:
-    """One entry of ``/nodes/NODE/storage``."""
+    """Parse the state and usage of one entry of ``/nodes/NODE/storage``."""
     return StoreState(
         name=str(entry["storage"]),
         kind=str(entry.get("type", "")),
@@ -259,12 +259,12 @@ def store_state(entry: Json) -> StoreState:
 
 
 def last_told(entries: Iterable[Json], node: str) -> tuple[StoreState, ...]:
-    """A node's stores in ``/cluster/resources``, for when the node itself gives no answer.
+    """Infer the state of a node's storage from ``/cluster/resources``, if the node times out.
 
-    One dead server holds up its answer for 10 s a store. The cluster hears of each store that is
-    active and forgets it after five minutes. So a store that it does not know of is the dead one;
-    where it knows of all, any store of the network may have died since. Empty when it tells
-    nothing: a node that is silent about every store is not without any.
+    One dead server delays the node's response by 10 s per storage. The cluster gets a report for
+    each active storage and forgets it after five minutes. So a storage without a report is the dead
+    one; if all have reports, any network storage may have died since. Returns nothing if the data
+    is inconclusive, as when the node has reported no storage at all.
     """
     here = [it for it in entries if it.get("type") == "storage" and it.get("node") == node]
     heard = [it for it in here if it.get("status") == "available"]
@@ -281,7 +281,7 @@ def _told(entry: Json, active: bool | None) -> StoreState:
         name=str(entry["storage"]),
         kind=str(entry.get("plugintype", "")),
         content=words(entry.get("content")),
-        enabled=True,  # others are not in the list
+        enabled=True,  # disabled storage is not in the list
         active=active,
         total=total,
         used=used,
@@ -290,7 +290,7 @@ def _told(entry: Json, active: bool | None) -> StoreState:
 
 
 def volume(entry: Json) -> Volume:
-    """One entry of ``/nodes/NODE/storage/STORE/content``."""
+    """Parse one volume of ``/nodes/NODE/storage/STORE/content``."""
     vmid, made = number(entry.get("vmid")), number(entry.get("ctime"))
     checked = entry.get("verification")
     return Volume(
@@ -304,14 +304,14 @@ def volume(entry: Json) -> Volume:
 
 
 def pool(entry: Json) -> Pool:
-    """One entry of ``/nodes/NODE/disks/zfs``."""
+    """Parse one ZFS pool of ``/nodes/NODE/disks/zfs``."""
     return Pool(name=str(entry["name"]), health=str(entry.get("health", "unknown")))
 
 
 def thin_pools(entries: Iterable[Json]) -> tuple[ThinPool, ...]:
-    """``/nodes/NODE/disks/lvmthin``; a pool without a size counts as full.
+    """Parse the LVM thin pools of ``/nodes/NODE/disks/lvmthin``.
 
-    What cannot be distinguished from a full one must not pass.
+    A pool without a size counts as full, so that it cannot pass a check.
     """
     return tuple(
         ThinPool(
@@ -328,7 +328,7 @@ def _share(part: object, whole: object) -> float:
     return 1.0 if used is None or not size else used / size
 
 
-# --- Answers of the Proxmox VE API about nodes, guests and jobs, as records for checks.
+# --- Nodes, guests and jobs
 
 _LINK = re.compile(r"ring[0-7]_addr")
 _NODE = re.compile(r"\bnode=([^, ]+)")
@@ -336,7 +336,7 @@ _NEVER_SHOWN = frozenset({"cipassword", "sshkeys"})
 
 
 def guest_rows(entries: Iterable[Json]) -> tuple[GuestRow, ...]:
-    """Guests of ``/cluster/resources``, templates too, sorted by number."""
+    """Parse the guests and templates in ``/cluster/resources``, sorted by vmid."""
     found = (
         GuestRow(
             kind=str(entry["type"]),
@@ -354,7 +354,7 @@ def guest_rows(entries: Iterable[Json]) -> tuple[GuestRow, ...]:
 
 
 def pending(entries: Iterable[Json]) -> tuple[PendingChange, ...]:
-    """``/nodes/NODE/qemu/VMID/pending``: only pending changes; a password is not shown."""
+    """Parse the pending changes in ``/nodes/NODE/qemu/VMID/pending``, hiding passwords."""
     return tuple(sorted(_pending(entries), key=lambda change: change.key))
 
 
@@ -374,7 +374,7 @@ def _pending(entries: Iterable[Json]) -> Iterator[PendingChange]:
 
 
 def memory(status: Json) -> NodeMemory:
-    """``/nodes/NODE/status``. Raises ``Rejected`` without its memory."""
+    """Parse a node's memory from ``/nodes/NODE/status``. Raises ``Rejected`` if it is missing."""
     figures = status.get("memory")
     total = number(figures.get("total")) if isinstance(figures, dict) else None
     if not isinstance(figures, dict) or total is None:
@@ -385,7 +385,7 @@ def memory(status: Json) -> NodeMemory:
 
 
 def certificates(entries: Iterable[Json]) -> tuple[NodeCertificate, ...]:
-    """``/nodes/NODE/certificates/info``. Raises ``Rejected`` for an empty list."""
+    """Parse ``/nodes/NODE/certificates/info``. Raises ``Rejected`` for an empty list."""
     found = []
     for entry in entries:
         end = number(entry.get("notafter"))
@@ -397,7 +397,7 @@ def certificates(entries: Iterable[Json]) -> tuple[NodeCertificate, ...]:
 
 
 def services(entries: Iterable[Json]) -> tuple[NodeService, ...]:
-    """``/nodes/NODE/services``. Raises ``Rejected`` for an empty list."""
+    """Parse ``/nodes/NODE/services``. Raises ``Rejected`` for an empty list."""
     found = tuple(
         NodeService(
             name=str(entry.get("service") or entry.get("name")),
@@ -412,7 +412,7 @@ def services(entries: Iterable[Json]) -> tuple[NodeService, ...]:
 
 
 def replication(entry: Json) -> Replication:
-    """One entry of ``/nodes/NODE/replication``."""
+    """Parse one replication job of ``/nodes/NODE/replication``."""
     return Replication(
         id=str(entry["id"]),
         last_sync=float(entry.get("last_sync") or 0),
@@ -423,7 +423,7 @@ def replication(entry: Json) -> Replication:
 
 
 def mapping(entry: Json) -> DeviceMapping:
-    """One entry of ``/cluster/mapping/KIND?check-node=NODE``, with its problems there."""
+    """Parse a device mapping and its problems from ``/cluster/mapping/KIND?check-node=NODE``."""
     checks = entry.get("checks") or entry.get("errors") or entry.get("error") or ()
     if isinstance(checks, str | dict):
         checks = [checks]
@@ -440,7 +440,7 @@ def _problem(item: Any) -> str:
 
 
 def machines(entries: Iterable[Json]) -> tuple[str, ...]:
-    """``/nodes/NODE/capabilities/qemu/machines``. Raises ``Rejected`` for an empty list."""
+    """Parse the supported QEMU machine types. Raises ``Rejected`` for an empty list."""
     found = tuple(str(entry["id"]) for entry in entries)
     if not found:
         raise Rejected("the node lists no QEMU machine types")
@@ -448,7 +448,7 @@ def machines(entries: Iterable[Json]) -> tuple[str, ...]:
 
 
 def votes(entries: Iterable[Json]) -> dict[str, int]:
-    """``/cluster/config/nodes``: votes by node, 1 by default."""
+    """Parse each node's quorum votes from ``/cluster/config/nodes``; the default is 1."""
     found = {}
     for entry in entries:
         count = number(entry.get("quorum_votes"))
@@ -457,7 +457,7 @@ def votes(entries: Iterable[Json]) -> dict[str, int]:
 
 
 def links(entries: Iterable[Json]) -> dict[str, tuple[str, ...]]:
-    """``ring0_addr`` to ``ring7_addr`` of ``/cluster/config/nodes`` (corosync.conf(5))."""
+    """Parse each node's corosync addresses, ``ring0_addr`` to ``ring7_addr``."""
     return {
         str(entry.get("name") or entry["node"]): tuple(
             str(entry[key]) for key in sorted(entry) if _LINK.fullmatch(key)
@@ -467,7 +467,7 @@ def links(entries: Iterable[Json]) -> dict[str, tuple[str, ...]]:
 
 
 def quorum_device(answer: Json) -> QuorumDevice | None:
-    """``/cluster/config/qdevice``; an empty object means no device."""
+    """Parse ``/cluster/config/qdevice``; an empty object means that there is no device."""
     if not answer:
         return None
     host, _, port = str(answer.get("QNetd host", "")).rpartition(":")
@@ -479,7 +479,7 @@ def quorum_device(answer: Json) -> QuorumDevice | None:
 
 
 def shutdown_policy(options: Json) -> str:
-    """``ha: shutdown_policy`` of ``/cluster/options``, given as text or as an object."""
+    """Parse ``ha: shutdown_policy`` of ``/cluster/options``, given as text or as an object."""
     ha = options.get("ha")
     if isinstance(ha, dict):
         return str(ha.get("shutdown_policy") or "conditional")
@@ -489,7 +489,7 @@ def shutdown_policy(options: Json) -> str:
 
 
 def backup_job(entry: Json) -> BackupJob:
-    """One entry of ``/cluster/backup``; a job is enabled by default."""
+    """Parse one job of ``/cluster/backup``; a job is enabled by default."""
     return BackupJob(
         id=str(entry["id"]),
         enabled=flag(entry.get("enabled", 1)),
@@ -508,6 +508,6 @@ def _vmids(value: object) -> tuple[int, ...]:
 
 
 def host_names(answer: Json) -> tuple[str, ...]:
-    """Names in ``/etc/hosts``, from ``/nodes/NODE/hosts`` (hosts(5))."""
+    """Parse the names in a node's ``/etc/hosts`` from ``/nodes/NODE/hosts``."""
     lines = (line.partition("#")[0].split() for line in str(answer.get("data", "")).splitlines())
     return tuple(sorted({name.lower() for line in lines for name in line[1:]}))

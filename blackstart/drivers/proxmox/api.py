@@ -1,9 +1,9 @@
-"""Calls of the Proxmox VE API: verified TLS, a token, several endpoints, every call bounded.
+"""An HTTPS client for the Proxmox VE API, with a token, verified TLS and failover between nodes.
 
-proxmoxer makes the calls. The API answers on every node and forwards to the others, so any running
-node will do, and a node that does not answer delays only questions about itself. The message is in
-the HTTP reason phrase; 595 and 596 are the proxy's own codes for a node that it cannot reach, and
-have no body (pve-http-server, AnyEvent.pm).
+proxmoxer makes the calls. Every node serves the API and forwards to the others, so any running node
+will do, and a silent node delays only requests about itself. Error messages are in the HTTP reason
+phrase. 595 and 596 are the proxy's own codes for a node that it cannot reach, and have no body
+(pve-http-server, AnyEvent.pm).
 """
 
 from __future__ import annotations
@@ -46,15 +46,15 @@ READ_S = paced(12.0)
 CALL_S = paced(24.0)
 PROXY_FAILED = range(595, 600)
 PEER_FAILED = 595
-"""The proxy could not even connect."""
+"""The status with which a node's proxy reports that it could not connect to its peer."""
 NAME = "the Proxmox VE API"
-"""Its name in ``Reachability``; no host has it."""
+"""The name of the API in ``Reachability``, which cannot clash with a host name."""
 DECLARED = "`{}:` of proxmox"
-"""Where ``ca`` and ``fingerprint`` stand in an inventory."""
+"""The inventory location of ``ca`` and ``fingerprint``, as a template for error messages."""
 _DENIED = (
     "; check that /etc/default/pveproxy on that node allows this machine (ALLOW_FROM, DENY_FROM)"
 )
-"""pveproxy closes the connection of other machines without an answer (pveproxy(8))."""
+"""A hint for closed connections: pveproxy drops disallowed clients silently (pveproxy(8))."""
 
 
 class Client(Protocol):
@@ -74,7 +74,7 @@ class Client(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """An API token, ``USER@REALM!ID=UUID``; its text never shows the secret."""
+    """An API token, ``USER@REALM!ID=UUID``; its repr never shows the secret."""
 
     user: str
     name: str
@@ -85,7 +85,7 @@ class Token:
 
 
 def parse_token(text: str) -> Token:
-    """Split ``USER@REALM!ID=UUID``. Raises ``UsageError``, which does not show it."""
+    """Parse ``USER@REALM!ID=UUID``. Raises ``UsageError`` without showing the token."""
     identity, equals, secret = text.strip().partition("=")
     user, mark, name = identity.partition("!")
     if not (equals and mark and "@" in user and name and secret):
@@ -95,7 +95,7 @@ def parse_token(text: str) -> Token:
 
 
 class _Endpoint:
-    """One node's API. Sessions are kept, and only one thread at a time uses each."""
+    """The API of one node, with a pool of sessions, each used by one thread at a time."""
 
     def __init__(self, node: str, url: tuple[str, int], token: Token, trust: Trust) -> None:
         self.node = node
@@ -106,7 +106,7 @@ class _Endpoint:
         self._idle: queue.LifoQueue[tuple[Backend, requests.Session]] = queue.LifoQueue()
 
     def ask(self, method: str, path: str, fields: Mapping[str, Any], timeout_s: float) -> Any:
-        """One request. Raises what proxmoxer and requests raise."""
+        """Send one request. Raises the exceptions of proxmoxer and requests."""
         try:
             backend, session = self._idle.get_nowait()
         except queue.Empty:
@@ -147,13 +147,13 @@ class _Endpoint:
         if fingerprint:
             pin(session, fingerprint)
         session.max_redirects = 0  # the token is not sent to other servers
-        # No proxy and no other credentials from the environment: the token goes to the node.
+        # Take no proxy and no credentials from the environment: the token goes only to the node.
         session.trust_env = False
         return backend, session
 
 
 class ProxmoxApi:
-    """The API of one cluster, through any node that answers. Thread-safe."""
+    """A thread-safe client for a cluster's API, which uses any node that answers."""
 
     def __init__(
         self,
@@ -164,10 +164,10 @@ class ProxmoxApi:
         port: int = 8006,
         fingerprints: Mapping[str, str] | None = None,
     ) -> None:
-        """``nodes`` maps names to addresses; all of them are endpoints of the same API.
+        """Create a client; ``nodes`` maps the names of the cluster's nodes to their addresses.
 
-        ``fingerprints`` has, by node, the SHA-256 of the only accepted certificate; the others are
-        verified against ``ca``.
+        ``fingerprints`` holds, by node, the SHA-256 of the only accepted certificate. Other nodes
+        are verified against ``ca``.
         """
         if not nodes:
             raise UsageError("no node of the inventory has `api: proxmox`")
@@ -179,30 +179,31 @@ class ProxmoxApi:
         self._lock = threading.Lock()
         self.nodes = tuple(nodes)
         self.reachability = Reachability()
-        """The API is not asked while it is down here, as ``NAME``; the snapshot sets that."""
+        """No request is sent while this marks the API (``NAME``) as down; snapshots set that."""
         self.who = f"{token.user}!{token.name}"
 
     def declared(self, places: Mapping[str, str]) -> None:
-        """Say of nodes where their certificate is declared, if not where ``DECLARED`` says."""
+        """Set the inventory key that certificate errors name, for nodes with a key of their own."""
         for endpoint in self._endpoints:
             endpoint.declared = places.get(endpoint.node, endpoint.declared)
 
     def get(self, path: str, /, **fields: Any) -> Any:
-        """``data`` of ``GET path``, within 10 s over all endpoints.
+        """Return the ``data`` of ``GET path``, trying each node in turn until ``CALL_S`` is over.
 
-        Raises ``Unreachable`` or ``TimedOut`` when no endpoint answered, and ``Rejected`` with the
-        vendor's own message when one refused.
+        Raises ``Unreachable`` or ``TimedOut`` if no node answered, and ``Rejected`` with the
+        vendor's message if one refused.
         """
         return self._bounded("GET", path, fields)
 
     def post(self, path: str, **fields: Any) -> Any:
-        """``data`` of ``POST path``. A request that may have arrived is never sent twice."""
+        """Return the ``data`` of ``POST path``. A request that may have arrived is not repeated."""
         return self._bounded("POST", path, fields)
 
     def greet(self, *nodes: str) -> None:
-        """Succeeds when any endpoint (of these nodes) answers; all are asked at once, within 14 s.
+        """Test that at least one of the given nodes (default: all) answers within 14 s.
 
-        A refusal counts as an answer. Raises ``DriverError`` without any.
+        All are tried at once, and a refusal counts as an answer. Raises ``DriverError`` if none
+        answers.
         """
         asked = [it for it in self._endpoints if not nodes or it.node in nodes]
         first({it.node: partial(_version, it) for it in asked}, timeout_s=READ_S + CONNECT_S)
@@ -215,7 +216,7 @@ class ProxmoxApi:
     def _bounded(self, method: Literal["GET", "POST"], path: str, fields: Mapping[str, Any]) -> Any:
         self.reachability.raise_if_down(NAME)
         self.reachability.raise_if_down(name_of(node_of(path)))
-        # requests bounds each wait for bytes, not their sum: hence the second bound.
+        # requests limits each read, not their sum, so a total timeout is needed too.
         return call_with_timeout(
             lambda: self._ask_around(method, path, fields),
             timeout_s=CALL_S + READ_S,
@@ -244,9 +245,9 @@ class ProxmoxApi:
         raise combine_errors(failures)
 
     def _in_order(self, path: str) -> list[_Endpoint]:
-        """The node that a path is about comes first: any other would only forward to it.
+        """Order the endpoints: the node in the path first, since any other would forward to it.
 
-        Nodes that did not answer the greeting come last.
+        Nodes that are known to be down come last.
         """
         about = node_of(path)
         with self._lock:
@@ -256,7 +257,7 @@ class ProxmoxApi:
             )
 
     def _prefer(self, endpoint: _Endpoint) -> None:
-        """Ask the one that answered first next time, so that a dead node costs only one timeout."""
+        """Move an endpoint that answered to the front, so a dead node costs only one timeout."""
         with self._lock:
             if self._endpoints[0] is not endpoint:
                 self._endpoints.remove(endpoint)
@@ -264,7 +265,7 @@ class ProxmoxApi:
 
 
 def name_of(node: str) -> str:
-    """The name in ``Reachability`` of one node's endpoint."""
+    """Return the name of one node's API endpoint in ``Reachability``."""
     return f"{NAME} of {node}"
 
 
@@ -297,7 +298,7 @@ def _may_have_arrived(error: Exception) -> bool:
 
 
 def explain(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
-    """The meaning of an endpoint's failure, with the vendor's message where there is one."""
+    """Convert an endpoint's exception to a ``DriverError``, with the vendor's message if any."""
     kind: type[DriverError] = Unreachable
     node = endpoint.node
     match error:
@@ -332,8 +333,10 @@ def explain(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
 
 
 def _not_running(asked: str, about: str) -> str:
-    """What a node's proxy finds refused: its own pvedaemon, or the other node's proxy, which
-    would pass on the same of its pvedaemon (pveproxy(8)).
+    """Name the services that may be down when a node's proxy gets "connection refused".
+
+    For the node itself that is pvedaemon. For another node it is that node's pveproxy or pvedaemon,
+    since the proxy passes on the same error (pveproxy(8)).
     """
     units = "pvedaemon" if asked == about else "pveproxy or pvedaemon"
     names = units.replace(" or", "")
@@ -341,7 +344,7 @@ def _not_running(asked: str, about: str) -> str:
 
 
 def _own_words(error: ResourceException) -> str:
-    """The reason phrase, and for a 400 the error of each parameter."""
+    """Return the API's reason phrase and, for status 400, the error of each parameter."""
     words = [str(error.content).strip()]
     if error.status_code == 400 and isinstance(error.errors, Mapping):
         words += [f"{name}: {text}" for name, text in error.errors.items()]
@@ -353,15 +356,15 @@ _NODES = "nodes/"
 
 
 def node_of(path: str) -> str:
-    """The node that an API path is about; empty for paths of the cluster."""
+    """Return the node that an API path refers to; empty for cluster-wide paths."""
     return path.removeprefix(_NODES).split("/")[0] if path.startswith(_NODES) else ""
 
 
 class CircuitBreaker:
-    """For one snapshot: after its first timeout, a node that has never answered is not asked again.
+    """Stops requests, for one snapshot, to a node that timed out without ever answering.
 
-    A node that has answered anything is still asked. A timeout of a question about stores or disks
-    never counts: a dead NAS causes it on a healthy node. Thread-safe.
+    A node that has answered anything still gets requests. A timeout of a request about storage or
+    disks never counts, because a dead NAS causes it on a healthy node. Thread-safe.
     """
 
     def __init__(self) -> None:
@@ -370,7 +373,7 @@ class CircuitBreaker:
         self._silent: dict[str, DriverError] = {}
 
     def asking(self, path: str, ask: Callable[[], T]) -> Callable[[], T]:
-        """The question; once its node is down, raises the node's first error instead."""
+        """Wrap a request so that it raises the node's first error once the node counts as down."""
         node = node_of(path)
         about_disks = path.startswith((f"{_NODES}{node}/storage", f"{_NODES}{node}/disks/"))
 
@@ -399,7 +402,7 @@ class CircuitBreaker:
 
 
 def by_turns(paths: Iterable[tuple[str, str]]) -> Iterator[str]:
-    """Keys, given with their paths, with nodes alternating, so that no node gets all at once."""
+    """Order the keys of (key, path) pairs round-robin by node, to spread the load."""
     lines: dict[str, list[str]] = {}
     for key, path in paths:
         lines.setdefault(node_of(path), []).append(key)

@@ -1,4 +1,4 @@
-"""Lists the backups of guests on every active store, through the Proxmox VE API."""
+"""List guest backups and read their configurations through the Proxmox VE API."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ DEADLINE_S = paced(20.0)
 
 
 class ProxmoxBackups:
-    """``BackupList``. Thread-safe; changes nothing."""
+    """The ``BackupList`` implementation for Proxmox VE. Read-only and thread-safe."""
 
     def __init__(self, api: Client, clock: Clock) -> None:
         self._api = api
         self._questions = ProxmoxQuestions(api, clock)
 
     def __call__(self) -> Mapping[str, Observed[tuple[Volume, ...]]]:
-        """Within 20 s for all of them."""
+        """List the volumes on every active backup storage, within 20 s in total."""
         until = time.monotonic() + DEADLINE_S
         asked = self._questions.of_cluster()
         cluster = self._ask({name: asked[name] for name in ("online", "stores")}, until)
@@ -69,21 +69,21 @@ class ProxmoxBackups:
 
 
 def _readable(seen: Observed[tuple[StoreState, ...]]) -> tuple[StoreState, ...]:
-    """Active stores that hold backups: reading another one would mount it."""
+    """Return the active storage that holds backups; listing an inactive one would mount it."""
     return tuple(it for it in seen.value or () if it.active and "backup" in it.content)
 
 
-# --- Reads what a backup holds, through the Proxmox VE API: ``ArchiveLook``.
+# --- Reading a guest's configuration from a backup
 
 ARCHIVE_WORKERS = 4
 ARCHIVE_DEADLINE_S = paced(60.0)
 _ENTRY = re.compile(r"([a-z][a-z0-9_.-]*)(?::|\s*=)\s*(.*?)\s*")
 _MAP = re.compile(r"#qmdump#map:([a-z]+[0-9]+):.*")
-"""vzdump writes one for each disk that it saves (PVE::VZDump::QemuServer, assemble)."""
+"""Matches the line that vzdump writes for each saved disk (PVE::VZDump::QemuServer)."""
 
 
 class ProxmoxArchives:
-    """Thread-safe; changes nothing."""
+    """The ``ArchiveLook`` implementation for Proxmox VE. Read-only and thread-safe."""
 
     def __init__(self, api: Client) -> None:
         self._api = api
@@ -91,7 +91,7 @@ class ProxmoxArchives:
     def __call__(
         self, wanted: Mapping[str, tuple[str, str]]
     ) -> Mapping[str, Observed[ArchivedConfig]]:
-        """By guest, within about a minute for all of them."""
+        """Return each guest's archived configuration, within about a minute in total."""
         sources = {
             guest: f"api GET nodes/{node}/vzdump/extractconfig?volume={archive}"
             for guest, (node, archive) in wanted.items()
@@ -117,9 +117,9 @@ class ProxmoxArchives:
 
 
 def archived_guest(text: str) -> ArchivedConfig:
-    """A guest's file as it is in a backup (qm.conf(5), pct.conf(5)), without its snapshots.
+    """Parse a guest's configuration file from a backup, ignoring its snapshots.
 
-    Raises ``Rejected`` when there is no entry in it.
+    The format is that of qm.conf(5) and pct.conf(5). Raises ``Rejected`` if it is empty.
     """
     config: dict[str, str] = {}
     drives: list[str] = []
@@ -133,6 +133,6 @@ def archived_guest(text: str) -> ArchivedConfig:
             config.setdefault("ide2" if entry[1] == "cdrom" else entry[1], entry[2])
     if not config:
         raise Rejected("the configuration in the backup is empty")
-    # These may hold secrets. The plan needs their keys alone, to take them out.
+    # These may hold secrets. The restore plan needs only their keys, in order to remove them.
     hidden = {key: "(not shown)" for key in config if key == "args" or key.startswith("lxc.")}
     return ArchivedConfig(config=config_strings(config) | hidden, drives=tuple(sorted(drives)))

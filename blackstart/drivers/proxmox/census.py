@@ -1,4 +1,4 @@
-"""Lists the guests and the cluster members that an inventory omits."""
+"""List the guests and cluster members that an inventory omits."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ LISTS_S = paced(40.0)
 
 @dataclass(frozen=True, slots=True)
 class Omitted:
-    """Undeclared guests of declared nodes, and undeclared nodes.
+    """The undeclared guests of declared nodes, and the undeclared nodes.
 
-    ``managed``: the vmids that high availability is asked to keep running. ``hidden``: guests
-    and pools that the token may not see, by path, with the command that shows each.
+    ``managed`` holds the vmids that high availability keeps running. ``hidden`` maps the paths of
+    guests and pools that the token may not see to the commands that reveal them.
     """
 
     guests: tuple[GuestSeen, ...]
@@ -36,7 +36,7 @@ class Omitted:
 
 
 def omitted(api: Client, inventory: Inventory) -> Omitted:
-    """Compare the cluster with the inventory. Raises ``DriverError``."""
+    """Find the guests and nodes that the inventory omits. Raises ``DriverError``."""
     calls: dict[str, Callable[[], Any]] = {
         "status": partial(whole_cluster, api),
         "allowed": partial(must_see, api, "/vms", "VM.Audit"),

@@ -1,7 +1,7 @@
-"""The cluster through the Proxmox VE API: ``ClusterView``.
+"""The ``ClusterView`` for Proxmox VE.
 
 The API filters lists instead of refusing: a token without the privilege gets an empty one. So an
-empty list is believed only when the token may see everything.
+empty list is trusted only if the token may see everything.
 """
 
 from __future__ import annotations
@@ -38,25 +38,25 @@ T = TypeVar("T")
 
 
 class ProxmoxCluster:
-    """Quorum, membership and running tasks, as seen by the node that answers."""
+    """The cluster's quorum, membership, tasks and storage, as seen by the node that answers."""
 
     def __init__(self, api: Client) -> None:
         self._api = api
 
     def quorate(self) -> Observed[bool]:
-        """Whether the side that answers has quorum."""
+        """Return whether the part of the cluster that answers has quorum."""
         return self._of_status(answers.quorate)
 
     def online(self) -> Observed[tuple[str, ...]]:
-        """Names of the nodes that are online; an empty list counts as no answer."""
+        """Return the names of the online nodes; an empty list counts as unknown."""
         return self._of_status(lambda status: answers.online_nodes(status) or None)
 
     def standalone(self) -> Observed[bool]:
-        """Whether there is a single node without a cluster."""
+        """Return whether this is a single node without a cluster."""
         return self._of_status(answers.standalone)
 
     def tasks(self) -> Observed[tuple[RunningTask, ...]]:
-        """Unfinished tasks on all nodes; unknown while one is offline."""
+        """Return the unfinished tasks of all nodes; unknown while a node is offline."""
 
         def ask() -> tuple[RunningTask, ...]:
             for node in self._nodes():
@@ -66,7 +66,7 @@ class ProxmoxCluster:
         return observed(self._api, "api GET cluster/tasks", ask)
 
     def stores(self) -> Observed[tuple[Store, ...]]:
-        """Every enabled store of every node; unknown while one is offline."""
+        """Return the enabled storage of every node; unknown while a node is offline."""
 
         def ask() -> tuple[Store, ...]:
             must_see(self._api, "/storage", "Datastore.Audit")
@@ -75,7 +75,7 @@ class ProxmoxCluster:
         return observed(self._api, "api GET nodes/NODE/storage", ask)
 
     def high_availability(self) -> Observed[HighAvailability]:
-        """Guests that high availability manages; this list is refused, not filtered."""
+        """Return the guests that high availability manages; the API never filters this list."""
 
         def ask() -> HighAvailability:
             found = high_availability(self._list(HA))
@@ -88,11 +88,11 @@ class ProxmoxCluster:
         return observed(self._api, f"api GET {HA}", ask)
 
     def memory(self) -> Observed[Memory]:
-        """Memory of nodes that are online, and of guests that the token may see."""
+        """Return the memory of the online nodes, and of the guests that the token may see."""
         return observed(self._api, f"api GET {RESOURCES}", lambda: memory_of(self._list(RESOURCES)))
 
     def _stores_of(self, node: str) -> list[Store]:
-        """As the node says; where it gives no answer, the cluster may know which store is dead."""
+        """List a node's storage; if the node times out, infer the dead one from cluster data."""
         path = f"nodes/{node}/storage"
         try:
             return stores_of(node, answers.records(self._api.get(path, enabled=1), path))
@@ -106,10 +106,7 @@ class ProxmoxCluster:
         return answers.records(self._api.get(path, **fields), path)
 
     def _nodes(self) -> tuple[str, ...]:
-        """Every node of the cluster.
-
-        Raises ``Rejected`` when one is offline: its data is missing.
-        """
+        """Return the names of all nodes. Raises ``Rejected`` if one is offline."""
         status = whole_cluster(self._api)
         online = answers.online_nodes(status)
         away = {str(it.get("name")) for it in status if it.get("type") == "node"} - set(online)
@@ -130,7 +127,7 @@ class ProxmoxCluster:
 
 
 def running_tasks(entries: Iterable[Json]) -> Iterator[RunningTask]:
-    """What ``cluster/tasks`` shows without an end time."""
+    """Yield the entries of ``cluster/tasks`` that have no end time."""
     for entry in entries:
         if "endtime" not in entry:
             yield RunningTask(
@@ -142,7 +139,7 @@ def running_tasks(entries: Iterable[Json]) -> Iterator[RunningTask]:
 
 
 def stores_of(node: str, entries: Iterable[Json]) -> list[Store]:
-    """Stores of one node. Raises ``Rejected`` for an empty list: every node has one."""
+    """Parse one node's storage. Raises ``Rejected`` for an empty list: every node has some."""
     found = [
         Store(
             node=node,
@@ -157,7 +154,7 @@ def stores_of(node: str, entries: Iterable[Json]) -> list[Store]:
 
 
 def high_availability(entries: Iterable[Json]) -> HighAvailability:
-    """``cluster/ha/status/current``. Raises ``Rejected`` without its fixed entries."""
+    """Parse ``cluster/ha/status/current``. Raises ``Rejected`` without a quorum entry."""
     by_type: dict[str, list[Json]] = {}
     for entry in entries:
         by_type.setdefault(str(entry.get("type")), []).append(entry)
@@ -193,7 +190,10 @@ def high_availability(entries: Iterable[Json]) -> HighAvailability:
 
 @answers.understood(RESOURCES)
 def memory_of(entries: Iterable[Json]) -> Memory:
-    """``cluster/resources``: a node without figures is left out, so no guest can move there."""
+    """Parse the memory of nodes and guests from ``cluster/resources``.
+
+    A node without figures is left out, so no guest is assumed to fit there.
+    """
     nodes: dict[str, Capacity] = {}
     guests: dict[str, int] = {}
     for entry in entries:

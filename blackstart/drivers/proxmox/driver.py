@@ -1,4 +1,4 @@
-"""Proxmox VE as one object: its drivers for a site, and the doctor's questions to its API."""
+"""The ``HypervisorDriver`` for Proxmox VE, and the doctor's tests of its API."""
 
 from __future__ import annotations
 
@@ -35,13 +35,13 @@ _NOT_READ_ONLY = "note that the role below also allows the token to delete disks
 
 
 class ProxmoxDriver(HypervisorDriver):
-    """Proxmox VE, through its API."""
+    """The hypervisor driver for Proxmox VE, based on its API."""
 
     api = "proxmox"
     signs = ("/usr/bin/pveversion", "/usr/bin/pvesh")  # nothing below /etc/pve: that may hang
 
     def connect(self, wires: Wires) -> Connected | None:
-        """Its drivers, where the inventory has ``proxmox:``."""
+        """Build the drivers, if the inventory has ``proxmox:``."""
         access, clock = wires.inventory.proxmox, wires.clock
         if access is None:
             return None
@@ -57,7 +57,7 @@ class ProxmoxDriver(HypervisorDriver):
         return Connected(guests, cluster)
 
     def questions(self, wires: Wires) -> Mapping[str, Question]:
-        """The API of each node alone, and the token through any node."""
+        """Return the doctor's tests: one for each node's API, and one for the token."""
         inventory = wires.inventory
         access, nodes = inventory.proxmox, cluster_members(inventory)
         if access is None or not nodes:
@@ -88,7 +88,7 @@ def client_of(wires: Wires, access: ProxmoxAccess) -> Client:
 
 
 def api_of(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, ...]) -> ProxmoxApi:
-    """A client that asks these nodes, and is closed with the site."""
+    """Create an HTTPS client for these nodes, which is closed together with the site."""
     declared = wires.inventory.nodes
     pinned = {name: node.fingerprint or access.fingerprint for name, node in declared.items()}
     api = ProxmoxApi(
@@ -105,20 +105,23 @@ def api_of(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, ...]) -> Proxm
 
 
 def _greetings(api: ProxmoxApi) -> Mapping[str, Callable[[], object]]:
-    """A silent node must not delay the others; a node that only we cannot reach, because of a
-    firewall, is asked through them."""
+    """Return the reachability tests for the whole API and for each node.
+
+    A silent node must not delay the others. A node that only this machine cannot reach, because of
+    a firewall, is queried through the others.
+    """
     several = api.nodes if len(api.nodes) > 1 else ()
     return {NAME: api.greet, **{name_of(node): partial(_is_silent, api, node) for node in several}}
 
 
 def _is_silent(api: ProxmoxApi, node: str) -> None:
-    """Raises ``TimedOut`` for an API endpoint that accepts connections and does not answer."""
+    """Raise ``TimedOut`` if a node's API accepts connections but does not answer."""
     with suppress(Unreachable):
         api.greet(node)
 
 
 def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, ...]:
-    """One node's API, and whether it really belongs to that node."""
+    """Test that one node's API answers, and that it really is that node."""
     thing = f"api {node}"
     try:
         version = release_of(api)
@@ -138,7 +141,7 @@ def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, .
 
 
 def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
-    """Whether the token is enough for verify, drill and rehearse; else the one command for it."""
+    """Test that the token suffices for verify, drill and rehearse, and suggest a grant if not."""
     thing = f"token {api.who}"
     declared = {f"/vms/{guest.vmid}" for guest in inventory.guests.values()}
     declared |= {f"/nodes/{node}" for node in inventory.nodes}
@@ -168,7 +171,11 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
 
 
 def _is_needed(need: Need, inventory: Inventory) -> bool:
-    """An owner may withhold what only snippets need, or a fault without consent."""
+    """Return whether a permission is mandatory for this inventory.
+
+    The permission for snippets is optional, and that for reboots is needed only if a guest consents
+    to them.
+    """
     if need.privileges == REBOOTS.privileges:
         guests = (guest for guest in inventory.guests.values() if guest.vmid is not None)
         return any("guest-reboot" in guest.may_break for guest in guests)
@@ -176,7 +183,7 @@ def _is_needed(need: Need, inventory: Inventory) -> bool:
 
 
 def _answers_as(api: Client) -> str | None:
-    """The name of the node that answered; ``None`` when the token may not see it."""
+    """Return the name of the node that answered; ``None`` if the token may not see it."""
     try:
         status = answers.records(api.get(STATUS), STATUS)
     except Rejected as error:

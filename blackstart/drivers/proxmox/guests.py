@@ -1,11 +1,11 @@
-"""Guests through the Proxmox VE API: ``GuestControl``.
+"""The ``GuestControl`` for Proxmox VE.
 
 Pitfalls of this API:
 
 - An empty list proves nothing: a token without the privilege gets one.
 - ``cluster/resources`` shows a dead node's guests as ``running`` for about five minutes, so a
-  status is only believed from the node itself.
-- A POST that answers 200 has only accepted a task; the task's exit status is the result.
+  status is trusted only from the node itself.
+- A POST that returns 200 has only queued a task; the task's exit status is the result.
 """
 
 from __future__ import annotations
@@ -32,35 +32,35 @@ from blackstart.model.inventory import Guest
 from blackstart.model.observed import missing_because
 from blackstart.pace import paced
 
-# --- All facts of one guest, each from the guest's node.
+# --- Reading the facts of one guest from its node
 
 RESOURCES = "cluster/resources"
 # The error for a guest that is off or whose agent does not answer (qemu-server, Agent.pm,
-# QMPClient.pm): a fact about the guest, not a failed question.
+# QMPClient.pm). It is a fact about the guest, not a failed request.
 _SILENT_INSIDE = re.compile(r"^500 .*(is not running|'guest-[a-z-]+' failed - got timeout)$")
 
 T = TypeVar("T")
 
 
 class Listed(Protocol):
-    """Identifies a guest; ``node`` is its declared node."""
+    """Anything that identifies a Proxmox VE guest by kind, vmid and declared node."""
 
     @property
     def kind(self) -> Kind | None:
-        """A virtual machine or a container."""
+        """Return whether the guest is a virtual machine (``qemu``) or a container (``lxc``)."""
 
     @property
     def vmid(self) -> int | None:
-        """Its number, unique in the cluster."""
+        """Return the guest's number, which is unique in the cluster."""
 
     @property
     def node(self) -> str:
-        """The node to ask when the cluster does not show the guest."""
+        """Return the node to query if the cluster does not list the guest."""
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a guest is. ``seen`` is false when only the inventory says so."""
+    """A guest's node and API path. ``seen`` is false if only the inventory places it there."""
 
     node: str
     path: str
@@ -68,7 +68,7 @@ class Place:
 
 
 class _Cluster:
-    """One answer of ``cluster/resources``: nodes' states and guests' places, or the error."""
+    """A snapshot of ``cluster/resources``: the state of each node and the node of each guest."""
 
     def __init__(self, api: Client) -> None:
         resources = answers.records(api.get(RESOURCES), RESOURCES)
@@ -78,7 +78,7 @@ class _Cluster:
 
 
 class GuestReader:
-    """Reads guests for one snapshot: the cluster is asked once, and a dead node not again."""
+    """A reader of guest facts for one snapshot, which lists the cluster once and skips dead nodes."""
 
     def __init__(self, api: Client) -> None:
         self._api = api
@@ -87,9 +87,9 @@ class GuestReader:
         self._silent: dict[str, DriverError] = {}
 
     def place(self, guest: Listed) -> Place:
-        """Its node as the cluster shows it, else the declared one.
+        """Locate a guest: on the node that the cluster reports, or else on the declared one.
 
-        Raises ``Unreachable`` when that node is offline, and the error of the question.
+        Raises ``Unreachable`` if that node is offline, and any error of the request.
         """
         cluster = self._look()
         shown = cluster.places.get((guest.kind or "", guest.vmid or 0))
@@ -110,7 +110,7 @@ class GuestReader:
         return Place(node, f"nodes/{node}/{guest.kind}/{guest.vmid}", shown is not None)
 
     def read(self, guest: Listed) -> GuestFacts:
-        """Facts of one guest; an unreadable one says why."""
+        """Read the facts of one guest; an unreadable fact has an error."""
         try:
             place = self.place(guest)
         except DriverError as error:
@@ -154,7 +154,8 @@ class GuestReader:
             self._silent[place.node] = error
             return lost(source, error)
         except TimedOut as error:
-            self._silent[place.path] = error  # one guest's hung monitor does not concern the node
+            # one guest's hung QEMU monitor does not affect its node
+            self._silent[place.path] = error
             return lost(source, error)
         except DriverError as error:
             why = with_grant(self._api, str(error))
@@ -163,9 +164,9 @@ class GuestReader:
     def _inside(
         self, place: Place, guest: Listed, status: Observed[str]
     ) -> tuple[Observed[bool], Observed[dict[str, tuple[str, ...]]]]:
-        """Whether it has booted, and its addresses: both from the agent or init inside the guest.
+        """Return whether a guest has booted, and its addresses, from its agent or init.
 
-        Read by GET, so that a read-only token suffices: the agent's ``ping`` is a POST.
+        Only GET is used, so that a read-only token suffices; the agent's ``ping`` is a POST.
         """
         if guest.kind == "qemu":
             seen = self._observe(place, "agent/network-get-interfaces", answers.agent_interfaces)
@@ -195,7 +196,7 @@ def _status(answer: object) -> str:
 
 
 def _answered(seen: Observed[dict[str, tuple[str, ...]]]) -> Observed[bool]:
-    """A guest whose agent answers has booted; one whose agent is known to be silent has not."""
+    """Infer whether a guest has booted from whether its agent answers or is known to be silent."""
     if seen.known:
         return Observed[bool](source=seen.source, value=True)
     if seen.error is not None and _SILENT_INSIDE.match(seen.error):
@@ -209,7 +210,7 @@ def _derived(seen: Observed[Any], read: Callable[[Any], T]) -> Observed[T]:
     return Observed(source=seen.source, value=read(seen.value))
 
 
-# --- Guests through the Proxmox VE API: ``GuestControl``.
+# --- Guest control
 
 WORKERS = 4
 OBSERVE_S = paced(30.0)
@@ -220,7 +221,7 @@ Act = Literal["start", "stop", "shutdown", "reboot"]
 
 
 class ProxmoxGuests:
-    """The declared guests of one cluster. Thread-safe."""
+    """The control of the declared guests of one Proxmox VE cluster. Thread-safe."""
 
     def __init__(self, api: Client, guests: Mapping[str, Guest], clock: Clock) -> None:
         self._api = api
@@ -228,7 +229,7 @@ class ProxmoxGuests:
         self._clock = clock
 
     def observe(self) -> Mapping[str, GuestFacts]:
-        """Facts of every declared guest, read in parallel, within about 40 s."""
+        """Read the facts of every declared guest in parallel, within about 40 s."""
         reader = GuestReader(self._api)
         readings = gather(
             {name: _read(reader, guest) for name, guest in self._guests.items()},
@@ -241,8 +242,8 @@ class ProxmoxGuests:
         }
 
     def status(self, guest: str) -> str:
-        """``running`` or ``stopped``, from the guest's node itself. Raises ``DriverError``."""
-        # Callers ask for one guest of a node after another.
+        """Ask the guest's node whether it is ``running`` or ``stopped``. Raises ``DriverError``."""
+        # Callers query the guests of a node one after another, so prefetch them all.
         node = self._declared(guest).node
         near = (it for it in self._guests.values() if it.node == node)
         paths = (f"nodes/{node}/{it.kind}/{it.vmid}/status/current" for it in near)
@@ -252,34 +253,34 @@ class ProxmoxGuests:
             return str(current["status"])
 
     def start(self, guest: str, *, timeout_s: float) -> str:
-        """Start it and wait for the task, at most ``timeout_s`` seconds; its exit status.
+        """Start a guest, wait up to ``timeout_s`` seconds, and return the task's exit status.
 
-        Raises ``Rejected`` with the task's own message when it failed, ``TimedOut`` when it had not
-        ended. ``WARNINGS: N`` is a success, and is returned.
+        Raises ``Rejected`` with the task's message if it fails, and ``TimedOut`` if it does not
+        end. ``WARNINGS: N`` counts as success.
         """
         return self._act(guest, "start", timeout_s)
 
     def stop(self, guest: str, *, timeout_s: float) -> str:
-        """Stop it hard; otherwise as ``start``."""
+        """Stop a guest forcibly. Waits, returns and raises like ``start``."""
         return self._act(guest, "stop", timeout_s)
 
     def shutdown(self, guest: str, *, timeout_s: float) -> str:
-        """Ask it to shut down, for at most ``timeout_s`` seconds; otherwise as ``start``."""
+        """Shut a guest down gracefully. Waits, returns and raises like ``start``."""
         return self._act(guest, "shutdown", timeout_s, timeout=max(int(timeout_s) - 2, 1))
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        """Shut it down and start it again; otherwise as ``shutdown``.
+        """Shut a guest down and start it again. Waits, returns and raises like ``start``.
 
-        The node does both, even when the harness is gone meanwhile.
+        The node completes both steps even if the harness disappears meanwhile.
         """
         return self._act(guest, "reboot", timeout_s, timeout=max(int(timeout_s) - 2, 1))
 
     def vitals(self, guest: str) -> Vitals:
-        """Uptime and memory, from the guest's node itself. Raises ``DriverError``."""
+        """Return a guest's uptime and memory use, from its node. Raises ``DriverError``."""
         return answers.vitals(self._current(guest), guest)
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """Whether the node's ``startall`` task that began since then has ended.
+        """Return whether a ``startall`` task that began on the node since then has ended.
 
         The time is compared with the node's own clock. Raises ``DriverError``.
         """
@@ -323,14 +324,14 @@ class ProxmoxGuests:
         return exitstatus
 
     def _exit_status(self, upid: str) -> str | None:
-        """The task's exit status, or ``None`` while it runs or its node cannot be asked."""
+        """Return a task's exit status, or ``None`` while it runs or its node is unreachable."""
         parts = upid.split(":")
         if len(parts) < 3 or parts[0] != "UPID":
             raise Rejected(f"Proxmox VE started no task: its response was {upid!r}")
         try:
             task = answers.record(self._api.get(f"nodes/{parts[1]}/tasks/{upid}/status"), upid)
         except (Unreachable, TimedOut):
-            return None  # the task goes on while its node is briefly unreachable; the bound decides
+            return None  # the task continues while its node is briefly unreachable
         return str(task.get("exitstatus")) if task.get("status") == "stopped" else None
 
 

@@ -1,8 +1,8 @@
-"""A snapshot of a whole cluster for checks, through the Proxmox VE API: reads only, in rounds.
+"""Take a read-only snapshot of a whole Proxmox VE cluster, for checks.
 
-The rounds ask the cluster, then each online node, then the stores' content and the guests'
-configurations, and finally whatever earlier answers made necessary. Questions of a round run in
-parallel, within the remaining time.
+Requests go in rounds: the cluster, then each online node, then storage content and guest
+configurations, and finally follow-ups that earlier responses made necessary. The requests of a
+round run in parallel, within the remaining time.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ Content = dict[str, Observed[tuple[Volume, ...]]]
 
 
 class ProxmoxLook:
-    """Reads a cluster once for each call. Thread-safe; changes nothing."""
+    """A callable that takes a snapshot of a cluster. Read-only and thread-safe."""
 
     def __init__(
         self,
@@ -71,7 +71,7 @@ class ProxmoxLook:
         self._questions = ProxmoxQuestions(api, clock)
 
     def __call__(self) -> ProxmoxFacts:
-        """Every fact, or why it is unknown; within ``deadline_s`` seconds, never raises."""
+        """Read all facts within ``deadline_s`` seconds; an unreadable fact has an error."""
         until = time.monotonic() + self._reachability.bound(self._deadline_s)
         ask = partial(self._round, until=until, breaker=CircuitBreaker())
         taken_at = self._clock.wall()
@@ -105,14 +105,14 @@ class ProxmoxLook:
         )
 
     def _grant(self, late: Asked, ask: Ask) -> str:
-        """The command for the token, where one of the paths in doubt lacks a privilege."""
+        """Return the command that grants the token's missing privileges; empty if it has all."""
         rights = (seen.value for key, seen in late.items() if key.startswith("rights "))
         if all(has is None or PRIVILEGES.issubset(has) for has in rights):
             return ""
         return ask({"grant": (PERMISSIONS, partial(granting, self._api))})["grant"].value or ""
 
     def _round(self, questions: Questions, until: float, breaker: CircuitBreaker) -> Asked:
-        """All questions in parallel, with nodes alternating; a late answer is an error."""
+        """Run requests in parallel, alternating between nodes; a timeout becomes an error."""
         sources = {key: f"api GET {path}" for key, (path, _) in questions.items()}
         asking = {
             key: partial(observed, self._api, sources[key], breaker.asking(path, ask))
@@ -130,7 +130,7 @@ class ProxmoxLook:
         }
 
     def _nodes(self, up: tuple[str, ...], ask: Ask) -> dict[str, Asked]:
-        """Facts of each node, by node; all of them read in one round."""
+        """Read the facts of all online nodes in one round, and return them by node."""
         asked = ask(
             {
                 f"{node} {name}": question
@@ -155,7 +155,10 @@ class ProxmoxLook:
     def _inside(
         self, up: tuple[str, ...], nodes: dict[str, Asked], cluster: Asked, ask: Ask
     ) -> tuple[Content, Plans]:
-        """Content of active stores (reading another would mount it), and guests' configurations."""
+        """Read the content of active storage and the configurations of guests.
+
+        Inactive storage is skipped, because listing it would mount it.
+        """
         shared = {store.name for store in cluster["stores"].value or () if store.shared}
         places: dict[str, list[str]] = {}
         for node in up:
@@ -187,7 +190,7 @@ class ProxmoxLook:
     def _doubts(
         self, up: tuple[str, ...], cluster: Asked, plans: Plans, content: Content
     ) -> Questions:
-        """Questions that earlier answers made necessary."""
+        """Build the follow-up requests that earlier responses made necessary."""
         rows: tuple[GuestRow, ...] = cluster["guests"].value or ()
         paths = _hidden(rows, plans, content) | _pools(cluster["jobs"].value or (), rows)
         questions = dict(self._questions.of_rights(sorted(paths)))
@@ -207,7 +210,7 @@ class ProxmoxLook:
 
 
 def _hypervisor(node: str, nodes: dict[str, Asked], late: Asked) -> HypervisorFacts:
-    """Facts of a node; questions that were not necessary have an empty answer."""
+    """Assemble a node's facts, with empty values for follow-ups that were not needed."""
     no_names: Observed[tuple[str, ...]] = Observed(
         source="no storage server is given by host name", value=()
     )
@@ -228,7 +231,7 @@ def _hypervisor(node: str, nodes: dict[str, Asked], late: Asked) -> HypervisorFa
 def _or_last_told(
     stores: Observed[tuple[StoreState, ...]], heard: Observed[list[Json]], node: str
 ) -> Observed[tuple[StoreState, ...]]:
-    """A node's word on its stores, else the cluster's where that tells something."""
+    """Return the node's own storage list or, if that failed, what the cluster knows of it."""
     told = last_told(heard.value or (), node) if stores.value is None else ()
     if not told:
         return stores
@@ -236,7 +239,7 @@ def _or_last_told(
 
 
 def _hidden(rows: Iterable[GuestRow], plans: Plans, content: Content) -> set[str]:
-    """Paths where a privilege decides whether something is missing or only hidden."""
+    """Return the paths whose privileges decide whether a volume is missing or only hidden."""
     found: set[str] = set()
     stores = {place.partition("/")[2] for place in content}
     saved = {
@@ -261,7 +264,7 @@ def _hidden(rows: Iterable[GuestRow], plans: Plans, content: Content) -> set[str
 
 
 def _pools(jobs: Iterable[BackupJob], rows: Iterable[GuestRow]) -> set[str]:
-    """Those of backup jobs, where some guest may be in one that the token may not see."""
+    """Return the paths of backup jobs' pools, if a guest may be in one that is hidden."""
     if all(row.pool for row in rows):
         return set()
     return {f"/pool/{job.pool}" for job in jobs if job.enabled and job.pool}

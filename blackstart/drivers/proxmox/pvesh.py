@@ -31,15 +31,15 @@ from blackstart.pace import paced
 ROOT = "root@pam"
 WORKERS = 128
 PARALLEL = 8
-"""Commands of one batch that run at once on the node."""
+"""How many commands of one batch run at once on the node."""
 COLLECT_S = 0.05
 """How long a batch waits for further requests."""
 START_S = paced(15.0)
-"""For the login and the start of Perl."""
+"""The time allowed for the login and for starting Perl."""
 TASK_S = paced(180.0)
-"""For a task, beyond its own ``timeout``: unlike the HTTPS API, pvesh waits for its end."""
+"""The time allowed for a task beyond its own ``timeout``; pvesh waits for a task to end."""
 RECENT_S = 1.0
-"""How long a prefetched answer, or one of ``SHARED``, is used again."""
+"""How long a prefetched response, or one for a path in ``SHARED``, is cached."""
 SHARED = ("cluster/status", "cluster/resources")
 PREFETCH_S = paced(90.0)
 
@@ -51,14 +51,14 @@ _NO_CLUSTER_FS = "Unable to load access control list"
 
 
 class Pvesh:
-    """``Client`` for one cluster, through any of its nodes that answers. Thread-safe."""
+    """A thread-safe ``Client`` that runs pvesh on any node of the cluster that answers."""
 
     who = ROOT
 
     def __init__(
         self, runner: CommandRunner, nodes: Iterable[str], logins: Iterable[str] | None = None
     ) -> None:
-        """``nodes`` must be members of the cluster; ``logins`` are the hosts that run pvesh."""
+        """Create a client; ``nodes`` must be cluster members, and ``logins`` can run pvesh."""
         self.nodes = tuple(nodes)
         hosts = self.nodes if logins is None else logins
         self._batches = {host: _Batcher(runner, host) for host in hosts}
@@ -121,7 +121,7 @@ class Pvesh:
 
 
 class _Batcher:
-    """Joins the concurrent reads from one host."""
+    """A queue that combines concurrent pvesh reads on one host into batches."""
 
     def __init__(self, runner: CommandRunner, host: str) -> None:
         self._runner = runner
@@ -151,7 +151,7 @@ class _Batcher:
                     future.set_exception(result)
                 else:
                     future.set_result(result)
-        finally:  # after a signal, no other thread may wait for ever
+        finally:  # after a signal, no other thread may be left waiting forever
             for future in batch.values():
                 if not future.done():
                     future.set_exception(Unreachable(f"{self._host}: pvesh was interrupted"))
@@ -217,7 +217,7 @@ def _parse(host: str, result: CommandResult) -> Any:
         raise Unreachable(f"via {host}: {peer[0].strip()}")
     if not message:
         raise Rejected(f"{host}: pvesh printed no JSON (exit status {result.exit_code})")
-    # With the status that the HTTPS API gives to the same error.
+    # Add the status that the HTTPS API gives to the same error.
     status = "501" if re.match(r"No '\w+' handler defined", message) else "500"
     raise Rejected(message if _STATUS.match(message) else f"{status} {message}")
 

@@ -1,4 +1,4 @@
-"""The questions that a snapshot asks the Proxmox VE API: GET only, each with its source."""
+"""The GET requests that make up a snapshot of Proxmox VE, each with its path."""
 
 from __future__ import annotations
 
@@ -33,22 +33,22 @@ MAPPINGS = {
 }
 
 NO_ZFS = "zfsutils-linux not installed"
-"""PVE::API2::Disks::ZFS, when there is no /sbin/zpool."""
+"""The error of PVE::API2::Disks::ZFS if there is no /sbin/zpool."""
 
 Ask = Callable[[], Any]
 Questions = Mapping[str, tuple[str, Ask]]
-"""By key: the path, as the source of the fact, and the question."""
+"""Requests by key: each is an API path, shown as the fact's source, and a callable."""
 
 
 class ProxmoxQuestions:
-    """The questions, by subject. Building one sends nothing."""
+    """A factory of deferred API requests, grouped by subject. Building them sends nothing."""
 
     def __init__(self, api: Client, clock: Clock) -> None:
         self._api = api
         self._clock = clock
 
     def of_cluster(self) -> Questions:
-        """What any node knows about the whole cluster, keyed as in ``ProxmoxFacts``."""
+        """Build the requests for cluster-wide facts, keyed by the fields of ``ProxmoxFacts``."""
         return {
             "online": (STATUS, lambda: _online(whole_cluster(self._api))),
             "guests": (RESOURCES, lambda: answers.guest_rows(self._of_all_guests(RESOURCES))),
@@ -66,7 +66,7 @@ class ProxmoxQuestions:
         }
 
     def of_node(self, node: str) -> Questions:
-        """Facts of one node, keyed as in ``HypervisorFacts``."""
+        """Build the requests for one node's facts, keyed by the fields of ``HypervisorFacts``."""
         root = f"nodes/{node}"
         reads: dict[str, tuple[str, Callable[[list[Json]], Any]]] = {
             "stores": ("storage", lambda found: tuple(map(answers.store_state, found))),
@@ -85,16 +85,16 @@ class ProxmoxQuestions:
         return asked
 
     def of_all_stores(self) -> tuple[str, Ask]:
-        """What the cluster last heard of every node's stores; quick, even when a node hangs."""
+        """Build the request for the cluster's cached storage states; fast even if a node hangs."""
         return f"{RESOURCES}?type=storage", lambda: self._list(RESOURCES, type="storage")
 
     def of_store(self, node: str, store: str) -> tuple[str, Ask]:
-        """The content of a store, as far as the token may see it."""
+        """Build the request for the volumes on a storage that the token may see."""
         path = f"nodes/{node}/storage/{store}/content"
         return path, self._reading(path, lambda found: tuple(map(answers.volume, found)))
 
     def of_guest(self, guest: GuestRow) -> Questions:
-        """The configuration of its next start, and pending changes."""
+        """Build the requests for a guest's configuration and its pending changes."""
         root = f"nodes/{guest.node}/{guest.path}"
         return {
             f"config {guest.path}": (
@@ -108,7 +108,7 @@ class ProxmoxQuestions:
         }
 
     def of_rights(self, paths: Iterable[str]) -> Questions:
-        """The token's privileges on each of these paths."""
+        """Build the requests for the token's privileges on each of these paths."""
         return {
             f"rights {path}": (
                 f"access/permissions?path={path}",
@@ -118,7 +118,7 @@ class ProxmoxQuestions:
         }
 
     def of_mappings(self, node: str, kinds: Iterable[str]) -> tuple[str, Ask]:
-        """Mapped devices of these kinds on this node."""
+        """Build the request for the device mappings of these kinds on a node."""
         wanted = sorted(kinds)
         paths = ", ".join(MAPPINGS[kind] for kind in wanted)
         return f"{paths}?check-node={node}", lambda: {
@@ -126,12 +126,12 @@ class ProxmoxQuestions:
         }
 
     def of_host_names(self, node: str) -> tuple[str, Ask]:
-        """Names that the node resolves from ``/etc/hosts``."""
+        """Build the request for the names in a node's ``/etc/hosts``."""
         path = f"nodes/{node}/hosts"
         return path, lambda: answers.host_names(self._object(path))
 
     def of_machines(self, node: str) -> tuple[str, Ask]:
-        """Machine versions that the node's QEMU knows."""
+        """Build the request for the machine types that a node's QEMU supports."""
         path = f"nodes/{node}/capabilities/qemu/machines"
         return path, self._reading(path, answers.machines)
 
@@ -157,7 +157,7 @@ class ProxmoxQuestions:
         return self._list(path, **{"check-node": node})
 
     def _pools(self, path: str) -> tuple[Pool, ...]:
-        """None where the programs of ZFS are not installed: Proxmox VE imports pools with them."""
+        """Fetch the ZFS pools; there are none without the ZFS tools, which import them."""
         try:
             return tuple(map(answers.pool, self._list(path)))
         except Rejected as error:
@@ -172,13 +172,13 @@ class ProxmoxQuestions:
         return Votes(nodes=answers.votes(nodes), device=device, links=answers.links(nodes))
 
     def _clock_ahead_s(self, path: str) -> float:
-        """The node's clock minus this machine's; the answer has whole seconds."""
+        """Return how many seconds the node's clock is ahead of this machine's."""
         before = self._clock.wall()
         there = answers.number(self._object(path).get("time"))
         if there is None:
             raise Rejected(f"{path}: the API response has no `time` field")
         after = self._clock.wall()
-        # The answer was cut to a whole second at some moment between the two.
+        # The node truncated its time to a whole second, at some moment between the two.
         if before - 1 <= there <= after:
             return 0.0
         return there - (before - 1) if there < before - 1 else there - after

@@ -1,7 +1,7 @@
-"""Reads from the Proxmox VE API what is needed to write a first inventory.
+"""Read from the Proxmox VE API what is needed to write a first inventory.
 
-Only GET. A token that may not see everything is refused, because an empty list would look like a
-cluster without guests.
+Only GET is used. A token that may not see everything is rejected, because an empty list would look
+like a cluster without guests.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class ListedGuest:
-    """A guest in the list of the cluster."""
+    """A guest as listed in ``cluster/resources``."""
 
     kind: Literal["qemu", "lxc"]
     vmid: int
@@ -45,10 +45,10 @@ class ListedGuest:
 
 
 def survey(api: Client) -> Survey:
-    """Read the whole cluster, within about three minutes.
+    """Read the whole cluster for discovery, within about three minutes.
 
-    Raises ``Rejected`` with the necessary grant when the token is refused or lacks a privilege, and
-    ``Unreachable`` or ``TimedOut`` without an answer.
+    Raises ``Rejected``, with the command to fix it, if the token is refused or lacks a privilege.
+    Raises ``Unreachable`` or ``TimedOut`` if there is no response.
     """
     prefetch(api, "version", STATUS, "nodes", RESOURCES)
     version = str(answers.record(api.get("version"), "version").get("version", "unknown"))
@@ -111,7 +111,7 @@ def _is_guest(entry: Json) -> bool:
 
 
 def _listed(entry: Json) -> tuple[ListedGuest, bool]:
-    """A guest, and whether it is a template."""
+    """Parse a guest of ``cluster/resources``, and whether it is a template."""
     kind: Literal["qemu", "lxc"] = "lxc" if entry["type"] == "lxc" else "qemu"
     name = str(entry.get("name") or "")  # guests of an offline node have none
     listed = ListedGuest(kind, int(entry["vmid"]), str(entry["node"]), name)
@@ -119,7 +119,7 @@ def _listed(entry: Json) -> tuple[ListedGuest, bool]:
 
 
 def read_guests(api: Client, listed: Iterable[ListedGuest]) -> tuple[GuestSeen, ...]:
-    """Read the facts of these guests in parallel; an unreadable one says why."""
+    """Read the facts of these guests in parallel; an unreadable fact has an error."""
     reader = GuestReader(api)
     by_vmid = {guest.vmid: guest for guest in listed}
     calls = {vmid: partial(reader.read, guest) for vmid, guest in sorted(by_vmid.items())}
@@ -134,7 +134,7 @@ def _guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> GuestSeen:
 
 
 def _rest(api: Client, online: list[str], rows: list[GuestRow]) -> Mapping[str, Any]:
-    """Information beside nodes and guests; each part may be missing, and says why."""
+    """Read storage, backup jobs, high availability and the DNS domain; each may fail alone."""
     jobs, uncovered = "cluster/backup", "cluster/backup-info/not-backed-up"
     managed, domain = "cluster/ha/resources", f"nodes/{online[0]}/dns" if online else ""
     calls: dict[str, tuple[str, Callable[[Any], Any]]] = {
@@ -192,7 +192,7 @@ def _stores(entries: Iterable[Json]) -> tuple[StoreSeen, ...]:
 
 
 def _place(entry: Json) -> str:
-    """Where a store's content is: a path, a server's share, a pool or a volume group."""
+    """Describe where a storage keeps its data: a path, a share, a pool or a volume group."""
     server = next((str(entry[key]) for key in ("server", "portal", "monhost") if key in entry), "")
     keys = ("export", "share", "datastore", "target", "pool", "thinpool", "vgname", "path")
     inside = next((str(entry[key]) for key in keys if key in entry), "")

@@ -1,1 +1,1 @@
-"""Commands on hosts, over ssh."""
+"""Run commands on hosts over ssh."""

@@ -24,7 +24,7 @@ from blackstart.errors import UsageError
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(10.0)
-"""``Match exec`` runs the user's commands, and ``CanonicalizeHostname`` queries DNS."""
+"""The timeout of ``ssh -G``, which may run ``Match exec`` commands and query DNS."""
 MOST_JUMPS = 8
 _Options = Mapping[str, list[str]]
 

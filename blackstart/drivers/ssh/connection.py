@@ -1,9 +1,8 @@
-"""One verified ssh connection: opened within a bound, or refused with a reason and a remedy.
+"""Open one verified ssh connection within a timeout, or fail with a reason and a fix.
 
 fabric opens it, without the files that it reads by default (``~/.ssh/config``, ``fabric.yaml``):
 only the inventory counts. fabric would also accept and store any unknown host key
-(``AutoAddPolicy``); here a key that is not in the declared file is refused. sshd(8) describes that
-file.
+(``AutoAddPolicy``); here a key that is not in the declared known_hosts file is refused.
 """
 
 from __future__ import annotations
@@ -41,8 +40,10 @@ KEEPALIVE_S = 5
 PEER_SILENCE_S = paced_seconds(12)
 LOG = "blackstart.ssh"
 IDLE_S = 1.0
-"""Seconds from one look of an idle connection at its keepalive to the next. With the tenth of a
-second that is paramiko's own, a thousand open connections take half of a processor."""
+"""The interval in seconds at which an idle connection checks whether a keepalive is due.
+
+With paramiko's default of 0.1 s, a thousand open connections use half a processor.
+"""
 # Python, and pytest for a drill that did not pass, would print paramiko's own tracebacks to the
 # terminal; our errors have the relevant part. Disabling propagation is not enough:
 # pytest 9 also listens to such loggers.
@@ -79,7 +80,7 @@ class SshTarget:
 
     @property
     def place(self) -> str:
-        """Its address as known_hosts has it."""
+        """Return the host's address in the notation of known_hosts."""
         return self._as_known(self.address)
 
     def keys_in(self, known: KnownHosts) -> list[PKey]:
@@ -98,19 +99,19 @@ class ConnectTimeout(Unreachable):
 
 
 class LoginRefused(Unreachable):
-    """The host key or the login was refused: an early retry would only make sshd penalise us."""
+    """The host key or the login was refused; retrying soon would only make sshd penalise us."""
 
 
 class KeyRefused(LoginRefused):
-    """The host key is right, but the host accepts none of our keys for that user."""
+    """The host key is correct, but the host accepts none of our keys for that user."""
 
 
 def dial(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
-    """An open, verified connection; each of its steps is bounded by ``timeout_s`` seconds.
+    """Open and verify a connection, allowing ``timeout_s`` seconds for each step.
 
-    The first one, a TCP connection, takes 10 s at most: that is enough to tell a slow host from an
-    address that drops packets. Raises ``LoginRefused`` for an unknown or changed host key and for a
-    refused login, otherwise ``TimedOut`` or ``Unreachable``.
+    The first step, the TCP connection, takes at most 10 s: that is enough to tell a slow host from
+    an address that drops packets. Raises ``LoginRefused`` for an unknown or changed host key and
+    for a refused login, otherwise ``TimedOut`` or ``Unreachable``.
     """
     files = (target.key, *target.more_keys) if target.key else target.more_keys
     login = KeyLogin(target.user, files, target.any_key or not target.key, target.agent, timeout_s)
@@ -120,8 +121,8 @@ def dial(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
         port=target.port,
         config=Config(lazy=True, ssh_config=SSHConfig()),
         connect_kwargs={
-            # Not fabric's connect_timeout: it is cut to whole seconds, and 0.9 s would mean no
-            # bound.
+            # Not fabric's connect_timeout: it is truncated to whole seconds, so 0.9 s would mean no
+            # timeout.
             "timeout": timeout_s,
             "auth_strategy": login,
             "banner_timeout": timeout_s,
@@ -152,15 +153,18 @@ def dial(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
 
 def _open(connection: Connection, client: SSHClient, target: SshTarget, timeout_s: float) -> None:
     connection.client = client
-    # Not by paramiko: it has the same bound for this and the whole key exchange, which
+    # Connect the socket here: paramiko has one timeout for that and the whole key exchange, which
     # takes more than 10 s on a busy emulated processor.
     connection.connect_kwargs["sock"] = _reach(target, min(timeout_s, CONNECT_S))
     connection.open()
 
 
 def _transport(sock: socket.socket, **settings: Any) -> Transport:
-    """One that prefers AES-GCM. With any other cipher paramiko compares the MAC of each packet in
-    Python, byte by byte, and a host's answer comes in hundreds of small packets."""
+    """Create a transport that prefers AES-GCM.
+
+    With any other cipher, paramiko compares the MAC of each packet byte by byte in Python, and a
+    host's output comes in hundreds of small packets.
+    """
     transport = Transport(sock, **settings)
     options = transport.get_security_options()
     options.ciphers = sorted(options.ciphers, key=lambda name: "-gcm" not in name)
@@ -219,7 +223,7 @@ def _how_to_know(target: SshTarget) -> str:
 
 
 def explain(host: str, target: SshTarget, error: Exception) -> DriverError:
-    """The reason in words for a person, with the remedy where there is one."""
+    """Convert a connection error to a ``DriverError`` with a readable reason and a fix."""
     if isinstance(error, DriverError):
         return error
     kind: type[DriverError] = LoginRefused
@@ -272,7 +276,7 @@ def silent(host: str, words: str, fix: str = "", refused: bool = False) -> Cause
 
 
 def _usual(error: Exception, host: str, target: SshTarget) -> str:
-    """What helps against an error that names no remedy itself."""
+    """Return the usual fix for a refused connection or login; empty for other errors."""
     match error:
         case ConnectionRefusedError():
             return (
@@ -285,9 +289,9 @@ def _usual(error: Exception, host: str, target: SshTarget) -> str:
 
 
 def _handshake_timed_out(error: SSHException) -> bool:
-    """Whether the bound ended the handshake: in paramiko's own thread, or in start_client's wait.
+    """Return whether the ssh handshake timed out, in paramiko's thread or in ``start_client``.
 
-    Both run against the same bound and either may notice first. The thread reads the banner and
-    raises the same words for a closed connection (EOFError), so its words alone say nothing.
+    Both use the same timeout, and either may notice first. The thread reads the banner and raises
+    the same message for a closed connection (EOFError), so the message alone is not enough.
     """
     return str(error) == "No existing session" or isinstance(error.__context__, TimeoutError)

@@ -12,7 +12,7 @@ from blackstart.errors import DriverError, TimedOut, Unreachable
 MAX_OUTPUT_BYTES = 8 * 1024 * 1024
 POLL_S = 0.1
 QUIET_POLL_S = 0.5
-"""At most, while a command prints nothing: hundreds of hosts are waited for at once."""
+"""The longest poll interval for a silent command; hundreds of hosts are polled at once."""
 GRACE_S = 1.0
 # A daemon started by the command keeps the output open after the command has ended.
 LINGER_S = 1.0
@@ -20,7 +20,7 @@ _CHUNK = 65536
 
 
 class _Output:
-    """The output so far, on both streams."""
+    """The stdout and stderr that a command has printed so far."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
@@ -30,7 +30,9 @@ class _Output:
         self._wait_s = POLL_S
 
     def pump(self, *, sending: bool) -> None:
-        """Read what is available, waiting a moment for more: longer while nothing comes or goes."""
+        """Read the available output, waiting briefly for more, and longer while the channel is
+        idle.
+        """
         self._channel.settimeout(POLL_S if sending else self._wait_s)
         try:
             data = self._channel.recv(_CHUNK)
@@ -54,7 +56,7 @@ class _Output:
 
 
 class _Input:
-    """The input still to be sent, then the end of input."""
+    """The standard input that remains to be sent to a command."""
 
     def __init__(self, channel: Channel, text: str | None) -> None:
         self._channel = channel
@@ -76,11 +78,11 @@ class _Input:
 
 
 def exchange(channel: Channel, command: str, stdin: str | None, deadline: float) -> CommandResult:
-    """Run ``command``; ``deadline`` on ``time.monotonic``, with one second of grace.
+    """Run ``command`` until ``deadline`` (of ``time.monotonic``), plus one second of grace.
 
     Input and output alternate, so that a command which prints before it has read all its input
-    cannot deadlock. Raises ``TimedOut``, ``Unreachable`` when the connection broke meanwhile,
-    ``DriverError`` when it prints too much.
+    cannot deadlock. Raises ``TimedOut``, ``Unreachable`` if the connection is lost, and
+    ``DriverError`` if the command prints too much.
     """
     channel.exec_command(command)
     channel.settimeout(POLL_S)

@@ -1,7 +1,7 @@
-"""Reads the declared known_hosts file, as sshd(8) describes it.
+"""Parse a known_hosts file, as sshd(8) describes it.
 
-paramiko's own reader fails at the first ``@revoked`` or ``@cert-authority`` line, so that files
-valid for OpenSSH could not be used, and ignores revocations.
+paramiko's own parser fails at the first ``@revoked`` or ``@cert-authority`` line, so it rejects
+files that are valid for OpenSSH, and it ignores revocations.
 """
 
 from __future__ import annotations
@@ -19,22 +19,22 @@ from blackstart.model.saved_text import decode
 
 @dataclass(frozen=True, slots=True)
 class KnownHosts:
-    """Key lines, and the keys (base64) that must never be accepted."""
+    """The key lines of a known_hosts file, and its revoked keys in base64."""
 
     lines: tuple[str, ...]
     revoked: frozenset[str]
 
     def keys_of(self, host: str) -> list[PKey]:
-        """Every key that a line has for a host (``10.0.0.1``, ``[10.0.0.1]:2222``).
+        """Return every key that is listed for a host (``10.0.0.1``, ``[10.0.0.1]:2222``).
 
-        Keys of other hosts are not looked at: each host of a large site would pay for all of them.
+        Keys of other hosts are not decoded, because that would be slow on a large site.
         """
         own = (line for line in self.lines if _is_for(host, line.partition(" ")[0].split(",")))
         return [entry.key for line in own if (entry := _entry(line)) is not None]
 
 
 def _is_for(host: str, patterns: Iterable[str]) -> bool:
-    """Whether a line applies: by a hashed name, ``*`` or ``?``, and not excluded by ``!``."""
+    """Return whether a line's patterns match a host: hashed, with ``*`` or ``?``, or ``!``."""
     found = False
     for pattern in patterns:
         if pattern.startswith("|"):
@@ -49,12 +49,12 @@ def _is_for(host: str, patterns: Iterable[str]) -> bool:
 def _matches(host: str, pattern: str) -> bool:
     if "*" not in pattern and "?" not in pattern:
         return host == pattern
-    # A bracket, as around a host with a port, is meant literally: to fnmatch it begins a set.
+    # A bracket, as around a host with a port, is literal here, but starts a set in fnmatch.
     return fnmatchcase(host, pattern.replace("[", "[[]"))
 
 
 def read(path: Path) -> KnownHosts:
-    """Read a file. Raises ``OSError``; a line that is no key line is skipped, as OpenSSH does."""
+    """Parse a known_hosts file, skipping invalid lines as OpenSSH does. Raises ``OSError``."""
     lines: list[str] = []
     revoked: set[str] = set()
     for line in decode(path.read_bytes(), "replace").splitlines():

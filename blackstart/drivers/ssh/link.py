@@ -21,16 +21,16 @@ from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.pace import paced
 
 SESSIONS_PER_HOST = 8  # sshd's default for MaxSessions is 10
-# On an established connection. A new one may take its whole bound: while a machine boots,
-# pam_systemd delays the first session until logind answers (measured: more than 5 s).
+# This applies to an established connection. A new one may use the whole timeout: while a machine
+# boots, pam_systemd delays the first session until logind answers (measured: over 5 s).
 OPEN_CHANNEL_S = paced(5.0)
 FREED_WITHIN_S = paced(5.0)
-"""sshd counts a session until it has buried its command, which a busy host does later."""
+"""How long to retry a refused session; a busy sshd is slow to free the previous ones."""
 # sshd since 9.8 adds 5 s of penalty for a failed login and refuses the address at 15 s
 # (sshd_config(5), PerSourcePenalties): one failure every 6 s never reaches that.
 REFUSED_PAUSE_S = 6.0
 FORWARD_GIVEN_UP_S = 140.0
-"""Longer than a Linux jump host retries a TCP connection (tcp(7), tcp_syn_retries)."""
+"""The timeout of a forwarding; longer than Linux retries a TCP connection (tcp_syn_retries)."""
 
 
 class ForwardingRefused(LoginRefused):
@@ -51,9 +51,9 @@ class Link:
 
     @contextmanager
     def channel(self, deadline: float) -> Iterator[Channel]:
-        """A channel on the existing connection, or on a new one.
+        """Open a session channel on the existing connection, or on a new one.
 
-        A dead connection is replaced once: nothing has been sent yet.
+        A dead connection is replaced once, which is safe because nothing has been sent yet.
         """
         if not self._sessions.acquire(timeout=self.left(deadline)):
             raise TimedOut(
@@ -156,7 +156,7 @@ class Link:
             self._lock.release()
 
     def left(self, deadline: float) -> float:
-        """Seconds until the deadline, or ``TimedOut``."""
+        """Return the seconds until the deadline, or raise ``TimedOut`` if it has passed."""
         left = deadline - time.monotonic()
         if left <= 0:
             raise TimedOut(f"{self.host}: no answer within the timeout")

@@ -33,7 +33,7 @@ LOCAL_GRACE_S = 1.0
 
 
 class SshRunner:
-    """``CommandRunner`` over ssh, for the hosts in ``targets``. Thread-safe."""
+    """A thread-safe ``CommandRunner`` over ssh, for the hosts in ``targets``."""
 
     def __init__(
         self,
@@ -41,9 +41,9 @@ class SshRunner:
         closed: Collection[str] = frozenset(),
         reachability: Reachability | None = None,
     ) -> None:
-        """``closed`` names hosts with ``ssh: none``.
+        """Create a runner; ``closed`` names the hosts with ``ssh: none``.
 
-        A host that is down in ``reachability`` is not tried.
+        No connection is attempted to a host that ``reachability`` marks as down.
         """
         self._jumps: dict[SshTarget, Link] = {}
         self._links = {host: self._new_link(host, target) for host, target in targets.items()}
@@ -63,14 +63,14 @@ class SshRunner:
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
-        """Run ``command`` with a POSIX shell, at most ``timeout_s`` seconds, connecting included.
+        """Run ``command`` with a POSIX shell, within ``timeout_s`` seconds including connecting.
 
-        Raises ``Unreachable`` when there is no connection (its subclass ``LoginRefused``
-        when host key or login are refused) and ``TimedOut``; ``DriverError`` when the
-        command prints more than 8 MiB. A non-zero exit is no error. ``because`` of the first two
-        names the host: nothing that only it shows is seen.
+        The command runs as root if the target has ``sudo`` and the host allows it. A non-zero exit
+        status is not an error.
 
-        The command runs as root where the target has ``sudo`` and the host allows it.
+        Raises ``Unreachable`` if there is no connection (``LoginRefused`` if the host key or the
+        login is refused), ``TimedOut``, and ``DriverError`` if the command prints more than 8 MiB.
+        If the host itself is at fault, the error's ``because`` names it as the cause.
         """
         link = self._link(host)
         if link.target.sudo is None:
