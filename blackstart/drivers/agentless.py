@@ -93,7 +93,7 @@ class WithAgentless:
         return self.control.reboot(guest, timeout_s=timeout_s)
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        """Ask the wrapped driver whether the node has started its guests. Raises ``DriverError``."""
+        """Return whether the node has finished starting its guests. Raises ``DriverError``."""
         return self.control.starts_finished(node, since_wall)
 
     def _ask(self, facts: GuestFacts, guest: Guest) -> list[str]:

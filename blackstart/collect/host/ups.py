@@ -215,7 +215,7 @@ def _without_port(server: str) -> str:
 
 
 def _drivers(lines: list[str]) -> dict[str, dict[str, str]]:
-    """Parse the driver sections of ups.conf; of the global options, only ``pollinterval`` counts."""
+    """Parse the driver sections of ups.conf; ``pollinterval`` is the only global option."""
     drivers: dict[str, dict[str, str]] = {}
     shared: dict[str, str] = {}
     section = shared

@@ -38,7 +38,7 @@ class _Branch:
 
 
 def commands_for(outline: Iterable[str], name: str = "") -> tuple[Command, ...]:
-    """Return the commands that may run when the script is called for the timer or event ``name``."""
+    """Return the commands that a script may run for the timer or event ``name``."""
     words = deque(word for line in outline for word in (*line.split(), ";"))
     return tuple(_walk(words, name))
 

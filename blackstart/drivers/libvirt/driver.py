@@ -20,7 +20,7 @@ from blackstart.model.readiness import DomainFacts
 
 _FIXES = {
     domains.NO_VIRSH: "apt install libvirt-clients",
-    "has not started its guests": "systemctl start libvirtd.service || systemctl start virtqemud",
+    NOT_STARTED: "systemctl start libvirtd.service || systemctl start virtqemud",
     "ermission denied": "usermod -aG libvirt {user}",
     "authentication": "usermod -aG libvirt {user}",
     "": "systemctl status libvirtd.service virtqemud.service",

@@ -119,7 +119,7 @@ def image_ids(answer: object) -> tuple[int, ...]:
 
 @understood
 def image(answer: Json) -> BootImage:
-    """Parse the newest version of ``boot-resources/{id}/``; versions are dates that sort as text."""
+    """Parse the newest version of ``boot-resources/{id}/``; versions are sortable dates."""
     versions: Json = answer["sets"]
     newest = max(versions, default=None)
     held: Json = versions[newest] if newest is not None else {"size": 0, "complete": False}

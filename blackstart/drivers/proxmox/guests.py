@@ -78,7 +78,7 @@ class _Cluster:
 
 
 class GuestReader:
-    """A reader of guest facts for one snapshot, which lists the cluster once and skips dead nodes."""
+    """A reader of guest facts for one snapshot; it lists guests once and skips dead nodes."""
 
     def __init__(self, api: Client) -> None:
         self._api = api

@@ -30,7 +30,7 @@ from blackstart.drivers.ssh.known_hosts import KnownHosts
 from blackstart.drivers.sudo import Sudo
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.invocation import command_line
-from blackstart.model.cause import Cause
+from blackstart.model.cause import SSH_FAILED, Cause
 from blackstart.pace import paced, paced_seconds
 
 # SYNs are sent after 0, 1, 3 and 7 s (tcp(7)): a host that answers none of them is down or behind
@@ -264,15 +264,15 @@ def explain(host: str, target: SshTarget, error: Exception) -> DriverError:
 
 
 def silent(host: str, words: str, fix: str = "", refused: bool = False) -> Cause:
-    """A host of which nothing can be read by ssh."""
+    """Build the cause that groups all findings about a host that cannot be read over ssh."""
     what = "cannot be read" if refused else "does not answer"
-    # The operating system's words begin with a capital: "Connection refused".
+    # The operating system's messages begin with a capital: "Connection refused".
     said = f"{words[:1].lower()}{words[1:]}"
     fix = fix or (
         f"check that {host} is on and reachable, then test the connection with: "
         f"{command_line('doctor')}"
     )
-    return Cause(host, f"{host} {what} (ssh: {said})", fix)
+    return Cause(host, f"{host} {what} (ssh: {said})", fix, SSH_FAILED)
 
 
 def _usual(error: Exception, host: str, target: SshTarget) -> str:
