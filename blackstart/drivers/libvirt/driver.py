@@ -16,6 +16,7 @@ from blackstart.model.domain_needs import Kind
 from blackstart.model.guest_ids import connection_of, identity
 from blackstart.model.host_survey import Domains
 from blackstart.model.inventory import Inventory
+from blackstart.model.libvirt_guests import NOT_STARTED
 from blackstart.model.readiness import DomainFacts
 
 _FIXES = {
