@@ -1,7 +1,7 @@
-"""Could the host and its services still be reached after a reboot?
+"""Check that the host and its services are still reachable after a reboot.
 
-Reads ``sshd -T``, the login's key files, the live firewall rules, and the files of nftables, ufw
-and iptables that a boot loads.
+Reads ``sshd -T``, the login's key files, the live firewall rules, and the nftables, ufw and
+iptables files that are loaded at boot.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Does every guest come back at its address, and do all sources agree on it?
+"""Check that every guest keeps its IP address, and that all sources agree on it.
 
-The whole table: ``blackstart addresses --inventory FILE``.
+For the full table, run ``blackstart addresses --inventory FILE``.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.check
 
 @pytest.fixture
 def with_maas(inventory: Inventory) -> None:
-    """The DHCP server is known only where the inventory declares MAAS."""
+    """Skip the check unless the inventory declares MAAS, which provides the DHCP data."""
     if inventory.maas is None:
         pytest.skip("the inventory does not declare MAAS")
 

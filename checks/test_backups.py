@@ -1,7 +1,7 @@
-"""If a node or its store is lost: are there backups to restore, and are they readable?
+"""Check that usable backups exist in case a node or its storage is lost.
 
-Reads ``cluster/backup`` and each store's ``content`` from the API, and the archive of ``/etc/pve``
-over ssh on its host.
+Reads ``cluster/backup`` and each storage's ``content`` from the API, and the archive of
+``/etc/pve`` over ssh on the host that stores it.
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ from blackstart.model.restore_points import damage, is_unfinished, may_be_runnin
 pytestmark = pytest.mark.check
 
 LOST_CONFIGURATION = "hypervisor-down"
-CLOCKS_APART_S = 120.0
-VERIFIED_S = 35 * 86_400.0
-"""A verify job runs once a month at least: by default it repeats a verification after 30 days."""
+MAX_CLOCK_SKEW_S = 120.0
+MAX_VERIFIED_AGE_S = 35 * 86_400.0
+"""The maximum age of a verified backup. By default, verify jobs repeat after 30 days."""
 UNDECLARED = Cause(
     "backups",
     "the inventory declares no backup of /etc/pve",
@@ -49,22 +49,22 @@ NO_JOB = Cause(
     "STORE",
 )
 _DEVICE = re.compile(r"(scsi|virtio|ide|sata|efidisk|tpmstate|rootfs|mp|net)[0-9]*")
-"""A disk or network card, as qm.conf(5) and pct.conf(5) name them."""
-NEVER_WITHOUT = ("storage.cfg", "user.cfg")
+"""Configuration keys of disks and NICs (qm.conf(5), pct.conf(5))."""
+REQUIRED_FILES = ("storage.cfg", "user.cfg")
 
 
 @pytest.fixture
 def declared(inventory: Inventory) -> Backup:
-    """Where copies of ``/etc/pve`` are; skips a site without Proxmox VE."""
+    """Return where the backups of ``/etc/pve`` are kept. Skips a site without Proxmox VE."""
     if inventory.proxmox is None:
         pytest.skip("the inventory does not declare Proxmox VE")
-    return _declared(inventory)
+    return _require_declared_backup(inventory)
 
 
 @pytest.fixture
 def copy(declared: Backup, readiness: Readiness) -> tuple[ConfigurationCopy, str]:
-    """The newest copy of ``/etc/pve``, and where it was read."""
-    return _copy(declared, readiness)
+    """Return the newest backup of ``/etc/pve``, and its source for use as evidence."""
+    return _newest_etc_pve_backup(declared, readiness)
 
 
 @pytest.mark.claim(
@@ -88,11 +88,11 @@ def test_configuration_copy_is_fresh(declared: Backup, copy: tuple[Configuration
         touches=(declared.host,),
     )
     expect(
-        -CLOCKS_APART_S <= age_s <= declared.max_age,
-        f"the newest backup of /etc/pve is {_days(age_s)} old; the limit is "
-        f"{_days(declared.max_age)}"
+        -MAX_CLOCK_SKEW_S <= age_s <= declared.max_age,
+        f"the newest backup of /etc/pve is {_format_days(age_s)} old; the limit is "
+        f"{_format_days(declared.max_age)}"
         if age_s >= 0
-        else f"the newest backup of /etc/pve is dated {_days(-age_s)} in the future",
+        else f"the newest backup of /etc/pve is dated {_format_days(-age_s)} in the future",
         evidence=copy[1],
         fix="create a new backup and find out why it was not made on schedule; also check the "
         f"clock of {declared.host}",
@@ -126,8 +126,8 @@ def test_configuration_copy_is_complete(
     copy: tuple[ConfigurationCopy, str], proxmox: ProxmoxFacts
 ) -> None:
     """The backup of ``/etc/pve`` contains the storage, user, corosync and guest configurations."""
-    _needs_one(copy[0])
-    needed = [*NEVER_WITHOUT]
+    _skip_without_backup(copy[0])
+    needed = [*REQUIRED_FILES]
     if len(value_of(proxmox.votes).nodes) > 1:
         needed.append("corosync.conf")
     directory = {"qemu": "qemu-server", "lxc": "lxc"}
@@ -135,7 +135,7 @@ def test_configuration_copy_is_complete(
     lacking = [name for name in needed if name not in there]
     for row in value_of(proxmox.guests):
         name = f"{directory[row.kind]}/{row.vmid}.conf"
-        # A guest that has moved since then is below its earlier node.
+        # A guest that has migrated since the backup is under its previous node.
         if not any(file.startswith("nodes/") and file.endswith(f"/{name}") for file in there):
             lacking.append(f"nodes/{row.node}/{name}")
     expect(
@@ -152,7 +152,7 @@ def test_configuration_copy_is_complete(
 )
 def test_configuration_copy_can_be_read(copy: tuple[ConfigurationCopy, str]) -> None:
     """The backup of ``/etc/pve`` unpacks completely, and its files have the expected content."""
-    _needs_one(copy[0])
+    _skip_without_backup(copy[0])
     empty = [name for name, parts in copy[0].parsed.items() if not parts]
     expect(
         bool(copy[0].parsed) and not empty,
@@ -172,11 +172,11 @@ def test_configuration_copy_brings_guests_back(
 
     Notes: Not checked: values such as disk sizes, because only key names are read from the backup.
     """
-    _needs_one(copy[0])
+    _skip_without_backup(copy[0])
     lacking = []
     for row in value_of(proxmox.guests):
         file = next((it for it in copy[0].parsed if it.endswith(f"/{row.vmid}.conf")), None)
-        # Without a file configuration_copy_is_complete says so; of templates nothing is read.
+        # configuration_copy_is_complete reports a missing file. Templates are not read.
         if file is not None and not row.template:
             there = copy[0].parsed[file]
             new = [
@@ -209,14 +209,14 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
     off = [job.id for job in covering if not job.enabled]
     covered = any(job.enabled for job in covering)
     if not covered and row.vmid not in value_of(proxmox.uncovered):
-        _must_show_pools(proxmox, row)
+        _require_pools_visible(proxmox, row)
     expect(
         covered and row.vmid not in value_of(proxmox.uncovered),
         f"no enabled backup job covers {guest}" + (f" (disabled: {', '.join(off)})" if off else ""),
         evidence=(proxmox.jobs.source, proxmox.uncovered.source),
         fix="pvesh set /cluster/backup/JOB --enabled 1, or add the guest to a job under "
         "Datacenter > Backup",
-        because=_no_job(proxmox),
+        because=_no_backup_job_cause(proxmox),
     )
     if row.kind != "lxc":
         return
@@ -257,12 +257,14 @@ def test_backup_of_the_guest_is_fresh(
     kind = "backup" if len(found) == len(restorable(found)) else "restorable backup"
     expect(
         age_s is not None and age_s <= allowed,
-        f"the newest {kind} of {guest} is {_days(age_s)} old; the limit is {_days(allowed)}"
+        f"the newest {kind} of {guest} is {_format_days(age_s)} old; the limit is "
+        f"{_format_days(allowed)}"
         if age_s is not None
         else f"there is no {kind} of {guest}",
         evidence=source,
-        fix=f"{_vzdump(proxmox, row, found)}; then read the task log of the backup job's last run",
-        because=_no_job(proxmox) if not found else None,
+        fix=f"{_vzdump_command(proxmox, row, found)}; then read the task log of the backup job's "
+        "last run",
+        because=_no_backup_job_cause(proxmox) if not found else None,
     )
 
 
@@ -289,8 +291,8 @@ def test_backup_of_the_guest_is_whole(
         not is_unfinished(newest),
         f"{newest.volid}, the newest backup of {guest}, {damage(newest)}",
         evidence=source,
-        fix=f"{_vzdump(proxmox, row, found)}; the task log of the failed backup shows why it "
-        "stopped",
+        fix=f"{_vzdump_command(proxmox, row, found)}; the task log of the failed backup shows why "
+        "it stopped",
     )
 
 
@@ -313,8 +315,8 @@ def test_backup_of_the_guest_is_verified(
     found, source = backups_of(proxmox, row, only=servers)
     if not found:
         pytest.skip(f"{guest} has no backup on the backup server ({'; '.join(source)})")
-    # The newest waits for the next run of the verify job.
-    since = proxmox.taken_at - VERIFIED_S
+    # The newest backup may still be waiting for the next run of the verify job.
+    since = proxmox.taken_at - MAX_VERIFIED_AGE_S
     judged = next((it for it in found if it.verified and (it.made_at or 0.0) >= since), found[0])
     expect(
         judged.verified == "ok",
@@ -336,10 +338,11 @@ def test_missed_backups_are_made_up_for(proxmox: ProxmoxFacts) -> None:
     jobs = value_of(proxmox.jobs)
     if not any(job.enabled for job in jobs):
         pytest.skip(f"no backup job is enabled ({proxmox.jobs.source})")
-    forgetful = [job.id for job in jobs if job.enabled and not job.repeats_missed]
+    without_catch_up = [job.id for job in jobs if job.enabled and not job.repeats_missed]
     expect(
-        not forgetful,
-        f"backup job {', '.join(forgetful)} does not catch up on a run missed while a node was off",
+        not without_catch_up,
+        f"backup job {', '.join(without_catch_up)} does not catch up on a run missed while a node "
+        "was off",
         evidence=proxmox.jobs.source,
         fix="pvesh set /cluster/backup/JOB --repeat-missed 1",
     )
@@ -354,7 +357,7 @@ def test_backup_server_is_not_on_what_it_protects(
     A backup server that runs on this cluster is lost with it, along with every backup that exists
     only there.
     """
-    if not _servers(proxmox):
+    if not _backup_server_storages(proxmox):
         shown(proxmox, "/storage")
         pytest.skip(f"there is no Proxmox Backup Server ({proxmox.stores.source})")
     servers = [
@@ -397,11 +400,11 @@ def test_backup_key_is_kept_elsewhere(
 
     Notes: The key must be in the backup of ``/etc/pve``.
     """
-    encrypting = [store.name for store in _servers(proxmox) if store.key]
+    encrypting = [store.name for store in _backup_server_storages(proxmox) if store.key]
     if not encrypting:
         shown(proxmox, "/storage")
         pytest.skip(f"no storage encrypts its backups ({proxmox.stores.source})")
-    copy, source = _copy(_declared(inventory), readiness)
+    copy, source = _newest_etc_pve_backup(_require_declared_backup(inventory), readiness)
     there = set(copy.files)
     lacking = [name for name in encrypting if f"priv/storage/{name}.enc" not in there]
     expect(
@@ -416,13 +419,13 @@ def test_backup_key_is_kept_elsewhere(
     )
 
 
-def _no_job(proxmox: ProxmoxFacts) -> Cause | None:
-    """The cause of all that is not backed up, where no job does it."""
+def _no_backup_job_cause(proxmox: ProxmoxFacts) -> Cause | None:
+    """Return the shared root cause of missing backups if no backup job is enabled."""
     jobs = proxmox.jobs.value
     return NO_JOB if jobs is not None and not any(job.enabled for job in jobs) else None
 
 
-def _declared(inventory: Inventory) -> Backup:
+def _require_declared_backup(inventory: Inventory) -> Backup:
     if inventory.backups.etc_pve is None:
         raise Unproven(
             "the inventory declares no backup of /etc/pve; add backups: {etc_pve: {host: HOST, "
@@ -432,31 +435,34 @@ def _declared(inventory: Inventory) -> Backup:
     return inventory.backups.etc_pve
 
 
-def _copy(declared: Backup, readiness: Readiness) -> tuple[ConfigurationCopy, str]:
+def _newest_etc_pve_backup(declared: Backup, readiness: Readiness) -> tuple[ConfigurationCopy, str]:
     seen = readiness.configuration_copy
     if seen is None:
         raise Unproven(f"the backup directory {declared.host}:{declared.path} was not inspected")
     return value_of(seen), f"{seen.source}: {value_of(seen).path or 'none'}"
 
 
-def _needs_one(copy: ConfigurationCopy) -> None:
-    """Skips without a copy: that is one finding, not three."""
+def _skip_without_backup(copy: ConfigurationCopy) -> None:
+    """Skip the check if there is no backup of ``/etc/pve``, so that this is reported only once."""
     if not copy.path:
         pytest.skip("there is no backup of /etc/pve; see configuration_copy_is_fresh")
 
 
-def _days(seconds: float) -> str:
+def _format_days(seconds: float) -> str:
     return f"{seconds / 86400:.1f} days"
 
 
-def _servers(proxmox: ProxmoxFacts) -> list[StoreDefinition]:
+def _backup_server_storages(proxmox: ProxmoxFacts) -> list[StoreDefinition]:
     return [
         store for store in value_of(proxmox.stores) if store.kind == "pbs" and not store.disabled
     ]
 
 
-def _must_show_pools(proxmox: ProxmoxFacts, row: GuestRow) -> None:
-    """Without Pool.Audit no guest seems to be in a pool, and a job by pool seems to cover none."""
+def _require_pools_visible(proxmox: ProxmoxFacts, row: GuestRow) -> None:
+    """Raise ``Unproven`` if a backup job selects a pool whose members the API token cannot see.
+
+    Without Pool.Audit no guest appears to be in a pool, so the job appears to cover nothing.
+    """
     for job in value_of(proxmox.jobs):
         path = f"/pool/{job.pool}"
         if not (job.enabled and job.pool) or row.pool or "Pool.Audit" in rights(proxmox, path):
@@ -467,10 +473,10 @@ def _must_show_pools(proxmox: ProxmoxFacts, row: GuestRow) -> None:
         )
 
 
-def _vzdump(proxmox: ProxmoxFacts, row: GuestRow, found: list[Volume]) -> str:
-    """The command for a new backup: where the newest one is, else in a store for backups.
+def _vzdump_command(proxmox: ProxmoxFacts, row: GuestRow, found: list[Volume]) -> str:
+    """Return the command that backs up the guest to its last backup storage, or else to any.
 
-    Without ``--remove 0`` it would prune the older ones (vzdump(1)).
+    ``--remove 0`` keeps vzdump from pruning the older backups (vzdump(1)).
     """
     stores = [volume.volid.partition(":")[0] for volume in found]
     stores += [

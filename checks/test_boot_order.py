@@ -1,4 +1,4 @@
-"""Does anything wait for itself after a power loss? From the boot graph (docs/boot-graph.md)."""
+"""Check the boot graph for circular dependencies after a power cut (docs/boot-graph.md)."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_boot_does_not_wait_for_itself(
         pytest.skip(f"{machine} is not a hypervisor (inventory: nodes.{machine}.role)")
     boot = f"{PartKind.BOOT}/{machine}"
     found = [cycle for cycle in cycles(boot_graph) if boot in cycle.parts]
-    _none(found, f"the boot of {machine} has a circular dependency", boot_graph)
+    _expect_no_cycles(found, f"the boot of {machine} has a circular dependency", boot_graph)
     all_seen(boot_graph, boot_graph.behind(boot))
 
 
@@ -41,15 +41,15 @@ def test_guest_start_does_not_wait_for_itself(guest: str, boot_graph: BootGraph)
     found = [
         cycle
         for cycle in cycles(boot_graph)
-        if start in cycle.parts and not any(_is_boot(part) for part in cycle.parts)
+        if start in cycle.parts and not any(_is_boot_part(part) for part in cycle.parts)
     ]
-    _none(found, f"{guest} depends on something that starts only after it", boot_graph)
+    _expect_no_cycles(found, f"{guest} depends on something that starts only after it", boot_graph)
     needed = boot_graph.behind(start)
-    boots = [part for part in needed if _is_boot(part)]
+    boots = [part for part in needed if _is_boot_part(part)]
     all_seen(boot_graph, needed.difference(*(boot_graph.behind(boot) for boot in boots)))
 
 
-def _none(found: list[Cycle], problem: str, graph: BootGraph) -> None:
+def _expect_no_cycles(found: list[Cycle], problem: str, graph: BootGraph) -> None:
     parts = [graph.by_id[part] for cycle in found for part in cycle.parts]
     names = {name for part in parts for name in (part.host, part.guest) if name}
     expect(
@@ -58,22 +58,25 @@ def _none(found: list[Cycle], problem: str, graph: BootGraph) -> None:
         evidence=tuple(dict.fromkeys(line for cycle in found for line in cycle.evidence)),
         fix="; ".join(dict.fromkeys(cycle.fix for cycle in found)),
         touches=tuple(sorted(names)),
-        harms=("cold-start", *sorted(set().union(*(_alone(cycle, graph) for cycle in found)))),
-        because=_cause(found[0]) if len(found) == 1 else None,
+        harms=(
+            "cold-start",
+            *sorted(set().union(*(_reboots_triggering_cycle(cycle, graph) for cycle in found))),
+        ),
+        because=_cycle_cause(found[0]) if len(found) == 1 else None,
     )
 
 
-def _alone(cycle: Cycle, graph: BootGraph) -> set[str]:
-    """The reboot that is enough for it: that of the only machine that carries its parts."""
+def _reboots_triggering_cycle(cycle: Cycle, graph: BootGraph) -> set[str]:
+    """Return the reboot that triggers this cycle, if all of its parts are on one machine."""
     hosts = {graph.by_id[part].host for part in cycle.parts} - {None}
     return {f"reboot:{host}" for host in hosts} if len(hosts) == 1 else set()
 
 
-def _cause(cycle: Cycle) -> Cause:
-    """A cycle is one cause for every machine and guest in it."""
+def _cycle_cause(cycle: Cycle) -> Cause:
+    """Build the root cause that all machines and guests in a dependency cycle share."""
     first = min(cycle.parts)
     return Cause(first, f"{first} has a circular dependency: {' > '.join(cycle.parts)}", cycle.fix)
 
 
-def _is_boot(part: str) -> bool:
+def _is_boot_part(part: str) -> bool:
     return part.startswith(f"{PartKind.BOOT}/")

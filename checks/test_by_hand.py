@@ -1,4 +1,4 @@
-"""Would a boot bring back what was set by hand on a running host?
+"""Check that changes made by hand on a running host survive a reboot.
 
 Reads /var/lib/systemd/linger, users' cgroups, iSCSI records and sessions, ``zfs get``, /proc/sys,
 ``ip route``, ``iptables -t nat -S``, ``firewall-cmd``, ``ss -ltnp``, and files and scripts in /etc.
@@ -36,8 +36,8 @@ REQUIRES = "x-systemd.requires="
 NUMBER = re.compile(r"\d+$")
 
 
-def _may_act_at_boot(facts: HostBootFacts) -> list[str]:
-    """Units of the owner that a boot starts, and that have ended: they may have done it."""
+def _finished_custom_units(facts: HostBootFacts) -> list[str]:
+    """Return the custom units that ran at boot and have exited; these may have made any change."""
     return [
         unit.name
         for unit in value_of(facts.units)
@@ -81,19 +81,25 @@ def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> 
         pytest.skip(f"there is no iSCSI session ({facts.iscsi.source})")
     links = value_of(facts.links)
     root = mounting.on_top(value_of(facts.mounted), "/")
-    # The initrd has logged in to the one that has the root.
-    sessions = tuple(it for it in sessions if root is None or not _is_on(root, it, links))
+    # The initrd logs in to the target that holds the root file system.
+    sessions = tuple(
+        it for it in sessions if root is None or not _is_on_iscsi_session(root, it, links)
+    )
     wrong, early = {}, []
     for line in value_of(facts.fstab):
         item = mounting.on_top(value_of(facts.mounted), line.path)
         if item is None or not mounting.at_boot(line):
             continue
         for session in sessions:
-            if not _is_on(item, session, links):
+            if not _is_on_iscsi_session(item, session, links):
                 continue
             if session.startup == "manual":
                 wrong[line.path] = (line, session)
-            elif session.startup == "automatic" and _is_too_early(line) and line not in early:
+            elif (
+                session.startup == "automatic"
+                and _is_required_before_network(line)
+                and line not in early
+            ):
                 early.append(line)
     expect(
         not wrong,
@@ -125,20 +131,20 @@ def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boots: HostBoots) -> 
     )
 
 
-def _is_on(item: Mounted, session: IscsiSession, links: Mapping[str, str]) -> bool:
-    """Whether this is mounted from a disk of the session."""
+def _is_on_iscsi_session(item: Mounted, session: IscsiSession, links: Mapping[str, str]) -> bool:
+    """Return whether this mount is on a disk of the iSCSI session."""
     disk = links.get(item.source, item.source)
     real = {links.get(path, path) for path in session.disks}
     return bool({item.source, disk, NUMBER.sub("", disk)} & {*session.disks, *real})
 
 
-def _is_too_early(line: FstabLine) -> bool:
-    """Whether a boot waits for it before the network is there."""
+def _is_required_before_network(line: FstabLine) -> bool:
+    """Return whether the boot waits for this fstab entry before the network is up."""
     return mounting.is_required(line) and "_netdev" not in line.options
 
 
-def _with_the_root(item: Mounted, facts: HostBootFacts) -> bool:
-    """Whether it is the root or a part of it, which the initrd mounts."""
+def _is_in_root_dataset(item: Mounted, facts: HostBootFacts) -> bool:
+    """Return whether this is the root dataset or one of its children, which the initrd mounts."""
     root = mounting.on_top(value_of(facts.mounted), "/")
     return root is not None and f"{item.source}/".startswith(f"{root.source}/")
 
@@ -163,12 +169,12 @@ def test_datasets_are_mounted_at_boot(host: str, host_boots: HostBoots) -> None:
         for item in value_of(facts.mounted)
         if item.fstype == "zfs"
         and item.source in left_out
-        # A login mounts those of people (pam_zfs_key(8)).
+        # Home directories are mounted at login (pam_zfs_key(8)).
         and not item.target.startswith("/home/")
         and item.target not in started
-        and not _with_the_root(item, facts)
+        and not _is_in_root_dataset(item, facts)
     ]
-    if wrong and (scripts := _may_act_at_boot(facts)):
+    if wrong and (scripts := _finished_custom_units(facts)):
         raise Unproven(f"cannot tell whether {', '.join(scripts)} mounts {wrong[0].source} at boot")
     expect(
         not wrong,
@@ -283,20 +289,20 @@ def test_nothing_serves_from_a_login(host: str, host_boots: HostBoots) -> None:
     """
     boot = HostView(host_boots, host)
     found = boot.by_hand
-    told = ", ".join(f"{item.name} at {item.address}" for item in found.left)
-    # A boot may start the same program; its name alone does not tell.
-    if found.left and (maybe := [*found.restarters, *_may_act_at_boot(boot.facts)]):
-        raise Unproven(f"cannot tell whether {', '.join(maybe)} starts {told} at boot")
+    description = ", ".join(f"{item.name} at {item.address}" for item in found.left)
+    # Something may start the same program at boot, which the program's name alone does not show.
+    if found.left and (maybe := [*found.restarters, *_finished_custom_units(boot.facts)]):
+        raise Unproven(f"cannot tell whether {', '.join(maybe)} starts {description} at boot")
     boot.expect(
         not found.left,
-        f"servers that were started by hand will not start at boot: {told}",
+        f"servers that were started by hand will not start at boot: {description}",
         fix="write a systemd unit for each server with [Install] WantedBy=multi-user.target, and "
         "enable it",
     )
 
 
-MADE = ("macvlan", "ipvlan", "vlan", "bond", "dummy", "wireguard")
-SET_AGAIN = {
+VIRTUAL_KINDS = ("macvlan", "ipvlan", "vlan", "bond", "dummy", "wireguard")
+PERSIST_FIXES = {
     "sysctl": "echo {0} >>/etc/sysctl.d/90-{1}.conf",
     "route": "add the route {0} to the configuration of its interface",
     "rule": "{2}",
@@ -326,7 +332,7 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
     if found and any(it.name == TRUENAS and it.active == "active" for it in value_of(facts.units)):
         pytest.skip("TrueNAS keeps its settings in a database and applies them at boot")
     if any(item.kind == "card" for item in found):
-        unwritten = _made_by_hand(facts)
+        unwritten = _unconfigured_virtual_interfaces(facts)
         found = tuple(it for it in found if it.kind != "card" or it.text in unwritten)
     expect(
         not found,
@@ -335,7 +341,7 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
         evidence=facts.unwritten.source,
         fix="; ".join(
             dict.fromkeys(
-                SET_AGAIN[it.kind].format(
+                PERSIST_FIXES[it.kind].format(
                     it.text, it.text.partition("=")[0].rpartition(".")[2], saving_rules(facts)
                 )
                 for it in found
@@ -344,8 +350,11 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
     )
 
 
-def _made_by_hand(facts: HostBootFacts) -> set[str]:
-    """Interfaces with an address that no program makes: a bridge needs a port of hardware."""
+def _unconfigured_virtual_interfaces(facts: HostBootFacts) -> set[str]:
+    """Return the virtual interfaces that have an address but no configuration.
+
+    A bridge counts only if it has a physical port.
+    """
     cards = value_of(facts.cards)
     bridges = {card.master for card in cards if not card.kind}
     units = {unit.name for unit in value_of(facts.units) if unit.wanted_by}
@@ -355,7 +364,7 @@ def _made_by_hand(facts: HostBootFacts) -> set[str]:
         for card in cards
         if card.up
         and card.addresses
-        and (card.kind in MADE or (card.kind == "bridge" and card.name in bridges))
+        and (card.kind in VIRTUAL_KINDS or (card.kind == "bridge" and card.name in bridges))
         and f"wg-quick@{card.name}.service" not in units
     } - written
 
@@ -390,10 +399,10 @@ def test_units_of_users_start_at_boot(host: str, host_boots: HostBoots) -> None:
     found = boot.user_units
     if not found:
         boot.skip("no systemd user service is running")
-    told = (it for it in found if it.quadlet or it.name == "docker.service")
-    wrong = [it for it in found if not it.starts or not (it.lingers or it in {*told})]
-    orders = [f"loginctl enable-linger {it.user}" for it in wrong if not it.lingers]
-    orders += [
+    description = (it for it in found if it.quadlet or it.name == "docker.service")
+    wrong = [it for it in found if not it.starts or not (it.lingers or it in {*description})]
+    commands = [f"loginctl enable-linger {it.user}" for it in wrong if not it.lingers]
+    commands += [
         f"add [Install] WantedBy=default.target to {it.name.removesuffix('.service')}.container"
         if it.quadlet
         else f"as user {it.user}: systemctl --user enable {it.name}"
@@ -408,5 +417,5 @@ def test_units_of_users_start_at_boot(host: str, host_boots: HostBoots) -> None:
             else f"{it.name} of user {it.user} will not start at boot: the user has lingering off"
             for it in wrong
         ),
-        fix="; ".join(dict.fromkeys(orders)),
+        fix="; ".join(dict.fromkeys(commands)),
     )

@@ -1,7 +1,7 @@
-"""Would the cluster work again after a boot: votes, clocks, certificates, services, failover?
+"""Check that the Proxmox VE cluster works after a reboot: quorum, clocks, services and failover.
 
 Reads ``cluster/`` (status, config, ha, options, replication) and each node's certificates, time and
-services from the API, and ``corosync-quorumtool -s`` where there is ssh.
+services from the API, and ``corosync-quorumtool -s`` if ssh is available.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ pytestmark = pytest.mark.check
 
 DAY_S = 86_400.0
 CERTIFICATE_DAYS = 14
-"""The vendor's own are renewed two weeks before they expire, ACME's thirty days (pveupdate)."""
-CLOCK_APART_S = 2.0
+"""The minimum days left. pveupdate renews built-in certificates at 14 days, and ACME ones at 30."""
+MAX_CLOCK_SKEW_S = 2.0
 SYNC_LATE_S = 2 * 3600.0
-"""Seconds after the scheduled time (pvesr(1))."""
+"""How many seconds a replication job may be overdue (pvesr(1))."""
 NEEDED = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
 HA_NEEDED = ("pve-ha-lrm", "pve-ha-crm")
-"""Without them a guest under high availability stays off, even on a healthy node."""
+"""The services without which a guest that high availability manages stays off."""
 STARTED_AT_BOOT = ("enabled", "alias", "static", "indirect", "generated")
 
 
@@ -64,7 +64,7 @@ def test_quorum_survives_without_it(
     if hypervisor not in votes.nodes:
         raise Unproven(f"{proxmox.votes.source}: no quorum votes are listed for {hypervisor}")
     left, needed, source = votes_without(hypervisor, proxmox, facts)
-    if left < needed and (why := _why_none_resets(hypervisor, proxmox)):
+    if left < needed and (why := _reason_no_node_fences(hypervisor, proxmox)):
         pytest.skip(
             f"the other nodes keep running without quorum until {hypervisor} is back: high "
             f"availability {why} ({proxmox.high_availability.source})"
@@ -74,12 +74,12 @@ def test_quorum_survives_without_it(
         f"the cluster loses quorum while {hypervisor} is down (votes: {left} left, {needed} "
         "needed), so high availability may reset the other nodes",
         evidence=source,
-        fix=_more_votes(votes),
+        fix=_quorum_device_fix(votes),
     )
 
 
-def _why_none_resets(hypervisor: str, proxmox: ProxmoxFacts) -> str:
-    """Why no other node has a watchdog open once this one has shut down; empty if one may."""
+def _reason_no_node_fences(hypervisor: str, proxmox: ProxmoxFacts) -> str:
+    """Return why no other node would fence itself while this one is down; empty if one might."""
     ha = value_of(proxmox.high_availability)
     if not ha.managed:
         return "manages no guest"
@@ -111,12 +111,12 @@ def test_quorum_outlives_the_loss_of_a_node(
         f"if {hypervisor} does not come back, the cluster has no quorum and starts no guest "
         f"(votes: {left} left, {needed} needed)",
         evidence=source,
-        fix=_more_votes(votes),
+        fix=_quorum_device_fix(votes),
     )
 
 
-def _more_votes(votes: Votes) -> str:
-    """``setup`` is refused while there is a device already (pvecm(1))."""
+def _quorum_device_fix(votes: Votes) -> str:
+    """Return the commands that set up a quorum device, removing any existing one first."""
     before = "pvecm qdevice remove; " if votes.device is not None else ""
     return (
         f"{before}pvecm qdevice setup ADDRESS, with all nodes online; ADDRESS must be a machine "
@@ -178,7 +178,7 @@ def test_quorum_device_is_no_guest(
         fix="pvecm qdevice remove; pvecm qdevice setup ADDRESS, where ADDRESS is a machine that "
         "starts without the cluster",
         touches=tuple(found),
-        harms=_harmed_without(found, inventory, proxmox),
+        harms=_operations_at_risk(found, inventory, proxmox),
     )
     if not meant:
         read = ", ".join(node for node, boot in tables.items() if boot.hosts_file.known)
@@ -188,10 +188,13 @@ def test_quorum_device_is_no_guest(
         )
 
 
-def _harmed_without(
+def _operations_at_risk(
     owners: Iterable[str], inventory: Inventory, proxmox: ProxmoxFacts
 ) -> tuple[str, ...]:
-    """A power cut; and where high availability may fence, a reboot of what carries the device."""
+    """Return the operations that a quorum device on these machines puts at risk.
+
+    That is a cold start and, if high availability may fence, a reboot of the device's node.
+    """
     ha = proxmox.high_availability.value
     if ha is not None and not ha.managed:
         return ("cold-start",)
@@ -273,7 +276,7 @@ def test_clock_is_right(hypervisor: str, proxmox: ProxmoxFacts) -> None:
     ahead = node_facts(proxmox, hypervisor).clock_ahead_s
     seconds: float = value_of(ahead)
     expect(
-        -CLOCK_APART_S <= seconds <= CLOCK_APART_S,
+        -MAX_CLOCK_SKEW_S <= seconds <= MAX_CLOCK_SKEW_S,
         f"the clock of {hypervisor} differs by {seconds:+.0f} s from that of the machine running "
         "blackstart",
         evidence=ahead.source,
@@ -357,7 +360,7 @@ def test_managed_guest_can_move(guest: str, proxmox: ProxmoxFacts, inventory: In
     jobs = value_of(node_facts(proxmox, row.node).replication) if local else ()
     replicated = {job.id.partition("-")[0] for job in jobs}
     tied = [f"{item.key} on {item.store}" for item in local if str(row.vmid) not in replicated]
-    tied += _devices_of_one_node(proxmox, row)
+    tied += _node_bound_devices(proxmox, row)
     policy = value_of(proxmox.shutdown_policy)
     expect(
         not tied,
@@ -369,8 +372,11 @@ def test_managed_guest_can_move(guest: str, proxmox: ProxmoxFacts, inventory: In
     )
 
 
-def _devices_of_one_node(proxmox: ProxmoxFacts, row: GuestRow) -> list[str]:
-    """Keys of devices that no other node has. A console (``spice``) is no device of a node."""
+def _node_bound_devices(proxmox: ProxmoxFacts, row: GuestRow) -> list[str]:
+    """Return the configuration keys of passed-through devices that only the guest's node has.
+
+    A ``spice`` USB port is not tied to a node.
+    """
     config = config_of(proxmox, row)
     mapped = {key: (kind, name) for key, kind, name in mapped_devices(config)}
     found = [

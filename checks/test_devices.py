@@ -1,6 +1,6 @@
-"""Would the devices that are in use have their drivers after a boot?
+"""Check that devices in use still have their drivers after a reboot.
 
-Reads /etc/modprobe.d, /sys/class, configurations of LXC and ``docker inspect``.
+Reads /etc/modprobe.d, /sys/class, LXC configurations and ``docker inspect``.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from blackstart.model.located import Line
 pytestmark = pytest.mark.check
 
 REPLACED = ("r8169", "nouveau", "radeon")
-"""Drivers that are blacklisted so that another one takes the same device."""
+"""Drivers that are usually blacklisted so that another driver can take over the device."""
 
 
-def _takes(rule: Line, device: DrivenDevice, changes: DriverChanges) -> bool:
-    """Whether the rule keeps the device's present driver from it."""
+def _rule_blocks_driver(rule: Line, device: DrivenDevice, changes: DriverChanges) -> bool:
+    """Return whether this modprobe rule keeps the device's current driver from binding to it."""
     verb, module, *_ = rule.text.replace("-", "_").split()
     if verb != "options":
         return module == device.module and module not in REPLACED
@@ -29,8 +29,8 @@ def _takes(rule: Line, device: DrivenDevice, changes: DriverChanges) -> bool:
     return changes.vfio_loads and bool(device.pci_id) and device.pci_id in {it[:9] for it in ids}
 
 
-def _users(facts: HostBootFacts) -> Iterator[tuple[str, str]]:
-    """Who uses which device, or which directory of devices."""
+def _device_users(facts: HostBootFacts) -> Iterator[tuple[str, str]]:
+    """Yield ``(user, path)`` for each device or device directory that is in use."""
     changes = value_of(facts.driver_changes)
     yield from ((line.where, line.text) for line in changes.given)
     for item in value_of(facts.docker).containers:
@@ -56,13 +56,13 @@ def test_devices_keep_their_drivers(host: str, host_boots: HostBoots) -> None:
         it.name: rule
         for it in changes.devices
         for rule in changes.rules
-        if _takes(rule, it, changes)
+        if _rule_blocks_driver(rule, it, changes)
     }
     wrong = []
-    for user, path in _users(facts) if taken else ():
+    for user, path in _device_users(facts) if taken else ():
         real = value_of(facts.links).get(path, path).rstrip("/")
         names = [it.name for it in changes.devices if f"{it.name}/".startswith(f"{real}/")]
-        # The display of a management controller is no replacement for a GPU.
+        # A BMC's display adapter cannot replace a GPU.
         names = [name for name in names if "/renderD" in name] or names
         if names and all(name in taken for name in names):
             wrong.append((user, path, taken[names[0]]))

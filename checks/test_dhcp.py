@@ -1,4 +1,4 @@
-"""Does the declared DHCP server offer addresses, and no other server?"""
+"""Check that the declared DHCP server offers addresses, and that no other server does."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from blackstart.model.inventory import Inventory
 pytestmark = pytest.mark.check
 
 
-def _offers(facts: SiteFacts, interface: str) -> Observed[tuple[str, ...]]:
+def _dhcp_offers(facts: SiteFacts, interface: str) -> Observed[tuple[str, ...]]:
     if interface not in facts.offers:
         raise Unproven(f"no DHCP request was sent on {interface}")
     return facts.offers[interface]
 
 
-def _declared(inventory: Inventory, interface: str) -> set[str]:
+def _declared_server_addresses(inventory: Inventory, interface: str) -> set[str]:
     servers = inventory.dhcp.values()
     return {str(item.address) for item in servers if item.interface == interface}
 
@@ -30,8 +30,10 @@ def test_dhcp_server_offers(dhcp_server: str, facts: SiteFacts, inventory: Inven
     Otherwise every client loses its address when its lease expires.
     """
     declared = inventory.dhcp[dhcp_server]
-    offers = _offers(facts, declared.interface)
-    partners = sorted({*value_of(offers)} & _declared(inventory, declared.interface))
+    offers = _dhcp_offers(facts, declared.interface)
+    partners = sorted(
+        {*value_of(offers)} & _declared_server_addresses(inventory, declared.interface)
+    )
     if partners and str(declared.address) not in partners:
         raise Unproven(
             f"DHCP server {declared.address} left the request to {', '.join(partners)}, as a "
@@ -55,11 +57,11 @@ def test_nobody_else_offers(dhcp_server: str, facts: SiteFacts, inventory: Inven
     Notes: Not checked: MAAS DHCP relays.
     """
     interface = inventory.dhcp[dhcp_server].interface
-    offers = _offers(facts, interface)
-    strangers = sorted({*value_of(offers)} - _declared(inventory, interface))
+    offers = _dhcp_offers(facts, interface)
+    undeclared = sorted({*value_of(offers)} - _declared_server_addresses(inventory, interface))
     expect(
-        not strangers,
-        f"an undeclared DHCP server also offers addresses: {', '.join(strangers)}",
+        not undeclared,
+        f"an undeclared DHCP server also offers addresses: {', '.join(undeclared)}",
         evidence=offers.source,
         fix="turn off that DHCP server, or declare it under `dhcp:` in the inventory",
     )

@@ -1,8 +1,8 @@
-"""Would Docker restart its containers, and could they be recreated if their records are lost?
+"""Check that Docker restarts its containers, and that they could be recreated if lost.
 
 Reads ``docker ps``, ``inspect``, ``info``, ``volume ls``, ``compose config`` and ``dockerd
---validate``. A stopped engine is not asked, because its socket would start it: it is unproven, or
-does not apply where neither its service nor its socket is enabled.
+--validate``. A stopped Docker daemon is not queried, because its socket would start it. The checks
+are then unproven, or do not apply if neither its service nor its socket is enabled.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ from blackstart.model.inventory import Inventory
 pytestmark = pytest.mark.check
 
 EMPTIED = ("/tmp/", "/dev/shm/")
-"""A boot empties them, on a disk as well (tmpfiles.d(5))."""
-MAY_VANISH = re.compile(
+"""Directories that are emptied at boot, even if they are on a disk (tmpfiles.d(5))."""
+TEMPORARY_PATHS = re.compile(
     r"te?mp|cache|transcod|/shm|sock|pulse|x11|xauth|/log|/run\b", re.IGNORECASE
 )
-"""Places in a container for what is made anew each time."""
+"""Paths inside a container that hold only temporary data."""
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="hypervisor-down")
@@ -109,20 +109,24 @@ def test_engine_keeps_its_directory(host: str, host_boots: HostBoots, inventory:
     )
 
 
-def _in_its_directory(containers: Iterable[EngineContainer], facts: HostBootFacts) -> str:
-    """The file of which a boot runs some program, such as make, in the directory of a project whose
-    containers have no restart policy."""
+def _boot_script_in_project_directory(
+    containers: Iterable[EngineContainer], facts: HostBootFacts
+) -> str:
+    """Return a boot script that may start containers without a restart policy, or an empty string.
+
+    Such a script runs some program, such as make, in the directory of their Compose project.
+    """
     left = [item for item in containers if item.restart_policy not in LASTING]
     acts = value_of(facts.acts)
-    # Of these it is known what they do to the containers.
+    # The effect of scripts that call Docker directly is already known.
     clear = {act.file for act in acts if act.program.startswith("docker")}
     others = [act for act in acts if act.file not in clear]
     moves = [act for act in at_boot(others, value_of(facts.units)) if act.program == "cd"]
     return next((act.file for act in moves for it in left if is_project(it, act.words)), "")
 
 
-def _restarting(item: EngineContainer) -> str:
-    """How a container gets a restart policy. Docker refuses one beside ``--rm``."""
+def _restart_policy_fix(item: EngineContainer) -> str:
+    """Return instructions for giving a container a restart policy, which ``--rm`` rules out."""
     if item.project:
         return f"add restart: unless-stopped to the Compose file, then: {compose_up([item])}"
     if item.removed:
@@ -156,14 +160,16 @@ def test_containers_start_with_the_engine(
     ]
     programs = ("docker", "docker-compose")
     script = unclear(value_of(facts.acts), value_of(facts.units), *programs) if wrong else ""
-    if wrong and (script := script or _in_its_directory(running(engine(facts)), facts)):
+    if wrong and (
+        script := script or _boot_script_in_project_directory(running(engine(facts)), facts)
+    ):
         text = f"{'; '.join(wrong)}; cannot tell whether {script} starts the container at boot"
         raise Unproven(text, because=behind(script, host))
     expect(
         not wrong,
         f"Docker will not start these containers at boot: {'; '.join(wrong)}",
         evidence=facts.docker.source,
-        fix="; ".join(dict.fromkeys(map(_restarting, left))),
+        fix="; ".join(dict.fromkeys(map(_restart_policy_fix, left))),
         touches=touched(inventory, host),
     )
 
@@ -185,7 +191,7 @@ def test_definitions_cover_what_runs(
     docker = engine(facts)
     definitions = {item.project: item for item in docker.definitions}
     wrong: list[str] = []
-    unread: list[str] = []
+    unreadable: list[str] = []
     of_projects = [item for item in running(docker) if item.project]
     if not of_projects:
         pytest.skip(f"no Compose container is running ({facts.docker.source})")
@@ -202,7 +208,7 @@ def test_definitions_cover_what_runs(
                 f"{item.name} was created from {', '.join(definition.missing)}, which is gone"
             )
         elif definition.services is None:
-            unread.append(item.project)
+            unreadable.append(item.project)
         elif item.service not in definition.services:
             wrong.append(f"{item.name} is no longer a service in {', '.join(item.files)}")
     expect(
@@ -212,8 +218,8 @@ def test_definitions_cover_what_runs(
         fix="define the container in a Compose file, or restore the file from your backup",
         touches=touched(inventory, host),
     )
-    if unread:
-        projects = ", ".join(dict.fromkeys(unread))
+    if unreadable:
+        projects = ", ".join(dict.fromkeys(unreadable))
         raise Unproven(f"ssh {host}: docker compose config cannot read project {projects}")
 
 
@@ -298,7 +304,7 @@ def test_no_stopped_container_takes_a_port(
         for old in back
         for new in found
         for port in old.ports
-        if any(_is_same(port, other) for other in new.ports)
+        if any(_ports_conflict(port, other) for other in new.ports)
     ]
     boot.expect(
         not wrong,
@@ -314,10 +320,11 @@ def test_no_stopped_container_takes_a_port(
     )
 
 
-def _is_same(port: str, other: str) -> bool:
-    """Whether two ports exclude each other: one at every address excludes all others.
+def _ports_conflict(port: str, other: str) -> bool:
+    """Return whether two published ports conflict.
 
-    Docker chooses a free one where the number is missing or 0.
+    A port on all addresses conflicts with the same port on any address. Docker picks a free port if
+    the number is missing or 0.
     """
     (where, _, number), (there, _, its) = port.rpartition(":"), other.rpartition(":")
     return number == its and number[0] not in "/0" and (where == there or not (where and there))
@@ -342,18 +349,20 @@ def test_swarm_wants_no_key(host: str, host_boots: HostBoots, inventory: Invento
     )
 
 
-def _is_meant(mount: Mounted | None, facts: HostBootFacts) -> bool:
+def _is_listed_in_fstab(mount: Mounted | None, facts: HostBootFacts) -> bool:
     return mount is not None and mount.target in {line.path for line in value_of(facts.fstab)}
 
 
-def _lost(places: Mapping[str, str], facts: HostBootFacts) -> Iterator[str]:
-    """Host paths with data that a boot removes. What fstab has in memory is meant to be there."""
+def _paths_lost_at_boot(places: Mapping[str, str], facts: HostBootFacts) -> Iterator[str]:
+    """Yield the host paths whose data is lost at boot. A tmpfs listed in fstab is intentional."""
     for path, inside in places.items():
-        if MAY_VANISH.search(inside) or path.startswith(("/run/", "/var/run/", "/sys/", "/proc/")):
+        if TEMPORARY_PATHS.search(inside) or path.startswith(
+            ("/run/", "/var/run/", "/sys/", "/proc/")
+        ):
             continue
         mount = mounting.holder(value_of(facts.mounted), path)
         in_memory = mount is not None and mounting.is_in_memory(mount)
-        if path.startswith(EMPTIED) or (in_memory and not _is_meant(mount, facts)):
+        if path.startswith(EMPTIED) or (in_memory and not _is_listed_in_fstab(mount, facts)):
             yield path
 
 
@@ -372,7 +381,7 @@ def test_containers_keep_their_data(host: str, host_boots: HostBoots, inventory:
     wrong = [
         (item.name, path)
         for item in containers
-        for path in _lost(item.places, facts)
+        for path in _paths_lost_at_boot(item.places, facts)
         if path not in written
     ]
     expect(

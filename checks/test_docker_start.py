@@ -1,12 +1,16 @@
-"""Is everything there that containers need when Docker starts them at boot?
+"""Check that everything containers need is available when Docker starts them at boot.
 
-Docker starts them all at the same time. A container whose start fails is not retried: restart
-policies apply only to containers that have run.
+Docker starts all containers at once, and does not retry one that fails to start: restart policies
+apply only to containers that have run.
 
-Docker waits for a mount when its unit has ``RequiresMountsFor=`` (or ``After=`` and ``Requires=``)
-for it, when ``local-fs.target`` or ``remote-fs.target`` requires it and comes first, when it is
-mounted on access, when the volume is Docker's own (type ``nfs``), or when an ``ExecStartPre=``
-names it. Another command there, or a unit of the owner before Docker, makes it unproven. For a
+Docker counts as waiting for a mount in these cases:
+
+- Its unit has ``RequiresMountsFor=``, or both ``After=`` and ``Requires=``, for the mount.
+- ``local-fs.target`` or ``remote-fs.target`` requires the mount and comes before Docker.
+- The mount is an automount, or a Docker volume of type ``nfs``.
+- An ``ExecStartPre=`` mentions the mount.
+
+Any other ``ExecStartPre=``, or a custom unit before Docker, makes the result unproven. For a
 container without a restart policy, the unit that starts it may wait instead.
 """
 
@@ -52,13 +56,16 @@ pytestmark = pytest.mark.check
 RENDERER = "/dev/dri/renderD"
 USB = "/dev/bus/usb"
 FIXED_VIDEO = re.compile(r"/v4l/by-path/platform-\S*codec")
-"""Decoders of boards such as the Raspberry Pi, whose drivers always take the same numbers."""
-IN_ORDER = 29
-"""First major version that starts a container after the one whose network it joins."""
+"""Video codecs of boards such as the Raspberry Pi, which always get the same device numbers."""
+FIRST_ORDERED_VERSION = 29
+"""The first Docker version that starts a container after the one whose network it shares."""
 
 
 class Late(NamedTuple):
-    """A mount that may come after the containers that use it; ``starter`` starts them."""
+    """A mount that may come up after the containers that use it.
+
+    ``starter`` is the unit that starts those containers, or ``None`` if Docker does.
+    """
 
     mount: Mounted
     names: list[str]
@@ -66,12 +73,14 @@ class Late(NamedTuple):
 
     @property
     def who(self) -> str:
-        """Name the unit that should wait."""
+        """Return the name of the unit that should wait for the mount."""
         return self.starter.name if self.starter else "Docker"
 
 
-def _paths(containers: Iterable[EngineContainer], facts: HostBootFacts) -> dict[str, list[str]]:
-    """Map each host path that these containers need to their names."""
+def _container_names_by_path(
+    containers: Iterable[EngineContainer], facts: HostBootFacts
+) -> dict[str, list[str]]:
+    """Map each host path that these containers need to the names of those containers."""
     home = engine(facts).home
     paths: dict[str, list[str]] = {}
     for item in containers:
@@ -91,8 +100,8 @@ def _paths(containers: Iterable[EngineContainer], facts: HostBootFacts) -> dict[
     return paths
 
 
-def _late(facts: HostBootFacts) -> list[Late]:
-    """Return the mounts that containers need, and that whatever starts them does not wait for."""
+def _find_late_mounts(facts: HostBootFacts) -> list[Late]:
+    """Return the mounts that containers need but that Docker or their unit does not wait for."""
     docker = engine(facts)
     by_unit: dict[Unit, list[EngineContainer]] = {}
     for item in running(docker):
@@ -101,23 +110,25 @@ def _late(facts: HostBootFacts) -> list[Late]:
     by_engine = [item for item in running(docker) if item.restart_policy in LASTING]
     if not by_engine and not by_unit:
         pytest.skip("neither Docker nor a systemd unit starts a container at boot (docker inspect)")
-    paths = _paths(by_engine, facts)
+    paths = _container_names_by_path(by_engine, facts)
     if docker.home:
         paths[docker.home] = ["all containers"]
     found = [Late(*it) for it in late(facts, paths)]
     for unit, containers in by_unit.items():
-        found += [Late(*it, unit) for it in late(facts, _paths(containers, facts), unit)]
+        found += [
+            Late(*it, unit) for it in late(facts, _container_names_by_path(containers, facts), unit)
+        ]
     return [it for it in found if not is_awaited(facts, it.mount.target)]
 
 
-def _expect_none(
+def _expect_no_late_mounts(
     wrong: list[Late],
     host: str,
     facts: HostBootFacts,
     inventory: Inventory,
     fix: str,
 ) -> None:
-    """Report these mounts. Raises ``Unproven`` when the owner's own units may wait for them."""
+    """Fail the check for these mounts. Raises ``Unproven`` if a custom unit may wait for them."""
     targets = [item.mount.target for item in wrong]
     if wrong and (unknown := other_waits(facts)):
         raise Unproven(f"cannot tell whether {unknown} makes Docker wait for {', '.join(targets)}")
@@ -139,8 +150,8 @@ def _expect_none(
             facts.units.source,
         ),
         fix=fix,
-        # While a server is up, a reboot goes as the last one did.
-        harms=("cold-start",) if wrong and _were_first(wrong, facts) else None,
+        # While the file server stays up, a reboot should go as the last one did.
+        harms=("cold-start",) if wrong and _were_mounted_first_at_last_boot(wrong, facts) else None,
         touches=(
             *touched(inventory, host),
             *(
@@ -152,12 +163,12 @@ def _expect_none(
     )
 
 
-def _were_first(wrong: list[Late], facts: HostBootFacts) -> bool:
-    """Whether the last boot had these mounts from the network before their containers began."""
+def _were_mounted_first_at_last_boot(wrong: list[Late], facts: HostBootFacts) -> bool:
+    """Return whether these network mounts came up before their containers at the last boot."""
     units = {unit.where or unit.name: unit for unit in value_of(facts.units)}
     docker = own_unit(facts)
     leads = {item.name: item.lead_s for item in engine(facts).containers}
-    return _began_at_boot(facts) and all(
+    return _has_docker_run_since_boot(facts) and all(
         mounting.is_network(it.mount.fstype)
         and it.mount.target in units
         and 0
@@ -183,10 +194,10 @@ def test_containers_wait_for_network_mounts(
     storage under /mnt/pve and autofs maps, which have no unit to order against.
     """
     facts = boot_facts(host_boots, host)
-    wrong = [item for item in _late(facts) if mounting.is_network(item.mount.fstype)]
+    wrong = [item for item in _find_late_mounts(facts) if mounting.is_network(item.mount.fstype)]
     paths = {item.mount.target for item in wrong}
     lines = [line for line in value_of(facts.fstab) if line.path in paths] if wrong else []
-    _expect_none(wrong, host, facts, inventory, mounting.remedy(lines, facts))
+    _expect_no_late_mounts(wrong, host, facts, inventory, mounting.remedy(lines, facts))
 
 
 @pytest.mark.claim(severity="warning", breaks="data")
@@ -199,7 +210,9 @@ def test_containers_wait_for_local_mounts(
     late.
     """
     facts = boot_facts(host_boots, host)
-    wrong = [item for item in _late(facts) if not mounting.is_network(item.mount.fstype)]
+    wrong = [
+        item for item in _find_late_mounts(facts) if not mounting.is_network(item.mount.fstype)
+    ]
     paths: dict[str, list[str]] = {}
     for item in wrong:
         unit, target = item.starter or own_unit(facts), item.mount.target
@@ -208,13 +221,13 @@ def test_containers_wait_for_local_mounts(
         f"systemctl edit {quote(name)}, with [Unit] RequiresMountsFor={' '.join(targets)}"
         for name, targets in paths.items()
     )
-    _expect_none(wrong, host, facts, inventory, fix)
+    _expect_no_late_mounts(wrong, host, facts, inventory, fix)
 
 
-def _is_up_first(
+def _is_address_up_before_docker(
     address: str, card: Card | None, facts: HostBootFacts, virtual: Iterable[str]
 ) -> bool:
-    """Whether the address is up when Docker starts."""
+    """Return whether the address is up by the time that Docker starts."""
     units = value_of(facts.units)
     docker = own_unit(facts)
     moves = any(unit.name == "keepalived.service" and unit.active == "active" for unit in units)
@@ -223,22 +236,23 @@ def _is_up_first(
     return is_up_first(card, facts, docker.name)
 
 
-def _began_at_boot(facts: HostBootFacts) -> bool:
-    """Whether Docker runs since the last boot, and was not started anew."""
+def _has_docker_run_since_boot(facts: HostBootFacts) -> bool:
+    """Return whether Docker has been running since the last boot without a restart."""
     online = next((unit for unit in value_of(facts.units) if unit.name == ONLINE), None)
     return came_with(own_unit(facts), online)
 
 
-def _was_in_time(address: str, card: Card | None, facts: HostBootFacts) -> bool:
-    """Whether the last boot had a card's own address when Docker started what is published there.
+def _was_address_up_at_last_boot(address: str, card: Card | None, facts: HostBootFacts) -> bool:
+    """Return whether a NIC's address was up in time for its containers at the last boot.
 
-    Debian's installer writes ``allow-hotplug``, with which no boot waits for the card.
+    This matters because Debian's installer uses ``allow-hotplug``, so the boot does not wait for
+    the NIC.
     """
     return (
         card is not None
         and card.kind not in TUNNELS
         and address not in card.alone
-        and _began_at_boot(facts)
+        and _has_docker_run_since_boot(facts)
         and all(
             (item.lead_s or -1) > 0
             for item in started_by_engine(engine(facts))
@@ -276,10 +290,12 @@ def test_published_addresses_are_up_first(
         if (6 if ":" in address else 4) not in allowed
         # Docker creates its own bridges before it starts containers.
         and not (address in cards and cards[address].name.startswith(("docker", "br-")))
-        and not _is_up_first(address, cards.get(address), facts, virtual_of(inventory, host))
+        and not _is_address_up_before_docker(
+            address, cards.get(address), facts, virtual_of(inventory, host)
+        )
         and (
             address in virtual_of(inventory, host)
-            or not _was_in_time(address, cards.get(address), facts)
+            or not _was_address_up_at_last_boot(address, cards.get(address), facts)
         )
         and not is_awaited(facts, address)
     ]
@@ -324,23 +340,29 @@ def test_shared_network_is_there_first(
     if not number.isdigit():
         raise Unproven(f"{boot.facts.docker.source}: the Docker version could not be read")
     wrong = [
-        item for item in sharing if int(number) < IN_ORDER and not has_its_unit(item, boot.facts)
+        item
+        for item in sharing
+        if int(number) < FIRST_ORDERED_VERSION and not has_its_unit(item, boot.facts)
     ]
     # One that began too early has not started, and a person had to start it later.
-    if wrong and any(item.lead_s is not None for item in wrong) and _began_at_boot(boot.facts):
+    if (
+        wrong
+        and any(item.lead_s is not None for item in wrong)
+        and _has_docker_run_since_boot(boot.facts)
+    ):
         wrong = [item for item in wrong if (item.lead_s or -1) <= 0]
     boot.expect(
         not wrong,
         f"Docker {docker.version} may start {', '.join(item.name for item in wrong)} before the "
         "container whose network it shares, and that start would fail",
-        fix=f"upgrade Docker to {IN_ORDER}, or add a unit that starts after docker.service and "
-        f"runs this in the project's directory: {compose_up(wrong)}",
+        fix=f"upgrade Docker to {FIRST_ORDERED_VERSION}, or add a unit that starts after "
+        f"docker.service and runs this in the project's directory: {compose_up(wrong)}",
         touches=touched(inventory, host),
     )
 
 
-def _device_entry(name: str, path: str) -> str:
-    """An entry of ``devices:``. Its short form cannot contain a name with a colon."""
+def _compose_device_entry(name: str, path: str) -> str:
+    """Format a Compose ``devices:`` entry. The short syntax cannot express a name with a colon."""
     if name == USB:
         return f"{USB}:{USB}"
     directory = path.rpartition("/")[0]
@@ -378,7 +400,7 @@ def test_containers_get_devices_by_a_lasting_name(
     }
     # A single render node always has the same number.
     renderers = [path for path in lasting if RENDERER in path]
-    # A device of the USB has another number each time; its directory can be given as a whole.
+    # A USB device gets a new number each time, but the whole USB directory can be passed instead.
     lasting |= {
         path: USB for _, path in given if path.startswith(f"{USB}/") and path not in lasting
     }
@@ -389,7 +411,7 @@ def test_containers_get_devices_by_a_lasting_name(
         and (mounting.is_numbered_device(path) or (RENDERER in path and len(renderers) > 1))
     ]
     places = [
-        f"{_device_entry(lasting[path], path)} instead of {path}"
+        f"{_compose_device_entry(lasting[path], path)} instead of {path}"
         for path in dict.fromkeys(path for _, path in wrong)
     ]
     boot.expect(

@@ -1,8 +1,8 @@
-"""What would a full upgrade do, and would the host come back from it?
+"""Check what a full package upgrade would do, and whether the host would boot afterwards.
 
 Runs only with ``verify --before upgrade`` (pytest: ``--due``). Reads ``apt-get -s dist-upgrade`` or
 ``dnf --assumeno --cacheonly upgrade``, the package database, and packages that are already
-downloaded. Package lists are not refreshed: where they are missing or more than a week old, every
+downloaded. Package lists are not refreshed. If they are missing or more than a week old, every
 check is unproven.
 """
 
@@ -30,33 +30,33 @@ pytestmark = pytest.mark.check
 
 HostDues = Mapping[str, HostDue]
 MIB = 1024 * 1024
-SPARE = 1.1
-"""A new kernel and its initrd are a little larger than the old ones."""
+KERNEL_GROWTH = 1.1
+"""The factor by which a new kernel and initrd are assumed to be larger than the old ones."""
 VITAL = re.compile(
     r"proxmox-ve|pve-manager|proxmox-backup-server|openssh-server|systemd|systemd-sysv|udev|sudo"
     r"|(proxmox-default|proxmox)-kernel|raspberrypi-kernel|linux-image-[a-z].*"
     r"|linux-(generic|virtual)(-hwe-.*)?"
     r"|zfsutils-linux|zfs-initramfs|lvm2|mdadm|cryptsetup-initramfs"
 )
-ONE_OF = (
+REPLACEABLE = (
     re.compile(r"grub2?-(pc|efi-(amd64|arm64|x64|aa64))|systemd-boot"),
     re.compile(r"ifupdown2?|netplan\.io|network-manager|NetworkManager"),
 )
-"""Boot loaders and network managers: vital unless the upgrade installs another of the kind."""
+"""Boot loaders and network managers, which may be removed only if another one is installed."""
 OF_ONE_KERNEL = re.compile(r"(linux|proxmox|pve)-.*\d+\.\d+\.\d+.*|kernel(-.*)?|kmod-.*-\d+\.\d+.*")
 CORE = ("base-files", "libc6", "glibc", "systemd", "dpkg", "rpm", "proxmox-ve", "pve-manager")
 KERNEL_ITSELF = re.compile(r"linux-(image|binary|modules)-(unsigned-)?\d.*|(proxmox|pve)-kernel-.*")
 BRANCH = re.compile(r"(?<=nvidia)-\d+")
 EXTRA_MERGED = (6, 17)
-"""From this kernel on, Ubuntu may have no linux-modules-extra."""
+"""The first kernel version for which Ubuntu may have no linux-modules-extra package."""
 NEW_INITRD = re.compile(r".*(initramfs.*|microcode|-dkms)|udev|dracut|linux-firmware|pve-firmware")
-"""Packages whose upgrade writes the initrd again, beside the old one."""
+"""Packages whose upgrade rebuilds the initrd, which needs space next to the old one."""
 NETWORKD = "systemd-networkd.service"
 KEEP_FOREIGN_RULES = [(version,) for version in range(200, 247)]
-"""Versions of systemd whose networkd leaves the rules of other programs alone."""
+"""systemd versions whose networkd leaves other programs' routing rules alone."""
 ENGINES = ("docker-ce", "docker.io", "moby-engine")
 DATABASES = (
-    # Packages of the server, its units, and how many numbers of a version name its format.
+    # Server packages, their units, and how many version components identify the data format.
     (r"postgresql-server", r"postgresql\.service", 1),
     (r"mariadb-server(-[\d.]+)?", r"(mariadb|mysqld?)(@.*)?\.service", 2),
     (r"mysql(-community)?-server(-[\d.]+)?", r"mysqld?(@.*)?\.service", 2),
@@ -64,52 +64,54 @@ DATABASES = (
 )
 
 
-def _due(host_dues: HostDues, host: str) -> HostDue:
+def _pending_upgrade_facts(host_dues: HostDues, host: str) -> HostDue:
     if host not in host_dues:
         raise Unproven(f"the pending upgrades of {host} were not inspected")
     return host_dues[host]
 
 
-def _managed(host_dues: HostDues, host: str) -> tuple[Plan, str]:
-    """What apt or dnf said, and its source. Skips the check on a host with neither."""
-    fact = _due(host_dues, host).plan
+def _plan_or_skip(host_dues: HostDues, host: str) -> tuple[Plan, str]:
+    """Return apt's or dnf's upgrade plan and its source. Skips the check on a host with neither."""
+    fact = _pending_upgrade_facts(host_dues, host).plan
     plan = value_of(fact)
     if not plan.manager:
         pytest.skip(f"{UNMANAGED}: see upgrade_can_be_planned")
     return plan, fact.source
 
 
-def _plan(host_dues: HostDues, host: str) -> tuple[Plan, str]:
-    """The plan and its source. Raises ``Unproven`` where there is none."""
-    plan, source = _managed(host_dues, host)
+def _require_upgrade_plan(host_dues: HostDues, host: str) -> tuple[Plan, str]:
+    """Return the upgrade plan and its source. Raises ``Unproven`` if planning failed."""
+    plan, source = _plan_or_skip(host_dues, host)
     if plan.error:
         problem = f"{plan.manager} cannot plan the upgrade of {host}"
-        raise Unproven(problem, because=Cause(f"packages of {host}", problem, _repair(plan)))
+        raise Unproven(
+            problem, because=Cause(f"packages of {host}", problem, _broken_plan_fix(plan))
+        )
     return plan, source
 
 
-def _repair(plan: Plan) -> str:
+def _broken_plan_fix(plan: Plan) -> str:
     if plan.manager == "dnf":
         return "find the repository that lacks a required package: dnf --assumeno upgrade --nobest"
     return "preview a repair: apt-get -s --fix-broken install"
 
 
-def _hold(plan: Plan, names: Iterable[str]) -> str:
-    """The command that leaves these packages as they are."""
+def _hold_command(plan: Plan, names: Iterable[str]) -> str:
+    """Return the command that keeps these packages from being upgraded or removed."""
     unique = [*dict.fromkeys(names)]
     if plan.manager == "dnf":
         return shlex.join(["dnf", "upgrade", f"--exclude={','.join(unique)}"])
     return shlex.join(["apt-mark", "hold", *unique])
 
 
-def _running(boot: HostBootFacts) -> list[str]:
+def _running_unit_names(boot: HostBootFacts) -> list[str]:
     return [it.name for it in value_of(boot.units) if it.sub == "running"]
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
 def test_upgrade_can_be_planned(host: str, host_dues: HostDues) -> None:
     """The package lists are at most a week old, and apt or dnf can resolve the upgrade."""
-    fact = _due(host_dues, host).plan
+    fact = _pending_upgrade_facts(host_dues, host).plan
     plan = value_of(fact)
     if not plan.manager:
         raise Unproven(f"{UNMANAGED}; review pending upgrades with the host's own tools")
@@ -117,7 +119,7 @@ def test_upgrade_can_be_planned(host: str, host_dues: HostDues) -> None:
         not plan.error,
         f"{plan.manager} cannot plan the upgrade: {plan.error}",
         evidence=fact.source,
-        fix=_repair(plan),
+        fix=_broken_plan_fix(plan),
     )
 
 
@@ -127,7 +129,7 @@ def test_no_package_is_half_installed(host: str, host_dues: HostDues) -> None:
 
     The upgrade would stop at the half-installed packages.
     """
-    plan, source = _managed(host_dues, host)
+    plan, source = _plan_or_skip(host_dues, host)
     fix = "dpkg --configure -a" if plan.manager == "apt" else "dnf check --duplicates"
     expect(
         not plan.unfinished,
@@ -143,7 +145,7 @@ def test_every_package_source_has_a_list(host: str, host_dues: HostDues) -> None
 
     No upgrades come from a source that is gone or that refuses this host.
     """
-    plan, source = _managed(host_dues, host)
+    plan, source = _plan_or_skip(host_dues, host)
     expect(
         not plan.unlisted,
         f"apt has no package list for {listed(plan.unlisted)}, so upgrades from there are missed",
@@ -152,10 +154,10 @@ def test_every_package_source_has_a_list(host: str, host_dues: HostDues) -> None
     )
 
 
-def _removed(plan: Plan, boot: HostBootFacts) -> tuple[dict[str, str], list[str]]:
-    """Vital packages that would be removed, each with its description, and the other ones.
+def _classify_removed_packages(plan: Plan, boot: HostBootFacts) -> tuple[dict[str, str], list[str]]:
+    """Return the packages that the upgrade removes: vital ones with a description, and the rest.
 
-    Packages under a new name and old kernels are neither.
+    Renamed packages and old kernels are left out of both.
     """
     vital, others = {}, []
     added = [it.name for it in plan.to("install")]
@@ -165,10 +167,10 @@ def _removed(plan: Plan, boot: HostBootFacts) -> tuple[dict[str, str], list[str]
         if it.kernel or it.name in plan.installonly or OF_ONE_KERNEL.fullmatch(it.name):
             if it.kernel and not plan.kernels and it.kernel == value_of(boot.kernels).running:
                 vital[it.name] = f"{it.name} (the running kernel)"
-        elif units := () if it.successor else plan.units_of(it.name, _running(boot)):
+        elif units := () if it.successor else plan.units_of(it.name, _running_unit_names(boot)):
             vital[it.name] = f"{it.name} (running: {listed(units)})"
         elif VITAL.fullmatch(it.name) or any(
-            kind.fullmatch(it.name) and not any(map(kind.fullmatch, added)) for kind in ONE_OF
+            kind.fullmatch(it.name) and not any(map(kind.fullmatch, added)) for kind in REPLACEABLE
         ):
             vital[it.name] = it.name
         else:
@@ -185,14 +187,14 @@ def test_upgrade_removes_nothing_vital(
 
     Notes: A package that is replaced by a new one does not count as removed.
     """
-    plan, source = _plan(host_dues, host)
-    vital, _ = _removed(plan, boot_facts(host_boots, host))
+    plan, source = _require_upgrade_plan(host_dues, host)
+    vital, _ = _classify_removed_packages(plan, boot_facts(host_boots, host))
     expect(
         not vital,
         f"the upgrade would remove {listed(vital.values())}",
         evidence=source,
         fix="check whether a package source is missing or points to another release; until then: "
-        + _hold(plan, vital),
+        + _hold_command(plan, vital),
     )
 
 
@@ -201,13 +203,14 @@ def test_upgrade_removes_nothing_else(
     host: str, host_dues: HostDues, host_boots: HostBoots
 ) -> None:
     """The upgrade removes no other packages, except old kernels and renamed packages."""
-    plan, source = _plan(host_dues, host)
-    _, others = _removed(plan, boot_facts(host_boots, host))
+    plan, source = _require_upgrade_plan(host_dues, host)
+    _, others = _classify_removed_packages(plan, boot_facts(host_boots, host))
     expect(
         not others,
         f"the upgrade would remove {listed(others)}",
         evidence=source,
-        fix=f"hold the packages that you still need, for example: {_hold(plan, others[:1])}",
+        fix="hold the packages that you still need, for example: "
+        f"{_hold_command(plan, others[:1])}",
     )
 
 
@@ -218,7 +221,7 @@ def test_upgrade_holds_nothing_back(host: str, host_dues: HostDues) -> None:
     Notes: Phased updates do not count. Not checked: packages hidden by dnf's ``exclude`` and
     ``versionlock``.
     """
-    plan, source = _plan(host_dues, host)
+    plan, source = _require_upgrade_plan(host_dues, host)
     why = "dnf --assumeno upgrade --best"
     if plan.manager == "apt":
         why = f"apt-mark showhold; {shlex.join(['apt-get', '-s', 'install', *plan.held[:1]])}"
@@ -236,40 +239,42 @@ def test_upgrade_downgrades_nothing(host: str, host_dues: HostDues) -> None:
 
     An older version may not be able to read data that the newer one wrote.
     """
-    plan, source = _plan(host_dues, host)
+    plan, source = _require_upgrade_plan(host_dues, host)
     older = plan.to("downgrade")
     expect(
         not older,
         f"the upgrade would downgrade {listed(f'{it.name} to {it.new}' for it in older)}",
         evidence=source,
         fix="correct the package pin or the priority of the source; until then: "
-        + _hold(plan, (it.name for it in older)),
+        + _hold_command(plan, (it.name for it in older)),
     )
 
 
-def _foreign(plan: Plan) -> list[Change]:
+def _changes_from_other_releases(plan: Plan) -> list[Change]:
     return [it for it in plan.incoming if it.release]
 
 
-def _is_mixed(plan: Plan) -> bool:
-    """Whether the base system moves to another release, and some sources do not."""
-    return len(plan.releases) > 1 and any(it.name in CORE for it in _foreign(plan))
+def _has_mixed_releases(plan: Plan) -> bool:
+    """Return whether the base system moves to another release while some sources do not."""
+    return len(plan.releases) > 1 and any(
+        it.name in CORE for it in _changes_from_other_releases(plan)
+    )
 
 
-def _skipped(plan: Plan) -> str:
-    """Return the release that the base system would skip; empty for none."""
-    targets = (it.release for it in _foreign(plan) if it.name in CORE)
+def _release_skipped_by_upgrade(plan: Plan) -> str:
+    """Return the release that the base system would skip, or an empty string."""
+    targets = (it.release for it in _changes_from_other_releases(plan) if it.name in CORE)
     skipped = (skipped_release(plan.release, it, plan.release_numbers) for it in targets)
     return next(filter(None, skipped), "")
 
 
-def _from_where(changes: Iterable[Change]) -> str:
-    """Packages of the base system first."""
+def _describe_package_origin(changes: Iterable[Change]) -> str:
+    """Describe which source these packages come from, listing base system packages first."""
     ordered = sorted(changes, key=lambda it: it.name not in CORE)
     return f"{listed(it.name for it in ordered)} would come from {ordered[0].source}"
 
 
-def _sources(plan: Plan) -> str:
+def _package_source_paths(plan: Plan) -> str:
     return (
         "/etc/apt/sources.list and sources.list.d" if plan.manager == "apt" else "/etc/yum.repos.d"
     )
@@ -286,24 +291,24 @@ def test_due_packages_are_of_one_release(host: str, host_dues: HostDues) -> None
     Proxmox and Raspbian sources count. With dnf, the tag in a package's version (``el9``, ``fc42``)
     identifies its release.
     """
-    plan, source = _plan(host_dues, host)
-    if _is_mixed(plan):
+    plan, source = _require_upgrade_plan(host_dues, host)
+    if _has_mixed_releases(plan):
         expect(
             False,
             f"the package sources mix the releases {listed(plan.releases)}: "
-            f"{_from_where(_foreign(plan))}",
+            f"{_describe_package_origin(_changes_from_other_releases(plan))}",
             evidence=source,
-            fix=f"use a single release in {_sources(plan)} (the host has {plan.release}), and "
-            "refresh the package lists",
+            fix=f"use a single release in {_package_source_paths(plan)} (the host has "
+            f"{plan.release}), and refresh the package lists",
         )
-    if skipped := _skipped(plan):
+    if skipped := _release_skipped_by_upgrade(plan):
         expect(
             False,
             f"the upgrade from {plan.release} would skip release {skipped}, which is not "
-            f"supported: {_from_where(_foreign(plan))}",
+            f"supported: {_describe_package_origin(_changes_from_other_releases(plan))}",
             evidence=source,
-            fix=f"use release {skipped} in {_sources(plan)}, upgrade and reboot; then move to the "
-            "next release",
+            fix=f"use release {skipped} in {_package_source_paths(plan)}, upgrade and reboot; "
+            "then move to the next release",
         )
 
 
@@ -314,16 +319,17 @@ def test_upgrade_keeps_the_release(host: str, host_dues: HostDues) -> None:
     An example is a Debian 13 package on a Debian 12 host. A source that uses ``stable`` moves to
     each new release automatically.
     """
-    plan, source = _plan(host_dues, host)
-    foreign = _foreign(plan)
-    if foreign and not _is_mixed(plan) and not _skipped(plan):
+    plan, source = _require_upgrade_plan(host_dues, host)
+    foreign = _changes_from_other_releases(plan)
+    if foreign and not _has_mixed_releases(plan) and not _release_skipped_by_upgrade(plan):
         releases = listed(it.release for it in foreign)
         expect(
             False,
-            f"the host has release {plan.release}, not {releases}: {_from_where(foreign)}",
+            f"the host has release {plan.release}, not {releases}: "
+            f"{_describe_package_origin(foreign)}",
             evidence=source,
             fix=f"if that is intended, follow the release notes of {releases}; otherwise use "
-            f"{plan.release} in {_sources(plan)}",
+            f"{plan.release} in {_package_source_paths(plan)}",
         )
 
 
@@ -334,7 +340,7 @@ def test_release_checker_finds_no_obstacle(host: str, host_dues: HostDues) -> No
     Notes: It runs once a package source uses trixie, without ``--full``, and with the host's files
     read-only. Its warnings are not reported.
     """
-    due = _due(host_dues, host)
+    due = _pending_upgrade_facts(host_dues, host)
     checker = value_of(due.checker)
     if not checker:
         pytest.skip(f"no pending release upgrade has a known checker ({due.checker.source})")
@@ -347,8 +353,8 @@ def test_release_checker_finds_no_obstacle(host: str, host_dues: HostDues) -> No
     )
 
 
-def _due_kernel(plan: Plan, boot: HostBootFacts) -> str:
-    """The new kernel that would boot next. Skips the check where there is none."""
+def _pending_kernel_or_skip(plan: Plan, boot: HostBootFacts) -> str:
+    """Return the pending kernel that would boot next. Skips the check if there is none."""
     if not plan.kernels:
         pytest.skip("no kernel upgrade is pending")
     has_own_kernel(boot)
@@ -364,24 +370,24 @@ def _due_kernel(plan: Plan, boot: HostBootFacts) -> str:
     return release
 
 
-def _package_of(plan: Plan, release: str) -> Change:
-    """Return the package that brings one of the plan's kernels."""
+def _kernel_package(plan: Plan, release: str) -> Change:
+    """Return the package in the upgrade plan that provides this kernel release."""
     return next(it for it in plan.incoming if it.kernel == release)
 
 
-def _is_kernel(package: str, plan: Plan, release: str) -> bool:
-    """Return whether an installed package is the kernel itself, and no package of extra modules."""
-    return package == _package_of(plan, release).name or bool(KERNEL_ITSELF.fullmatch(package))
+def _is_kernel_package(package: str, plan: Plan, release: str) -> bool:
+    """Return whether an installed package is the kernel itself rather than extra modules."""
+    return package == _kernel_package(plan, release).name or bool(KERNEL_ITSELF.fullmatch(package))
 
 
-def _headers(plan: Plan, release: str) -> str:
-    """The package of headers for this kernel, if it is neither installed nor due."""
+def _missing_headers_package(plan: Plan, release: str) -> str:
+    """Return this kernel's headers package if it is neither installed nor pending, else ""."""
     there = [*plan.for_kernels]
     there += [
         it.name if plan.manager == "apt" else f"{it.name}-{without_epoch(it.new)}.{it.arch}"
         for it in plan.incoming
     ]
-    kernel = _package_of(plan, release)
+    kernel = _kernel_package(plan, release)
     if kernel.in_place:
         flavour = kernel.name.removeprefix("linux-image-")
         name = f"{kernel.name}-headers" if flavour == kernel.name else f"linux-headers-{flavour}"
@@ -394,18 +400,23 @@ def _headers(plan: Plan, release: str) -> str:
     return f"{'proxmox' if release.endswith('-pve') else 'linux'}-headers-{release}"
 
 
-def _missing(module: UsedModule, plan: Plan, now: str, release: str) -> str | None:
-    """The package without which a kernel lacks a module; ``None`` where it cannot be told."""
+def _missing_package_for_module(
+    module: UsedModule, plan: Plan, now: str, release: str
+) -> str | None:
+    """Return the package that the new kernel still needs in order to have this module.
+
+    Returns an empty string if none is needed, and ``None`` if that cannot be determined.
+    """
     package, due = module.package, {it.name for it in plan.incoming}
     by_akmods = package.startswith("kmod-") and any(
         it.startswith("akmod-") and package.startswith(it[1:].rsplit("-", 2)[0])
         for it in plan.for_kernels
     )
     if by_akmods or not (package or module.file.startswith("kernel/")):
-        # Debian's DKMS and VirtualBox build these again; other ones were put there by hand.
+        # Debian's DKMS and VirtualBox rebuild these modules. Others were installed by hand.
         rebuilt = plan.manager == "dnf" or module.file.startswith(("updates/dkms/", "misc/"))
-        return _headers(plan, release) or ("" if rebuilt else None)
-    if not package or _is_kernel(package, plan, release):
+        return _missing_headers_package(plan, release) or ("" if rebuilt else None)
+    if not package or _is_kernel_package(package, plan, release):
         return ""
     if now in package:
         wanted = package.replace(now, release)
@@ -417,14 +428,14 @@ def _missing(module: UsedModule, plan: Plan, now: str, release: str) -> str | No
         return "" if comes else None if merged else wanted
     if package.startswith("kernel"):
         return "" if package in due else f"{package}-{release}"
-    # Red Hat keeps the interface for modules within a minor release, such as el9_4.
+    # Red Hat keeps the module ABI stable within a minor release, such as el9_4.
     minor = re.search(r"\.el\d+(_\d+)?\.", now)
     stem = re.sub(r"-\d.*", "", package)
     return "" if (minor and minor[0] in release) or any(it.startswith(stem) for it in due) else None
 
 
-def _dropped(plan: Plan, release: str) -> list[str]:
-    """Modules of the kernel's own packages that the downloaded ones no longer have."""
+def _modules_dropped_by_kernel(plan: Plan, release: str) -> list[str]:
+    """Return the in-tree modules in use that the downloaded kernel packages do not contain."""
     own = [it.name for it in plan.incoming if release in it.name and "-modules-" in it.name]
     own = own or [it.name for it in plan.incoming if it.kernel == release]
     if not {*own} <= {*plan.inspected}:
@@ -434,7 +445,9 @@ def _dropped(plan: Plan, release: str) -> list[str]:
         for it in plan.modules
         if not it.shipped
         and it.file.startswith("kernel/")
-        and (_is_kernel(it.package, plan, release) if it.package else "nvidia" not in it.file)
+        and (
+            _is_kernel_package(it.package, plan, release) if it.package else "nvidia" not in it.file
+        )
     ]
 
 
@@ -450,10 +463,14 @@ def test_due_kernel_has_the_modules_in_use(
     (``apt-get -d dist-upgrade``), and are otherwise assumed to exist. Whether DKMS can compile a
     module shows only after the upgrade, in ``next_kernel_has_the_modules_in_use``.
     """
-    plan, source = _plan(host_dues, host)
+    plan, source = _require_upgrade_plan(host_dues, host)
     boot = boot_facts(host_boots, host)
-    release, now = _due_kernel(plan, boot), value_of(boot.kernels).running
-    needs = {it.name: _missing(it, plan, now, release) for it in plan.modules if not it.shipped}
+    release, now = _pending_kernel_or_skip(plan, boot), value_of(boot.kernels).running
+    needs = {
+        it.name: _missing_package_for_module(it, plan, now, release)
+        for it in plan.modules
+        if not it.shipped
+    }
     packages = [*dict.fromkeys(filter(None, needs.values()))]
     install = ["apt-get" if plan.manager == "apt" else "dnf", "install", *packages]
     expect(
@@ -463,13 +480,13 @@ def test_due_kernel_has_the_modules_in_use(
         evidence=source,
         fix=f"before the reboot: {shlex.join(install)}",
     )
-    dropped = _dropped(plan, release)
+    dropped = _modules_dropped_by_kernel(plan, release)
     expect(
         not dropped,
         f"the downloaded kernel {release} has no module {listed(dropped)}, which is in use now",
         evidence=source,
         fix=f"keep booting {now} until a new kernel has the module: "
-        + _hold(plan, (it.name for it in plan.incoming if it.kernel == release)),
+        + _hold_command(plan, (it.name for it in plan.incoming if it.kernel == release)),
     )
     if unsure := [name for name, package in needs.items() if package is None]:
         raise Unproven(
@@ -481,19 +498,19 @@ def test_due_kernel_has_the_modules_in_use(
 @pytest.mark.claim(severity="critical", breaks="boot", harms=("upgrade",))
 def test_due_kernel_gets_an_initrd(host: str, host_dues: HostDues, host_boots: HostBoots) -> None:
     """If the running kernel has an initrd, the upgrade builds one for the pending kernel."""
-    plan, source = _plan(host_dues, host)
-    boot, ground = boot_facts(host_boots, host), _due(host_dues, host).ground
-    release, kernels = _due_kernel(plan, boot), value_of(boot.kernels)
-    package = _package_of(plan, release)
+    plan, source = _require_upgrade_plan(host_dues, host)
+    boot, ground = boot_facts(host_boots, host), _pending_upgrade_facts(host_dues, host).ground
+    release, kernels = _pending_kernel_or_skip(plan, boot), value_of(boot.kernels)
+    package = _kernel_package(plan, release)
     # A Raspberry Pi's firmware loads a kernel that is not among the images.
     seen = kernels.running in kernels.images or package.name.startswith("raspberrypi")
     if seen and kernels.running not in kernels.initrds:
         pytest.skip(f"the running kernel {kernels.running} has no initrd ({boot.kernels.source})")
-    makers = {*value_of(ground).initrd_makers} - {it.name for it in plan.to("remove")}
-    makers |= {it.name for it in plan.to("install")} & {"initramfs-tools", "dracut"}
+    creators = {*value_of(ground).initrd_makers} - {it.name for it in plan.to("remove")}
+    creators |= {it.name for it in plan.to("install")} & {"initramfs-tools", "dracut"}
     command = "update-initramfs -c -k" if plan.manager == "apt" else "dracut --kver"
     expect(
-        bool(makers),
+        bool(creators),
         f"kernel {release} would be installed, but no hook in /etc/kernel would build its initrd",
         evidence=(source, ground.source),
         fix="restore the hook of initramfs-tools or dracut; or, before the reboot: "
@@ -508,8 +525,8 @@ def test_upgrade_has_room(host: str, host_dues: HostDues) -> None:
     Notes: A new kernel is assumed to be 10% larger than the running one. dnf 4 does not report how
     much packages grow. Not checked: proxmox-boot-tool partitions, which are not mounted.
     """
-    plan, source = _plan(host_dues, host)
-    fact = _due(host_dues, host).ground
+    plan, source = _require_upgrade_plan(host_dues, host)
+    fact = _pending_upgrade_facts(host_dues, host).ground
     ground = value_of(fact)
     image, initrd = (ground.sizes.get(it, 0) for it in ("image", "initrd"))
     # dnf removes the oldest kernel before it makes the new initrd.
@@ -517,7 +534,11 @@ def test_upgrade_has_room(host: str, host_dues: HostDues) -> None:
     boot = len(plan.kernels) * image + max(len(plan.kernels) - len(freed), 0) * initrd
     if not plan.kernels and any(NEW_INITRD.fullmatch(it.name) for it in plan.incoming):
         boot = initrd
-    needs = {"/usr": max(plan.growth, 0), "/var/cache": plan.download, "/boot": int(boot * SPARE)}
+    needs = {
+        "/usr": max(plan.growth, 0),
+        "/var/cache": plan.download,
+        "/boot": int(boot * KERNEL_GROWTH),
+    }
     needs |= dict.fromkeys(ground.copies, needs["/boot"] * bool(plan.kernels))
     by_device: Counter[str] = Counter()
     for space in ground.spaces:
@@ -553,7 +574,7 @@ def test_upgrade_keeps_changed_configuration(host: str, host_dues: HostDues) -> 
     Notes: The result is definite only if the .deb is already downloaded, and never for files
     managed by ucf or rpm.
     """
-    plan, source = _plan(host_dues, host)
+    plan, source = _require_upgrade_plan(host_dues, host)
     certain = [f"{it.path} ({it.package})" for it in plan.edited if it.certain]
     expect(
         not certain,
@@ -587,9 +608,9 @@ def test_upgrade_restarts_nothing_that_others_need(
     Notes: The maintainer scripts of the installed version show whether a package restarts its
     services. Not checked: restarts by needrestart.
     """
-    plan, source = _plan(host_dues, host)
+    plan, source = _require_upgrade_plan(host_dues, host)
     boot = boot_facts(host_boots, host)
-    active = [it for it in _running(boot) if it.endswith(".service")]
+    active = [it for it in _running_unit_names(boot) if it.endswith(".service")]
     restarted = plan.restarted(active)
     along = {
         unit.name: others
@@ -610,7 +631,7 @@ def test_upgrade_restarts_nothing_that_others_need(
         it.name == "systemd" and series(it.new, 1) in KEEP_FOREIGN_RULES for it in plan.incoming
     ):
         return
-    fact = _due(host_dues, host).rules
+    fact = _pending_upgrade_facts(host_dues, host).rules
     rules, up = value_of(fact), {it.name for it in value_of(boot.units) if it.active == "active"}
     tunnels = [it for it in rules.tunnels if f"wg-quick@{it}.service" in up]
     whose = f"of {listed(tunnels)}" if tunnels else f"with priority {listed(rules.priorities)}"
@@ -632,12 +653,12 @@ def test_upgrade_keeps_containers_up(
 
     Otherwise the upgrade restarts Docker, which stops every container.
     """
-    plan, source = _plan(host_dues, host)
+    plan, source = _require_upgrade_plan(host_dues, host)
     due = [it.name for it in plan.incoming if it.name in ENGINES and it.name in plan.restarting]
     if not due:
         return
     containers = running(engine(boot_facts(host_boots, host)))
-    ground = _due(host_dues, host).ground
+    ground = _pending_upgrade_facts(host_dues, host).ground
     down = [it.name for it in containers if it.restart_policy not in LASTING]
     expect(
         value_of(ground).live_restore,
@@ -649,7 +670,7 @@ def test_upgrade_keeps_containers_up(
     )
 
 
-def _format(version: str, numbers: int) -> str:
+def _data_format_version(version: str, numbers: int) -> str:
     return ".".join(map(str, series(version, numbers)))
 
 
@@ -665,8 +686,8 @@ def test_upgrade_keeps_the_database_format(
     Notes: Debian installs a new PostgreSQL alongside the old one, which is a finding only if the
     old one is removed.
     """
-    plan, source = _plan(host_dues, host)
-    units = _running(boot_facts(host_boots, host))
+    plan, source = _require_upgrade_plan(host_dues, host)
+    units = _running_unit_names(boot_facts(host_boots, host))
     changing = {
         it.name: f"{it.name} would be removed while its database cluster is running"
         for it in plan.to("remove")
@@ -675,8 +696,8 @@ def test_upgrade_keeps_the_database_format(
     }
     for packages, service, numbers in DATABASES:
         changes = [it for it in plan.changes if re.fullmatch(packages, it.name)]
-        old = {_format(it.old, numbers): it.name for it in changes if it.old}
-        new = {_format(it.new, numbers) for it in changes if it.new} - {*old}
+        old = {_data_format_version(it.old, numbers): it.name for it in changes if it.old}
+        new = {_data_format_version(it.new, numbers) for it in changes if it.new} - {*old}
         if new and any(re.fullmatch(service, it) for it in units):
             newest = max(new, key=version_key)
             changing |= {
@@ -687,5 +708,5 @@ def test_upgrade_keeps_the_database_format(
         not changing,
         "; ".join(changing.values()),
         evidence=source,
-        fix=f"dump the data and migrate it separately; until then: {_hold(plan, changing)}",
+        fix=f"dump the data and migrate it separately; until then: {_hold_command(plan, changing)}",
     )

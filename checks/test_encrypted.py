@@ -1,4 +1,4 @@
-"""Would every encrypted volume be opened without a person?
+"""Check that every encrypted volume is unlocked at boot without anyone typing a passphrase.
 
 Reads /etc/crypttab, the volumes' headers, /sys/class/block, unit files, /etc/initramfs-tools and
 /proc/cmdline.
@@ -31,25 +31,25 @@ UNCLEAR_KEYS = {
     "pkcs11-uri=": "an unattended smart card",
     "try-empty-password": "an empty passphrase",
 }
-"""Options of crypttab(5) whose key may come by itself or from a person."""
-CLEVIS_TOO = (
+"""crypttab(5) options that may or may not need user interaction, with a description of each."""
+CLEVIS_SYSTEMD_FIX = (
     "the initrd unlocks only the root volume; for other volumes: {} clevis-systemd, then: "
     "systemctl enable clevis-luks-askpass.path"
 )
-BY_CLEVIS = (
+CLEVIS_FIX = (
     "apt install clevis-tpm2 clevis-initramfs; clevis luks bind -d {} tpm2 '{{}}'; then: "
     "update-initramfs -u"
 )
-BY_SYSTEMD = (
+CRYPTENROLL_FIX = (
     "systemd-cryptenroll --tpm2-device=auto {}, and add the option tpm2-device=auto in "
     "/etc/crypttab; then rebuild the initrd (dracut --force, mkinitcpio -P)"
 )
-ASKING = ("dhcp", "on", "any", "bootp", "rarp", "both")
+DHCP_METHODS = ("dhcp", "on", "any", "bootp", "rarp", "both")
 YES = ("yes", "true", "on", "1")
 
 
-def _is_on_a_device(key: str, facts: HostBootFacts) -> bool:
-    """Whether a key is on a device that is there, such as a USB stick: ``/FILE:DEVICE``."""
+def _is_key_on_present_device(key: str, facts: HostBootFacts) -> bool:
+    """Return whether a ``/FILE:DEVICE`` key is on a device that is present, such as a USB stick."""
     path, _, spec = key.partition(":")
     if not (path.startswith("/") and spec):
         return False
@@ -58,25 +58,28 @@ def _is_on_a_device(key: str, facts: HostBootFacts) -> bool:
     return mounting.device(spec, facts) is not None
 
 
-def _is_opened_by_a_chip(entry: CryptLine) -> bool:
-    """Whether the machine's TPM opens it, without a PIN beside (crypttab(5), ``tpm2-pin=``)."""
+def _is_unlocked_by_tpm(entry: CryptLine) -> bool:
+    """Return whether the TPM unlocks the volume without a PIN (crypttab(5), ``tpm2-pin=``)."""
     options = dict(option.partition("=")[::2] for option in entry.options)
     given = entry.chip or "tpm2-device" in options
     return given and options.get("tpm2-pin", "no") not in YES
 
 
-def _is_derived(entry: CryptLine) -> bool:
-    """Whether Debian's initrd computes its key from another open volume (crypttab(5))."""
+def _has_derived_key(entry: CryptLine) -> bool:
+    """Return whether Debian's initrd derives this volume's key from another unlocked volume."""
     scripts = (it.rpartition("/")[2] for it in entry.options if it.startswith("keyscript="))
     return entry.early and any(it.endswith("decrypt_derived") for it in scripts)
 
 
-def _opening(wrong: list[CryptLine], facts: HostBootFacts) -> str:
-    """How these are opened without a person. Nothing starts without what the initrd opens."""
+def _unattended_unlock_fix(wrong: list[CryptLine], facts: HostBootFacts) -> str:
+    """Return instructions for unlocking these volumes unattended.
+
+    ``nofail`` is not suggested for volumes that the initrd unlocks, because the boot needs them.
+    """
     if any(entry.clevis and not entry.key for entry in wrong):
-        return CLEVIS_TOO.format(installing(facts))
+        return CLEVIS_SYSTEMD_FIX.format(installing(facts))
     if wrong and all(entry.early for entry in wrong):
-        how = BY_CLEVIS if any(entry.debian for entry in wrong) else BY_SYSTEMD
+        how = CLEVIS_FIX if any(entry.debian for entry in wrong) else CRYPTENROLL_FIX
         return how.format(wrong[0].device.replace("UUID=", "/dev/disk/by-uuid/"))
     return (
         "bind the volume to a TPM or a Tang server (systemd-cryptenroll, clevis), or add nofail "
@@ -84,9 +87,11 @@ def _opening(wrong: list[CryptLine], facts: HostBootFacts) -> str:
     )
 
 
-def _key_comes_by_network(entry: CryptLine, facts: HostBootFacts) -> bool:
-    """Whether a boot wants the key before it has the network that the key comes by: only with
-    ``_netdev`` the volume waits for that (crypttab(5))."""
+def _needs_network_key_too_early(entry: CryptLine, facts: HostBootFacts) -> bool:
+    """Return whether the key file is on a network mount but is needed before the network is up.
+
+    A volume waits for the network only if it has ``_netdev`` (crypttab(5)).
+    """
     lines = value_of(facts.fstab)
     holder = mounting.below(entry.key, lines)
     return (
@@ -96,20 +101,22 @@ def _key_comes_by_network(entry: CryptLine, facts: HostBootFacts) -> bool:
     )
 
 
-def _lines_on(entry: CryptLine, facts: HostBootFacts) -> list[FstabLine]:
-    """Lines of fstab that mount a volume at boot, by whichever name."""
+def _fstab_lines_for_volume(entry: CryptLine, facts: HostBootFacts) -> list[FstabLine]:
+    """Return the fstab lines that mount this encrypted volume at boot, under any device name."""
     path = f"/dev/mapper/{entry.name}"
     lines = [line for line in value_of(facts.fstab) if mounting.at_boot(line)]
     found = ((line, mounting.device(line.spec, facts)) for line in lines)
     return [it for it, device in found if it.spec == path or (device and device.path == path)]
 
 
-def _asks_before_the_network(entry: CryptLine, facts: HostBootFacts) -> bool:
-    """Whether the network comes up only after a volume that a Tang server opens: NetworkManager
-    starts after ``cryptsetup.target``, and like ifupdown after ``local-fs.target``."""
+def _contacts_tang_before_network(entry: CryptLine, facts: HostBootFacts) -> bool:
+    """Return whether a volume that a Tang server unlocks is ordered before the network.
+
+    NetworkManager starts after ``cryptsetup.target`` and, like ifupdown, after ``local-fs.target``.
+    """
     if entry.bound not in ("tang", "shares") or entry.key or entry.early or entry.online:
         return False
-    # What dracut has brought up for the root stays up; initramfs-tools take it down.
+    # dracut leaves the network up after unlocking the root; initramfs-tools takes it down.
     online = any(
         it.early and it.bound == "tang" and not it.debian for it in value_of(facts.crypttab)
     )
@@ -118,20 +125,23 @@ def _asks_before_the_network(entry: CryptLine, facts: HostBootFacts) -> bool:
         return False
     awaited = any(
         mounting.is_required(line) and "_netdev" not in line.options
-        for line in _lines_on(entry, facts)
+        for line in _fstab_lines_for_volume(entry, facts)
     )
     return awaited or (NETWORK_MANAGER in active and not {"_netdev", "nofail"} & {*entry.options})
 
 
-def _was_opened_at_boot(entry: CryptLine, facts: HostBootFacts) -> bool:
-    """Whether the last boot had it open soon: by itself, or by a person who was there."""
+def _was_unlocked_at_last_boot(entry: CryptLine, facts: HostBootFacts) -> bool:
+    """Return whether the volume was unlocked early in the last boot, automatically or by hand."""
     name = f"systemd-cryptsetup@{entry.name.replace('-', chr(92) + 'x2d')}.service"
     return any(it.name == name and 0 < it.since_s <= AT_ONCE_S for it in value_of(facts.units))
 
 
-def _is_left_out(entry: CryptLine, facts: HostBootFacts) -> bool:
-    """Whether a volume with ``_netdev`` stays closed: its target is not enabled, and no mount names
-    the volume itself, which would open it (systemd-cryptsetup-generator(8))."""
+def _is_netdev_volume_never_unlocked(entry: CryptLine, facts: HostBootFacts) -> bool:
+    """Return whether nothing unlocks this ``_netdev`` volume at boot.
+
+    That happens if ``remote-cryptsetup.target`` is disabled and no mount refers to the volume's
+    device directly (systemd-cryptsetup-generator(8)).
+    """
     if (
         "_netdev" not in entry.options
         or "noauto" in entry.options
@@ -143,20 +153,20 @@ def _is_left_out(entry: CryptLine, facts: HostBootFacts) -> bool:
     own = {it.where for it in units if it.where and it.file.startswith(OWNERS)}
     return not (
         any(it.name == REMOTE_CRYPT and it.wanted_by for it in units)
-        or any(it.spec == path for it in _lines_on(entry, facts))
+        or any(it.spec == path for it in _fstab_lines_for_volume(entry, facts))
         or any(it.source == path and it.target in own for it in value_of(facts.mounted))
     )
 
 
-def _is_needed(entry: CryptLine, facts: HostBootFacts) -> bool:
-    """Whether a volume that may stay closed is mounted now, and a boot starts what needs it."""
+def _is_volume_needed_at_boot(entry: CryptLine, facts: HostBootFacts) -> bool:
+    """Return whether the volume is mounted now and something that starts at boot needs it."""
     path = f"/dev/mapper/{entry.name}"
     mounts = [item.target for item in facts.mounted.value or () if item.source == path]
     return any(needed_by(target, facts) for target in mounts)
 
 
-def _opened_by_hand(facts: HostBootFacts) -> list[tuple[FstabLine, str]]:
-    """Lines of fstab whose encrypted volume is open, and that no line of crypttab opens."""
+def _volumes_unlocked_by_hand(facts: HostBootFacts) -> list[tuple[FstabLine, str]]:
+    """Return the fstab lines whose encrypted volume is unlocked now but is not in crypttab."""
     listed = {entry.name for entry in value_of(facts.crypttab)}
     found = []
     for line in facts.fstab.value or ():
@@ -169,8 +179,8 @@ def _opened_by_hand(facts: HostBootFacts) -> list[tuple[FstabLine, str]]:
     return found
 
 
-def _may_open(facts: HostBootFacts) -> str:
-    """What may open volumes at boot, beside crypttab."""
+def _possible_unlockers(facts: HostBootFacts) -> str:
+    """List the initrd and custom units that could unlock volumes at boot without crypttab."""
     scripts = (
         unit.name
         for unit in facts.units.value or ()
@@ -197,13 +207,13 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
     """
     facts = boot_facts(host_boots, host)
     entries = value_of(facts.crypttab)
-    by_hand = _opened_by_hand(facts)
+    by_hand = _volumes_unlocked_by_hand(facts)
     if by_hand:
         acts, units = value_of(facts.acts), value_of(facts.units)
         by_hand = [it for it in by_hand if not named(acts, units, "cryptsetup", it[1])]
     if by_hand:
         names = ", ".join(name for _, name in by_hand)
-        if others := _may_open(facts):
+        if others := _possible_unlockers(facts):
             raise Unproven(
                 f"{facts.crypttab.source}: there is no entry for {names}, but {others} may unlock "
                 "it at boot"
@@ -217,23 +227,23 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
         )
     if not entries:
         pytest.skip(f"no encrypted volume is listed in {facts.crypttab.source}")
-    # Clevis answers in place of a person (clevis-luks-unlockers(7)).
+    # Clevis answers the passphrase prompt automatically (clevis-luks-unlockers(7)).
     clevis = value_of(facts.unit_files).get("clevis-luks-askpass.path") == "enabled"
     wrong = [
         entry
         for entry in entries
-        if (not {"noauto", "nofail"} & {*entry.options} or _is_needed(entry, facts))
-        and not _is_opened_by_a_chip(entry)
+        if (not {"noauto", "nofail"} & {*entry.options} or _is_volume_needed_at_boot(entry, facts))
+        and not _is_unlocked_by_tpm(entry)
         and not (entry.key.startswith("/dev/") or entry.key_there)
         and not (
             (clevis or (entry.clevis and entry.early))
             and not entry.key
             and entry.bound != "nothing"
         )
-        and not _is_on_a_device(entry.key, facts)
+        and not _is_key_on_present_device(entry.key, facts)
     ]
-    # Only Debian's initramfs runs a keyscript, and that may ask a person or not. A token may want a
-    # PIN or a touch (systemd-cryptenroll(1)).
+    # Only Debian's initramfs runs a keyscript, which may or may not prompt. A security token may
+    # need a PIN or a touch (systemd-cryptenroll(1)).
     unclear = {
         entry: how
         for entry in wrong
@@ -242,7 +252,9 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
     }
     wrong = [entry for entry in wrong if entry not in unclear]
     names = {entry.name for entry in entries} - {entry.name for entry in (*wrong, *unclear)}
-    unclear = {it: how for it, how in unclear.items() if not (_is_derived(it) and it.key in names)}
+    unclear = {
+        it: how for it, how in unclear.items() if not (_has_derived_key(it) and it.key in names)
+    }
     expect(
         not wrong,
         "; ".join(
@@ -251,12 +263,14 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
             for entry in wrong
         ),
         evidence=cited(host, wrong),
-        fix=_opening(wrong, facts),
+        fix=_unattended_unlock_fix(wrong, facts),
     )
-    asking = [entry for entry in entries if _asks_before_the_network(entry, facts)]
-    unseen = [it for it in asking if it.bound == "shares" or _was_opened_at_boot(it, facts)]
-    early = [entry for entry in entries if entry.key and _key_comes_by_network(entry, facts)]
-    early += [entry for entry in asking if entry not in unseen]
+    asking = [entry for entry in entries if _contacts_tang_before_network(entry, facts)]
+    unverified = [
+        it for it in asking if it.bound == "shares" or _was_unlocked_at_last_boot(it, facts)
+    ]
+    early = [entry for entry in entries if entry.key and _needs_network_key_too_early(entry, facts)]
+    early += [entry for entry in asking if entry not in unverified]
     expect(
         not early,
         "; ".join(
@@ -268,7 +282,7 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
         fix="add _netdev to the volume's options in /etc/crypttab and /etc/fstab, then: "
         f"systemctl daemon-reload; systemctl enable {REMOTE_CRYPT}",
     )
-    closed = [entry for entry in entries if _is_left_out(entry, facts)]
+    closed = [entry for entry in entries if _is_netdev_volume_never_unlocked(entry, facts)]
     expect(
         not closed,
         f"nothing unlocks {', '.join(it.name for it in closed)} at boot: {REMOTE_CRYPT} is "
@@ -276,24 +290,26 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
         evidence=cited(host, closed),
         fix=f"systemctl enable {REMOTE_CRYPT}",
     )
-    if unseen:
-        names = ", ".join(entry.name for entry in unseen)
+    if unverified:
+        names = ", ".join(entry.name for entry in unverified)
         raise Unproven(
             f"{facts.crypttab.source}: {names} may contact its Tang server before the network is up"
         )
     if unclear:
-        told = ", ".join(f"{how} unlocks {entry.name}" for entry, how in unclear.items())
-        raise Unproven(f"{facts.crypttab.source}: cannot tell whether {told} at boot")
+        description = ", ".join(f"{how} unlocks {entry.name}" for entry, how in unclear.items())
+        raise Unproven(f"{facts.crypttab.source}: cannot tell whether {description} at boot")
 
 
-def _asks_by_dhcp(setting: str) -> bool:
-    """Whether ``ip=`` asks a server: ``CLIENT:SERVER:GATEWAY:MASK:NAME:DEVICE:METHOD``, or a method
-    alone."""
+def _uses_dhcp(setting: str) -> bool:
+    """Return whether a kernel ``ip=`` setting gets its address from a DHCP or BOOTP server.
+
+    The setting is ``CLIENT:SERVER:GATEWAY:MASK:NAME:DEVICE:METHOD``, or just a method.
+    """
     fields = setting.split(":")
     if len(fields) == 1:
-        return setting in ("", *ASKING)
+        return setting in ("", *DHCP_METHODS)
     method = "".join(fields[6:7])
-    return method in ASKING or not (fields[0] or method)
+    return method in DHCP_METHODS or not (fields[0] or method)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot", harms=("cold-start",))
@@ -313,13 +329,13 @@ def test_remote_unlock_has_its_own_address(host: str, host_boots: HostBoots) -> 
         it.name
         for it in value_of(facts.crypttab)
         if it.early
-        and not (it.key or _is_opened_by_a_chip(it))
+        and not (it.key or _is_unlocked_by_tpm(it))
         and (not it.clevis or it.bound == "nothing")
     ]
     last = settings[-1]
     static = "ADDRESS::GATEWAY:NETMASK::INTERFACE:off"
     expect(
-        not (typed and _asks_by_dhcp(last.text)),
+        not (typed and _uses_dhcp(last.text)),
         f"{', '.join(typed)} is unlocked over ssh, but the initrd gets no address if the DHCP "
         "server starts late",
         evidence=(*cited(host, [last] if last.text else []), facts.unlock_address.source),

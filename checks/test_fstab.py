@@ -1,8 +1,8 @@
-"""Would a boot mount everything in fstab, without waiting for missing devices or servers?
+"""Check that everything in fstab mounts at boot without waiting for a missing device or server.
 
-Reads /etc/fstab, /etc/crypttab, /etc/hosts, cloud-init's templates, lsblk and links below /dev. The
-checks of network mounts print one fix, ``_netdev,nofail,x-systemd.automount``: the boot does not
-wait, and the mount is tried at each access. A container has no automount, so NFS gets ``bg`` there.
+Reads /etc/fstab, /etc/crypttab, /etc/hosts, cloud-init's templates, lsblk and links under /dev. The
+network mount checks share one fix, ``_netdev,nofail,x-systemd.automount``: the boot does not wait,
+and the mount is retried on each access. Containers have no automount, so NFS gets ``bg`` there.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from blackstart.model.quantities import format_duration
 pytestmark = pytest.mark.check
 
 REQUIRES = ("x-systemd.requires=", "x-systemd.requires-mounts-for=")
-NEW_KEYS = ("/dev/urandom", "/dev/random", "/dev/hwrng")
+RANDOM_KEYS = ("/dev/urandom", "/dev/random", "/dev/hwrng")
 NOT_SHOWN = (
     "umask",
     "acl",
@@ -46,16 +46,16 @@ NOT_SHOWN = (
 """Valid options that /proc/self/mounts renames, or omits when they have their default value."""
 
 
-def _network_lines(facts: HostBootFacts) -> list[FstabLine]:
-    """Network mounts of fstab. Skips the check without any."""
+def _network_fstab_lines(facts: HostBootFacts) -> list[FstabLine]:
+    """Return the network mounts in fstab. Skips the check if there are none."""
     found = [line for line in value_of(facts.fstab) if mounting.is_from_network(line)]
     if not found:
         pytest.skip(f"there is no network mount in {facts.fstab.source}")
     return found
 
 
-def _device_lines(facts: HostBootFacts) -> list[FstabLine]:
-    """Entries of fstab that name a block device. Skips the check without any."""
+def _block_device_fstab_lines(facts: HostBootFacts) -> list[FstabLine]:
+    """Return the fstab entries for block devices. Skips the check if there are none."""
     found = [line for line in value_of(facts.fstab) if mounting.names_a_device(line)]
     if not found:
         pytest.skip(f"there is no block device in {facts.fstab.source}")
@@ -64,8 +64,10 @@ def _device_lines(facts: HostBootFacts) -> list[FstabLine]:
     return found
 
 
-def _behind(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
-    """The entry that has its data, or a network mount without which systemd does not mount it."""
+def _underlying_fstab_line(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
+    """Return the network mount that this fstab entry depends on, else the entry that holds its
+    data.
+    """
     lines = [*lines]
     found = [mounting.origin(line, lines)]
     for option in line.options:
@@ -78,23 +80,25 @@ def _behind(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
     return next(filter(mounting.is_from_network, found), found[0])
 
 
-def _touched(inventory: Inventory, host: str, lines: Iterable[FstabLine]) -> tuple[str, ...]:
-    """The inventory's names of the mounts at these paths."""
+def _inventory_mount_names(
+    inventory: Inventory, host: str, lines: Iterable[FstabLine]
+) -> tuple[str, ...]:
+    """Return the inventory names of the mounts at the paths of these fstab lines."""
     paths = {line.path for line in lines}
     mounts = inventory.mounts.items()
     return tuple(name for name, item in mounts if item.host == host and item.path in paths)
 
 
 def _runs_cloud_init(facts: HostBootFacts) -> bool:
-    """Whether a boot runs it, and not only its files are left."""
+    """Return whether cloud-init runs at boot, as opposed to only having left its files behind."""
     return any(
         unit.name.startswith("cloud-init") and unit.active == "active"
         for unit in value_of(facts.units)
     )
 
 
-def _needs_its_guest(inventory: Inventory, host: str, lines: Iterable[FstabLine]) -> bool:
-    """Whether a guest of this very host serves one of these mounts."""
+def _is_served_by_own_guest(inventory: Inventory, host: str, lines: Iterable[FstabLine]) -> bool:
+    """Return whether one of the host's own guests serves one of these mounts."""
     guests = inventory.guests_of(host)
     own = {name for guest in guests.values() for name in (str(guest.address), *guest.names)}
     return any(server in own | {*guests} for line in lines for server in mounting.servers(line))
@@ -133,15 +137,15 @@ def test_mount_options_are_valid(host: str, host_boots: HostBoots) -> None:
         if mounting.is_required(line)
         or (mounting.at_boot(line) and mounting.on_top(boot.mounted, line.path))
     ]
-    _expect_valid(boot, {line: [*mounting.misspelled(line)] for line in lines})
+    _expect_valid_options(boot, {line: [*mounting.misspelled(line)] for line in lines})
     parsed = [(line, it) for it in boot.mount_options for line in lines if it.line == line.line]
-    _expect_valid(
+    _expect_valid_options(
         boot, {line: [it.name for at, it in parsed if at == line and it.rejected] for line in lines}
     )
     unchecked = [
         f"{it.name} ({line.where})"
         for line, it in parsed
-        if it.name not in (*NOT_SHOWN, *_live_options(boot, line))
+        if it.name not in (*NOT_SHOWN, *_current_mount_options(boot, line))
     ]
     if unchecked:
         raise Unproven(
@@ -150,12 +154,12 @@ def test_mount_options_are_valid(host: str, host_boots: HostBoots) -> None:
         )
 
 
-def _live_options(boot: HostView, line: FstabLine) -> list[str]:
+def _current_mount_options(boot: HostView, line: FstabLine) -> list[str]:
     mount = mounting.on_top(boot.mounted, line.path)
     return [option.partition("=")[0] for option in mount.options] if mount else []
 
 
-def _expect_valid(boot: HostView, invalid: Mapping[FstabLine, list[str]]) -> None:
+def _expect_valid_options(boot: HostView, invalid: Mapping[FstabLine, list[str]]) -> None:
     lines = [line for line, names in invalid.items() if names]
     boot.expect(
         not lines,
@@ -183,7 +187,7 @@ def test_network_mount_names_its_server_by_address(
     Notes: Entries with ``noauto`` are exempt.
     """
     facts = boot_facts(host_boots, host)
-    lines = [line for line in _network_lines(facts) if mounting.at_boot(line)]
+    lines = [line for line in _network_fstab_lines(facts) if mounting.at_boot(line)]
     entries = value_of(facts.hosts_file)
     if any(entry.passing for entry in entries) and _runs_cloud_init(facts):
         entries = tuple(entry for entry in entries if not entry.passing)
@@ -207,7 +211,7 @@ def test_network_mount_names_its_server_by_address(
         ),
         evidence=cited(host, wrong),
         fix="replace the server's name with its IP address in /etc/fstab",
-        touches=_touched(inventory, host, wrong),
+        touches=_inventory_mount_names(inventory, host, wrong),
         harms=("cold-start",) if resolves_meanwhile(facts, inventory, host) else None,
     )
     if unclear:
@@ -230,9 +234,11 @@ def test_network_mount_is_not_required(
     Notes: ``noauto``, ``x-systemd.automount`` and the NFS option ``bg`` also pass.
     """
     boot = HostView(host_boots, host)
-    _network_lines(boot.facts)
+    _network_fstab_lines(boot.facts)
     lines = boot.fstab
-    sources = {line: _behind(line, lines) for line in lines if mounting.is_required(line)}
+    sources = {
+        line: _underlying_fstab_line(line, lines) for line in lines if mounting.is_required(line)
+    }
     wrong = [line for line, source in sources.items() if mounting.is_from_network(source)]
     boot.expect(
         not wrong,
@@ -240,10 +246,10 @@ def test_network_mount_is_not_required(
         f"down: {', '.join(line.path for line in wrong)}",
         lines=wrong,
         fix=mounting.remedy(wrong, boot.facts),
-        touches=_touched(inventory, host, wrong),
-        # While the server is up, a boot finds it.
+        touches=_inventory_mount_names(inventory, host, wrong),
+        # A plain reboot is safe as long as the server stays up.
         harms=None
-        if _needs_its_guest(inventory, host, map(sources.__getitem__, wrong))
+        if _is_served_by_own_guest(inventory, host, map(sources.__getitem__, wrong))
         else ("cold-start",),
     )
 
@@ -266,7 +272,7 @@ def test_network_mount_is_bounded(host: str, host_boots: HostBoots, inventory: I
             *(["_netdev"] * (not ("_netdev" in line.options or mounting.waits_by_itself(line)))),
             *(["a mount timeout"] * (not mounting.is_bounded(line))),
         ]
-        for line in _network_lines(boot.facts)
+        for line in _network_fstab_lines(boot.facts)
         if mounting.at_boot(line) and not mounting.on_demand(line)
     }
     wrong = [line for line, options in lacking.items() if options]
@@ -280,11 +286,11 @@ def test_network_mount_is_bounded(host: str, host_boots: HostBoots, inventory: I
         ),
         lines=wrong,
         fix=mounting.remedy(wrong, boot.facts),
-        touches=_touched(inventory, host, wrong),
+        touches=_inventory_mount_names(inventory, host, wrong),
     )
 
 
-def _for(seconds: float) -> str:
+def _format_retry_period(seconds: float) -> str:
     return f"for {format_duration(seconds)}" if seconds else "once"
 
 
@@ -302,7 +308,7 @@ def test_network_mount_outlasts_the_boot_of_its_server(
     Notes: ``x-systemd.automount`` and ``bg`` retry long enough.
     """
     facts = boot_facts(host_boots, host)
-    lines = [line for line in _network_lines(facts) if mounting.at_boot(line)]
+    lines = [line for line in _network_fstab_lines(facts) if mounting.at_boot(line)]
     names = {name.lower(): it.address for it in value_of(facts.hosts_file) for name in it.names}
     budgets = {
         str(node.address): node.boot_budget
@@ -321,13 +327,13 @@ def test_network_mount_outlasts_the_boot_of_its_server(
     expect(
         not wrong,
         "; ".join(
-            f"mounting {line.path} is tried only {_for(mounting.tries_s(line))}, but its server "
-            f"may take {format_duration(waits[line])} to boot"
+            f"mounting {line.path} is tried only {_format_retry_period(mounting.tries_s(line))}, "
+            f"but its server may take {format_duration(waits[line])} to boot"
             for line in wrong
         ),
         evidence=(*cited(host, wrong), "inventory: boot_budget"),
         fix=mounting.remedy(wrong, facts),
-        touches=_touched(inventory, host, wrong),
+        touches=_inventory_mount_names(inventory, host, wrong),
     )
 
 
@@ -379,11 +385,13 @@ def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
     )
 
 
-def _is_made_anew(spec: str, facts: HostBootFacts) -> bool:
-    """Whether it names swap space by a UUID that it has until the next boot: with a new key, it is
-    formatted each time (crypttab(5), swap)."""
+def _is_uuid_of_random_key_swap(spec: str, facts: HostBootFacts) -> bool:
+    """Return whether ``spec`` is the UUID of encrypted swap that is reformatted at each boot.
+
+    Swap with a random key gets a new UUID every time (crypttab(5), swap).
+    """
     device = mounting.device(spec, facts)
-    made = {f"/dev/mapper/{it.name}" for it in facts.crypttab.value or () if it.key in NEW_KEYS}
+    made = {f"/dev/mapper/{it.name}" for it in facts.crypttab.value or () if it.key in RANDOM_KEYS}
     return device is not None and device.path in made and "uuid" in spec.lower()
 
 
@@ -397,13 +405,13 @@ def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
     """
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
-    lines = _device_lines(facts)
+    lines = _block_device_fstab_lines(facts)
     wanted = [(line, spec) for line in lines for spec in mounting.disks(line)]
     wrong = [
         (line, spec)
         for line, spec in wanted
         if mounting.is_required(line)
-        and (mounting.device(spec, facts) is None or _is_made_anew(spec, facts))
+        and (mounting.device(spec, facts) is None or _is_uuid_of_random_key_swap(spec, facts))
     ]
     expect(
         not wrong,
@@ -426,10 +434,10 @@ def test_declared_type_is_the_real_one(host: str, host_boots: HostBoots) -> None
     facts = boot_facts(host_boots, host)
     has_own_kernel(facts)
     wrong, unknown = [], []
-    for line in _device_lines(facts):
+    for line in _block_device_fstab_lines(facts):
         found = mounting.device(mounting.disks(line)[0], facts)
         if found is not None and not found.fstype:
-            # A drive without a disc has no type; a boot mounts nothing from it.
+            # An empty drive has no file system type, which matters only if it is mounted at boot.
             unknown += [line] * mounting.at_boot(line)
         elif found is not None and not mounting.same_type(line.fstype, found.fstype):
             wrong.append((line, found.fstype))

@@ -1,8 +1,8 @@
-"""Would every guest start with its node?
+"""Check that every Proxmox VE guest starts with its node.
 
-``test_guest_volumes.py`` checks what its start opens (disks, stores, devices).
+``test_guest_volumes.py`` checks the disks, storage and devices that a guest needs.
 
-Reads from the API each guest's ``config``, ``pending`` and ``status/current``,
+Reads each guest's ``config``, ``pending`` and ``status/current`` from the API, as well as
 ``cluster/resources``, ``cluster/ha/status/current`` and ``capabilities/qemu/machines``.
 """
 
@@ -28,10 +28,10 @@ from blackstart.model.proxmox_facts import ProxmoxFacts
 pytestmark = pytest.mark.check
 
 NOT_STARTED = ("stopped", "disabled", "ignored")
-AILING = ("error", "fence", "recovery")
+ERROR_STATES = ("error", "fence", "recovery")
 
 
-def _tool(inventory: Inventory, guest: str) -> str:
+def _guest_cli_name(inventory: Inventory, guest: str) -> str:
     return identity(inventory, guest).tool.name
 
 
@@ -51,7 +51,7 @@ def test_guest_starts_with_its_node(
         value_of(onboot) or managed(proxmox, row_of(proxmox, inventory, guest)),
         f"{guest} would stay off after its node reboots: onboot is not set",
         evidence=onboot.source,
-        fix=f"{_tool(inventory, guest)} set {declared.vmid} --onboot 1",
+        fix=f"{_guest_cli_name(inventory, guest)} set {declared.vmid} --onboot 1",
     )
 
 
@@ -71,7 +71,7 @@ def test_guest_is_started_by_high_availability(
         )
     service = services[row.sid]
     expect(
-        service.requested not in NOT_STARTED and service.state not in (*NOT_STARTED, *AILING),
+        service.requested not in NOT_STARTED and service.state not in (*NOT_STARTED, *ERROR_STATES),
         f"high availability will not start {guest}: the requested state is {service.requested} "
         f"and the current state is {service.state}",
         evidence=proxmox.high_availability.source,
@@ -99,7 +99,7 @@ def test_node_reports_the_status_of_the_guest(
         not error.startswith("500 ") or "timeout" in error,
         f"the status of {guest} cannot be queried: {error}",
         evidence=seen.status.source,
-        fix=f"on {seen.node.value or declared.node}: {_tool(inventory, guest)} status "
+        fix=f"on {seen.node.value or declared.node}: {_guest_cli_name(inventory, guest)} status "
         f"{declared.vmid} --verbose; journalctl -u pvedaemon -u pvestatd -n 30",
     )
     value_of(seen.status)
@@ -119,7 +119,7 @@ def test_guest_is_running(guest: str, facts: SiteFacts, inventory: Inventory) ->
         f"{guest} is {status}, but the inventory declares it as running",
         evidence=seen.status.source,
         fix=f"declare the guest with `running: false`, or on {seen.node.value or declared.node}: "
-        f"{_tool(inventory, guest)} start {declared.vmid}",
+        f"{_guest_cli_name(inventory, guest)} start {declared.vmid}",
     )
 
 
@@ -137,7 +137,7 @@ def test_guest_is_not_locked(guest: str, facts: SiteFacts, inventory: Inventory)
         lock in (None, "backup", "suspended"),
         f"{guest} is locked ({lock}) and would not start after a reboot",
         evidence=config.source,
-        fix=f"if no {lock} task is running: {_tool(inventory, guest)} unlock "
+        fix=f"if no {lock} task is running: {_guest_cli_name(inventory, guest)} unlock "
         f"{inventory.guests[guest].vmid}",
     )
 
@@ -156,7 +156,7 @@ def test_guest_runs_once_it_is_started(guest: str, facts: SiteFacts, inventory: 
         not holding,
         f"{guest} has {' and '.join(holding)} set, so it would not run after a reboot",
         evidence=config.source,
-        fix=f"{_tool(inventory, guest)} set {vmid} --delete freeze"
+        fix=f"{_guest_cli_name(inventory, guest)} set {vmid} --delete freeze"
         if holding == ["freeze"]
         else f"clone the template and declare the clone: qm clone {vmid} NEW",
     )
@@ -236,7 +236,7 @@ def test_no_change_waits_for_the_next_start(
         not waiting,
         f"the next start of {guest} applies pending changes: {'; '.join(waiting)}",
         evidence=pending.source,
-        fix=f"if that is not intended: {_tool(inventory, guest)} set {row.vmid} --revert "
+        fix=f"if that is not intended: {_guest_cli_name(inventory, guest)} set {row.vmid} --revert "
         f"{','.join(change.key for change in value_of(pending))}",
     )
 

@@ -1,4 +1,4 @@
-"""Would a guest's cards have their bridge and VLAN on its node after a boot?
+"""Check that a guest's NICs have their bridge and VLAN on its node after a reboot.
 
 Reads the guest's ``config`` from the API, and its node's interfaces over ssh.
 """
@@ -46,7 +46,7 @@ def test_guest_has_its_bridges(
         elif declared and stanza is None:
             wrong.append(f"{key}: {bridge} was created by hand and is gone after a reboot")
         elif stanza is not None and stanza.vlan_aware and tag is not None:
-            # The untagged one passes without being written.
+            # The untagged VLAN is carried even if it is not listed.
             passed = read_vlans(stanza.vlans) | {stanza.vlan_default or DEFAULT}
             if tag not in passed:
                 wrong.append(

@@ -1,13 +1,13 @@
-"""Does everything exist that a guest's start opens: disks, firmware, images, devices?
+"""Check that the disks, firmware, images and devices that a guest needs in order to start exist.
 
-The start fails with the first missing one, and startall goes on and ends OK.
+A start fails at the first missing item, but Proxmox VE's startall task continues and reports OK.
 
-Reads ``storage``, each store's ``content`` and ``cluster/mapping`` from the API, and tests paths
-over ssh. Only active stores are listed: listing another one would mount or import it. Content is
-filtered volume by volume (PVE::Storage, ``check_volume_access``), so ``PVEAuditor`` proves only
-what exists. A disk counts as missing only with ``Datastore.Allocate`` on its store, or with
-``Datastore.Audit`` there and ``VM.Config.Disk`` on its guest. A backup needs
-``Datastore.AllocateSpace`` and ``VM.Backup``, a snippet ``Datastore.Allocate``.
+Reads ``storage``, each storage's ``content`` and ``cluster/mapping`` from the API, and tests paths
+over ssh. Only active storage is listed, because listing any other would mount or import it. Content
+is filtered for each volume (PVE::Storage, ``check_volume_access``), so ``PVEAuditor`` can prove
+only that a volume exists. A disk counts as missing only with ``Datastore.Allocate`` on its storage,
+or with ``Datastore.Audit`` there and ``VM.Config.Disk`` on its guest. Seeing a backup needs
+``Datastore.AllocateSpace`` and ``VM.Backup``, and seeing a snippet ``Datastore.Allocate``.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ GUESTS = Unit(
     wanted_by=(),
     triggered_by=(),
 )
-"""The unit that starts the guests, for a node that has not loaded it."""
+"""A placeholder for pve-guests.service, used if the node has not loaded that unit."""
 _NUMBERED = re.compile(r"^(hostpci|usb|virtiofs)[0-9]+$")
 _USB_BY_ID = re.compile(r"^(0x)?[0-9a-fA-F]{4}:(0x)?[0-9a-fA-F]{4}$")
 
@@ -91,7 +91,7 @@ def test_uefi_guest_has_its_efi_disk(
     expect(
         not gone(proxmox, row, disk),
         f"{guest} would not start: its EFI disk {config[EFI].split(',')[0]} does not exist",
-        evidence=(source, _listed(proxmox, row.node, disk[0].store if disk else None)),
+        evidence=(source, _content_list_source(proxmox, row.node, disk[0].store if disk else None)),
         fix=f"qm set {row.vmid} --delete {EFI} && {again}",
     )
 
@@ -142,9 +142,11 @@ def test_every_volume_is_on_its_store(
         + ", ".join(f"{item.key} {item.volid} does not exist" for item in missing),
         evidence=(
             where_configured(proxmox, row),
-            *(_listed(proxmox, row.node, item.store) for item in missing),
+            *(_content_list_source(proxmox, row.node, item.store) for item in missing),
         ),
-        fix="; ".join(_remedy(row.kind, row.vmid, it.key, it.cdrom, it.volid) for it in missing),
+        fix="; ".join(
+            _missing_volume_fix(row.kind, row.vmid, it.key, it.cdrom, it.volid) for it in missing
+        ),
     )
 
 
@@ -206,22 +208,24 @@ def test_host_paths_of_the_guest_are_there(
         + ", ".join(f"{item.key} {item.volid} is not on {row.node}" for item in missing),
         evidence=(where_configured(proxmox, row), files.source),
         fix=f"mount or plug in what is missing on {row.node}, or remove the entry: "
-        + "; ".join(dict.fromkeys(_without(row, item.key) for item in missing)),
+        + "; ".join(dict.fromkeys(_remove_config_key_fix(row, item.key) for item in missing)),
     )
-    if volatile := [item for item in paths if _real_path(item).startswith(EMPTIED)]:
-        _expect_recreated(guest, volatile, proxmox, row, boot_facts(host_boots, row.node))
+    if volatile := [item for item in paths if _normalized_host_path(item).startswith(EMPTIED)]:
+        _expect_paths_recreated_at_boot(
+            guest, volatile, proxmox, row, boot_facts(host_boots, row.node)
+        )
 
 
-def _real_path(item: Opened) -> str:
+def _normalized_host_path(item: Opened) -> str:
     return re.sub("^/var/run/", "/run/", normpath(item.volid))
 
 
-def _expect_recreated(
+def _expect_paths_recreated_at_boot(
     guest: str, paths: list[Opened], proxmox: ProxmoxFacts, row: GuestRow, facts: HostBootFacts
 ) -> None:
-    """Fail for those of these paths that nothing creates before the guests start."""
+    """Fail the check if nothing recreates one of these paths at boot before the guests start."""
     starter = next((it for it in value_of(facts.units) if it.name == GUESTS.name), GUESTS)
-    lost = [item for item in paths if not is_made(_real_path(item), starter, facts)]
+    lost = [item for item in paths if not is_made(_normalized_host_path(item), starter, facts)]
     config = config_of(proxmox, row)
     if lost and ("hookscript" in config or "lxc.hook.pre-start" in config.get("lxc", "")):
         raise Unproven(
@@ -236,7 +240,7 @@ def _expect_recreated(
         evidence=(where_configured(proxmox, row), facts.volatile.source),
         fix=f"on {row.node}, move the path to a disk, or add this to a .conf file in "
         "/etc/tmpfiles.d: "
-        + " and ".join(f"d {_real_path(item)} 0755 USER GROUP" for item in lost),
+        + " and ".join(f"d {_normalized_host_path(item)} 0755 USER GROUP" for item in lost),
     )
 
 
@@ -313,19 +317,19 @@ def test_mapped_devices_are_there(guest: str, proxmox: ProxmoxFacts, inventory: 
     )
 
 
-def _without(row: GuestRow, key: str) -> str:
-    """How an entry is taken out; pct(1) changes none of a container's own (``lxc.``)."""
+def _remove_config_key_fix(row: GuestRow, key: str) -> str:
+    """Return instructions for removing a guest's configuration key; pct cannot edit ``lxc.*``."""
     if key.startswith("lxc."):
         return f"delete the {key} line in /etc/pve/lxc/{row.vmid}.conf"
     return f"{'qm' if row.kind == 'qemu' else 'pct'} set {row.vmid} --delete {key}"
 
 
-def _listed(proxmox: ProxmoxFacts, node: str, store: str | None) -> str:
+def _content_list_source(proxmox: ProxmoxFacts, node: str, store: str | None) -> str:
     seen = proxmox.content.get(f"{node}/{store}")
     return seen.source if seen is not None else f"no content list of storage {store}"
 
 
-def _remedy(kind: str, vmid: int, key: str, cdrom: bool, volid: str) -> str:
+def _missing_volume_fix(kind: str, vmid: int, key: str, cdrom: bool, volid: str) -> str:
     tool = "qm" if kind == "qemu" else "pct"
     if "cloudinit" in volid:
         return f"qm set {vmid} --delete {key} && qm set {vmid} --{key} STORE:cloudinit"

@@ -1,8 +1,8 @@
-"""Would a host boot, with which kernel, and could a person log in if it did not?
+"""Check that a host boots, which kernel it uses, and that root can log in if the boot fails.
 
 Reads /boot, the first sectors of disks (BIOS only), /lib/modules, /sys/module, /etc/kernel,
-grub.cfg, ``grub-probe``, the firmware's LoaderInfo, ``stat -f``, ``getent``, ``timedatectl``, both
-copies of corosync.conf, and from /etc/shadow only whether root is locked.
+grub.cfg, ``grub-probe``, the firmware's LoaderInfo, ``stat -f``, ``getent``, ``timedatectl`` and
+both copies of corosync.conf. From /etc/shadow it reads only whether root is locked.
 """
 
 from __future__ import annotations
@@ -33,19 +33,21 @@ from blackstart.model.next_kernel import next_kernel
 pytestmark = pytest.mark.check
 
 MIB = 1024 * 1024
-LEAST_MIB = {"/": 200, "/var": 200, "/var/lib/docker": 200, "/boot": 40, "/boot/efi": 5}
-"""A boot writes logs and state; the next kernel and its initrd need space."""
-LEAST_INODES_PERCENT = 2
+MIN_FREE_MIB = {"/": 200, "/var": 200, "/var/lib/docker": 200, "/boot": 40, "/boot/efi": 5}
+"""The minimum free space by path, for logs and state at boot and for the next kernel and initrd."""
+MIN_FREE_INODES_PERCENT = 2
 PMXCFS = "pve-cluster.service"
 BOOTED_FROM = "/boot/"
 RED_HAT = re.compile(r"\.(el|fc)\d")
-"""In releases of kernels of Fedora, Red Hat and their kin."""
+"""Matches the kernel releases of Fedora, Red Hat and their derivatives."""
 INITRD = ("update-initramfs -c -k", "dracut --force --kver")
 SEPARATE = ("/boot", "/efi", "/boot/efi")
 
 READ_ONLY_BY_DESIGN = ("zfs", "squashfs", "erofs", "overlay")
-"""The kernel never makes these read-only: a damaged pool of ZFS stands still. TrueNAS has it so,
-and Fedora CoreOS has an overlay of images."""
+"""File system types that are read-only only on purpose, as on TrueNAS and Fedora CoreOS.
+
+The kernel never remounts these after damage; a damaged ZFS pool is suspended instead.
+"""
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="hypervisor-down")
@@ -82,11 +84,11 @@ def test_own_name_is_an_address_of_its_own(
     )
 
 
-def _kernels(boot: HostView) -> Kernels:
-    """The kernels. Skips the check where only some without a release in their names are there.
+def _installed_kernels(boot: HostView) -> Kernels:
+    """Return the host's installed kernels. Skips the check if they have only unversioned names.
 
-    Raises ``Unproven`` where they are out of sight: on a /boot that is mounted for updates alone,
-    or where no boot loader says that it needs any there.
+    Raises ``Unproven`` if they cannot be inspected: /boot is mounted only for updates, or it has no
+    kernel and no boot loader is known to need one there.
     """
     kernels, facts = boot.kernels, boot.facts
     if kernels.images:
@@ -111,13 +113,13 @@ def _kernels(boot: HostView) -> Kernels:
     return kernels
 
 
-def _new_menu(file: str) -> str:
-    """The command that writes this grub.cfg. Fedora and openSUSE have no update-grub."""
+def _grub_update_command(file: str) -> str:
+    """Return the command that regenerates this grub.cfg. Fedora and openSUSE lack update-grub."""
     return "update-grub" if file.startswith("/boot/grub/") else f"grub2-mkconfig -o {file}"
 
 
-def _keeping(release: str) -> str:
-    """How a boot is made to take this kernel again."""
+def _pin_kernel_fix(release: str) -> str:
+    """Return instructions for making this kernel the default at boot."""
     if release.endswith("-pve"):
         return f"proxmox-boot-tool kernel pin {release}"
     if RED_HAT.search(release):
@@ -139,7 +141,7 @@ def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
-    kernels = _kernels(boot)
+    kernels = _installed_kernels(boot)
     wanted = next_kernel(kernels)
     parts = {"image": kernels.images, "initrd": kernels.initrds, "modules": kernels.modules}
     lacking = [name for name, there in parts.items() if wanted not in there]
@@ -152,7 +154,7 @@ def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
         fix=f"{INITRD[bool(RED_HAT.search(wanted or ''))]} {wanted or 'RELEASE'}, or reinstall "
         "the kernel package",
     )
-    _expect_intact(boot, wanted)
+    _expect_kernel_files_intact(boot, wanted)
     if bare and kernels.initrds and wanted != kernels.running:
         raise Unproven(
             f"{boot.facts.kernels.source}: cannot tell whether {wanted} boots without an initrd; "
@@ -160,8 +162,8 @@ def test_next_kernel_is_whole(host: str, host_boots: HostBoots) -> None:
         )
 
 
-def _expect_intact(boot: HostView, release: str | None) -> None:
-    """Fail if a file of this kernel is damaged. Raises ``Unproven`` if one was not verified."""
+def _expect_kernel_files_intact(boot: HostView, release: str | None) -> None:
+    """Fail the check if a file of this kernel is damaged; raise ``Unproven`` if unverified."""
     files = [item for item in boot.boot_files if item.release == release]
     damaged = [item for item in files if item.state == "damaged"]
     boot.expect(
@@ -170,7 +172,7 @@ def _expect_intact(boot: HostView, release: str | None) -> None:
             f"the next boot loads {it.path}, which is damaged: {it.reason}" for it in damaged
         ),
         fix="check for free space (df -h /boot), then "
-        + "; ".join(_rebuilding(item) for item in damaged),
+        + "; ".join(_damaged_boot_file_fix(item) for item in damaged),
     )
     if unchecked := [item for item in files if item.state in ("unchecked", "unreadable")]:
         text = "; ".join(f"{it.path} was not verified: {it.reason}" for it in unchecked)
@@ -178,8 +180,8 @@ def _expect_intact(boot: HostView, release: str | None) -> None:
         raise Unproven(text, because=only_root(boot.host) if needs_root else None)
 
 
-def _rebuilding(item: BootFile) -> str:
-    """Return the instruction that replaces a damaged kernel image or initrd."""
+def _damaged_boot_file_fix(item: BootFile) -> str:
+    """Return instructions for replacing a damaged kernel image or initrd."""
     if item.kind == "image":
         return f"reinstall the package of kernel {item.release}"
     if "/initrd.img-" in item.path:
@@ -232,17 +234,17 @@ def test_reboot_keeps_the_kernel(host: str, host_boots: HostBoots) -> None:
     """
     boot = HostView(host_boots, host)
     boot.skip_in_container()
-    kernels = _kernels(boot)
+    kernels = _installed_kernels(boot)
     wanted = next_kernel(kernels)
     boot.expect(
         wanted == kernels.running,
         f"kernel {kernels.running} is running, but {wanted or 'no kernel in /boot'} boots next",
-        fix=f"if that is not intended, keep the running kernel: {_keeping(kernels.running)}",
+        fix=f"if that is not intended, keep the running kernel: {_pin_kernel_fix(kernels.running)}",
     )
 
 
-def _providing(name: str, release: str, facts: HostBootFacts) -> str:
-    """How a kernel gets a module, by where another one has it."""
+def _missing_module_fix(name: str, release: str, facts: HostBootFacts) -> str:
+    """Return instructions for installing a module for a kernel, based on its path in another."""
     file = value_of(facts.module_files)[name]
     if re.fullmatch(r"(updates/dkms|extra)/[^/]+", file):
         return f"install the headers of {release}, then: dkms autoinstall -k {release}"
@@ -254,7 +256,7 @@ def _providing(name: str, release: str, facts: HostBootFacts) -> str:
             package = "kernel-modules and kernel-modules-extra"
         elif release.endswith(("-generic", "-raspi")):
             package = "linux-modules-extra"
-    keeping = _keeping(value_of(facts.kernels).running)
+    keeping = _pin_kernel_fix(value_of(facts.kernels).running)
     return f"install {package} for {release}, or keep the running kernel: {keeping}"
 
 
@@ -273,14 +275,16 @@ def test_next_kernel_has_the_modules_in_use(host: str, host_boots: HostBoots) ->
     built = boot.built_modules
     if not built:
         boot.skip("no module in use needs comparing between kernels")
-    wanted = next_kernel(_kernels(boot))
+    wanted = next_kernel(_installed_kernels(boot))
     lacking = [name for name, releases in built.items() if wanted not in releases]
     boot.expect(
         not lacking,
         f"{wanted or 'the next kernel'} has no module {', '.join(lacking)}, which is in use now "
         "and would be missing after a reboot",
         fix="; ".join(
-            dict.fromkeys(_providing(name, wanted or "RELEASE", boot.facts) for name in lacking)
+            dict.fromkeys(
+                _missing_module_fix(name, wanted or "RELEASE", boot.facts) for name in lacking
+            )
         ),
     )
 
@@ -358,7 +362,7 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> No
     if not menus and not loader.grub:
         pytest.skip(f"GRUB is not installed ({facts.loader.source})")
     if not menus:
-        # Without a timeout it waits for a key; the setting may also be on an unmounted /boot.
+        # Without a timeout GRUB waits for a key, but the setting may be on an unmounted /boot.
         raise Unproven(
             f"{facts.menus.source}: no menu timeout was found, although GRUB is installed "
             f"({', '.join(loader.grub)})"
@@ -374,7 +378,8 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> No
         ),
         evidence=cited(host, stops),
         fix="remove that parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; for a password, "
-        "add --unrestricted to CLASS= in /etc/grub.d/10_linux; then: " + _new_menu(menus[0].file),
+        "add --unrestricted to CLASS= in /etc/grub.d/10_linux; then: "
+        + _grub_update_command(menus[0].file),
     )
     waits = [line for line in menus if line.seconds < 0]
     expect(
@@ -382,7 +387,7 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boots: HostBoots) -> No
         f"GRUB waits for a key press at boot: {', '.join(line.text for line in waits)}",
         evidence=cited(host, waits),
         fix="set GRUB_TIMEOUT=5 and GRUB_RECORDFAIL_TIMEOUT=5 in /etc/default/grub, then: "
-        + _new_menu(menus[0].file),
+        + _grub_update_command(menus[0].file),
     )
 
 
@@ -407,8 +412,8 @@ def test_corosync_starts_with_the_clusters_file(machine: str, host_boots: HostBo
     )
 
 
-def _is_meant_read_only(facts: HostBootFacts) -> bool:
-    """Whether the root is read-only, and not for damage. An image has no space left, either."""
+def _is_root_read_only_by_design(facts: HostBootFacts) -> bool:
+    """Return whether the root is read-only on purpose, as in an image, which also appears full."""
     root = mounting.on_top(value_of(facts.mounted), "/")
     if root is None or "rw" in root.options:
         return False
@@ -426,11 +431,11 @@ def test_boot_has_room(host: str, host_boots: HostBoots) -> None:
     boot = HostView(host_boots, host)
     wrong = []
     for room in boot.rooms:
-        if room.path == "/" and not room.free and _is_meant_read_only(boot.facts):
+        if room.path == "/" and not room.free and _is_root_read_only_by_design(boot.facts):
             continue
-        if room.free < LEAST_MIB[room.path] * MIB:
+        if room.free < MIN_FREE_MIB[room.path] * MIB:
             wrong.append(f"{room.path} has {room.free // MIB} MiB left")
-        if room.inodes and room.inodes_free * 100 < room.inodes * LEAST_INODES_PERCENT:
+        if room.inodes and room.inodes_free * 100 < room.inodes * MIN_FREE_INODES_PERCENT:
             wrong.append(f"{room.path} has {room.inodes_free} inodes left")
     boot.expect(
         not wrong,
@@ -450,7 +455,7 @@ def test_root_is_writable(host: str, host_boots: HostBoots) -> None:
     boot = HostView(host_boots, host)
     root = mounting.on_top(boot.mounted, "/")
     boot.expect(
-        root is not None and ("rw" in root.options or _is_meant_read_only(boot.facts)),
+        root is not None and ("rw" in root.options or _is_root_read_only_by_design(boot.facts)),
         "the root file system is read-only, which usually means that it is damaged",
         fix="find the cause: journalctl -k | grep -i remount; check the disk before you do "
         "anything else",

@@ -1,7 +1,7 @@
-"""Would a host's network be the same after a boot?
+"""Check that a host's network is the same after a reboot.
 
-Reads the files of ifupdown, NetworkManager (also ``ifcfg-*``), systemd-networkd and netplan, ``ip
-addr``, ``bridge vlan show`` and /etc/resolv.conf, or what is behind its stub.
+Reads the files of ifupdown, NetworkManager (including ``ifcfg-*``), systemd-networkd and netplan,
+``ip addr``, ``bridge vlan show``, and /etc/resolv.conf or the servers behind its stub resolver.
 """
 
 from __future__ import annotations
@@ -42,45 +42,45 @@ from blackstart.model.vlans import differences
 
 pytestmark = pytest.mark.check
 
-MOST_ERRORS = 10
-"""For one link since it came up: unplugging causes a few errors, a bad cable hundreds."""
+MAX_LINK_ERRORS = 10
+"""The error limit for one link since it came up. Unplugging causes a few, a bad cable hundreds."""
 
-CARD = re.compile(r"(en[a-z]\w*\d|eth\d|wl|ww|ib|nic\d)")
-"""Names of hardware, which no configuration creates (systemd.net-naming-scheme(7))."""
+NIC_NAME = re.compile(r"(en[a-z]\w*\d|eth\d|wl|ww|ib|nic\d)")
+"""Names of physical NICs, which no configuration can create (systemd.net-naming-scheme(7))."""
 FIXED = re.compile(r"enx[0-9a-f]{12}")
-"""Names that are a MAC address, as those of USB cards."""
-OTHERS = (
+"""NIC names that are derived from the MAC address, as for USB adapters."""
+OTHER_NETWORK_MANAGERS = (
     *(NETWORK_MANAGER, TRUENAS, "connman.service", "wicked.service"),
     *("wickedd.service", "iwd.service", "ifplugd.service", "rc-local.service"),
 )
-"""Besides ifupdown, systemd-networkd and dhcpcd, what may give an interface its address at boot."""
+"""Services other than ifupdown, systemd-networkd and dhcpcd that may assign addresses at boot."""
 DHCPCD = "dhcpcd.service"
 CONFIGURES = re.compile(r"ifup|ifconfig|dhc|netctl|network")
-"""In the names of template units that configure the interface that is their instance."""
+"""Matches template units that configure the interface given as their instance name."""
 NO_ADDRESS = re.compile(r"ifup@|wpa_supplicant|hostapd|.*wait-online")
-"""Units of an interface that give it no address, or only the one in /etc/network/interfaces."""
+"""Per-interface units that assign no address, or only the one in /etc/network/interfaces."""
 BRING_UP = {
     "ifup": {"--force", "-a"},
     "nmcli": {"connection", "con", "c", "device", "dev", "d", "up", "connect", "id", "uuid"},
     "ip": {"link", "l", "addr", "address", "a", "set", "add", "dev", "up"},
 }
-"""Programs that bring an interface up, and their words that name none."""
+"""Programs that bring an interface up, with their arguments that are not interface names."""
 RECURSIVE = re.compile(
     r"(named(-chroot)?|bind9|unbound|kresd@.*|knot-resolver|pdns-recursor)\.service"
 )
 FORWARDING = re.compile(
     r"(dnsmasq|pihole-FTL|AdGuardHome|dnscrypt-proxy|stubby|blocky|coredns)\.service"
 )
-"""Name servers that ask the root servers themselves, and those that need another resolver."""
-INSIDE = ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")
+"""DNS servers that need an upstream resolver, unlike the ``RECURSIVE`` ones."""
+PRIVATE_NETWORKS = ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")
 
 
 def _is_proxmox(facts: HostBootFacts) -> bool:
     return "pve-cluster.service" in (facts.unit_files.value or {})
 
 
-def _applying(stanza: Stanza) -> str:
-    """The command with which the program of this file applies it."""
+def _apply_network_command(stanza: Stanza) -> str:
+    """Return the command that applies a change to this interface's configuration."""
     name = quote(stanza.name)
     if "netplan-" in stanza.file:
         return "netplan apply (the file to edit is in /etc/netplan)"
@@ -94,8 +94,8 @@ def _applying(stanza: Stanza) -> str:
     return f"ifdown {name}; ifup {name} (attached guests lose their link until they restart)"
 
 
-def _coming_up(stanza: Stanza) -> str:
-    """What makes a boot bring this interface up."""
+def _interface_autostart_fix(stanza: Stanza) -> str:
+    """Return instructions for making this interface come up at boot."""
     if stanza.by == NETWORK_MANAGER:
         return (
             f"nmcli connection modify filename {quote(stanza.file)} connection.autoconnect yes "
@@ -108,8 +108,8 @@ def _coming_up(stanza: Stanza) -> str:
     return f"add this line to {stanza.file}: auto {stanza.name}"
 
 
-def _declared(facts: HostBootFacts) -> tuple[Stanza, ...]:
-    """What the programs that run here configure at boot. Skips the check where that is nothing."""
+def _configured_interfaces(facts: HostBootFacts) -> tuple[Stanza, ...]:
+    """Return the interfaces that the active network managers configure. Skips the check if none."""
     found = value_of(facts.interfaces)
     if managed := value_of(facts.managed):
         active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
@@ -119,7 +119,7 @@ def _declared(facts: HostBootFacts) -> tuple[Stanza, ...]:
             "another program manages the network: no interface is configured in "
             f"{facts.interfaces.source} or {facts.managed.source}"
         )
-    # A host without bridges needs no list of its cards.
+    # The NIC list may be unavailable; a host without bridges does not need it.
     real = {other: card.name for card in facts.cards.value or () for other in card.other_names}
     return tuple(
         stanza.model_copy(
@@ -133,7 +133,7 @@ def _declared(facts: HostBootFacts) -> tuple[Stanza, ...]:
 
 
 def _bridge_ports(facts: HostBootFacts) -> list[tuple[Stanza, str]]:
-    found = [(stanza, port) for stanza in _declared(facts) for port in stanza.ports]
+    found = [(stanza, port) for stanza in _configured_interfaces(facts) for port in stanza.ports]
     if not found:
         pytest.skip(
             f"no bridge or bond with ports is configured in {facts.interfaces.source} or "
@@ -142,8 +142,8 @@ def _bridge_ports(facts: HostBootFacts) -> list[tuple[Stanza, str]]:
     return found
 
 
-def _is_left_over(stanza: Stanza, facts: HostBootFacts) -> bool:
-    """Whether a bridge has all of its cards, and a port's own file is of one that was replaced."""
+def _has_only_stale_port_file(stanza: Stanza, facts: HostBootFacts) -> bool:
+    """Return whether a bridge's missing port is only a leftover file for a replaced NIC."""
     cards = value_of(facts.cards)
     now = {card.name for card in cards if card.master == stanza.name and not card.kind}
     bridges = {card.name for card in cards if card.kind == "bridge"}
@@ -188,11 +188,11 @@ def test_generated_network_is_read(host: str, host_boots: HostBoots) -> None:
     )
 
 
-def _by_hand(facts: HostBootFacts) -> tuple[Card, ...]:
-    """Network cards with an address that no file has, where files alone configure the network."""
+def _nics_configured_by_hand(facts: HostBootFacts) -> tuple[Card, ...]:
+    """Return NICs with an address that no file configures, if only files configure the network."""
     units = value_of(facts.units)
     active = {unit.name for unit in units if unit.active == "active"}
-    # A finished unit of the owner may have set it.
+    # A custom unit that has exited may have set the address.
     scripts = [
         unit
         for unit in units
@@ -201,36 +201,43 @@ def _by_hand(facts: HostBootFacts) -> tuple[Card, ...]:
     ]
     files = (*value_of(facts.interfaces), *value_of(facts.managed))
     programs = {stanza.by for stanza in files} | {IFUPDOWN, DHCPCD}
-    # The kernel, or the initrd, had to have a network first (ip= of its command line).
+    # With an NFS root, the kernel or initrd configured the network (ip= on the command line).
     root = mounting.on_top(facts.mounted.value or (), "/")
     booted = root is not None and root.fstype.startswith("nfs")
-    if not active & programs or (scripts and not _misnamed(facts)) or booted or active & {*OTHERS}:
+    if (
+        not active & programs
+        or (scripts and not _missing_configured_nics(facts))
+        or booted
+        or active & {*OTHER_NETWORK_MANAGERS}
+    ):
         return ()
     written = {stanza.name for stanza in files if stanza.by in active}
     return tuple(
         card
         for card in value_of(facts.cards)
         if card.up
-        and CARD.match(card.name)
+        and NIC_NAME.match(card.name)
         and not (card.kind or card.master or written & {card.name, *card.other_names})
         and any(":" not in it and not it.startswith("169.254.") for it in card.addresses)
         and (DHCPCD not in active or card.dhcpcd_ignores)
-        and not any(_configures(unit, card) for unit in units)
+        and not any(_unit_configures_nic(unit, card) for unit in units)
     )
 
 
-def _misnamed(facts: HostBootFacts) -> list[str]:
-    """Return NICs that ifupdown is told to bring up and that do not exist."""
+def _missing_configured_nics(facts: HostBootFacts) -> list[str]:
+    """Return the NICs that ifupdown is configured to bring up but that do not exist."""
     there = {name for card in value_of(facts.cards) for name in (card.name, *card.other_names)}
     return [
         stanza.name
         for stanza in value_of(facts.interfaces)
-        if stanza.auto and CARD.match(stanza.name) and stanza.name.partition(".")[0] not in there
+        if stanza.auto
+        and NIC_NAME.match(stanza.name)
+        and stanza.name.partition(".")[0] not in there
     ]
 
 
-def _configures(unit: Unit, card: Card) -> bool:
-    """Return whether a boot or udev starts this unit for the NIC, and it assigns the address."""
+def _unit_configures_nic(unit: Unit, card: Card) -> bool:
+    """Return whether this unit starts at boot or from udev and assigns the NIC's address."""
     template, _, instance = unit.name.removesuffix(".service").partition("@")
     if instance not in (card.name, *card.other_names) or NO_ADDRESS.match(unit.name):
         return False
@@ -239,10 +246,10 @@ def _configures(unit: Unit, card: Card) -> bool:
     return started and (bool(CONFIGURES.search(template)) or (leased and unit.sub == "running"))
 
 
-def _is_brought_up(name: str, file: str, facts: HostBootFacts) -> bool:
-    """Whether a script of a boot brings an interface up, by its name or by that of its profile.
+def _is_brought_up_by_script(name: str, file: str, facts: HostBootFacts) -> bool:
+    """Return whether a boot script brings up this interface, by its name or its profile's name.
 
-    Raises ``Unproven`` where one brings up what only a variable names.
+    Raises ``Unproven`` if a script brings up an interface whose name is in a variable.
     """
     by_daemon = next(card.by_daemon for card in value_of(facts.cards) if card.name == name)
     if by_daemon:
@@ -259,15 +266,17 @@ def _is_brought_up(name: str, file: str, facts: HostBootFacts) -> bool:
     return False
 
 
-def _is_idle(stanza: Stanza, facts: HostBootFacts) -> bool:
-    """Whether a card only has a cable: NetworkManager sets each link up, also without a profile."""
+def _is_unused_nic(stanza: Stanza, facts: HostBootFacts) -> bool:
+    """Return whether a NIC is up but unused. NetworkManager brings up links without a profile."""
     card = next(card for card in value_of(facts.cards) if card.name == stanza.name)
     used = card.kind or card.master or any(not it.startswith("fe80:") for it in card.addresses)
     return stanza.by == NETWORK_MANAGER and not used
 
 
-def _only_in_run(declared: tuple[Stanza, ...], facts: HostBootFacts) -> list[Stanza]:
-    """Interfaces in use whose only configuration a boot deletes, or may delete."""
+def _interfaces_configured_only_in_run(
+    declared: tuple[Stanza, ...], facts: HostBootFacts
+) -> list[Stanza]:
+    """Return the interfaces in use whose only configuration is a volatile file under /run."""
     lasting = {stanza.name for stanza in declared if stanza.fate == "stays" and stanza.auto}
     cards = {it.name: it for it in value_of(facts.cards) if it.up and it.name not in lasting}
     found = []
@@ -275,7 +284,8 @@ def _only_in_run(declared: tuple[Stanza, ...], facts: HostBootFacts) -> list[Sta
         card = cards.get(stanza.name)
         if stanza.fate == "stays" or card is None or card.by_daemon:
             continue
-        # Tunnels come with their programs; NetworkManager asks DHCP for a cable without a profile.
+        # Tunnels are created by their programs, and NetworkManager uses DHCP on a wired NIC that
+        # has no profile.
         by_itself = card.kind not in ("", "bridge", "bond", "vlan") or (
             stanza.by == NETWORK_MANAGER
             and card.name.startswith(("en", "eth"))
@@ -287,8 +297,8 @@ def _only_in_run(declared: tuple[Stanza, ...], facts: HostBootFacts) -> list[Sta
     return found
 
 
-def _keeping(stanza: Stanza) -> str:
-    """What makes a file below /run last."""
+def _persist_config_fix(stanza: Stanza) -> str:
+    """Return instructions for making a network configuration file under /run persistent."""
     if "netplan-" in stanza.file:
         return f"add {stanza.name} to a .yaml file in /etc/netplan, then: netplan try"
     place = PurePosixPath("/etc", *PurePosixPath(stanza.file).parts[2:-1])
@@ -312,20 +322,23 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
     files under /run. Not checked: networks managed by wicked or connman.
     """
     facts = boot_facts(host_boots, host)
-    for card in _by_hand(facts):
+    for card in _nics_configured_by_hand(facts):
         expect(
-            _is_brought_up(card.name, card.name, facts),
+            _is_brought_up_by_script(card.name, card.name, facts),
             f"{card.name} will lose {card.addresses[0]} at the next boot: no file configures it"
-            + "".join(f"; {name} is configured but does not exist" for name in _misnamed(facts)),
+            + "".join(
+                f"; {name} is configured but does not exist"
+                for name in _missing_configured_nics(facts)
+            ),
             evidence=(facts.cards.source, facts.interfaces.source, facts.managed.source),
             fix="configure the interface in a file that is read at boot; source-directory "
             "(interfaces(5)) skips file names with a dot, and [Match] (systemd.network(5)) needs "
             "the current name or MAC address",
         )
-    declared = _declared(facts)
+    declared = _configured_interfaces(facts)
     up = {card.name for card in value_of(facts.cards) if card.up}
     auto = {stanza.name for stanza in declared if stanza.auto}
-    # ifupdown brings ports up with their bridge; for the others `auto` says it.
+    # ifupdown brings ports up with their bridge; for other managers `auto` covers that.
     carried = {
         name
         for stanza in declared
@@ -337,31 +350,31 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
         stanza
         for stanza in declared
         if stanza.name in up - auto - carried
-        and not _is_idle(stanza, facts)
-        and not _is_brought_up(stanza.name, stanza.file, facts)
+        and not _is_unused_nic(stanza, facts)
+        and not _is_brought_up_by_script(stanza.name, stanza.file, facts)
     ]
     expect(
         not wrong,
         "interfaces that are up now will stay down after a reboot: "
         f"{', '.join(stanza.name for stanza in wrong)}",
         evidence=cited(host, wrong),
-        fix="; ".join(dict.fromkeys(map(_coming_up, wrong))),
+        fix="; ".join(dict.fromkeys(map(_interface_autostart_fix, wrong))),
     )
-    passing = _only_in_run(declared, facts)
+    passing = _interfaces_configured_only_in_run(declared, facts)
     gone = [stanza for stanza in passing if stanza.fate == "gone"]
     expect(
         not gone,
         "interfaces are configured only under /run, which is emptied at boot: "
         f"{', '.join(it.name for it in gone)}",
         evidence=cited(host, gone),
-        fix="; ".join(dict.fromkeys(map(_keeping, gone))),
+        fix="; ".join(dict.fromkeys(map(_persist_config_fix, gone))),
     )
     if passing:
         raise Unproven(f"cannot tell whether {passing[0].file} is generated again at boot")
 
 
-def _users(host: str, facts: HostBootFacts, inventory: Inventory) -> dict[str, str]:
-    """Map each address that something depends on to a description of that."""
+def _address_users(host: str, facts: HostBootFacts, inventory: Inventory) -> dict[str, str]:
+    """Map each IP address that is in use to a description of what depends on it."""
     active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
     machine = inventory.nodes.get(host) or inventory.guests.get(host)
     users = {it: "a server listens on it" for card in value_of(facts.cards) for it in card.served}
@@ -391,7 +404,7 @@ def test_addresses_in_use_are_configured(
     added = [item.text for item in boot.unwritten if item.kind == "address"]
     if added and any(unit.name == TRUENAS and unit.active == "active" for unit in boot.units):
         boot.skip("TrueNAS keeps its addresses in a database")
-    users = _users(host, boot.facts, inventory) if added else {}
+    users = _address_users(host, boot.facts, inventory) if added else {}
     lost = {text: users.get(canonical(text.partition("/")[0])) for text in added}
     boot.expect(
         not any(lost.values()),
@@ -416,8 +429,8 @@ def test_bridge_ports_exist(host: str, host_boots: HostBoots) -> None:
     there = {card.name for card in boot.cards}
     made = {
         stanza.name
-        for stanza in _declared(boot.facts)
-        if stanza.ports or stanza.vlan_id is not None or not CARD.match(stanza.name)
+        for stanza in _configured_interfaces(boot.facts)
+        if stanza.ports or stanza.vlan_id is not None or not NIC_NAME.match(stanza.name)
     }
     wrong = [
         (stanza, port)
@@ -425,7 +438,7 @@ def test_bridge_ports_exist(host: str, host_boots: HostBoots) -> None:
         # eno1.100 is created from eno1 on demand (interfaces(5), vlan).
         if port not in made
         and not {port, port.partition(".")[0]} & there
-        and not _is_left_over(stanza, boot.facts)
+        and not _has_only_stale_port_file(stanza, boot.facts)
     ]
     boot.expect(
         not wrong,
@@ -457,7 +470,7 @@ def test_bridge_ports_are_pinned(machine: str, host_boots: HostBoots) -> None:
         )
     ports = {port.partition(".")[0] for _, port in _bridge_ports(facts)}
     pinned = {*value_of(facts.pinned_names)}
-    pinned |= {stanza.name for stanza in _declared(facts) if stanza.by_mac}
+    pinned |= {stanza.name for stanza in _configured_interfaces(facts) if stanza.by_mac}
     hardware = {card.name for card in value_of(facts.cards) if not card.kind}
     loose = sorted(it for it in (ports & hardware) - pinned if not FIXED.fullmatch(it))
     expect(
@@ -465,13 +478,13 @@ def test_bridge_ports_are_pinned(machine: str, host_boots: HostBoots) -> None:
         "NIC names in a bridge or bond are not pinned, and may change with new hardware or a new "
         f"kernel: {', '.join(loose)}",
         evidence=(facts.pinned_names.source, facts.interfaces.source),
-        fix=_pinning(loose, facts),
+        fix=_pin_nic_names_fix(loose, facts),
     )
 
 
-def _pinning(names: list[str], facts: HostBootFacts) -> str:
+def _pin_nic_names_fix(names: list[str], facts: HostBootFacts) -> str:
     macs = {card.name: card.mac for card in value_of(facts.cards)}
-    # The kernel may have given its own kind of name to another card by then (systemd.link(5)).
+    # The kernel may already have given an ethN name to another NIC by then (systemd.link(5)).
     new = {name: re.sub("^eth", "lan", name) for name in names}
     files = "; ".join(
         f"put [Match] PermanentMACAddress={macs[name] or 'MAC'} and [Link] Name={new[name]} in "
@@ -495,7 +508,7 @@ def test_vlans_are_as_written(host: str, host_boots: HostBoots) -> None:
     Notes: Ports are compared only if their own configuration lists VLANs.
     """
     facts = boot_facts(host_boots, host)
-    declared = _declared(facts)
+    declared = _configured_interfaces(facts)
     cards = value_of(facts.cards)
     aware = any(stanza.vlan_aware for stanza in declared)
     bridging = value_of(facts.bridging) if aware else {}
@@ -513,7 +526,7 @@ def test_vlans_are_as_written(host: str, host_boots: HostBoots) -> None:
             facts.bridging.source,
         ),
         fix="put the intended VLANs in the network configuration, then, with console access at "
-        "hand: " + ", ".join(dict.fromkeys(_applying(stanza) for stanza, _ in wrong)),
+        "hand: " + ", ".join(dict.fromkeys(_apply_network_command(stanza) for stanza, _ in wrong)),
     )
 
 
@@ -532,7 +545,7 @@ def test_links_are_free_of_errors(machine: str, host_boots: HostBoots) -> None:
     wrong = [
         f"NIC {card.name} has {card.errors} errors"
         for card in boot.cards
-        if not card.kind and card.errors > MOST_ERRORS
+        if not card.kind and card.errors > MAX_LINK_ERRORS
     ]
     boot.expect(
         not wrong,
@@ -557,7 +570,7 @@ def test_resolver_is_not_a_guest_of_its_own(
     servers = value_of(facts.resolvers)
     value_of(facts.cards)
     expect(
-        resolves_meanwhile(facts, inventory, host) or _resolves_for_itself(facts),
+        resolves_meanwhile(facts, inventory, host) or _has_self_sufficient_resolver(facts),
         "the host cannot resolve names while it boots: its only DNS resolvers are itself or its "
         f"own guests ({', '.join(servers)})"
         if servers
@@ -567,7 +580,7 @@ def test_resolver_is_not_a_guest_of_its_own(
     )
 
 
-def _resolves_for_itself(facts: HostBootFacts) -> bool:
+def _has_self_sufficient_resolver(facts: HostBootFacts) -> bool:
     own = {"::1", *(address for card in value_of(facts.cards) for address in card.addresses)}
     if not any(it in own or it.startswith("127.") for it in value_of(facts.resolvers)):
         return False
@@ -582,12 +595,15 @@ def _resolves_for_itself(facts: HostBootFacts) -> bool:
 
 
 def _is_router(facts: HostBootFacts) -> bool:
-    """Whether it dials in, or has addresses on two networks of which one is outside, or between
-    which it forwards."""
+    """Return whether the host looks like a router.
+
+    It does if it has a PPP link, or is on two networks and one is public or it forwards between
+    them.
+    """
     cards = value_of(facts.cards)
     wired = {card.master for card in cards if not card.kind}
     sides = [
-        any(ip_address(address) in ip_network(it) for it in INSIDE)
+        any(ip_address(address) in ip_network(it) for it in PRIVATE_NETWORKS)
         for card in cards
         if card.kind in ("", "vlan") or card.name in wired
         for address in [it for it in card.addresses if ":" not in it][:1]
@@ -611,8 +627,10 @@ def test_host_has_a_second_resolver(host: str, host_boots: HostBoots, inventory:
     names = {str(it.address): name for name, it in machines.items() if name not in own}
     ours = [names[server] for server in servers if server in names]
     if len(servers) < 2 and not ours:
-        told = f"{boot.facts.resolvers.source}: {', '.join(servers) or 'none'}"
-        pytest.skip(f"the host does not use another machine of the site as its resolver ({told})")
+        description = f"{boot.facts.resolvers.source}: {', '.join(servers) or 'none'}"
+        pytest.skip(
+            f"the host does not use another machine of the site as its resolver ({description})"
+        )
     boot.expect(
         len(servers) > 1,
         f"the only DNS resolver is {', '.join(ours)} ({', '.join(servers)}), so name resolution "

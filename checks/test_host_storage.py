@@ -1,4 +1,4 @@
-"""Would the layers below the file systems come back: arrays, thin pools, datasets, exports?
+"""Check that RAID arrays, LVM volumes, ZFS pools and NFS exports come back after a reboot.
 
 Reads /proc/mdstat, mdadm.conf, /etc/lvm, ``dmsetup status``, /sys/fs/btrfs, ``zpool``, ``zfs get``,
 /etc/exports, /etc/exports.d and /var/lib/nfs/etab.
@@ -24,7 +24,7 @@ from blackstart.model.inventory import Inventory
 
 pytestmark = pytest.mark.check
 
-KEEPS = "--clear-needs-check-flag"
+CLEAR_FLAG_OPTION = "--clear-needs-check-flag"
 BY_UUID = "/dev/disk/by-id/md-uuid-"
 REPLACE = {
     "zfs": "zpool status -x; replace the disk that it reports: zpool replace {} OLD NEW",
@@ -74,13 +74,13 @@ def test_arrays_are_whole(host: str, host_boots: HostBoots) -> None:
     )
 
 
-def _replacing(pool: Pool) -> str:
-    volume = _volume(f"/dev/mapper/{pool.name}") if pool.kind == "lvm" else None
+def _replace_disk_fix(pool: Pool) -> str:
+    volume = _parse_lvm_mapper_path(f"/dev/mapper/{pool.name}") if pool.kind == "lvm" else None
     return REPLACE[pool.kind].format(quote("/".join(volume) if volume else pool.name))
 
 
-def _shown(pool: Pool, facts: HostBootFacts) -> str:
-    """Storage by its name, a file system of btrfs by where it is mounted, if it is."""
+def _describe_pool(pool: Pool, facts: HostBootFacts) -> str:
+    """Describe a pool for a message: by name, or for a mounted btrfs by its mount point."""
     if pool.kind == "lvm":
         return f"volume {pool.name}"
     if pool.kind == "zfs":
@@ -104,7 +104,7 @@ def test_pools_have_their_disks(host: str, host_boots: HostBoots, inventory: Inv
     boot.skip_in_container()
     node = inventory.nodes.get(host)
     by_api = node is not None and node.api == "proxmox"
-    # Of a node of Proxmox VE the API tells the pools: zfs_pools_are_healthy.
+    # On a Proxmox VE node, zfs_pools_are_healthy checks ZFS pools through the API.
     pools = [item for item in boot.pools if item.kind != "zfs" or not by_api]
     if not pools:
         boot.skip("there is no ZFS pool, LVM RAID volume or btrfs file system to check here")
@@ -113,15 +113,15 @@ def test_pools_have_their_disks(host: str, host_boots: HostBoots, inventory: Inv
     boot.expect(
         not wrong,
         "degraded but still working: " * works
-        + "; ".join(f"{_shown(item, boot.facts)} is {item.health}" for item in wrong),
-        fix="; ".join(dict.fromkeys(map(_replacing, wrong))),
+        + "; ".join(f"{_describe_pool(item, boot.facts)} is {item.health}" for item in wrong),
+        fix="; ".join(dict.fromkeys(map(_replace_disk_fix, wrong))),
         harms=("cold-start",) if works else None,
     )
     if unknown := [item for item in pools if item.health == "UNKNOWN"]:
-        told = ", ".join(_shown(item, boot.facts) for item in unknown)
+        description = ", ".join(_describe_pool(item, boot.facts) for item in unknown)
         raise Unproven(
-            f"{boot.facts.pools.source}: this kernel does not report whether {told} has all of "
-            "its disks"
+            f"{boot.facts.pools.source}: this kernel does not report whether {description} has "
+            "all of its disks"
         )
 
 
@@ -172,13 +172,14 @@ def test_thin_pools_start_after_an_unclean_stop(host: str, host_boots: HostBoots
     own = boot.thin_checks
     if not own:
         boot.skip("thin_check_options is not customised, and LVM's default is safe")
-    wrong = [line for line in own if KEEPS not in line.text]
+    wrong = [line for line in own if CLEAR_FLAG_OPTION not in line.text]
     boot.expect(
         not wrong,
-        f"thin pools may stay inactive after a power cut, because {KEEPS} is missing in "
-        + "; ".join(f"{line.where}: {line.text}" for line in wrong),
+        f"thin pools may stay inactive after a power cut, because {CLEAR_FLAG_OPTION} is missing "
+        "in " + "; ".join(f"{line.where}: {line.text}" for line in wrong),
         lines=wrong,
-        fix=f'add "{KEEPS}" to that line, or remove the line, then: {new_initrd(boot.facts)}',
+        fix=f'add "{CLEAR_FLAG_OPTION}" to that line, or remove the line, then: '
+        f"{new_initrd(boot.facts)}",
     )
 
 
@@ -200,8 +201,10 @@ def test_no_encrypted_dataset_waits_for_a_person(host: str, host_boots: HostBoot
     wrong = [item for item in datasets if not item.key_there and item not in fetched]
     if any(not item.typed for item in wrong):
         # TrueNAS keeps such keys in its database, and loads them at boot.
-        by_maker = any(it.name == TRUENAS and it.active == "active" for it in value_of(facts.units))
-        wrong = [item for item in wrong if item.typed or not by_maker]
+        by_appliance = any(
+            it.name == TRUENAS and it.active == "active" for it in value_of(facts.units)
+        )
+        wrong = [item for item in wrong if item.typed or not by_appliance]
     expect(
         not wrong,
         "; ".join(
@@ -212,7 +215,7 @@ def test_no_encrypted_dataset_waits_for_a_person(host: str, host_boots: HostBoot
         fix=f"zfs set keylocation=file:///PATH {join(it.name for it in wrong)}, with a key file "
         "that does not depend on the NAS or a guest, and add a unit that runs zfs load-key -a",
     )
-    closed = [item for item in datasets if item.key_there and _stays_closed(item, facts)]
+    closed = [item for item in datasets if item.key_there and _stays_locked_at_boot(item, facts)]
     expect(
         not closed,
         "; ".join(
@@ -223,14 +226,14 @@ def test_no_encrypted_dataset_waits_for_a_person(host: str, host_boots: HostBoot
         "load-key -a",
     )
     if fetched:
-        told = ", ".join(f"{item.name} from {item.key}" for item in fetched)
-        raise Unproven(f"cannot tell whether the dataset key can be fetched at boot: {told}")
+        description = ", ".join(f"{item.name} from {item.key}" for item in fetched)
+        raise Unproven(f"cannot tell whether the dataset key can be fetched at boot: {description}")
 
 
-def _stays_closed(dataset: Dataset, facts: HostBootFacts) -> bool:
-    """Whether it is mounted now, and no unit or script of a boot loads its key.
+def _stays_locked_at_boot(dataset: Dataset, facts: HostBootFacts) -> bool:
+    """Return whether the dataset is mounted now but no unit or script loads its key at boot.
 
-    zfs-mount-generator(8) makes a unit for each key; the initrd has that of the root.
+    zfs-mount-generator(8) creates a unit for each key, and the initrd loads the key of the root.
     """
     sources = {item.target: item.source for item in value_of(facts.mounted) if item.fstype == "zfs"}
     if not any(f"{source}/".startswith(f"{dataset.name}/") for source in sources.values()):
@@ -242,12 +245,12 @@ def _stays_closed(dataset: Dataset, facts: HostBootFacts) -> bool:
         or (root != "/" and dataset.name.startswith(root))
         or any(it.name.startswith(KEYS) and (it.wanted_by or it.source) for it in units)
         or any(it.name in ZFS_BY_MAKER and it.enabled == "enabled" for it in units)
-        or any(_loads_keys(act) for act in at_boot(acts, units))
+        or any(_loads_zfs_keys(act) for act in at_boot(acts, units))
     )
 
 
-def _loads_keys(act: BootAct) -> bool:
-    """``zfs load-key``, or ``-l`` of ``zfs mount`` and ``zpool import``, also as ``-al``."""
+def _loads_zfs_keys(act: BootAct) -> bool:
+    """Return whether a command loads ZFS keys: ``zfs load-key``, or an option like ``-l``."""
     options = (word for word in act.words if word.startswith("-"))
     return act.program in ("zfs", "zpool") and (
         "load-key" in act.words or any("l" in word for word in options)
@@ -276,7 +279,7 @@ def test_zfs_pools_are_imported_at_boot(host: str, host_boots: HostBoots) -> Non
     one_by_one = any(unit.name.startswith("zfs-import@") for unit in units)
     if not one_by_one and not any(files.get(name) == "enabled" for name in ZFS_IMPORTS):
         lacking.append(" or ".join(ZFS_IMPORTS))
-    if files.get(ZFS_MOUNTS) != "enabled" and _mounted_by_zfs(facts):
+    if files.get(ZFS_MOUNTS) != "enabled" and _needs_zfs_mount_service(facts):
         lacking.append(ZFS_MOUNTS)
     expect(
         not lacking,
@@ -285,11 +288,11 @@ def test_zfs_pools_are_imported_at_boot(host: str, host_boots: HostBoots) -> Non
         evidence=(facts.unit_files.source, facts.mounted.source),
         fix="systemctl enable zfs-import-cache.service zfs-mount.service zfs-import.target",
     )
-    _expect_imported(host, facts, {source.partition("/")[0] for source in mounted})
+    _expect_pools_imported(host, facts, {source.partition("/")[0] for source in mounted})
 
 
-def _expect_imported(host: str, facts: HostBootFacts, mounted: set[str]) -> None:
-    """Fail for each pool that neither the cache, a scan, Proxmox VE nor a boot script imports."""
+def _expect_pools_imported(host: str, facts: HostBootFacts, mounted: set[str]) -> None:
+    """Fail the check for pools that no cache file, scan, Proxmox VE storage or script imports."""
     files, limits = value_of(facts.unit_files), value_of(facts.pool_import)
     by_cache, by_scan = (files.get(name) == "enabled" for name in ZFS_IMPORTS)
     if by_scan and not limits.scan_skipped:
@@ -304,9 +307,9 @@ def _expect_imported(host: str, facts: HostBootFacts, mounted: set[str]) -> None
         for pool in (mounted | uncached) - root
         if f"zfs-import@{pool}.service" not in enabled
         and (not files.get("pvestatd.service") or pool in limits.not_in_proxmox)
-        and not any(pool in act.words or _imports_all(act) for act in imports)
+        and not any(pool in act.words or _imports_all_pools(act) for act in imports)
     )
-    cleared = "" if by_scan else _clearing_unit(imports, acts, units)
+    cleared = "" if by_scan else _unit_clearing_zpool_cache(imports, acts, units)
     missing = [pool for pool in left if pool in uncached or not by_cache]
     for act in imports if missing else ():
         # A variable or a numeric id may name the pool.
@@ -331,12 +334,14 @@ def _expect_imported(host: str, facts: HostBootFacts, mounted: set[str]) -> None
     )
 
 
-def _imports_all(act: BootAct) -> bool:
+def _imports_all_pools(act: BootAct) -> bool:
     return any(re.fullmatch(r"-[A-Za-z]*a[A-Za-z]*", word) for word in act.words)
 
 
-def _clearing_unit(imports: list[BootAct], acts: Sequence[BootAct], units: Sequence[Unit]) -> str:
-    """Return a unit that empties the cache before it is read, and does not set it aside first."""
+def _unit_clearing_zpool_cache(
+    imports: list[BootAct], acts: Sequence[BootAct], units: Sequence[Unit]
+) -> str:
+    """Return a unit that empties zpool.cache before the import reads it, without a backup."""
     earlier = before(units, ZFS_IMPORTS[0])
     saving = [act for act in acts if "zpool.cache" in act.words]
     clearing = [act for act in imports if NO_CACHE in act.words or "-R" in act.words]
@@ -347,9 +352,11 @@ def _clearing_unit(imports: list[BootAct], acts: Sequence[BootAct], units: Seque
     return ""
 
 
-def _mounted_by_zfs(facts: HostBootFacts) -> bool:
-    """Whether a dataset is mounted that neither fstab nor a unit of its own mounts at boot, as
-    zfs-mount-generator(8) makes them."""
+def _needs_zfs_mount_service(facts: HostBootFacts) -> bool:
+    """Return whether a mounted dataset relies on ``zfs-mount.service`` at boot.
+
+    It does unless fstab or its own mount unit, as from zfs-mount-generator(8), mounts it.
+    """
     others = {line.path for line in value_of(facts.fstab) if mounting.at_boot(line)}
     others |= {unit.where for unit in value_of(facts.units) if unit.wanted_by}
     return any(
@@ -378,12 +385,14 @@ def test_exports_survive_a_reboot(host: str, host_boots: HostBoots, inventory: I
         pytest.skip(f"no NFS server is running ({facts.units.source})")
     by_hand = [path for path in exports.now if path not in exports.written]
     missing = [path for path in exports.written if path not in exports.now]
-    told = [f"exported by hand, and lost at the next boot: {', '.join(by_hand)}"] * bool(by_hand)
-    told += [f"configured but not exported now: {', '.join(missing)}"] * bool(missing)
+    description = [f"exported by hand, and lost at the next boot: {', '.join(by_hand)}"] * bool(
+        by_hand
+    )
+    description += [f"configured but not exported now: {', '.join(missing)}"] * bool(missing)
     mounts = inventory.mounts.items()
     expect(
-        not told,
-        "; ".join(told),
+        not description,
+        "; ".join(description),
         evidence=(facts.exports.source, f"ssh {host}: /etc/exports, /etc/exports.d"),
         fix="put the intended exports in /etc/exports, then: exportfs -ra",
         touches=tuple(
@@ -412,7 +421,7 @@ def test_volumes_are_activated_at_boot(host: str, host_boots: HostBoots) -> None
     found = {}
     for line in value_of(facts.fstab):
         item = mounting.on_top(value_of(facts.mounted), line.path)
-        named = _volume(item.source) if item and mounting.at_boot(line) else None
+        named = _parse_lvm_mapper_path(item.source) if item and mounting.at_boot(line) else None
         if named and line.path != "/" and not {named[0], "/".join(named)} & {*listed}:
             found[line.path] = "/".join(named)
     if found and any(name.startswith("@") for name in listed):
@@ -431,8 +440,8 @@ def test_volumes_are_activated_at_boot(host: str, host_boots: HostBoots) -> None
     )
 
 
-def _volume(source: str) -> tuple[str, str] | None:
-    """Group and volume of ``/dev/mapper/GROUP-VOLUME``, whose names double each dash."""
+def _parse_lvm_mapper_path(source: str) -> tuple[str, str] | None:
+    """Parse ``/dev/mapper/GROUP-VOLUME`` into LVM group and volume, undoing doubled dashes."""
     group, sign, volume = re.sub(r"(?<!-)-(?!-)", "/", source.rpartition("/")[2]).partition("/")
     if not source.startswith("/dev/mapper/") or not sign:
         return None

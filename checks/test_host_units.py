@@ -1,12 +1,12 @@
-"""Would systemd start the same services again, with the same configuration?
+"""Check that systemd starts the same services, with the same configuration, after a reboot.
 
-Reads ``systemctl``, unit files, tmpfiles.d, boot scripts, /proc/net/tcp, and the services'
-configuration with their own tests of it (``sshd -t``, ``named-checkconf``).
+Reads ``systemctl``, unit files, tmpfiles.d, boot scripts and /proc/net/tcp, and runs the services'
+own configuration checkers, such as ``sshd -t`` and ``named-checkconf``.
 
-Boot scripts are rc.local, cron lines with ``@reboot`` or for each hour, commands of the owner's
-units, ``up`` lines and scripts of ifupdown and NetworkManager's dispatcher, udev's ``RUN+=``,
-WireGuard's ``PostUp``, keepalived's ``notify``, libvirt's hooks, and scripts that these start by
-their path. Only names and paths leave the host.
+Boot scripts include rc.local, ``@reboot`` and hourly cron jobs, the commands of custom units,
+ifupdown's ``up`` lines and scripts, NetworkManager's dispatcher scripts, udev's ``RUN+=``,
+WireGuard's ``PostUp``, keepalived's ``notify``, libvirt's hooks, and any script that these call by
+its path. Only names and paths leave the host.
 """
 
 from __future__ import annotations
@@ -39,66 +39,73 @@ from blackstart.model.inventory import Inventory
 
 pytestmark = pytest.mark.check
 
-MOST_NAMED = 6
+MAX_LISTED = 6
 RESOLVED = "systemd-resolved.service"
 LIBVIRT = ("libvirtd.service", "virtqemud.service")
 OTHER = "the program that uses it now"
 DESKTOP = "graphical.target"
-NO_BOOT = {
+NON_BOOT_TARGETS = {
     f"{name}.target"
     for name in (
         *("rescue", "emergency", "sleep", "suspend", "hibernate", "hybrid-sleep", "shutdown"),
         *("suspend-then-hibernate", "reboot", "halt", "poweroff", "kexec", "final", "exit"),
     )
 }
-"""Targets that are for other moments than a usual boot (systemd.special(7))."""
+"""Targets that a normal boot does not reach (systemd.special(7))."""
 NOT_ON_DEMAND = (
     *("docker.service", "libvirtd.service"),
     *(f"{name}.service" for name in LIBVIRTS),
     *("NetworkManager.service", "firewalld.service"),
 )
-"""They start guests, containers or a network: at the first client's request is too late."""
+"""Services that start guests, containers or the network, so socket activation is too late."""
 MAKERS = {
     "ceph-osd@": "ceph-volume@",
     **dict.fromkeys(STARTED_BY_TRUENAS, TRUENAS),
 }
-"""Units that others start at each boot; ceph-volume(8) enables them only until the next one."""
+"""Units that another unit starts at each boot, mapped to that unit.
+
+ceph-volume(8) enables OSD units only until the next boot.
+"""
 
 CONSOLES = ("getty@", "autovt@", "serial-getty@")
-"""Logins at the machine itself; systemd-logind(8) starts one when its console is opened."""
+"""Console login units, which systemd-logind(8) starts when a console is opened."""
 PACEMAKER = "pacemaker.service"
-"""A cluster's manager. It starts disabled units, and orders each before itself."""
-GENERATED_ANEW = "/run/systemd/system/netplan-"
+"""The cluster manager, which starts disabled units and orders each of them before itself."""
+NETPLAN_UNITS = "/run/systemd/system/netplan-"
 """Units that netplan creates and starts at every boot (netplan-generate(8))."""
-WITH_A_SHARE = ("rpc-statd.service", "nfs-statd.service", "rpc-statd-notify.service")
-"""Locks of NFS 3: mount.nfs(8) starts it with the first share, and links it until the next boot."""
+NFS_LOCK_UNITS = ("rpc-statd.service", "nfs-statd.service", "rpc-statd-notify.service")
+"""NFS 3 lock services, which mount.nfs(8) starts with the first mount until the next boot."""
 
 
-MADE_ONCE = (".network", ".volume", ".image", ".build")
-"""Quadlets whose units make something that is still there after a boot, and end."""
+ONE_SHOT_QUADLETS = (".network", ".volume", ".image", ".build")
+"""Quadlet types whose units create something persistent and then exit."""
 QUADLETS = "/containers/systemd/"
-"""Containers of Podman, of which a unit is made at every boot (podman-systemd.unit(5))."""
+"""The directory of Podman quadlets, whose units are generated at boot (podman-systemd.unit(5))."""
 SCRIPTS = "/etc/init.d/"
 
 
-def _has_no_install(unit: Unit) -> bool:
-    """Whether systemd calls it neither enabled nor disabled, and only another unit starts it:
+def _lacks_install_section(unit: Unit) -> bool:
+    """Return whether the unit is a quadlet, or a custom unit without an [Install] section.
 
-    a quadlet, or the owner's own unit without [Install]. Programs such as udev start instances of a
-    template (``usb-mount@sdb1``).
+    Such a unit is neither enabled nor disabled, and starts only if another unit pulls it in.
+    Template instances such as ``usb-mount@sdb1`` are excluded, because programs like udev start
+    them.
     """
     own = unit.enabled == "static" and unit.file.startswith(OWNERS)
-    quadlet = QUADLETS in unit.source and not unit.source.endswith(MADE_ONCE)
+    quadlet = QUADLETS in unit.source and not unit.source.endswith(ONE_SHOT_QUADLETS)
     return quadlet or (own and "@" not in unit.name)
 
 
-def _listed(names: list[str]) -> str:
-    more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
-    return f"{', '.join(names[:MOST_NAMED])}{more}"
+def _format_name_list(names: list[str]) -> str:
+    more = f" and {len(names) - MAX_LISTED} more" if len(names) > MAX_LISTED else ""
+    return f"{', '.join(names[:MAX_LISTED])}{more}"
 
 
-def _after_a_failure(name: str, facts: HostBootFacts) -> str:
-    """What clears a failure. Scopes, and units that are gone or masked, cannot be started."""
+def _failed_unit_fix(name: str, facts: HostBootFacts) -> str:
+    """Return the commands that clear a failed unit.
+
+    Scopes and missing or masked units cannot be restarted, so they get ``reset-failed``.
+    """
     unit = next((it for it in facts.units.value or () if it.name == name), None)
     over = unit is not None and (
         unit.load in ("not-found", "masked") or unit.enabled == "transient"
@@ -121,84 +128,95 @@ def test_no_unit_has_failed(host: str, host_boots: HostBoots) -> None:
     failed = [*boot.failed]
     boot.expect(
         not failed,
-        f"systemd units have failed: {_listed(failed)}",
-        fix=_after_a_failure(failed[0], boot.facts) if failed else "",
+        f"systemd units have failed: {_format_name_list(failed)}",
+        fix=_failed_unit_fix(failed[0], boot.facts) if failed else "",
     )
 
 
-def _is_awaited(trigger: str, units: Mapping[str, Unit]) -> bool:
-    """Whether a socket, timer or path is there after a boot to start what it triggers."""
+def _is_trigger_active_at_boot(trigger: str, units: Mapping[str, Unit]) -> bool:
+    """Return whether this socket, timer or path unit is active after a reboot."""
     unit = units.get(trigger)
     return unit is None or unit.enabled not in ("disabled", "masked") or bool(unit.wanted_by)
 
 
-def _is_wanted(unit: Unit, units: Mapping[str, Unit]) -> bool:
-    """Whether a unit that wants it is started at boot. Only of the owner's own is that in doubt."""
+def _is_wanted_at_boot(unit: Unit, units: Mapping[str, Unit]) -> bool:
+    """Return whether a unit that wants this one starts at boot. Packaged units are assumed to."""
     return any(
         other is None or not other.file.startswith(OWNERS) or bool(other.wanted_by)
         for other in map(units.get, unit.wanted_by)
     )
 
 
-def _only_elsewhere(unit: Unit, units: Mapping[str, Unit]) -> bool:
-    """Whether it is enabled for targets that a boot does not reach here, and not asked for."""
+def _is_enabled_only_for_unreached_targets(unit: Unit, units: Mapping[str, Unit]) -> bool:
+    """Return whether the unit is enabled only for targets that this host's boot does not reach.
+
+    A unit that D-Bus or a trigger can activate does not count.
+    """
     reached = DESKTOP in units and units[DESKTOP].active == "active"
     asked_for = unit.bus_name or unit.triggered_by
-    never = NO_BOOT if reached else {DESKTOP, *NO_BOOT}
+    never = NON_BOOT_TARGETS if reached else {DESKTOP, *NON_BOOT_TARGETS}
     return bool(unit.wanted_by) and not {*unit.wanted_by} - never and not asked_for
 
 
-def _is_managed(unit: Unit, units: Mapping[str, Unit]) -> bool:
-    """Whether another program starts it whenever it is needed, whatever systemd has enabled."""
+def _is_started_by_other_program(unit: Unit, units: Mapping[str, Unit]) -> bool:
+    """Return whether another program starts the unit when needed, even if it is not enabled."""
     cluster = units.get(PACEMAKER)
     return (
-        (unit.load != "not-found" and unit.file.startswith(GENERATED_ANEW))
+        (unit.load != "not-found" and unit.file.startswith(NETPLAN_UNITS))
         or unit.name.startswith(CONSOLES)
-        or unit.name in WITH_A_SHARE
+        or unit.name in NFS_LOCK_UNITS
         or (cluster is not None and cluster.enabled == "enabled" and unit.name in cluster.after)
     )
 
 
-def _comes_back(unit: Unit, runtime_only: tuple[str, ...], units: Mapping[str, Unit]) -> bool:
-    """Whether something starts it at boot: its own enablement, another unit, a trigger."""
-    makers = [maker for made, maker in MAKERS.items() if unit.name.startswith(made)]
-    if _is_managed(unit, units) or any(
-        other.enabled == "enabled" and name.startswith(maker)
-        for maker in makers
+def _starts_at_boot(unit: Unit, runtime_only: tuple[str, ...], units: Mapping[str, Unit]) -> bool:
+    """Return whether the unit starts at boot: it is enabled, wanted by a unit, or triggered."""
+    creators = [creator for made, creator in MAKERS.items() if unit.name.startswith(made)]
+    if _is_started_by_other_program(unit, units) or any(
+        other.enabled == "enabled" and name.startswith(creator)
+        for creator in creators
         for name, other in units.items()
     ):
         return True
-    # A package that is gone leaves its finished units behind until the next boot.
+    # A removed package leaves its exited units behind until the next boot.
     if unit.load == "not-found" and unit.sub == "running":
         return False
     if unit.enabled == "enabled-runtime" and unit.name in runtime_only:
-        # netplan's generator links networkd there, with units of its own.
+        # netplan's generator enables networkd in /run, alongside its own units.
         netplan = any(name.startswith("netplan-") for name in runtime_only)
         return netplan and unit.name.startswith("systemd-networkd")
     may_be_off = unit.enabled in ("disabled", "linked", "linked-runtime") or unit.source.startswith(
         SCRIPTS
     )
-    if not may_be_off and not _has_no_install(unit):
+    if not may_be_off and not _lacks_install_section(unit):
         return True
-    asked_for = bool(unit.bus_name) or any(_is_awaited(it, units) for it in unit.triggered_by)
-    return _is_wanted(unit, units) or (asked_for and unit.name not in NOT_ON_DEMAND)
+    asked_for = bool(unit.bus_name) or any(
+        _is_trigger_active_at_boot(it, units) for it in unit.triggered_by
+    )
+    return _is_wanted_at_boot(unit, units) or (asked_for and unit.name not in NOT_ON_DEMAND)
 
 
-def _starting(wrong: list[Unit], late: list[Unit]) -> Iterator[str]:
-    """What makes a boot start these units; ``late`` are enabled for a target that it leaves out."""
+def _enable_unit_fixes(wrong: list[Unit], late: list[Unit]) -> Iterator[str]:
+    """Yield the fixes that make these units start at boot.
+
+    ``late`` are units that are enabled only for a target that the boot does not reach.
+    """
     gone = [unit.name for unit in wrong if unit.load == "not-found"]
     if gone:
-        yield f"restore the unit file of {_listed(gone)}, or stop the service if it is not needed"
+        yield (
+            f"restore the unit file of {_format_name_list(gone)}, or stop the service if it is "
+            "not needed"
+        )
     enabled, wanted = [], [unit.name for unit in late]
     for unit in (it for it in wrong if it.name not in gone):
-        if _has_no_install(unit):
+        if _lacks_install_section(unit):
             yield (
                 f"add [Install] WantedBy=multi-user.target to {unit.source or unit.file}, "
                 "then: systemctl daemon-reload"
             )
         elif unit.file.startswith("/run/systemd/system/") or unit.enabled == "linked-runtime":
             yield f"cp {shlex.quote(unit.file)} /etc/systemd/system/"
-        # What is linked may have no [Install], which `enable` needs. A quadlet cannot be enabled.
+        # A linked unit may lack the [Install] that `enable` needs. A quadlet cannot be enabled.
         if unit.enabled in ("enabled-runtime", "linked", "linked-runtime"):
             wanted.append(unit.name)
         elif QUADLETS not in unit.source:
@@ -227,8 +245,14 @@ def test_what_runs_is_enabled(host: str, host_boots: HostBoots) -> None:
         for unit in units.values()
         if unit.name.endswith((".service", ".timer")) and unit.active == "active"
     ]
-    late = [unit for unit in running if unit.sub != "exited" and _only_elsewhere(unit, units)]
-    wrong = [unit for unit in running if not _comes_back(unit, value_of(facts.runtime_only), units)]
+    late = [
+        unit
+        for unit in running
+        if unit.sub != "exited" and _is_enabled_only_for_unreached_targets(unit, units)
+    ]
+    wrong = [
+        unit for unit in running if not _starts_at_boot(unit, value_of(facts.runtime_only), units)
+    ]
     if wrong:
         acts = value_of(facts.acts)
         wrong = [unit for unit in wrong if not starts(acts, units.values(), unit.name)]
@@ -238,20 +262,20 @@ def test_what_runs_is_enabled(host: str, host_boots: HostBoots) -> None:
     expect(
         not (wrong or late),
         "running now, but will not start at boot: "
-        f"{_listed([unit.name for unit in (*wrong, *late)])}",
+        f"{_format_name_list([unit.name for unit in (*wrong, *late)])}",
         evidence=(facts.units.source, facts.runtime_only.source),
-        fix="; ".join(_starting(wrong, late)),
+        fix="; ".join(_enable_unit_fixes(wrong, late)),
     )
     expect_no_cycle(facts, ".service", ".socket", ".timer", ".path")
 
 
 def _needs_libvirt(inventory: Inventory, host: str, facts: HostBootFacts) -> bool:
-    """Whether the host has guests: in the inventory, or marked in libvirt for a start at boot."""
+    """Return whether the host has guests, in the inventory or with autostart in libvirt."""
     return bool(inventory.guests_of(host) or value_of(facts.autostarted))
 
 
-def _serves_names(inventory: Inventory, host: str) -> bool:
-    """Whether the inventory declares a name server on this host."""
+def _hosts_dns_server(inventory: Inventory, host: str) -> bool:
+    """Return whether the inventory declares a DNS server on this host."""
     declared = {**inventory.nodes, **inventory.guests}.get(host)
     servers = inventory.dns.servers.values() if inventory.dns else ()
     return any(
@@ -290,11 +314,11 @@ def test_no_needed_unit_is_masked(host: str, host_boots: HostBoots, inventory: I
         wrong.remove("networking.service")
     if "nfs-server.service" in wrong and not value_of(facts.exports).written:
         wrong.remove("nfs-server.service")
-    if "named.service" in wrong and not _serves_names(inventory, host):
+    if "named.service" in wrong and not _hosts_dns_server(inventory, host):
         wrong.remove("named.service")
     expect(
         not wrong,
-        f"essential services are masked and will not start at boot: {_listed(wrong)}",
+        f"essential services are masked and will not start at boot: {_format_name_list(wrong)}",
         evidence=facts.unit_files.source,
         fix=f"systemctl unmask {' '.join(wrong)}",
     )
@@ -311,7 +335,7 @@ def test_no_unit_file_waits_for_a_reload(host: str, host_boots: HostBoots) -> No
     boot.expect(
         not stale,
         "unit files changed and were not reloaded, so a reboot would apply untested changes: "
-        f"{_listed(stale)}",
+        f"{_format_name_list(stale)}",
         fix="systemctl daemon-reload, then restart the changed services and check that they work",
     )
 
@@ -419,8 +443,8 @@ def test_services_accept_their_settings(host: str, host_boots: HostBoots) -> Non
         )
 
 
-def _taken(port: int, facts: HostBootFacts) -> str:
-    """What has a port: a running rival of this list, a container, or a program at every address."""
+def _current_port_owner(port: int, facts: HostBootFacts) -> str:
+    """Name the service or container that is using this port now, or return an empty string."""
     active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
     docker = value_of(facts.docker)
     containers = (
@@ -433,9 +457,11 @@ def _taken(port: int, facts: HostBootFacts) -> str:
     return next(rivals, next(containers, next(others, "")))
 
 
-def _has_room(port: int, other: str, facts: HostBootFacts) -> bool:
-    """Whether systemd-resolved can start beside this: its stub is at an address of its own, which
-    only a port at every address needs."""
+def _can_resolved_share_port(port: int, other: str, facts: HostBootFacts) -> bool:
+    """Return whether systemd-resolved can start although ``other`` uses this port.
+
+    Its stub resolver has its own address, so it conflicts only with a listener on all addresses.
+    """
     alone = other.endswith(".service") and port not in value_of(facts.listening_wide)
     return alone or value_of(facts.stub_is_off)
 
@@ -452,16 +478,16 @@ def test_no_stopped_service_takes_a_port(host: str, host_boots: HostBoots) -> No
     """
     facts = boot_facts(host_boots, host)
     files = value_of(facts.unit_files)
-    # One that has failed does so at each boot: no_unit_has_failed tells of it.
+    # A failed service fails again at each boot, and no_unit_has_failed reports it.
     active = {unit.name for unit in value_of(facts.units) if unit.active in ("active", "failed")}
     wrong = [
         (name, port, other)
         for port, names in RIVALS.items()
-        if (other := _taken(port, facts))
+        if (other := _current_port_owner(port, facts))
         for name in names
         if files.get(name) == "enabled"
         and name not in active
-        and not (name == RESOLVED and _has_room(port, other, facts))
+        and not (name == RESOLVED and _can_resolved_share_port(port, other, facts))
     ]
     expect(
         not wrong,

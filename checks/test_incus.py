@@ -1,8 +1,8 @@
-"""Would Incus start its instances again?
+"""Check that Incus starts its instances again after a reboot.
 
-Reads, by ``incus query`` over ssh, every instance of a node with ``api: incus``, declared or not,
-with its profiles applied; its storage pools and networks; and the paths that its devices name.
-Incus is not asked while its daemon is not running: a request would start it, and its instances.
+Uses ``incus query`` over ssh on each node with ``api: incus``. Reads every instance, declared or
+not, with its profiles applied, as well as the storage pools, the networks and the host paths of
+devices. A stopped daemon is not queried, because a request would start it and its instances.
 """
 
 from __future__ import annotations
@@ -33,21 +33,23 @@ pytestmark = pytest.mark.check
 
 
 class Obstacle(NamedTuple):
-    """Why an instance would not start, and the remedy."""
+    """The reason why an Incus instance would not start, and its fix."""
 
     instance: Instance
     why: str
     fix: str
 
 
-def _facts(readiness: Readiness, host: str) -> IncusFacts:
+def _incus_facts(readiness: Readiness, host: str) -> IncusFacts:
     if host not in readiness.incus:
         raise Unproven(f"Incus on {host} was not queried")
     return readiness.incus[host]
 
 
-def _wanted(facts: IncusFacts, inventory: Inventory, host: str) -> list[Instance]:
-    """Instances that run or are declared to, without those that are declared to be off."""
+def _instances_expected_to_run(
+    facts: IncusFacts, inventory: Inventory, host: str
+) -> list[Instance]:
+    """Return the instances that are declared as running, or are undeclared and running."""
     declared = {
         identity(inventory, name).id: guest.running
         for name, guest in inventory.guests_of(host).items()
@@ -55,12 +57,12 @@ def _wanted(facts: IncusFacts, inventory: Inventory, host: str) -> list[Instance
     return [it for it in value_of(facts.instances) if declared.get(it.id, it.status != "stopped")]
 
 
-def _on(instance: Instance, command: str, *arguments: str) -> str:
+def _incus_command(instance: Instance, command: str, *arguments: str) -> str:
     project = [] if instance.project == DEFAULT_PROJECT else ["--project", instance.project]
     return f"incus {command} {shlex.join([instance.name, *arguments, *project])}"
 
 
-def _expect_none(
+def _expect_no_obstacles(
     obstacles: Iterable[Obstacle], inventory: Inventory, host: str, *evidence: str
 ) -> None:
     wrong = list(obstacles)
@@ -74,7 +76,7 @@ def _expect_none(
     )
 
 
-def _require_seen(facts: IncusFacts, paths: Iterable[str]) -> None:
+def _require_paths_visible(facts: IncusFacts, paths: Iterable[str]) -> None:
     hidden = [path for path in dict.fromkeys(paths) if value_of(facts.paths).get(path) is None]
     if hidden:
         raise Unproven(f"the login user has no permission to inspect {', '.join(hidden)}")
@@ -87,7 +89,7 @@ def test_incus_starts_at_boot(incus_host: str, readiness: Readiness, inventory: 
     ``incus-startup.service`` or the daemon itself must be enabled, and neither the daemon nor its
     socket may be masked. The socket alone starts Incus only when a client connects.
     """
-    facts = _facts(readiness, incus_host)
+    facts = _incus_facts(readiness, incus_host)
     units = {unit.name: unit for unit in value_of(facts.units)}
     at_boot = {name for name, unit in units.items() if unit.at_boot}
     if TRUENAS in at_boot:
@@ -95,7 +97,7 @@ def test_incus_starts_at_boot(incus_host: str, readiness: Readiness, inventory: 
     masked = [name for name, unit in units.items() if unit.state == "masked" and name != TRUENAS]
     starts = at_boot & {DAEMON, STARTUP} and not {DAEMON, SOCKET} & {*masked}
     guests = [name for name, guest in inventory.guests_of(incus_host).items() if guest.running]
-    if not starts and not guests and not _wanted(facts, inventory, incus_host):
+    if not starts and not guests and not _instances_expected_to_run(facts, inventory, incus_host):
         pytest.skip(f"no Incus instance is expected to run ({facts.instances.source})")
     starter = STARTUP if STARTUP in units and units[STARTUP].state else DAEMON
     fixes = [f"systemctl unmask {' '.join(masked)}"] if masked else []
@@ -121,10 +123,12 @@ def test_incus_starts_after_a_power_cut(
     Notes: Not needed if the daemon itself is enabled or has ``core.https_address``. Only the age of
     the copy is read, not its content.
     """
-    facts = _facts(readiness, incus_host)
+    facts = _incus_facts(readiness, incus_host)
     if any(unit.at_boot and unit.name in (DAEMON, TRUENAS) for unit in value_of(facts.units)):
         return
-    starting = [it for it in _wanted(facts, inventory, incus_host) if it.autostarts]
+    starting = [
+        it for it in _instances_expected_to_run(facts, inventory, incus_host) if it.autostarts
+    ]
     if not starting or value_of(facts.listens):
         return
     dumped_at = value_of(facts.dumped_at)
@@ -148,18 +152,18 @@ def test_instances_start_with_their_host(
     It must not be ephemeral. It needs ``boot.autostart``, or must be running now with that key
     unset, in which case Incus restores its last state.
     """
-    facts = _facts(readiness, incus_host)
+    facts = _incus_facts(readiness, incus_host)
     obstacles = []
-    for instance in _wanted(facts, inventory, incus_host):
+    for instance in _instances_expected_to_run(facts, inventory, incus_host):
         if instance.ephemeral:
-            fix = _on(instance, "config set", "--property", "ephemeral=false")
+            fix = _incus_command(instance, "config set", "--property", "ephemeral=false")
             obstacles.append(Obstacle(instance, "is ephemeral, and is deleted when it stops", fix))
         if not instance.autostarts:
             setting = instance.boot.get(AUTOSTART, "last-state")
             why = "it is stopped now" if setting == "last-state" else f"{AUTOSTART} is {setting}"
-            fix = _on(instance, "config set", f"{AUTOSTART}=true")
+            fix = _incus_command(instance, "config set", f"{AUTOSTART}=true")
             obstacles.append(Obstacle(instance, f"would stay off after a reboot: {why}", fix))
-    _expect_none(obstacles, inventory, incus_host, facts.instances.source)
+    _expect_no_obstacles(obstacles, inventory, incus_host, facts.instances.source)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -173,10 +177,10 @@ def test_instances_have_their_storage_pools(
     Notes: Applies to instances that are running or declared as running. Not checked: free space,
     and the volumes in a pool.
     """
-    facts = _facts(readiness, incus_host)
+    facts = _incus_facts(readiness, incus_host)
     pools = {pool.name: pool for pool in value_of(facts.pools)}
     obstacles, directories = [], []
-    for instance in _wanted(facts, inventory, incus_host):
+    for instance in _instances_expected_to_run(facts, inventory, incus_host):
         for name in (it["pool"] for it in instance.devices_of("disk").values() if "pool" in it):
             pool = pools.get(name)
             if pool is None or pool.status != "Created":
@@ -196,8 +200,8 @@ def test_instances_have_their_storage_pools(
             obstacles.append(
                 Obstacle(instance, f"would not start: the pool {name} is {state}", fix)
             )
-    _expect_none(obstacles, inventory, incus_host, facts.pools.source, facts.paths.source)
-    _require_seen(facts, directories)
+    _expect_no_obstacles(obstacles, inventory, incus_host, facts.pools.source, facts.paths.source)
+    _require_paths_visible(facts, directories)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -209,17 +213,19 @@ def test_instances_have_their_networks(
     Notes: Applies to instances that are running or declared as running. The host network checks
     cover whether that interface comes back after a reboot.
     """
-    facts = _facts(readiness, incus_host)
+    facts = _incus_facts(readiness, incus_host)
     obstacles = [
         Obstacle(instance, f"would not start: {why}", fix)
-        for instance in _wanted(facts, inventory, incus_host)
+        for instance in _instances_expected_to_run(facts, inventory, incus_host)
         for card in instance.devices_of("nic").values()
-        for why, fix in _missing_for(card, instance, facts)
+        for why, fix in _nic_problems(card, instance, facts)
     ]
-    _expect_none(obstacles, inventory, incus_host, facts.networks.source, facts.interfaces.source)
+    _expect_no_obstacles(
+        obstacles, inventory, incus_host, facts.networks.source, facts.interfaces.source
+    )
 
 
-def _missing_for(
+def _nic_problems(
     card: Mapping[str, str], instance: Instance, facts: IncusFacts
 ) -> Iterator[tuple[str, str]]:
     kind, parent = card.get("nictype"), card.get("parent")
@@ -237,7 +243,7 @@ def _missing_for(
             yield f"the network {name} is {state}", fix
             return
         kind, parent = network.kind, network.parent
-    # A physical card leaves the host while the instance has it.
+    # A physical NIC disappears from the host while the instance is using it.
     taken = kind == "physical" and instance.status != "stopped"
     if parent and not taken and parent not in value_of(facts.interfaces):
         fix = f"add {parent} to the host's network configuration and bring it up"
@@ -255,10 +261,10 @@ def test_instances_have_their_device_sources(
     Notes: Applies to instances that are running or declared as running. Not checked: whether the
     path is mounted before Incus starts, and GPU, PCI and USB devices.
     """
-    facts = _facts(readiness, incus_host)
+    facts = _incus_facts(readiness, incus_host)
     needs = [
         (instance, device, path)
-        for instance in _wanted(facts, inventory, incus_host)
+        for instance in _instances_expected_to_run(facts, inventory, incus_host)
         for device, path in instance.required_paths.items()
     ]
     obstacles = [
@@ -270,5 +276,7 @@ def test_instances_have_their_device_sources(
         for instance, device, path in needs
         if value_of(facts.paths).get(path) is False
     ]
-    _expect_none(obstacles, inventory, incus_host, facts.instances.source, facts.paths.source)
-    _require_seen(facts, (path for _, _, path in needs))
+    _expect_no_obstacles(
+        obstacles, inventory, incus_host, facts.instances.source, facts.paths.source
+    )
+    _require_paths_visible(facts, (path for _, _, path in needs))

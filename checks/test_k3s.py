@@ -1,4 +1,4 @@
-"""Do all nodes of k3s take pods, and do peers know each server at its address?"""
+"""Check that all k3s nodes accept pods, and that each server has its declared address."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ pytestmark = pytest.mark.check
 FIX = "reserve {address} for the server's MAC address in DHCP, and renew its lease"
 
 
-def _server(facts: SiteFacts, name: str) -> K3sServer:
+def _get_k3s_server(facts: SiteFacts, name: str) -> K3sServer:
     return k3s_facts(facts, name).servers[name]
 
 
-def _node(facts: SiteFacts, name: str) -> K3sNode:
-    """The node with that name, else the one at the server's declared address."""
-    k3s, address = k3s_facts(facts, name), _server(facts, name).address
+def _find_k3s_node(facts: SiteFacts, name: str) -> K3sNode:
+    """Return the k3s node with this name, or else the one with the server's declared address."""
+    k3s, address = k3s_facts(facts, name), _get_k3s_server(facts, name).address
     nodes = value_of(k3s.nodes)
     found = [node for node in nodes if node.name == name]
     found += [node for node in nodes if address in node.addresses]
@@ -41,11 +41,11 @@ def test_k3s_node_is_ready(k3s_server: str, facts: SiteFacts) -> None:
 
     A reboot does not repair a node that is not ready.
     """
-    failing = _server(facts, k3s_server).failing
+    failing = _get_k3s_server(facts, k3s_server).failing
     look = f"on {k3s_server}: journalctl -u k3s"
     problem = f"{k3s_server} fails these k3s readiness checks: {', '.join(value_of(failing))}"
     expect(not value_of(failing), problem, evidence=failing.source, fix=look)
-    node, source = _node(facts, k3s_server), k3s_facts(facts, k3s_server).nodes.source
+    node, source = _find_k3s_node(facts, k3s_server), k3s_facts(facts, k3s_server).nodes.source
     expect(node.ready, f"k3s node {node.name} is not ready: {node.why}", evidence=source, fix=look)
     expect(
         not node.full,
@@ -92,7 +92,7 @@ def test_k3s_node_is_known_at_its_declared_address(k3s_server: str, facts: SiteF
 
     A member of embedded etcd cannot change its address (k3s-io/k3s issue 11778).
     """
-    node, address = _node(facts, k3s_server), _server(facts, k3s_server).address
+    node, address = _find_k3s_node(facts, k3s_server), _get_k3s_server(facts, k3s_server).address
     source = k3s_facts(facts, k3s_server).nodes.source
     expect(
         address in node.addresses,
@@ -109,7 +109,7 @@ def test_k3s_certificate_is_for_its_declared_address(k3s_server: str, facts: Sit
 
     Peers reject a server whose certificate lists only other addresses.
     """
-    server = _server(facts, k3s_server)
+    server = _get_k3s_server(facts, k3s_server)
     carried, address = value_of(server.carried), server.address
     expect(
         address in carried,

@@ -1,4 +1,4 @@
-"""Problems that the previous boot and the present one have left.
+"""Check the previous and the current boot for crashes and out-of-memory kills.
 
 Reads the journals of both boots, and /sys/fs/pstore.
 """
@@ -13,12 +13,12 @@ from blackstart.model import mounting
 pytestmark = pytest.mark.check
 
 SHOWN = 2
-KEEP = (
+PERSIST_JOURNAL_FIX = (
     "put [Journal] Storage=persistent in /etc/systemd/journald.conf.d/50-keep.conf, then: "
     "systemctl restart systemd-journald; journalctl --flush"
 )
-"""Raspberry Pi OS has a file there that forbids it, and is read before this one."""
-KEEP_IN_MEMORY = (
+"""The fix for a volatile journal. Its file name sorts after Raspberry Pi OS's own drop-in."""
+TMPFS_LOG_FIX = (
     "/var/log is on tmpfs: mount a disk there, or add this check to not_applicable in the inventory"
 )
 
@@ -65,7 +65,7 @@ def test_last_boot_ended_in_order(machine: str, host_boots: HostBoots) -> None:
     boot.expect(
         end != "nothing kept",
         "the journal is not persistent, so after a reboot it will not show how this boot ended",
-        fix=KEEP_IN_MEMORY if log is not None and log.fstype == "tmpfs" else KEEP,
+        fix=TMPFS_LOG_FIX if log is not None and log.fstype == "tmpfs" else PERSIST_JOURNAL_FIX,
     )
 
 

@@ -1,9 +1,9 @@
-"""Would the guests of a libvirt host start with it?
+"""Check that the guests of a libvirt host start with it.
 
-Reads, by virsh over ssh, every domain of a node with ``api: libvirt``, declared or not
-(``dominfo``, ``domblklist``, ``dumpxml --inactive``, networks, pools, secrets), the headers of
-qcow2 images, /sys, libvirt's hooks and logs, and ``bridge vlan show``. libvirt is not asked before
-it has started its guests by itself: a question through its socket would make it do so.
+Uses virsh over ssh on each node with ``api: libvirt``. Reads every domain, declared or not
+(``dominfo``, ``domblklist``, ``dumpxml --inactive``), networks, pools, secrets, the headers of
+qcow2 images, /sys, libvirt's hooks and logs, and ``bridge vlan show``. libvirt is not queried
+before it has autostarted its guests, because a request to its socket would trigger that.
 """
 
 from __future__ import annotations
@@ -39,10 +39,13 @@ pytestmark = pytest.mark.check
 
 NAS_AFTER_POWER_LOSS = "2026-04-13-nas-mounts-after-power-loss"
 SHUTDOWN_S = 900.0
-"""Before the end of a boot: libvirt-guests.service gives guests 5 minutes by default."""
-MOST_TAGS = 12
-"""VLANs of one port that are written out in a fix."""
-BRING_BACK = {
+"""A guest that stopped within this many seconds of its host's shutdown counts as stopped by it.
+
+By default, libvirt-guests.service gives guests 5 minutes.
+"""
+MAX_LISTED_VLANS = 12
+"""The most VLANs of one port that a fix lists individually."""
+RESTORE_FIXES = {
     "program": "install {} and make it executable",
     "socket": "start the program that listens on {}",
     "interface": "add {} to the host's network configuration and bring it up",
@@ -57,14 +60,14 @@ BRING_BACK = {
 }
 
 
-def _facts(readiness: Readiness, host: str) -> DomainFacts:
+def _libvirt_facts(readiness: Readiness, host: str) -> DomainFacts:
     if host not in readiness.domains:
         raise Unproven(f"libvirt on {host} was not queried")
     return readiness.domains[host]
 
 
-def _wanted(facts: DomainFacts, inventory: Inventory, host: str) -> list[Domain]:
-    """Domains that run or are declared to, without those that are declared to be off."""
+def _domains_expected_to_run(facts: DomainFacts, inventory: Inventory, host: str) -> list[Domain]:
+    """Return the domains that are declared as running, or are undeclared and running."""
     meant = {
         identity(inventory, name).id: guest.running
         for name, guest in inventory.guests_of(host).items()
@@ -76,21 +79,25 @@ def _wanted(facts: DomainFacts, inventory: Inventory, host: str) -> list[Domain]
     ]
 
 
-def _names(inventory: Inventory, host: str, domains: list[Domain]) -> tuple[str, ...]:
-    """Their names in the inventory, as far as they are declared."""
+def _inventory_guest_names(
+    inventory: Inventory, host: str, domains: list[Domain]
+) -> tuple[str, ...]:
+    """Return the inventory names of these domains, leaving out undeclared ones."""
     found = (declared_guest(inventory, host, it.name, it.uuid) for it in domains)
     return tuple(dict.fromkeys(name for name in found if name is not None))
 
 
-def _edits(inventory: Inventory, host: str, domains: list[Domain]) -> str:
-    """The commands that open their definitions."""
+def _virsh_edit_commands(inventory: Inventory, host: str, domains: list[Domain]) -> str:
+    """Return the ``virsh edit`` commands for these domains."""
     virsh = connection_of(inventory, host).by_hand
     return "; ".join(dict.fromkeys(f"{virsh} edit {domain_id(it.name, it.uuid)}" for it in domains))
 
 
-def _needs(facts: DomainFacts, inventory: Inventory, host: str) -> list[tuple[Domain, Need]]:
-    """What the definitions of the wanted domains name."""
-    wanted = {it.uuid: it for it in _wanted(facts, inventory, host)}
+def _domain_resources(
+    facts: DomainFacts, inventory: Inventory, host: str
+) -> list[tuple[Domain, Need]]:
+    """Return ``(domain, resource)`` for every resource needed by a domain that should run."""
+    wanted = {it.uuid: it for it in _domains_expected_to_run(facts, inventory, host)}
     return [(wanted[it.domain], it) for it in known(facts.needs) if it.domain in wanted]
 
 
@@ -103,8 +110,10 @@ def test_domains_start_with_their_host(
     libvirt-guests.service starts other domains only after a clean shutdown, and only if it is
     configured to.
     """
-    facts = _facts(readiness, libvirt_host)
-    staying = [it for it in _wanted(facts, inventory, libvirt_host) if not it.autostart]
+    facts = _libvirt_facts(readiness, libvirt_host)
+    staying = [
+        it for it in _domains_expected_to_run(facts, inventory, libvirt_host) if not it.autostart
+    ]
     virsh = connection_of(inventory, libvirt_host).by_hand
     fixes = [
         f"{virsh} autostart {domain_id(it.name, it.uuid)}"
@@ -118,7 +127,7 @@ def test_domains_start_with_their_host(
         f"{', '.join(it.name for it in staying)} would stay off after a reboot: no autostart",
         evidence=facts.domains.source,
         fix="; ".join(fixes),
-        touches=(libvirt_host, *_names(inventory, libvirt_host, staying)),
+        touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, staying)),
     )
 
 
@@ -134,8 +143,8 @@ def test_images_are_on_the_host_itself(
 
     Notes: Applies to domains that are running or declared as running.
     """
-    asked = _facts(readiness, libvirt_host)
-    wanted = {it.uuid: it for it in _wanted(asked, inventory, libvirt_host)}
+    asked = _libvirt_facts(readiness, libvirt_host)
+    wanted = {it.uuid: it for it in _domains_expected_to_run(asked, inventory, libvirt_host)}
     disks = [it for it in known(asked.disks) if it.device == "disk" and it.domain in wanted]
     if libvirt_host not in facts.hosts:
         raise Unproven(f"host {libvirt_host} was not inspected")
@@ -147,11 +156,15 @@ def test_images_are_on_the_host_itself(
             source = mount.source if mount is not None else disk.kind
             remote.append((wanted[disk.domain], f"{disk.path} ({source})"))
     if asked.needs.known or not remote:
-        told = {(it.domain, it.path) for it in disks}
-        for domain, need in _needs(asked, inventory, libvirt_host):
+        description = {(it.domain, it.path) for it in disks}
+        for domain, need in _domain_resources(asked, inventory, libvirt_host):
             mount = holding(known(mounts), need.real)
-            # A mount point is there without its server.
-            if mount is None or need.real == mount.target or (need.domain, need.real) in told:
+            # The mount point itself exists even if its server is down.
+            if (
+                mount is None
+                or need.real == mount.target
+                or (need.domain, need.real) in description
+            ):
                 continue
             if is_network(mount.fstype):
                 remote.append((domain, f"{need.real} ({mount.source})"))
@@ -167,9 +180,12 @@ def test_images_are_on_the_host_itself(
         f"{', '.join(path for _, path in remote)}",
         evidence=(asked.disks.source, mounts.source),
         fix="with the guest off, copy the image to a local disk and update its path "
-        f"({_edits(inventory, libvirt_host, [it for it, _ in remote])}); or start the guest from "
-        "a systemd unit that waits for the mount",
-        touches=(libvirt_host, *_names(inventory, libvirt_host, [it for it, _ in remote])),
+        f"({_virsh_edit_commands(inventory, libvirt_host, [it for it, _ in remote])}); or start "
+        "the guest from a systemd unit that waits for the mount",
+        touches=(
+            libvirt_host,
+            *_inventory_guest_names(inventory, libvirt_host, [it for it, _ in remote]),
+        ),
     )
 
 
@@ -183,17 +199,17 @@ def test_images_are_there(libvirt_host: str, readiness: Readiness, inventory: In
     cannot read an image. Not checked: parents of VMDK and QED images, and network disks (RBD, NBD,
     iSCSI).
     """
-    asked = _facts(readiness, libvirt_host)
-    wanted = {it.uuid: it for it in _wanted(asked, inventory, libvirt_host)}
+    asked = _libvirt_facts(readiness, libvirt_host)
+    wanted = {it.uuid: it for it in _domains_expected_to_run(asked, inventory, libvirt_host)}
     disks = [it for it in known(asked.disks) if it.domain in wanted]
     gone = {(it.domain, it.path): it.path for it in disks if it.there is False}
-    unseen = [it.path for it in disks if it.there is None]
+    unverified = [it.path for it in disks if it.there is None]
     if asked.needs.known or not gone:
-        parts = [it for _, it in _needs(asked, inventory, libvirt_host) if it.of_drive]
+        parts = [it for _, it in _domain_resources(asked, inventory, libvirt_host) if it.of_drive]
         gone = {(it.domain, it.real): it.told for it in parts if it.there is False} | gone
-        unseen += [it.told for it in parts if it.there is None and it.real not in unseen]
-    if unseen and not gone:
-        raise Unproven(f"the login user has no permission to inspect {', '.join(unseen)}")
+        unverified += [it.told for it in parts if it.there is None and it.real not in unverified]
+    if unverified and not gone:
+        raise Unproven(f"the login user has no permission to inspect {', '.join(unverified)}")
     domains = list({uuid: wanted[uuid] for uuid, _ in gone}.values())
     expect(
         not gone,
@@ -201,8 +217,8 @@ def test_images_are_there(libvirt_host: str, readiness: Readiness, inventory: In
         f"{', '.join(gone.values())}",
         evidence=(asked.disks.source, asked.needs.source),
         fix="mount or restore what is missing, or remove the drive from the domain "
-        f"({_edits(inventory, libvirt_host, domains)})",
-        touches=(libvirt_host, *_names(inventory, libvirt_host, domains)),
+        f"({_virsh_edit_commands(inventory, libvirt_host, domains)})",
+        touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, domains)),
     )
 
 
@@ -218,28 +234,30 @@ def test_needs_of_domains_are_there(
     Notes: Applies to domains that are running or declared as running. Not checked: permissions and
     security labels, free memory and huge pages, CPU features, and damaged files.
     """
-    asked = _facts(readiness, libvirt_host)
-    needs = _needs(asked, inventory, libvirt_host)
+    asked = _libvirt_facts(readiness, libvirt_host)
+    needs = _domain_resources(asked, inventory, libvirt_host)
     drives = {(it.domain, it.path) for it in known(asked.disks)}
-    gone, unseen = [], []
+    gone, unverified = [], []
     owners: dict[str, Domain] = {}
     for domain, need in needs:
         if need.of_drive or (need.domain, need.real) in drives:
             continue
         if need.there is None:
-            unseen.append(f"{need.told} of {domain.name} {need.why}")
+            unverified.append(f"{need.told} of {domain.name} {need.why}")
         elif not need.there and (hooks := run_by_hooks(need.named_in, asked)):
-            unseen.append(f"cannot tell whether {hooks[0]} provides {need.told} for {domain.name}")
+            unverified.append(
+                f"cannot tell whether {hooks[0]} provides {need.told} for {domain.name}"
+            )
         elif not need.there:
-            fix = BRING_BACK[need.kind].format(need.name)
+            fix = RESTORE_FIXES[need.kind].format(need.name)
             gone.append((domain, f"{need.told} {need.why or 'is missing'}", fix))
         elif need.kind in ("pci", "usb", "mdev") and owners.setdefault(need.name, domain) != domain:
             other = owners[need.name].name
             gone.append(
                 (domain, f"{other} also uses {need.told}", f"remove the device from {other}")
             )
-    if unseen and not gone:
-        raise Unproven("; ".join(unseen))
+    if unverified and not gone:
+        raise Unproven("; ".join(unverified))
     virsh = connection_of(inventory, libvirt_host).by_hand
     expect(
         not gone,
@@ -249,7 +267,10 @@ def test_needs_of_domains_are_there(
             f"{fix}, or change the domain: {virsh} edit {domain_id(it.name, it.uuid)}"
             for it, _, fix in gone
         ),
-        touches=(libvirt_host, *_names(inventory, libvirt_host, [it for it, _, _ in gone])),
+        touches=(
+            libvirt_host,
+            *_inventory_guest_names(inventory, libvirt_host, [it for it, _, _ in gone]),
+        ),
     )
 
 
@@ -268,7 +289,7 @@ def test_needs_of_domains_come_back(
     Notes: Applies to domains that are running or declared as running. Anything that a hook,
     tmpfiles.d, udev or an earlier unit creates passes.
     """
-    _expect_at_boot(libvirt_host, readiness, host_boots, inventory, certain=True)
+    _expect_resources_at_boot(libvirt_host, readiness, host_boots, inventory, certain=True)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -283,10 +304,10 @@ def test_needs_of_domains_come_in_order(
     Examples are a ``nofail`` disk or a script that libvirt does not wait for, and a disk or USB
     device that is identified by its number.
     """
-    _expect_at_boot(libvirt_host, readiness, host_boots, inventory, certain=False)
+    _expect_resources_at_boot(libvirt_host, readiness, host_boots, inventory, certain=False)
 
 
-def _expect_at_boot(
+def _expect_resources_at_boot(
     host: str,
     readiness: Readiness,
     host_boots: Mapping[str, HostBootFacts],
@@ -294,26 +315,26 @@ def _expect_at_boot(
     *,
     certain: bool,
 ) -> None:
-    asked, boot = _facts(readiness, host), boot_facts(host_boots, host)
+    asked, boot = _libvirt_facts(readiness, host), boot_facts(host_boots, host)
     next_boot = NextBoot(boot, asked, connection_of(inventory, host))
-    wrong, unseen = [], []
-    for domain, need in _needs(asked, inventory, host):
+    wrong, unverified = [], []
+    for domain, need in _domain_resources(asked, inventory, host):
         try:
             trouble = None if need.there is False else next_boot.trouble(need)
         except Unproven as error:
-            unseen.append(error)
+            unverified.append(error)
             continue
         if trouble is not None and trouble.certain == certain:
             wrong.append((domain, f"{need.told} {trouble.why}", trouble.fix))
-    if unseen and not wrong:
-        raise unseen[0]
+    if unverified and not wrong:
+        raise unverified[0]
     verb = "would" if certain else "may"
     expect(
         not wrong,
         "; ".join(f"{it.name} {verb} not start at boot: {why}" for it, why, _ in wrong),
         evidence=(asked.needs.source, boot.mounted.source, boot.cards.source, boot.units.source),
         fix="; ".join(dict.fromkeys(fix for _, _, fix in wrong)),
-        touches=(host, *_names(inventory, host, [it for it, _, _ in wrong])),
+        touches=(host, *_inventory_guest_names(inventory, host, [it for it, _, _ in wrong])),
     )
 
 
@@ -327,8 +348,8 @@ def test_networks_and_pools_start_before_their_domains(
 
     Notes: Applies to domains that are running or declared as running.
     """
-    asked = _facts(readiness, libvirt_host)
-    wanted = {it.uuid: it for it in _wanted(asked, inventory, libvirt_host)}
+    asked = _libvirt_facts(readiness, libvirt_host)
+    wanted = {it.uuid: it for it in _domains_expected_to_run(asked, inventory, libvirt_host)}
     down = [
         (needed, users)
         for needed in known(asked.needed)
@@ -339,23 +360,26 @@ def test_networks_and_pools_start_before_their_domains(
     expect(
         not down,
         f"{', '.join(it.name for it in users)} would not start: "
-        + ", ".join(f"the {it.kind} {it.name} {_why_down(it)}" for it, _ in down),
+        + ", ".join(
+            f"the {it.kind} {it.name} {_describe_network_or_pool_state(it)}" for it, _ in down
+        ),
         evidence=asked.needed.source,
         fix="; ".join(
-            _started(it, connection_of(inventory, libvirt_host).by_hand) for it, _ in down
+            _start_network_or_pool_fix(it, connection_of(inventory, libvirt_host).by_hand)
+            for it, _ in down
         ),
-        touches=(libvirt_host, *_names(inventory, libvirt_host, users)),
+        touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, users)),
     )
 
 
-def _why_down(needed: Needed) -> str:
+def _describe_network_or_pool_state(needed: Needed) -> str:
     if not needed.defined:
         return "is not defined"
     return "is not active" if needed.autostart else "has no autostart"
 
 
-def _started(needed: Needed, virsh: str) -> str:
-    """The command that changes it."""
+def _start_network_or_pool_fix(needed: Needed, virsh: str) -> str:
+    """Return the commands that define, autostart or start this libvirt network or pool."""
     tool = f"{virsh} {'net' if needed.kind == 'network' else 'pool'}"
     if not needed.defined:
         return f"define {needed.name} ({tool}-define)"
@@ -374,10 +398,10 @@ def test_hooks_of_domains_can_run(
 
     Notes: Not checked: what the hooks do, and a missing hook that nothing refers to.
     """
-    asked = _facts(readiness, libvirt_host)
-    wanted = _wanted(asked, inventory, libvirt_host)
+    asked = _libvirt_facts(readiness, libvirt_host)
+    wanted = _domains_expected_to_run(asked, inventory, libvirt_host)
     wrong = [it for it in known(asked.hooks) if it.state != "runs"] if wanted else []
-    told = {
+    description = {
         "skipped": "hook {path} is not executable, so libvirt skips it",
         "missing": "hook {path} is a broken link, so libvirt skips it",
         "broken": "hook {path} cannot be executed (interpreter: {interpreter}), so no guest "
@@ -390,11 +414,11 @@ def test_hooks_of_domains_can_run(
     }
     expect(
         not wrong,
-        "; ".join(told[it.state].format(**it.model_dump()) for it in wrong),
+        "; ".join(description[it.state].format(**it.model_dump()) for it in wrong),
         evidence=asked.hooks.source,
         fix="; ".join(fixes[it.state].format(path=shlex.quote(it.path)) for it in wrong)
         + "; then restart the libvirt daemon, which looks for hooks only when it starts",
-        touches=(libvirt_host, *_names(inventory, libvirt_host, wanted)),
+        touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, wanted)),
     )
 
 
@@ -412,7 +436,7 @@ def test_guests_get_their_vlans_again(
     Notes: A working hook, a udev rule or a unit that sets VLANs also passes. Unproven if the VLANs
     differ and a libvirt network may set them.
     """
-    boot, asked = boot_facts(host_boots, libvirt_host), _facts(readiness, libvirt_host)
+    boot, asked = boot_facts(host_boots, libvirt_host), _libvirt_facts(readiness, libvirt_host)
     cards = known(boot.cards)
     bridges = {card.name: card for card in cards if card.vlan_aware}
     of_containers = {it.port: it for it in known(asked.cards) if it.port} if bridges else {}
@@ -425,7 +449,7 @@ def test_guests_get_their_vlans_again(
         pytest.skip(f"no guest is on a VLAN-aware bridge ({boot.cards.source})")
     domains = {it.uuid: it for it in known(asked.domains)}
     passing = known(boot.bridging)
-    # libvirt gives the port of a virtual machine the MAC of its card, with fe in front.
+    # libvirt gives a VM's tap port the MAC address of the NIC, with fe as the first byte.
     written = {it.mac[2:]: it for it in known(asked.cards)}
     lost = []
     for port in ports:
@@ -452,19 +476,22 @@ def test_guests_get_their_vlans_again(
         ),
         evidence=(boot.bridging.source, asked.cards.source),
         fix="; ".join(
-            _written(connection.by_hand, domain, card, passes)
+            _vlan_xml_fix(connection.by_hand, domain, card, passes)
             for domain, _, card, passes, _ in lost
         )
         + "; this needs libvirt 11 or later; with older versions, set the VLANs in "
         + f"{HOOKS}{connection.driver}",
-        touches=(libvirt_host, *_names(inventory, libvirt_host, [it for it, *_ in lost])),
+        touches=(
+            libvirt_host,
+            *_inventory_guest_names(inventory, libvirt_host, [it for it, *_ in lost]),
+        ),
     )
 
 
-def _written(virsh: str, domain: Domain, card: GuestCard, passes: Bridging) -> str:
-    """Where the VLANs of a port are to be written."""
+def _vlan_xml_fix(virsh: str, domain: Domain, card: GuestCard, passes: Bridging) -> str:
+    """Return instructions for adding a port's current VLANs to the domain's XML."""
     where = f"{virsh} edit {domain_id(domain.name, domain.uuid)}"
-    if len(passes.vlans) > MOST_TAGS:
+    if len(passes.vlans) > MAX_LISTED_VLANS:
         return (
             f"{where}, and add <vlan trunk='yes'> with a <tag> for each VLAN to the interface "
             f"with MAC {card.mac}"
@@ -480,7 +507,7 @@ def test_guests_that_ran_run_again(
 
     A guest that was shut down while its host stayed up is assumed to be off on purpose.
     """
-    asked = _facts(readiness, libvirt_host)
+    asked = _libvirt_facts(readiness, libvirt_host)
     declared_off = {
         identity(inventory, name).id
         for name, guest in inventory.guests_of(libvirt_host).items()
@@ -492,32 +519,40 @@ def test_guests_that_ran_run_again(
         if not it.running and declared_off.isdisjoint({it.name, it.uuid})
     ]
     ends = known(asked.ends)
-    stopped = [(it, _why_off(ends.guests.get(it.name), ends)) for it in off]
-    fell = [(it, why) for it, why in stopped if why]
+    stopped = [(it, _unexpected_stop_reason(ends.guests.get(it.name), ends)) for it in off]
+    stopped_unexpectedly = [(it, why) for it, why in stopped if why]
     unclear = [it.name for it, why in stopped if why is None]
-    if unclear and not fell:
-        said = (
+    if unclear and not stopped_unexpectedly:
+        text = (
             "the previous boot's journal was not kept, so it is unknown whether these guests "
             "were running then"
         )
-        raise Unproven(f"{said}: {', '.join(unclear)}")
-    names = [domain_id(it.name, it.uuid) for it, _ in fell]
+        raise Unproven(f"{text}: {', '.join(unclear)}")
+    names = [domain_id(it.name, it.uuid) for it, _ in stopped_unexpectedly]
     virsh = connection_of(inventory, libvirt_host).by_hand
     expect(
-        not fell,
-        "; ".join(f"{it.name} is off and {why}" for it, why in fell),
-        evidence=(asked.ends.source, *(ends.guests[it.name].line for it, _ in fell)),
+        not stopped_unexpectedly,
+        "; ".join(f"{it.name} is off and {why}" for it, why in stopped_unexpectedly),
+        evidence=(
+            asked.ends.source,
+            *(ends.guests[it.name].line for it, _ in stopped_unexpectedly),
+        ),
         fix="; ".join(f"{virsh} start {name}" for name in names)
         + "; or declare guests that should stay off with `running: false`",
-        touches=(libvirt_host, *_names(inventory, libvirt_host, [it for it, _ in fell])),
+        touches=(
+            libvirt_host,
+            *_inventory_guest_names(
+                inventory, libvirt_host, [it for it, _ in stopped_unexpectedly]
+            ),
+        ),
     )
 
 
-def _why_off(end: GuestEnd | None, ends: GuestEnds) -> str | None:
-    """How it went down with its host or by itself; empty where it was meant to, ``None`` unknown.
+def _unexpected_stop_reason(end: GuestEnd | None, ends: GuestEnds) -> str | None:
+    """Describe why a guest is off unexpectedly: it stopped with its host, or it crashed.
 
-    A log without a start or an end is of a guest that has not run for long. One that was migrated
-    runs elsewhere.
+    Returns an empty string if it was stopped on purpose, was migrated, or has no start or stop in
+    its log, and ``None`` if the reason is unknown.
     """
     if end is None or end.reason == "migrated":
         return ""

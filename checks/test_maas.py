@@ -1,4 +1,4 @@
-"""Would MAAS itself survive a reboot, and does it leave a drill undisturbed?"""
+"""Check that MAAS survives a reboot, and that it will not disturb a drill."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ from blackstart.model.maas_facts import MaasFacts, RackController
 
 pytestmark = pytest.mark.check
 
-ILL = ("dead", "degraded")
+UNHEALTHY_STATES = ("dead", "degraded")
 
 
 @pytest.fixture
 def maas(facts: SiteFacts, inventory: Inventory) -> MaasFacts:
-    """The facts from MAAS; skips without one."""
+    """Return the facts from MAAS. Skips the check if the inventory does not declare MAAS."""
     if inventory.maas is None:
         pytest.skip("the inventory does not declare MAAS")
     return maas_facts(facts)
 
 
-def _its_restarts(inventory: Inventory) -> tuple[str, ...] | None:
-    """The acts that restart MAAS; ``None`` where its node is unknown."""
+def _operations_restarting_maas(inventory: Inventory) -> tuple[str, ...] | None:
+    """Return the operations that restart MAAS, or ``None`` if its node is unknown."""
     home = inventory.maas.guest if inventory.maas else None
     if home is None:
         return None
@@ -50,8 +50,8 @@ def test_maas_shows_everything(maas: MaasFacts) -> None:
     )
 
 
-def _is_away(rack: RackController) -> bool:
-    """Whether ``rackd`` lost its region; after a start of MAAS it is back within a minute."""
+def _is_rackd_disconnected(rack: RackController) -> bool:
+    """Return whether ``rackd`` has lost its region controller, allowing a minute after a start."""
     rackd = rack.services.get("rackd")
     return rackd is not None and rackd.status == "dead" and rackd.unheard and not rack.just_started
 
@@ -81,20 +81,25 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
     hostnames = {rack.system_id: rack.hostname for rack in racks}
     serving = [rack for subnet in value_of(maas.subnets) if subnet.dhcp_on for rack in subnet.racks]
     wanted = {f"dhcpd of {hostnames.get(rack, rack)}" for rack in serving}
-    unhealthy = {name: it for name, it in services.items() if it.status in ILL and not it.unheard}
+    unhealthy = {
+        name: it
+        for name, it in services.items()
+        if it.status in UNHEALTHY_STATES and not it.unheard
+    }
     wrong = [f"{name} is {service.status}: {service.info}" for name, service in unhealthy.items()]
     wrong += [
         f"rackd of {rack.hostname} has no connection to MAAS, so the state of its services is "
         "unknown"
         for rack in racks
-        if _is_away(rack)
+        if _is_rackd_disconnected(rack)
     ]
     wrong += [
         f"{name} is off, although it should serve DHCP for a subnet"
         for name in sorted(wanted & services.keys())
         if services[name].status == "off"
     ]
-    # Its old number may be another program's after a power cut, and no earlier look shows that.
+    # After a power cut, another process may have the PID in dhcpd's old pid file. That cannot be
+    # detected in advance.
     stale = any(name.startswith("dhcpd") and it.status == "dead" for name, it in unhealthy.items())
     expect(
         not wrong,
@@ -104,20 +109,20 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
         "journalctl -u 'maas-*'"
         + "; if dhcpd reports that a server is already running: find /var/snap/maas -name "
         "'dhcpd*.pid' -delete" * stale,
-        harms=_its_restarts(inventory),
+        harms=_operations_restarting_maas(inventory),
     )
-    unsaid = {
+    unreported = {
         name
         for name, service in services.items()
         if service.unheard or (service.status == "unknown" and not service.left_to_the_region)
     }
-    unsaid |= wanted - services.keys()
-    mute = not services and not unsaid
-    unsaid |= {f"any service of {rack.hostname}" for rack in racks if mute}
-    if unsaid:
+    unreported |= wanted - services.keys()
+    unresponsive = not services and not unreported
+    unreported |= {f"any service of {rack.hostname}" for rack in racks if unresponsive}
+    if unreported:
         raise Unproven(
-            f"{source}: no state is reported for {', '.join(sorted(unsaid))}; MAAS needs a minute "
-            "after it starts, so try again"
+            f"{source}: no state is reported for {', '.join(sorted(unreported))}; MAAS needs a "
+            "minute after it starts, so try again"
         )
 
 
@@ -138,7 +143,7 @@ def test_subnets_do_not_overlap(maas: MaasFacts, inventory: Inventory) -> None:
         f"MAAS subnets overlap, so named would not start again: {'; '.join(wrong)}",
         evidence=maas.subnets.source,
         fix="delete the unused subnet: maas ADMIN subnet delete ID",
-        harms=_its_restarts(inventory),
+        harms=_operations_restarting_maas(inventory),
     )
 
 

@@ -1,7 +1,7 @@
-"""Is there memory for all guests at once, and for those that fail over from a lost node?
+"""Check that nodes have enough memory for all guests at once, including after a failover.
 
-Reads each node's ``status`` and the guests' configurations from the API, and ZFS' ``arcstats`` over
-ssh.
+Reads each node's ``status`` and the guests' configurations from the API, and ZFS's ``arcstats``
+over ssh.
 """
 
 from __future__ import annotations
@@ -19,9 +19,11 @@ from blackstart.model.readiness import Readiness
 pytestmark = pytest.mark.check
 
 MIB, GIB = 1 << 20, 1 << 30
-OWN_SHARE, OWN_LEAST, OWN_MOST = 0.1, GIB // 2, 4 * GIB
-"""What a hypervisor keeps for itself: a tenth, from half a GiB to 4. The host of July 2025 gave 16
-of its 16 GiB away, and its kernel killed the guest that served DHCP."""
+RESERVE_SHARE, RESERVE_MIN, RESERVE_MAX = 0.1, GIB // 2, 4 * GIB
+"""The memory that a hypervisor reserves for itself: a tenth, but between 0.5 and 4 GiB.
+
+Without a reserve, the kernel kills a guest when memory runs out.
+"""
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="2025-07-29-maas-killed")
@@ -36,16 +38,22 @@ def test_guests_fit_their_host(
     0.5 and 4 GiB. KSM savings do not count, because pages must be merged again after a boot. Not
     checked: huge pages, because fragmentation shows only when a guest starts.
     """
-    starting = [row for row in _of(proxmox, hypervisor) if _starts(proxmox, row)]
+    starting = [
+        row for row in _guests_on_node(proxmox, hypervisor) if _starts_with_node(proxmox, row)
+    ]
     memory = node_facts(proxmox, hypervisor).memory
-    room = _room(proxmox, readiness, hypervisor)
-    needed = sum(_least(proxmox, row) for row in starting)
+    room = _memory_available_for_guests(proxmox, readiness, hypervisor)
+    needed = sum(_minimum_memory_bytes(proxmox, row) for row in starting)
     merged = value_of(memory).merged
     expect(
         needed <= room,
-        f"the guests that start with {hypervisor} ({len(starting)}) need {_gib(needed)} of "
-        f"memory, but only {_gib(room)} is available"
-        + (f" (KSM saves {_gib(merged)} now, but nothing right after a boot)" if merged else ""),
+        f"the guests that start with {hypervisor} ({len(starting)}) need {_format_gib(needed)} of "
+        f"memory, but only {_format_gib(room)} is available"
+        + (
+            f" (KSM saves {_format_gib(merged)} now, but nothing right after a boot)"
+            if merged
+            else ""
+        ),
         evidence=(memory.source, proxmox.guests.source),
         fix="give the guests less memory (qm set VMID --memory MIB), or move a guest to another "
         "node",
@@ -61,7 +69,7 @@ def test_guests_of_a_lost_node_fit_elsewhere(
 
     Notes: Not checked: affinity rules.
     """
-    moving = [row for row in _of(proxmox, hypervisor) if managed(proxmox, row)]
+    moving = [row for row in _guests_on_node(proxmox, hypervisor) if managed(proxmox, row)]
     if not moving:
         pytest.skip(
             f"high availability manages no guest on {hypervisor} "
@@ -69,25 +77,25 @@ def test_guests_of_a_lost_node_fit_elsewhere(
         )
     others = [node for node in value_of(proxmox.online) if node != hypervisor]
     left = {
-        node: _room(proxmox, readiness, node)
+        node: _memory_available_for_guests(proxmox, readiness, node)
         - sum(
-            _least(proxmox, row)
-            for row in _of(proxmox, node)
-            if row.running or _starts(proxmox, row)
+            _minimum_memory_bytes(proxmox, row)
+            for row in _guests_on_node(proxmox, node)
+            if row.running or _starts_with_node(proxmox, row)
         )
         for node in others
     }
-    homeless = []
-    for row in sorted(moving, key=lambda row: -_least(proxmox, row)):
+    unplaced = []
+    for row in sorted(moving, key=lambda row: -_minimum_memory_bytes(proxmox, row)):
         best = max(left, key=lambda node: left[node], default=None)
-        if best is None or left[best] < _least(proxmox, row):
-            homeless.append(f"{row.path} ({_gib(_least(proxmox, row))})")
+        if best is None or left[best] < _minimum_memory_bytes(proxmox, row):
+            unplaced.append(f"{row.path} ({_format_gib(_minimum_memory_bytes(proxmox, row))})")
         else:
-            left[best] -= _least(proxmox, row)
+            left[best] -= _minimum_memory_bytes(proxmox, row)
     names = {(guest.kind, guest.vmid): name for name, guest in inventory.guests.items()}
     expect(
-        not homeless,
-        f"if {hypervisor} is lost, no other node has enough memory for {', '.join(homeless)}",
+        not unplaced,
+        f"if {hypervisor} is lost, no other node has enough memory for {', '.join(unplaced)}",
         evidence=(proxmox.guests.source, proxmox.high_availability.source),
         fix="add memory to another node, or remove a guest from high availability",
         touches=tuple(names[key] for row in moving if (key := (row.kind, row.vmid)) in names),
@@ -95,20 +103,21 @@ def test_guests_of_a_lost_node_fit_elsewhere(
     shown(proxmox, "/vms")
 
 
-def _of(proxmox: ProxmoxFacts, node: str) -> list[GuestRow]:
+def _guests_on_node(proxmox: ProxmoxFacts, node: str) -> list[GuestRow]:
     rows = value_of(proxmox.guests)
     return [row for row in rows if row.node == node and not row.template]
 
 
-def _starts(proxmox: ProxmoxFacts, row: GuestRow) -> bool:
-    """Whether it starts with its node. What runs now and does not waits for a person."""
+def _starts_with_node(proxmox: ProxmoxFacts, row: GuestRow) -> bool:
+    """Return whether the guest starts automatically with its node."""
     return config_of(proxmox, row).get("onboot") == "1" or managed(proxmox, row)
 
 
-def _least(proxmox: ProxmoxFacts, row: GuestRow) -> int:
-    """Bytes to which ballooning shrinks it when its host runs short (qm(1), Memory).
+def _minimum_memory_bytes(proxmox: ProxmoxFacts, row: GuestRow) -> int:
+    """Return the minimum memory, in bytes, that a guest needs when its host is short of memory.
 
-    A container's memory is only a limit: it takes what it uses (pct(1), Memory).
+    A VM shrinks to its ballooning minimum (qm(1), Memory). A container's setting is only a limit,
+    so its current usage counts (pct(1), Memory).
     """
     least = memory_mib(row.kind, config_of(proxmox, row))[0] * MIB
     if row.kind == "lxc" and row.running and row.used is not None:
@@ -116,15 +125,15 @@ def _least(proxmox: ProxmoxFacts, row: GuestRow) -> int:
     return least
 
 
-def _room(proxmox: ProxmoxFacts, readiness: Readiness, node: str) -> int:
-    """Bytes of a node that guests may use: all but its own reserve and ZFS' cache."""
+def _memory_available_for_guests(proxmox: ProxmoxFacts, readiness: Readiness, node: str) -> int:
+    """Return the bytes of a node's memory left for guests after its reserve and the ZFS cache."""
     total = value_of(node_facts(proxmox, node).memory).total
-    own = min(max(int(total * OWN_SHARE), OWN_LEAST), OWN_MOST)
-    return total - own - _cache(proxmox, readiness, node)
+    own = min(max(int(total * RESERVE_SHARE), RESERVE_MIN), RESERVE_MAX)
+    return total - own - _minimum_zfs_cache_bytes(proxmox, readiness, node)
 
 
-def _cache(proxmox: ProxmoxFacts, readiness: Readiness, node: str) -> int:
-    """The size to which ZFS' cache shrinks. Raises ``Unproven`` when there is ZFS and no ssh."""
+def _minimum_zfs_cache_bytes(proxmox: ProxmoxFacts, readiness: Readiness, node: str) -> int:
+    """Return the minimum size of the ZFS cache. Raises ``Unproven`` if there is ZFS but no ssh."""
     if node in readiness.files and readiness.files[node].value is not None:
         return value_of(readiness.files[node]).arc_least
     pools = node_facts(proxmox, node).pools
@@ -135,5 +144,5 @@ def _cache(proxmox: ProxmoxFacts, readiness: Readiness, node: str) -> int:
     return 0
 
 
-def _gib(size: int) -> str:
+def _format_gib(size: int) -> str:
     return f"{size / GIB:.1f} GiB"

@@ -1,4 +1,4 @@
-"""Would the owner be warned before a host is lost, and notice the loss?
+"""Check that monitoring would warn of failing hardware and notice the loss of a host.
 
 Reads ``systemctl show``, lsblk and /proc/net/tcp.
 """
@@ -20,14 +20,16 @@ EXPORTERS = ("prometheus-node-exporter.service", "node_exporter.service", "node-
 SMARTD = ("smartmontools.service", "smartd.service", TRUENAS)
 EVENTS = ("ipmievd.service", TRUENAS)
 NO_SMART = ("virtio", "mmc", "iscsi")
-"""Virtual disks and another host's show nothing about the real ones, and cards have no SMART."""
-MADE_UP = ("", "spi", "nvme")
-"""How disks of virtual machines show themselves, where not as ``virtio``. smartd does not start in
-such a machine (``ConditionVirtualization=``)."""
+"""Disk transports without SMART data: virtual disks, memory cards and remote disks."""
+VIRTUAL_TRANSPORTS = ("", "spi", "nvme")
+"""Transports other than ``virtio`` that virtual disks report.
+
+smartd does not start in a virtual machine (``ConditionVirtualization=``).
+"""
 NO_DISK = tuple(f"/dev/{name}" for name in ("zram", "loop", "zd", "nbd", "rbd", "drbd", "mmcblk"))
 
 
-def _runs(facts: HostBootFacts, names: tuple[str, ...]) -> bool:
+def _is_any_unit_active(facts: HostBootFacts, names: tuple[str, ...]) -> bool:
     return any(unit.name in names and unit.active == "active" for unit in value_of(facts.units))
 
 
@@ -48,14 +50,16 @@ def test_disks_are_watched(machine: str, host_boots: HostBoots) -> None:
         for device in disks
         if device.transport not in NO_SMART
         and not device.path.startswith(NO_DISK)
-        and not (facts.virtual.value and device.transport in MADE_UP)
+        and not (facts.virtual.value and device.transport in VIRTUAL_TRANSPORTS)
     ]
     if not real:
-        told = ", ".join(f"{device.path} {device.transport}" for device in disks) or "no disk"
-        pytest.skip(f"no disk supports SMART ({facts.devices.source}: {told})")
+        description = (
+            ", ".join(f"{device.path} {device.transport}" for device in disks) or "no disk"
+        )
+        pytest.skip(f"no disk supports SMART ({facts.devices.source}: {description})")
     how = installing(facts)
     expect(
-        _runs(facts, SMARTD),
+        _is_any_unit_active(facts, SMARTD),
         f"smartd is not running, so nothing monitors the health of {', '.join(real)}",
         evidence=(facts.units.source, facts.devices.source),
         fix=f"{how} smartmontools; systemctl enable --now "
@@ -77,8 +81,8 @@ def test_node_is_measured(machine: str, host_boots: HostBoots, inventory: Invent
         for unit in value_of(facts.units)
         if unit.name in EXPORTERS and (unit.active == "active" or unit.enabled == "enabled")
     )
-    by_maker = _runs(facts, (TRUENAS,))
-    if not listens and not installed and not by_maker:
+    by_appliance = _is_any_unit_active(facts, (TRUENAS,))
+    if not listens and not installed and not by_appliance:
         others = [
             name
             for name in inventory.nodes
@@ -91,7 +95,7 @@ def test_node_is_measured(machine: str, host_boots: HostBoots, inventory: Invent
             seen_in = facts.listening.source
             pytest.skip(f"no node has an exporter on port {EXPORTER_PORT} ({seen_in})")
     expect(
-        listens or by_maker,
+        listens or by_appliance,
         f"no node exporter listens on port {EXPORTER_PORT}"
         + (", although one is installed" if installed else ", although other nodes have one"),
         evidence=(facts.listening.source, facts.units.source),
@@ -114,7 +118,7 @@ def test_controller_events_are_told(machine: str, host_boots: HostBoots) -> None
     how = installing(facts)
     package = "ipmievd" if how.startswith("dnf") else "ipmitool"
     expect(
-        _runs(facts, EVENTS),
+        _is_any_unit_active(facts, EVENTS),
         "ipmievd is not running, so hardware events from the BMC are not logged",
         evidence=(facts.units.source, facts.controller_device.source),
         fix=f"{how} {package}; systemctl enable --now ipmievd",

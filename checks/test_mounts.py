@@ -1,7 +1,7 @@
-"""Is everything mounted, would it be mounted again, and does it have content?
+"""Check that every file system is mounted, has content, and is mounted again after a reboot.
 
-Reads /proc/self/mounts, /etc/fstab, ``systemctl show`` and boot scripts, and asks each mount with
-``stat -f`` and ``find`` for one entry.
+Reads /proc/self/mounts, /etc/fstab, ``systemctl show`` and boot scripts, and probes each mount with
+``stat -f`` and a ``find`` for one entry.
 """
 
 from __future__ import annotations
@@ -36,15 +36,17 @@ SWAP_MAKERS = re.compile("zram|dphys-swapfile|rpi-swap|swapspace")
 FSTAB, GENERATED = "/etc/fstab", "/run/systemd/generator"
 TOGETHER_S = 5
 BOOT = ("/boot", "/boot/efi", "/efi")
-LISTS = {"casaos-local-storage.service": re.compile(r"/(mnt|media|DATA)/")}
+MOUNT_MANAGERS = {"casaos-local-storage.service": re.compile(r"/(mnt|media|DATA)/")}
 DESKTOP = re.compile(r"/media/[^/]+/[^/]+$")
 NFS = ("nfs", "nfs4")
 NFS_3 = re.compile(r"((nfs)?vers=|v)[23]|mount(vers|proto|port|host|addr)=.*|(proto=)?udp6?")
-"""Options with which mount.nfs does not use version 4."""
+"""Mount options that keep mount.nfs from using version 4."""
 
 
-def _touched(inventory: Inventory, host: str, lines: Iterable[FstabLine]) -> tuple[str, ...]:
-    """The inventory's names of the mounts at these paths."""
+def _inventory_mount_names(
+    inventory: Inventory, host: str, lines: Iterable[FstabLine]
+) -> tuple[str, ...]:
+    """Return the inventory names of the mounts at the paths of these fstab lines."""
     paths = {line.path for line in lines}
     mounts = inventory.mounts.items()
     return tuple(name for name, item in mounts if item.host == host and item.path in paths)
@@ -71,7 +73,8 @@ def test_every_entry_is_mounted(host: str, host_boots: HostBoots, inventory: Inv
     wrong = [
         line
         for line in expected
-        if mounting.on_top(mounted, line.path) is None and not _is_away_on_purpose(line, boot.facts)
+        if mounting.on_top(mounted, line.path) is None
+        and not _is_unmounted_on_purpose(line, boot.facts)
     ]
     boot.expect(
         not wrong,
@@ -79,13 +82,16 @@ def test_every_entry_is_mounted(host: str, host_boots: HostBoots, inventory: Inv
         lines=wrong,
         fix=f"mount {quote(wrong[0].path) if wrong else ''}, and find out why it was not mounted: "
         "journalctl -b -u '*.mount'",
-        touches=_touched(inventory, host, wrong),
+        touches=_inventory_mount_names(inventory, host, wrong),
     )
 
 
-def _is_away_on_purpose(line: FstabLine, facts: HostBootFacts) -> bool:
-    """Whether it is a removed disk, such as an off-site backup, whose line has ``nofail``, or is
-    mounted only with units that do not run now, such as a backup."""
+def _is_unmounted_on_purpose(line: FstabLine, facts: HostBootFacts) -> bool:
+    """Return whether an fstab entry is unmounted on purpose.
+
+    It is if it has ``nofail`` and its disk is unplugged, such as an off-site backup disk, or if it
+    is mounted only with units that are not running.
+    """
     users = {*mounting.mounted_with(line)}
     if users and not any(it.active == "active" for it in value_of(facts.units) if it.name in users):
         return True
@@ -118,21 +124,21 @@ def test_what_is_mounted_comes_back(host: str, host_boots: HostBoots) -> None:
             mounting.is_lasting(item) or mounting.holds_anothers_data(item, value_of(facts.mounted))
         )
         and not mounting.mounted_by_others(item, value_of(facts.mounted))
-        and not _is_a_desktops(item, facts)
-        and not _is_the_engines(item, facts)
+        and not _is_desktop_mount(item, facts)
+        and not _is_docker_internal_mount(item, facts)
         and not _is_mounted_at_boot(facts, item.target)
     ]
     left_out = {line.path for line in value_of(facts.fstab)}
     by_hand = {
         path: needed_by(path, facts) if path in left_out else ()
         for path in dict.fromkeys(found)
-        if not (_mounted_by_a_script(path, facts) or _came_with_its_unit(path, facts))
+        if not (_is_mounted_by_boot_script(path, facts) or _was_mounted_at_unit_start(path, facts))
     }
     by_hand = {path: names for path, names in by_hand.items() if names or path not in left_out}
     if by_hand and (script := unclear(value_of(facts.acts), value_of(facts.units), "mount")):
         text = f"cannot tell whether {script} mounts {', '.join(by_hand)} at boot"
         raise Unproven(text, because=behind(script, host))
-    if by_hand and (program := _has_a_list(by_hand, facts)):
+    if by_hand and (program := _program_mounting_from_database(by_hand, facts)):
         raise Unproven(f"cannot tell whether {program} mounts {', '.join(by_hand)} at boot")
     needed = [f"{path} (needed by {', '.join(names)})" for path, names in by_hand.items() if names]
     expect(
@@ -147,25 +153,32 @@ def test_what_is_mounted_comes_back(host: str, host_boots: HostBoots) -> None:
     )
 
 
-def _has_a_list(paths: Iterable[str], facts: HostBootFacts) -> str:
-    """The program that may mount all of these from a database of its own."""
+def _program_mounting_from_database(paths: Iterable[str], facts: HostBootFacts) -> str:
+    """Name a running program that may mount all of these paths from its own database, if any."""
     active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
     return next(
-        (name for name, at in LISTS.items() if name in active and all(map(at.match, paths))), ""
+        (
+            name
+            for name, at in MOUNT_MANAGERS.items()
+            if name in active and all(map(at.match, paths))
+        ),
+        "",
     )
 
 
-def _mounted_by_a_script(path: str, facts: HostBootFacts) -> bool:
-    """Whether a script that a boot runs mounts it, as in rc.local or cron's ``@reboot``."""
+def _is_mounted_by_boot_script(path: str, facts: HostBootFacts) -> bool:
+    """Return whether a boot script, such as rc.local or an ``@reboot`` job, mounts this path."""
     acts, units = value_of(facts.acts), value_of(facts.units)
     return bool(named(acts, units, "mount", path)) or any(
         starts(acts, units, unit.name) for unit in units if unit.where == path
     )
 
 
-def _came_with_its_unit(path: str, facts: HostBootFacts) -> bool:
-    """Whether it appeared at the start of a unit of the boot that mounts what a variable names, as
-    ``rclone mount "$REMOTE" "$PLACE"``."""
+def _was_mounted_at_unit_start(path: str, facts: HostBootFacts) -> bool:
+    """Return whether the mount appeared together with a unit that mounts a path from a variable.
+
+    An example is ``rclone mount "$REMOTE" "$PLACE"``.
+    """
     acts, units = value_of(facts.acts), value_of(facts.units)
     return any(
         unclear([act for act in acts if act.file == unit.file], units, "mount")
@@ -178,14 +191,14 @@ def _came_with_its_unit(path: str, facts: HostBootFacts) -> bool:
 
 def _is_mounted_at_boot(facts: HostBootFacts, path: str) -> bool:
     entries = [line for line in value_of(facts.fstab) if line.path == path]
-    # Where the kernels are, only updates write: many mount it for them alone.
+    # Many hosts mount /boot only for updates, because nothing else writes to it.
     if entries and (
         path in BOOT
         or any(mounting.at_boot(line) for line in entries)
-        or _is_mapped_at_boot(entries, facts)
+        or _is_mounted_by_rbdmap(entries, facts)
     ):
         return True
-    # A unit from a deleted line of fstab stays until systemd reads the file again.
+    # The unit of a deleted fstab line remains until systemd reloads.
     units = [
         unit
         for unit in value_of(facts.units)
@@ -195,7 +208,7 @@ def _is_mounted_at_boot(facts: HostBootFacts, path: str) -> bool:
         and not unit.file.startswith("/run/systemd/system/")
     ]
     off = {unit.name for unit in value_of(facts.units) if unit.enabled == "disabled"}
-    # Of a line with noauto, systemd has not read the present options then.
+    # If the line now has noauto, systemd has not yet loaded its current options.
     off |= {*mounting.ALL_OF_FSTAB} if entries else set()
     return any(
         (unit.file.startswith(GENERATED) and not entries)
@@ -205,15 +218,14 @@ def _is_mounted_at_boot(facts: HostBootFacts, path: str) -> bool:
     )
 
 
-def _is_mapped_at_boot(entries: Iterable[FstabLine], facts: HostBootFacts) -> bool:
-    """Whether rbdmap(8) mounts it: a volume of Ceph, whose line has ``noauto`` for that."""
+def _is_mounted_by_rbdmap(entries: Iterable[FstabLine], facts: HostBootFacts) -> bool:
+    """Return whether rbdmap(8) mounts this Ceph volume at boot, which needs ``noauto`` in fstab."""
     mapper = any(it.name == "rbdmap.service" and it.wanted_by for it in value_of(facts.units))
     return mapper and any(line.spec.startswith("/dev/rbd/") for line in entries)
 
 
-def _is_the_engines(item: Mounted, facts: HostBootFacts) -> bool:
-    """Whether it is below Docker's own directory: on btrfs, Docker mounts its images once more at
-    their place."""
+def _is_docker_internal_mount(item: Mounted, facts: HostBootFacts) -> bool:
+    """Return whether this is a mount inside Docker's data directory, as Docker makes on btrfs."""
     home = facts.docker.value.home if facts.docker.value else ""
     return bool(home) and any(
         other.source == item.source and f"{home}/".startswith(f"{other.target.rstrip('/')}/")
@@ -222,8 +234,8 @@ def _is_the_engines(item: Mounted, facts: HostBootFacts) -> bool:
     )
 
 
-def _is_a_desktops(item: Mounted, facts: HostBootFacts) -> bool:
-    """Whether a person's session has mounted it (udisks(8)), and no container uses it."""
+def _is_desktop_mount(item: Mounted, facts: HostBootFacts) -> bool:
+    """Return whether a desktop session mounted this (udisks(8)) and no container uses it."""
     containers = facts.docker.value.containers if facts.docker.value else ()
     used = [path for container in containers for path in container.paths]
     return (
@@ -253,7 +265,7 @@ def test_mount_holds_something(host: str, host_boots: HostBoots, inventory: Inve
     if not lines:
         pytest.skip(f"no disk or network file system of {facts.fstab.source} is mounted")
     empty = [line for line in lines if content.get(line.path) == "nothing"]
-    mute = [
+    unresponsive = [
         line
         for line in lines
         if content.get(line.path, "no answer") == "no answer"
@@ -265,12 +277,12 @@ def test_mount_holds_something(host: str, host_boots: HostBoots, inventory: Inve
         f"{', '.join(line.path for line in empty)}",
         evidence=(*cited(host, empty), facts.content.source),
         fix="check on the server or disk that the right file system is mounted",
-        touches=_touched(inventory, host, empty),
+        touches=_inventory_mount_names(inventory, host, empty),
     )
-    if mute:
+    if unresponsive:
         raise Unproven(
-            f"{facts.content.source}: could not list {', '.join(line.path for line in mute)} (no "
-            "answer, or no permission)"
+            f"{facts.content.source}: could not list "
+            f"{', '.join(line.path for line in unresponsive)} (no answer, or no permission)"
         )
 
 
@@ -346,7 +358,7 @@ def test_files_of_mounts_are_there(host: str, host_boots: HostBoots, inventory: 
         ),
         lines=[line for line, _ in wrong],
         fix="restore that file, or correct its path in /etc/fstab, then: findmnt --verify",
-        touches=_touched(inventory, host, [line for line, _ in wrong]),
+        touches=_inventory_mount_names(inventory, host, [line for line, _ in wrong]),
     )
 
 
@@ -360,7 +372,7 @@ def test_swap_space_comes_back(host: str, host_boots: HostBoots) -> None:
     boot = HostView(host_boots, host)
     boot.skip_in_container()
     units = boot.units
-    makers = [unit for unit in units if SWAP_MAKERS.match(unit.name) and unit.active == "active"]
+    creators = [unit for unit in units if SWAP_MAKERS.match(unit.name) and unit.active == "active"]
     wrong = [
         unit.name
         for unit in units
@@ -368,8 +380,8 @@ def test_swap_space_comes_back(host: str, host_boots: HostBoots) -> None:
         and unit.active == "active"
         and not (unit.file or unit.wanted_by or "zram" in unit.name)
     ]
-    wrong = [] if makers or not wrong else wrong
-    wrong = [] if wrong and _turned_on(boot.facts) else wrong
+    wrong = [] if creators or not wrong else wrong
+    wrong = [] if wrong and _boot_script_enables_swap(boot.facts) else wrong
     boot.expect(
         not wrong,
         f"swap space was turned on by hand and will be off after a reboot: {', '.join(wrong)}",
@@ -377,21 +389,21 @@ def test_swap_space_comes_back(host: str, host_boots: HostBoots) -> None:
     )
 
 
-def _turned_on(facts: HostBootFacts) -> bool:
-    """Whether a script that a boot runs turns swap space on."""
+def _boot_script_enables_swap(facts: HostBootFacts) -> bool:
+    """Return whether a boot script runs ``swapon``."""
     return any(
         act.program == "swapon" for act in at_boot(value_of(facts.acts), value_of(facts.units))
     )
 
 
-def _locks_with_nfs_3(options: Sequence[str]) -> bool:
-    """Whether these options mean NFS 2 or 3 with locks on the server."""
+def _uses_nfs_3_locks(options: Sequence[str]) -> bool:
+    """Return whether these mount options mean NFS 2 or 3 with server-side locks."""
     locking = [it for it in options if it in ("lock", "nolock")]
     local = locking[-1] == "nolock" if locking else "local_lock=all" in options
     return any(map(NFS_3.fullmatch, options)) and not local
 
 
-def _unpinning(options: Iterable[str], place: str) -> str:
+def _unpin_nfs_version_fix(options: Iterable[str], place: str) -> str:
     return f"remove {','.join(filter(NFS_3.fullmatch, options))} from {place}"
 
 
@@ -415,7 +427,7 @@ def test_nfs_mounts_use_version_4(host: str, host_boots: HostBoots, inventory: I
     lines = [
         it for it in boot.fstab if it.fstype in NFS and (mounting.at_boot(it) or it.path in mounted)
     ]
-    # Of a mounted unit, systemd shows the kernel's options in place of the unit's own.
+    # For a mounted unit, systemd shows the kernel's options instead of the unit's own.
     units = [
         it
         for it in boot.units
@@ -428,13 +440,13 @@ def test_nfs_mounts_use_version_4(host: str, host_boots: HostBoots, inventory: I
         pytest.skip(
             f"there is no NFS mount in {boot.facts.mounted.source}, in fstab or in a mount unit"
         )
-    lines = [it for it in lines if _locks_with_nfs_3(it.options)]
-    pins = {it.path: _unpinning(it.options, it.where) for it in lines} | {
-        it.where: _unpinning(it.nfs_options, it.file)
+    lines = [it for it in lines if _uses_nfs_3_locks(it.options)]
+    pins = {it.path: _unpin_nfs_version_fix(it.options, it.where) for it in lines} | {
+        it.where: _unpin_nfs_version_fix(it.nfs_options, it.file)
         for it in units
-        if _locks_with_nfs_3(it.nfs_options)
+        if _uses_nfs_3_locks(it.nfs_options)
     }
-    old = [path for path, it in mounted.items() if _locks_with_nfs_3(it.options)]
+    old = [path for path, it in mounted.items() if _uses_nfs_3_locks(it.options)]
     problems = [f"{path} is mounted with NFS 3" for path in old]
     problems += [f"{path} is pinned to NFS 3" for path in pins if path not in old]
     files = {it.where: it.file for it in boot.units if it.file and it.source != FSTAB}

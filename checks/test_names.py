@@ -1,4 +1,4 @@
-"""Does every name server resolve every declared name, and do all give the same answers?"""
+"""Check that every DNS server resolves every declared name to its declared addresses."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from blackstart.model.observed import Observed
 
 pytestmark = pytest.mark.check
 
-NOWHERE = {"0.0.0.0", "::"}
+BLOCK_ADDRESSES = {"0.0.0.0", "::"}
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -30,15 +30,15 @@ def test_name_server_gives_every_declared_name(
         raise Unproven("the inventory declares no DNS name to query (dns.names)")
     wrong: list[str] = []
     sources: list[str] = []
-    unread: dict[str, Cause | None] = {}
+    unreadable: dict[str, Cause | None] = {}
     for name, declared in names.items():
         seen = facts.names.get(f"{name_server}/{name}")
         right = {str(address) for address in declared.addresses}
         if seen is None:
-            unread[f"{name_server} was not queried for {name}"] = None
+            unreadable[f"{name_server} was not queried for {name}"] = None
         elif seen.value is None:
-            unread[f"{seen.source}: {seen.error}"] = seen.because
-        elif {*value_of(seen)} != right and not _is_blocked(right, seen):
+            unreadable[f"{seen.source}: {seen.error}"] = seen.because
+        elif {*value_of(seen)} != right and not _is_blocked_as_declared(right, seen):
             given = ", ".join(value_of(seen)) or "no address"
             wrong.append(f"{name} to {given} instead of {', '.join(sorted(right))}")
             sources.append(seen.source)
@@ -51,11 +51,13 @@ def test_name_server_gives_every_declared_name(
         "rndc reload, or rndc retransfer ZONE on a secondary",
         touches=(server.guest,) if server and server.guest else (),
     )
-    if unread:
-        raise Unproven("; ".join(unread), because=common(unread.values()))
+    if unreadable:
+        raise Unproven("; ".join(unreadable), because=common(unreadable.values()))
 
 
-def _is_blocked(right: set[str], seen: Observed[tuple[str, ...]]) -> bool:
-    """Whether a name that is to be blocked is, by ``NXDOMAIN``, ``NODATA`` or ``REFUSED``: modes of
-    Pi-hole and AdGuard."""
-    return right <= NOWHERE and not seen.value and "SERVFAIL" not in seen.source
+def _is_blocked_as_declared(right: set[str], seen: Observed[tuple[str, ...]]) -> bool:
+    """Return whether a name declared as blocked got ``NXDOMAIN``, ``NODATA`` or ``REFUSED``.
+
+    These are blocking modes of Pi-hole and AdGuard.
+    """
+    return right <= BLOCK_ADDRESSES and not seen.value and "SERVFAIL" not in seen.source

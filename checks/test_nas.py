@@ -1,4 +1,4 @@
-"""Does a NAS into which nobody logs in serve its clients?"""
+"""Check a NAS without ssh access through the clients that mount its shares."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from blackstart.model.subjects import hosts_asked
 pytestmark = pytest.mark.check
 
 
-def _is_from(item: Mounted, names: frozenset[str]) -> bool:
-    """Whether one of these names or addresses serves it."""
+def _is_mounted_from(item: Mounted, names: frozenset[str]) -> bool:
+    """Return whether the server of this mount has one of these names or addresses."""
     servers = {server_of(item.source, item.fstype) or ""}
     servers |= {option.removeprefix("addr=") for option in item.options if "addr=" in option}
     return any(canonical(server).lower() in names for server in servers)
@@ -36,25 +36,25 @@ def test_storage_answers_its_clients(
             f"{machine} is not a NAS with `ssh: none` (inventory), so it is inspected directly"
         )
     names = names_of(inventory, machine)
-    served, mute, unsure = [], [], []
+    served, unresponsive, unsure = [], [], []
     for host in hosts_asked(inventory):
         if is_seen_by_clients(inventory, host):
             continue
         facts = boot_facts(host_boots, host)
         content = value_of(facts.content)
         for item in value_of(facts.mounted):
-            if _is_from(item, names):
+            if _is_mounted_from(item, names):
                 served.append(host)
                 place, answer = f"{item.target} on {host}", content.get(item.target)
-                mute += [place] * (answer == "no answer")
-                # FUSE refuses other users by itself, without asking the server.
+                unresponsive += [place] * (answer == "no answer")
+                # FUSE refuses other users locally, without contacting the server.
                 refused = answer == "no right" and item.fstype.startswith("fuse")
                 unsure += [place] * (answer is None or refused)
     if not served:
         pytest.skip(f"no inspected host has anything mounted from {machine}")
     expect(
-        not mute,
-        f"mounts from {machine} do not respond: {', '.join(mute)}",
+        not unresponsive,
+        f"mounts from {machine} do not respond: {', '.join(unresponsive)}",
         evidence=tuple(f"ssh {host}: /proc/self/mounts" for host in dict.fromkeys(served)),
         fix=f"check that {machine} is on and exports the share; then on the client: mount -a",
         touches=tuple(dict.fromkeys(served)),

@@ -1,7 +1,7 @@
-"""Does what needs the network at boot start after it?
+"""Check that mounts and services that need the network start after it is up.
 
 Reads ``systemctl show``, ``ip addr``, /etc/fstab, /etc/network/interfaces, sysctl.d and the
-servers' configuration.
+servers' configuration files.
 """
 
 from __future__ import annotations
@@ -41,21 +41,26 @@ WAITERS = {
     NETWORKD: "systemd-networkd-wait-online.service",
     IFUPDOWN: IFUPDOWN,
 }
-"""For each program that configures a network, the unit that waits until it is up."""
+"""For each network manager, the unit that waits until the network is up."""
 SSH = "ssh.service"
 MAY_WAIT = ("dhcpcd.service", "connman.service", "wicked.service")
-"""These wait for an address or not, depending on their options."""
+"""Network managers that may or may not wait for an address, depending on their options."""
 
 
-def _expect_a_wait(
-    host: str, facts: HostBootFacts, who: list[str], evidence: list[str], *, patient: bool = False
+def _expect_network_wait(
+    host: str,
+    facts: HostBootFacts,
+    who: list[str],
+    evidence: list[str],
+    *,
+    allow_hotplug: bool = False,
 ) -> None:
-    """Expect that an enabled unit waits for the network before these start.
+    """Fail the check unless an enabled unit waits for the network before ``who`` start.
 
-    ``patient``: they bear a card that comes up beside them (``allow-hotplug``).
+    With ``allow_hotplug``, an interface that comes up in parallel with the boot is good enough.
     """
     units, declared = value_of(facts.units), value_of(facts.interfaces)
-    if patient:
+    if allow_hotplug:
         declared = tuple(stanza.model_copy(update={"late": False}) for stanza in declared)
     waiting = waits_for_network(units, declared)
     active = {unit.name for unit in units if unit.active == "active"}
@@ -71,11 +76,11 @@ def _expect_a_wait(
         bool(waiting),
         f"nothing waits for the network at boot, so these may start too early: {', '.join(who)}",
         evidence=(*(f"ssh {host}: {line}" for line in evidence), facts.units.source),
-        fix=_making_it_wait(names[0] if names else "", facts),
+        fix=_network_wait_fix(names[0] if names else "", facts),
     )
 
 
-def _making_it_wait(waiter: str, facts: HostBootFacts) -> str:
+def _network_wait_fix(waiter: str, facts: HostBootFacts) -> str:
     if not waiter:
         return (
             f"order the service that configures the network before {ONLINE}, and make that target "
@@ -115,7 +120,7 @@ def test_network_mounts_wait_for_the_network(host: str, host_boots: HostBoots) -
     mounts = {unit.where: unit for unit in units.values() if unit.where}
     in_time = not any(came_later(mounts.get(line.path), units.get(ONLINE)) for line in lines)
     paths, places = [line.path for line in lines], [line.where for line in lines]
-    _expect_a_wait(host, facts, paths, places, patient=in_time)
+    _expect_network_wait(host, facts, paths, places, allow_hotplug=in_time)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -129,7 +134,7 @@ def test_services_wait_for_the_network(host: str, host_boots: HostBoots) -> None
     ]
     if not names:
         pytest.skip(f"no running service starts after {ONLINE} ({facts.units.source})")
-    _expect_a_wait(host, facts, names, [], patient=True)
+    _expect_network_wait(host, facts, names, [], allow_hotplug=True)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -153,7 +158,7 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
             f"sshd is socket-activated or does not run as Debian's {SSH} ({facts.units.source})"
         )
     cards = {address: card for card in value_of(facts.cards) for address in card.addresses}
-    # No other machine reaches it at a loopback address.
+    # Other machines cannot reach sshd on a loopback address.
     lines = tuple(line for line in lines if not _is_loopback(line.text))
     late = {
         line: cards[line.text]
@@ -172,7 +177,7 @@ def test_ssh_waits_for_its_address(host: str, host_boots: HostBoots) -> None:
     own = [name for name in earlier if name in units and units[name].file.startswith(OWNERS)]
     if own:
         raise Unproven(f"cannot tell whether {', '.join(sorted(own))} waits for {names}")
-    # A card with an address of its own may have it in time, as at the last boot.
+    # A NIC other than a tunnel may get its address in time, as it did at the last boot.
     beside = all(card.kind not in TUNNELS for card in late.values())
     if beside and came_with(units[SSH], units.get(NETWORK)):
         return
@@ -221,7 +226,7 @@ def test_servers_wait_for_their_address(
     bound = value_of(facts.bound)
     _expect_static_container_addresses(facts)
     if bound:
-        _expect_addresses_first(host, facts, inventory)
+        _expect_addresses_up_before_servers(host, facts, inventory)
     listening = [it for it in value_of(facts.docker).containers if it.listens]
     if unknown := [it.name for it in listening if "unknown" in it.listens.values()]:
         raise Unproven(
@@ -233,7 +238,7 @@ def test_servers_wait_for_their_address(
 
 
 def _expect_static_container_addresses(facts: HostBootFacts) -> None:
-    """Fail for servers configured with an address that Docker may give to another container."""
+    """Fail the check for container servers bound to an address that Docker may reassign."""
     docker = facts.docker.value
     wrong = [
         f"a server in {item.name} is configured to listen on {address}, which Docker may give to "
@@ -251,8 +256,10 @@ def _expect_static_container_addresses(facts: HostBootFacts) -> None:
     )
 
 
-def _expect_addresses_first(host: str, facts: HostBootFacts, inventory: Inventory) -> None:
-    """Fail for servers of the host that start before their address or interface exists."""
+def _expect_addresses_up_before_servers(
+    host: str, facts: HostBootFacts, inventory: Inventory
+) -> None:
+    """Fail the check for host servers that start before their address or interface exists."""
     bound = value_of(facts.bound)
     units = {unit.name: unit for unit in value_of(facts.units)}
     cards = {
@@ -280,7 +287,8 @@ def _expect_addresses_first(host: str, facts: HostBootFacts, inventory: Inventor
         if line.address in moving or (moves and line.address in card.alone and not made):
             late.append(line)
         elif not is_up_first(card, facts, line.unit):
-            # The last boot shows whether the address is there in time; of a tunnel, whether it was.
+            # The last boot shows whether the address is up in time. For a tunnel it shows only that
+            # it was up in time once.
             in_time = came_with(unit, units.get(NETWORK)) and not line.lasts
             if made and not in_time:
                 late.append(line)
@@ -298,8 +306,8 @@ def _expect_addresses_first(host: str, facts: HostBootFacts, inventory: Inventor
     waits = {name for line in late for name in before(units.values(), line.unit)}
     own = [name for name in waits if name in units and units[name].file.startswith(OWNERS)]
     if late and own:
-        told = f"cannot tell whether {', '.join(sorted(own))} waits for {late[0].address}"
-        raise Unproven(f"{facts.units.source}: {told}")
+        description = f"cannot tell whether {', '.join(sorted(own))} waits for {late[0].address}"
+        raise Unproven(f"{facts.units.source}: {description}")
     expect(
         not late,
         "; ".join(
@@ -308,19 +316,19 @@ def _expect_addresses_first(host: str, facts: HostBootFacts, inventory: Inventor
             for line in late
         ),
         evidence=(*cited(host, late), facts.cards.source),
-        fix="; ".join(_binding_later(late)),
+        fix="; ".join(_late_address_fixes(late)),
     )
     if beside:
-        told = "; ".join(
+        description = "; ".join(
             f"{line.unit} may start before {name} has "
             + ("an address" if name == line.address else line.address)
             for line, name in beside
         )
-        raise Unproven(f"{facts.units.source}: {told}")
+        raise Unproven(f"{facts.units.source}: {description}")
 
 
-def _binding_later(late: list[BoundService]) -> Iterator[str]:
-    """Yield the fixes that let these servers start before their addresses and interfaces."""
+def _late_address_fixes(late: list[BoundService]) -> Iterator[str]:
+    """Yield the fixes that let these servers start before their address or interface is up."""
     addresses = [line.address for line in late if mounting.is_address(line.address)]
     if versions := sorted({"ipv6" if ":" in address else "ipv4" for address in addresses}):
         settings = " and, on a separate line, ".join(

@@ -1,4 +1,4 @@
-"""Would a boot start Podman's containers again?
+"""Check that Podman's containers start again after a reboot.
 
 Reads ``podman inspect`` (as each user), tmpfiles.d and /var/lib/systemd/linger.
 """
@@ -13,20 +13,20 @@ from blackstart.model.host_podman import PodmanContainer
 pytestmark = pytest.mark.check
 
 
-def _is_started(item: PodmanContainer) -> bool:
+def _starts_at_boot(item: PodmanContainer) -> bool:
     return item.lingers and (bool(item.by) or item.restart_policy in item.started_again)
 
 
-def _starting(item: PodmanContainer) -> str:
-    """What makes a boot start this container."""
-    orders = [] if item.lingers else [f"loginctl enable-linger {item.owner}"]
+def _autostart_fix(item: PodmanContainer) -> str:
+    """Return the commands that make this container start at boot."""
+    commands = [] if item.lingers else [f"loginctl enable-linger {item.owner}"]
     if not item.by:
         who, whose = ("", "") if item.owner == 0 else (f"as user {item.owner}: ", " --user")
         if item.restart_policy != "always":
-            orders += [f"{who}podman update --restart=always {item.name} (since Podman 5.1)"]
+            commands += [f"{who}podman update --restart=always {item.name} (since Podman 5.1)"]
         if "always" not in item.started_again:
-            orders += [f"{who}systemctl{whose} enable podman-restart.service"]
-    return "; ".join(orders)
+            commands += [f"{who}systemctl{whose} enable podman-restart.service"]
+    return "; ".join(commands)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -44,7 +44,7 @@ def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
     found = [item for item in boot.podman if not item.passing]
     if not found:
         boot.skip("no Podman container is running")
-    wrong = [item for item in found if not _is_started(item)]
+    wrong = [item for item in found if not _starts_at_boot(item)]
     boot.expect(
         not wrong,
         "; ".join(
@@ -58,7 +58,7 @@ def test_podman_starts_its_containers(host: str, host_boots: HostBoots) -> None:
             else f"{item.name} will not start at boot: its user {item.owner} has lingering off"
             for item in wrong
         ),
-        fix="; ".join(dict.fromkeys(map(_starting, wrong))),
+        fix="; ".join(dict.fromkeys(map(_autostart_fix, wrong))),
     )
     stuck = [item for item in found if item.surviving_state]
     directories = dict.fromkeys(item.surviving_state for item in stuck)

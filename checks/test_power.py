@@ -1,4 +1,4 @@
-"""Does the power come back by itself, and can a machine be switched on if it does not?
+"""Check that machines switch on when the power returns, or can be switched on through a BMC.
 
 Reads Redfish (``Systems/ID``) and IPMI (Get Chassis Status).
 """
@@ -17,7 +17,7 @@ from blackstart.model.readiness import Readiness
 
 pytestmark = pytest.mark.check
 
-UNSEEN = Cause(
+NO_RESTORE_POLICY = Cause(
     "power",
     "no BMC reports whether the machines switch on when the power returns",
     "check each machine's firmware setting, and record it under nodes.NAME: `power_returns: "
@@ -64,7 +64,7 @@ def test_power_returns_by_itself(machine: str, readiness: Readiness, inventory: 
     asked = readiness.controllers.get(machine)
     policy = asked.restore_policy if asked is not None else None
     if policy is not None and policy.known:
-        # A UPS shuts machines down in order, so the state to restore is then off.
+        # A UPS shuts machines down cleanly, so their last state is off.
         shut_down = any(
             not supply.feeds or machine in (supply.host, *supply.secondaries)
             for supply in inventory.supplies.values()
@@ -80,11 +80,12 @@ def test_power_returns_by_itself(machine: str, readiness: Readiness, inventory: 
         )
         return
     if attested is None:
-        told = f"{policy.source}: {policy.error}" if policy else f"{machine} has no BMC"
+        description = f"{policy.source}: {policy.error}" if policy else f"{machine} has no BMC"
         raise Unproven(
-            f"{told}; check in the firmware that the machine switches on when the power returns, "
-            f"and record that as nodes.{machine}.power_returns: {{until: DATE, seen: WHAT}}",
-            because=(policy.because if policy else None) or UNSEEN,
+            f"{description}; check in the firmware that the machine switches on when the power "
+            f"returns, and record that as nodes.{machine}.power_returns: "
+            "{until: DATE, seen: WHAT}",
+            because=(policy.because if policy else None) or NO_RESTORE_POLICY,
         )
     expect(
         attested.until >= datetime.now(UTC).date(),

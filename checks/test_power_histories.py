@@ -1,7 +1,7 @@
-"""What does a power failure do to a site with a UPS, whenever the mains return? (docs/power.md)
+"""Check what a power failure of any length does to a site with a UPS (docs/power.md).
 
-Calculated from the timers on the hosts, the battery, and the time that each machine takes to stop.
-These are warnings: the numbers of a UPS are estimates, and some cannot be read at all.
+The outcome is calculated from the hosts' timers, the battery, and each machine's shutdown time.
+These checks are warnings, because a UPS's figures are estimates and some cannot be read at all.
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ pytestmark = pytest.mark.check
 
 @pytest.fixture(scope="session")
 def monitored_ups_is_declared(request: pytest.FixtureRequest, inventory: Inventory) -> None:
-    """Unproven where hosts shut down for a UPS, and the inventory has none to calculate with."""
+    """Raise ``Unproven`` if a host runs a UPS monitor but the inventory declares no UPS."""
     if inventory.supplies:
         return
     try:
         hosts = request.getfixturevalue("host_boots")
     except Unproven:
-        return  # the checks of the hosts say so
+        return  # the host checks report this
     if names := [name for name, it in hosts.items() if monitor_of(it) or unread_monitor(name, it)]:
         raise Unproven(
             f"a UPS monitor runs on {', '.join(names)}, but the inventory declares no UPS, so a "
@@ -53,7 +53,7 @@ def test_power_failure_has_no_dead_window(power_forecast: Forecast) -> None:
         if lost.intersection(problem.machines) or not explained.issuperset(problem.machines)
     ]
     problems = windows or power_forecast.problems("history")
-    _none(power_forecast, problems, power_forecast.gaps("window"))
+    _expect_no_power_problems(power_forecast, problems, power_forecast.gaps("window"))
 
 
 @pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
@@ -63,7 +63,9 @@ def test_battery_outlasts_the_shutdown(power_forecast: Forecast) -> None:
     Notes: Timed from "battery low" or a shutdown timer, assuming the slowest polling. Not checked:
     the age of the battery, and whether the runtime that the UPS reports is accurate.
     """
-    _none(power_forecast, power_forecast.problems("battery"), power_forecast.gaps("battery"))
+    _expect_no_power_problems(
+        power_forecast, power_forecast.problems("battery"), power_forecast.gaps("battery")
+    )
 
 
 @pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
@@ -73,17 +75,23 @@ def test_outlets_stay_on_until_all_have_stopped(power_forecast: Forecast) -> Non
     Notes: The primary waits only until the secondaries log out, which they do as they begin to shut
     down.
     """
-    _none(power_forecast, power_forecast.problems("cut"), power_forecast.gaps("cut"))
+    _expect_no_power_problems(
+        power_forecast, power_forecast.problems("cut"), power_forecast.gaps("cut")
+    )
 
 
 @pytest.mark.claim(severity="warning", breaks="data", harms=("cold-start",))
 def test_nas_stops_after_its_clients(power_forecast: Forecast) -> None:
     """On battery, no NAS shuts down while another machine still needs its shares."""
-    _none(power_forecast, power_forecast.problems("nas"), power_forecast.gaps("nas"))
+    _expect_no_power_problems(
+        power_forecast, power_forecast.problems("nas"), power_forecast.gaps("nas")
+    )
 
 
-def _none(forecast: Forecast, problems: Sequence[Problem], gaps: Sequence[Gap]) -> None:
-    """State that there is none of these problems; it is unproven as long as there are gaps."""
+def _expect_no_power_problems(
+    forecast: Forecast, problems: Sequence[Problem], gaps: Sequence[Gap]
+) -> None:
+    """Fail the check for any of these problems, or raise ``Unproven`` if there are unknowns."""
     remedies = [remedy for problem in problems for remedy in problem.remedies]
     reasons = dict.fromkeys(it.why for it in remedies if it.why)
     because = f" Because {'; '.join(reasons)}." if reasons else ""

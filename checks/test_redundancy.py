@@ -1,4 +1,4 @@
-"""Do redundant guests share a single point of failure (docs/boot-graph.md)?"""
+"""Check that redundant guests share no single point of failure (docs/boot-graph.md)."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ def test_group_survives_any_one_loss(
 
     Notes: Uses the guests' current placement, not affinity rules. Not checked: network switches.
     """
-    group = _guests_only(redundancy_group, inventory, boot_graph)
+    group = _require_group_of_guests(redundancy_group, inventory, boot_graph)
     (found,) = shared(boot_graph, {redundancy_group: group})
     one_is_left = all(len(item.takes) < len(group.members) for item in found.domains)
     if redundancy_group == "k3s" and found.domains and one_is_left and boot_graph.etcd is not None:
-        value_of(boot_graph.etcd)  # without etcd that one would do
+        value_of(boot_graph.etcd)  # without etcd, one remaining server would be enough
     lines = [
         line
         for item in found.domains
@@ -61,13 +61,13 @@ def test_group_survives_any_one_loss(
     all_seen(boot_graph, frozenset().union(*(boot_graph.behind(it) for it in found.members)))
 
 
-def _guests_only(name: str, inventory: Inventory, graph: BootGraph) -> Group:
-    """The group. Raises ``Unproven`` for a member whose place is unknown."""
+def _require_group_of_guests(name: str, inventory: Inventory, graph: BootGraph) -> Group:
+    """Return the named redundancy group. Raises ``Unproven`` if a member is not a guest."""
     group = groups(inventory, graph.etcd)[name]
-    strangers = [member for member in group.members if member not in inventory.guests]
-    if strangers:
+    undeclared = [member for member in group.members if member not in inventory.guests]
+    if undeclared:
         raise Unproven(
-            f"cannot tell where {', '.join(strangers)} of group {name} runs; list its guest in "
+            f"cannot tell where {', '.join(undeclared)} of group {name} runs; list its guest in "
             "the inventory instead"
         )
     return group

@@ -1,6 +1,6 @@
-"""Would SELinux let systemd start the owner's services?
+"""Check that SELinux allows systemd to start custom services.
 
-Reads /etc/selinux/config and the programs' labels.
+Reads /etc/selinux/config and the SELinux labels of the services' programs.
 """
 
 from __future__ import annotations
@@ -19,11 +19,13 @@ NOT_FOR_SYSTEMD = (
     *("user_home_t", "admin_home_t", "data_home_t", "gconf_home_t", "config_home_t"),
     *("cache_home_t", "user_tmp_t", "unlabeled_t"),
 )
-"""Types of files that were made in a home or in /tmp, or have no label. mv(1) keeps them."""
+"""SELinux types of unlabelled files and of files created in a home or /tmp. mv(1) keeps them."""
 
 
-def _was_allowed(program: LabelledProgram, unit: Unit) -> bool:
-    """Whether systemd has started this very file, as a local policy may allow."""
+def _was_started_under_enforcing(program: LabelledProgram, unit: Unit) -> bool:
+    """Return whether systemd has already run this file while enforcing, as a local policy may
+    allow.
+    """
     return (
         program.enforced_s is not None
         and unit.active == "active"
@@ -31,8 +33,8 @@ def _was_allowed(program: LabelledProgram, unit: Unit) -> bool:
     )
 
 
-def _labelling(path: str) -> str:
-    """The command that gives a program, or what its link leads to, a type that systemd may run."""
+def _relabel_command(path: str) -> str:
+    """Return the command that gives a program, or its link target, a label that systemd may run."""
     return f"chcon -t bin_t {shlex.quote(path)}"
 
 
@@ -53,7 +55,9 @@ def test_selinux_lets_units_start(host: str, host_boots: HostBoots) -> None:
     wrong = [
         it
         for it in programs
-        if it.label in NOT_FOR_SYSTEMD and it.unit in units and not _was_allowed(it, units[it.unit])
+        if it.label in NOT_FOR_SYSTEMD
+        and it.unit in units
+        and not _was_started_under_enforcing(it, units[it.unit])
     ]
     expect(
         not wrong,
@@ -62,5 +66,5 @@ def test_selinux_lets_units_start(host: str, host_boots: HostBoots) -> None:
         ),
         evidence=facts.labels.source,
         fix="install the program in /usr/local/bin, or, as a fix until the next relabelling: "
-        + "; ".join(dict.fromkeys(_labelling(it.path) for it in wrong)),
+        + "; ".join(dict.fromkeys(_relabel_command(it.path) for it in wrong)),
     )

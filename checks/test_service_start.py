@@ -1,4 +1,4 @@
-"""Could systemd start the active services again, from their unit files as they are on disk?
+"""Check that systemd could start the active services again from their unit files on disk.
 
 Reads unit files and drop-ins, ``getent``, ``ldd``, the services' scripts and configuration files,
 and ``systemd-analyze verify``. Command lines and environment variables stay on the host.
@@ -49,11 +49,11 @@ FIXES = {
 
 
 def _is_finished_job(unit: Unit) -> bool:
-    """Whether a unit has done its work, and no boot starts it again."""
+    """Return whether the unit has exited and will not be started at the next boot."""
     return unit.sub == "exited" and (not unit.wanted_by or unit.enabled == "masked")
 
 
-def _problem(need: UnmetNeed) -> str:
+def _describe_unmet_need(need: UnmetNeed) -> str:
     text = PROBLEMS[need.kind].format(name=need.name, detail=need.detail)
     if need.kind == "interpreter" and not need.name:
         text = f"{need.detail} does not begin with #!"
@@ -88,7 +88,7 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
     unmet = [it for it in needs if it.kind != "unchecked"]
     boot.expect(
         not unmet,
-        "; ".join(map(_problem, unmet)),
+        "; ".join(map(_describe_unmet_need, unmet)),
         fix="; ".join(
             dict.fromkeys(FIXES[it.kind].format(name=it.name, detail=it.detail) for it in unmet)
         ),
@@ -100,7 +100,7 @@ def test_services_have_what_they_need(host: str, host_boots: HostBoots) -> None:
         )
 
 
-def _rejection(item: RejectedUnit) -> str:
+def _describe_rejected_unit(item: RejectedUnit) -> str:
     if item.reason == "target":
         return f"{item.unit}, because the default target is {item.culprit}"
     state = {
@@ -114,7 +114,7 @@ def _rejection(item: RejectedUnit) -> str:
     return f"{item.unit} requires {item.culprit}, which {state}"
 
 
-def _remedy(item: RejectedUnit) -> str:
+def _rejected_unit_fix(item: RejectedUnit) -> str:
     if item.reason == "target":
         return f"systemctl set-default {item.unit}"
     if item.reason == "masked":
@@ -147,6 +147,6 @@ def test_systemd_accepts_the_unit_files(host: str, host_boots: HostBoots) -> Non
     ]
     boot.expect(
         not wrong,
-        f"units would not start at boot: {'; '.join(map(_rejection, wrong))}",
-        fix="; ".join(dict.fromkeys(map(_remedy, wrong))),
+        f"units would not start at boot: {'; '.join(map(_describe_rejected_unit, wrong))}",
+        fix="; ".join(dict.fromkeys(map(_rejected_unit_fix, wrong))),
     )

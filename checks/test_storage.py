@@ -1,10 +1,10 @@
-"""Do the stores come back with their nodes, by themselves, and with their content?
+"""Check that Proxmox VE storage comes back by itself, with its content, after a reboot.
 
-Reads ``storage`` and each node's ``storage``, ``disks`` and ``hosts`` from the API, and its mounts
-and fstab over ssh. Stores are not in the inventory, so a finding belongs to the node that uses one.
-A node takes 10 s for each store of a dead server before it lists any. If it does not answer,
-``cluster/resources`` shows which store is dead; that lags by five minutes, and until then all
-network stores are unproven.
+Reads ``storage`` and each node's ``storage``, ``disks`` and ``hosts`` from the API, and the node's
+mounts and fstab over ssh. Storage is not in the inventory, so findings belong to the node that uses
+it. A node delays its storage list by 10 s for each storage whose server is down. If the node times
+out, ``cluster/resources`` shows which storage is down. That lags by five minutes, during which all
+network storage is unproven.
 """
 
 from __future__ import annotations
@@ -141,16 +141,16 @@ def test_zfs_pools_are_healthy(hypervisor: str, proxmox: ProxmoxFacts) -> None:
     pools = node_facts(proxmox, hypervisor).pools
     if not value_of(pools):
         pytest.skip(f"{hypervisor} has no ZFS pool ({pools.source})")
-    ill = {pool.name: pool.health for pool in value_of(pools) if pool.health != "ONLINE"}
-    works = {*ill.values()} == {"DEGRADED"}
+    unhealthy = {pool.name: pool.health for pool in value_of(pools) if pool.health != "ONLINE"}
+    works = {*unhealthy.values()} == {"DEGRADED"}
     expect(
-        not ill,
+        not unhealthy,
         "degraded but still working: " * works
-        + ", ".join(f"ZFS pool {name} is {health}" for name, health in ill.items())
+        + ", ".join(f"ZFS pool {name} is {health}" for name, health in unhealthy.items())
         + f" on {hypervisor}",
         evidence=pools.source,
         fix="zpool status -x; replace the disk that it reports: "
-        + "; ".join(f"zpool replace {quote(name)} OLD NEW" for name in ill),
+        + "; ".join(f"zpool replace {quote(name)} OLD NEW" for name in unhealthy),
         harms=("cold-start",) if works else None,
     )
 
@@ -176,13 +176,13 @@ def test_directory_store_on_a_mount_says_so(
     if host is None:
         raise Unproven(f"host {hypervisor} was not inspected")
     mounts, boot = value_of(host.mounts), host_boots.get(hypervisor)
-    certain = {"/", *(_never_empty(boot) if boot else ())}
+    certain = {"/", *(_mounts_required_at_boot(boot) if boot else ())}
     silent = [
         (store, mount.target)
-        for store in _of_node(proxmox, hypervisor)
+        for store in _storages_of_node(proxmox, hypervisor)
         if store.kind in ("dir", "btrfs") and store.path and not store.mountpoint
         for mount in [holding(mounts, store.path)]
-        if mount is not None and mount.target not in certain and not _is_of_root(mount, mounts)
+        if mount is not None and mount.target not in certain and not _is_on_root_pool(mount, mounts)
     ]
     expect(
         not silent,
@@ -210,7 +210,7 @@ def test_no_store_comes_from_a_guest(
     """
     serving = {str(guest.address): name for name, guest in inventory.guests.items()}
     serving |= {host: name for name, guest in inventory.guests.items() for host in guest.names}
-    stores = _of_node(proxmox, hypervisor)
+    stores = _storages_of_node(proxmox, hypervisor)
     behind = {
         store.name: serving[server]
         for store in stores
@@ -263,7 +263,7 @@ def test_network_store_is_known_without_a_resolver(
     """
     named = {
         server: store.name
-        for store in _of_node(proxmox, hypervisor)
+        for store in _storages_of_node(proxmox, hypervisor)
         for server in store.servers
         if store.is_opened_by_starts and not _ADDRESS.match(server)
     }
@@ -312,7 +312,7 @@ def test_critical_guest_is_not_on_the_network(
     for store in (
         definitions[name] for name in sorted(filter(None, wanted)) if name in definitions
     ):
-        if store.kind in ("rbd", "cephfs") and _is_of_cluster(store, proxmox, facts, inventory):
+        if store.kind in ("rbd", "cephfs") and _is_cluster_ceph(store, proxmox, facts, inventory):
             continue
         if store.servers:
             remote[store.name] = f"{store.name} ({store.kind})"
@@ -329,13 +329,15 @@ def test_critical_guest_is_not_on_the_network(
         f"{guest} serves {serves[guest]}, but cannot start until its network storage is up: "
         f"{', '.join(remote.values())}",
         evidence=(proxmox.stores.source, *([host.mounts.source] if host else [])),
-        fix="; ".join(_brought_home(row, item) for item in used if item.store in remote),
+        fix="; ".join(
+            _move_to_local_storage_fix(row, item) for item in used if item.store in remote
+        ),
     )
 
 
-def _never_empty(boot: HostBootFacts) -> set[str]:
-    """Mounts without which a boot stops, by fstab or by units that require each other."""
-    # Of fstab the present text counts, which systemd may not have read.
+def _mounts_required_at_boot(boot: HostBootFacts) -> set[str]:
+    """Return the mount points without which the boot stops, according to fstab or systemd units."""
+    # Use fstab's current content, which systemd may not have loaded yet.
     units = [it for it in boot.units.value or () if it.source != "/etc/fstab"]
     required = {"local-fs.target", "sysinit.target", "basic.target"}
     while more := {it.name for it in units if required & {*it.required_by}} - required:
@@ -344,8 +346,8 @@ def _never_empty(boot: HostBootFacts) -> set[str]:
     return {it.path for it in lines} | {it.where for it in units if it.name in required}
 
 
-def _brought_home(row: GuestRow, item: Opened) -> str:
-    """The command that takes a guest's volume from its store; a start opens discs, too."""
+def _move_to_local_storage_fix(row: GuestRow, item: Opened) -> str:
+    """Return instructions for moving a guest's volume to local storage, or ejecting a CD-ROM."""
     if item.cdrom:
         return f"qm set {row.vmid} --{item.key} none,media=cdrom"
     if item.is_read:
@@ -355,8 +357,8 @@ def _brought_home(row: GuestRow, item: Opened) -> str:
     return f"with the container shut down: pct move-volume {row.vmid} {item.key} LOCAL-STORE"
 
 
-def _of_node(proxmox: ProxmoxFacts, node: str) -> list[StoreDefinition]:
-    """Stores that a node would use. Raises ``Unproven``."""
+def _storages_of_node(proxmox: ProxmoxFacts, node: str) -> list[StoreDefinition]:
+    """Return the storages that are enabled for this node. Raises ``Unproven`` if unavailable."""
     return [
         store
         for store in value_of(proxmox.stores)
@@ -364,18 +366,17 @@ def _of_node(proxmox: ProxmoxFacts, node: str) -> list[StoreDefinition]:
     ]
 
 
-def _is_of_cluster(
+def _is_cluster_ceph(
     store: StoreDefinition, proxmox: ProxmoxFacts, facts: SiteFacts, inventory: Inventory
 ) -> bool:
-    """Whether Ceph's monitors are the cluster's own nodes, with which it comes back."""
+    """Return whether all Ceph monitors of this storage are nodes of the cluster itself."""
     owners, members = inside(inventory, facts, proxmox), {*(proxmox.online.value or ())}
     found = (address(server) for server in store.servers)
     return all(it is not None and members & {*owners.get(it, ())} for it in found)
 
 
-def _is_of_root(mount: Mount, mounts: tuple[Mount, ...]) -> bool:
-    """Whether it is a dataset of the root's own pool, or a subvolume of its disk: a booted host has
-    both."""
+def _is_on_root_pool(mount: Mount, mounts: tuple[Mount, ...]) -> bool:
+    """Return whether the mount is in the root's ZFS pool or btrfs, and so always present."""
     root = holding(mounts, "/")
     if root is None or mount.fstype != root.fstype or mount.fstype not in ("zfs", "btrfs"):
         return False

@@ -1,4 +1,4 @@
-"""Would the packages that are due break what runs?
+"""Check for pending package upgrades that are known to break running containers.
 
 Reads ``dpkg-query``, ``apt-cache policy`` and ``docker inspect``.
 """
@@ -20,18 +20,18 @@ pytestmark = pytest.mark.check
 
 CONTAINERD = "containerd.io"
 NEW_RUNC = "1.7.28-2"
-"""From this containerd.io on, older AppArmor profiles of LXC refuse runc (CVE-2025-52881)."""
+"""The first containerd.io whose runc is blocked by older LXC AppArmor profiles (CVE-2025-52881)."""
 FIXED_LXC = {(6, 0, 0): "6.0.0-2", (6, 0, 5): "6.0.5-2"}
-"""The lxc-pve with the new profile, for Proxmox VE 8 and 9."""
+"""The first lxc-pve versions with the updated AppArmor profile, for Proxmox VE 8 and 9."""
 NEW_API, LOWERED_API = "29", "29.3"
 """Docker 29 refuses clients below API 1.44; from 29.3 on, those below 1.40."""
 RELEASED = "2025-11-12"
-"""Clients were adapted to Docker 29 after this day."""
+"""The date after which client images were updated for Docker 29."""
 OLD_CLIENT = re.compile(r"(^|/)(traefik|containrrr/watchtower|portainer/[\w-]+)([:@]|$)")
 
 
-def _is_refused(client: EngineClient, version: str) -> bool:
-    """Whether this Docker refuses the fixed API version of the client."""
+def _is_client_api_rejected(client: EngineClient, version: str) -> bool:
+    """Return whether this Docker version rejects the API version that the client is fixed to."""
     if "portainer/" in client.image and at_least(version, LOWERED_API):
         return False
     old = OLD_CLIENT.search(client.image) is not None and client.built < RELEASED
@@ -54,7 +54,9 @@ def test_due_packages_keep_containers_running(
     running(engine(facts))
     upgrades = value_of(facts.upgrades)
     for package, version in upgrades.due.items():
-        names = ", ".join(it.name for it in upgrades.clients if _is_refused(it, version))
+        names = ", ".join(
+            it.name for it in upgrades.clients if _is_client_api_rejected(it, version)
+        )
         expect(
             package == CONTAINERD or not names,
             f"the pending upgrade to {package} {version} drops the old Docker API version used by "

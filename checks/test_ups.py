@@ -1,7 +1,7 @@
-"""Would a host shut down for its UPS, come back with the power, and stay up?
+"""Check that a host on a UPS shuts down cleanly, starts when the power returns, and stays up.
 
-Reads the files of NUT and apcupsd, the shutdown hooks, ``upsc``, ``upscmd -l``, ``apcaccess`` and
-``ethtool``. No order is sent to a UPS.
+Reads the NUT and apcupsd files, the shutdown hooks, ``upsc``, ``upscmd -l``, ``apcaccess`` and
+``ethtool``. No command is sent to a UPS.
 """
 
 from __future__ import annotations
@@ -35,33 +35,40 @@ RESTART = "systemctl restart nut-monitor.service"
 RESERVE_PERCENT = 50
 STAY_OFF = "machines stay off if mains power returns before the battery is empty"
 RETURN_WITHOUT_MAINS = ("OR500", "VALUE600", "CP1500EPFCLCD", "CP1500EPFLCD")
-"""CyberPower models that are reported to switch on after ``ondelay``, with or without mains."""
+"""CyberPower models that are reported to switch on after ``ondelay``, even without mains power."""
 
 
-def running(facts: HostBootFacts, *units: str) -> bool:
-    """Whether a unit whose name begins like one of these is active."""
+def _is_any_unit_active(facts: HostBootFacts, *units: str) -> bool:
+    """Return whether a unit whose name starts with one of these prefixes is active."""
     return any(it.name.startswith(units) and it.active == "active" for it in value_of(facts.units))
 
 
-def power_of(host: str, host_boots: HostBoots) -> HostPower:
-    """A host's UPS software. Files that only root may read do not count while none of it runs."""
+def _ups_software_facts(host: str, host_boots: HostBoots) -> HostPower:
+    """Return the facts about a host's UPS software.
+
+    Skips the check if these need root to read and no UPS software is running.
+    """
     facts = boot_facts(host_boots, host)
-    if facts.power.because == only_root(host) and not running(facts, "nut-", "upsmon", "apcupsd"):
+    if facts.power.because == only_root(host) and not _is_any_unit_active(
+        facts, "nut-", "upsmon", "apcupsd"
+    ):
         pytest.skip(f"no UPS software is running ({facts.units.source})")
     return value_of(facts.power)
 
 
-def monitor_on(host: str, host_boots: HostBoots) -> UpsSoftware:
-    """The UPS monitor that runs on a host. Skips the check without one."""
-    monitor = power_of(host, host_boots).monitor
+def _running_ups_monitor(host: str, host_boots: HostBoots) -> UpsSoftware:
+    """Return the UPS monitor that is running on a host. Skips the check if there is none."""
+    monitor = _ups_software_facts(host, host_boots).monitor
     if monitor is None:
         pytest.skip(f"no UPS monitor is running ({host_boots[host].power.source})")
     return monitor
 
 
-def cabled_to(host: str, host_boots: HostBoots, inventory: Inventory) -> dict[str, Readings]:
-    """What each UPS with its driver on this host says, by its name. Skips the check without one."""
-    monitor, site = monitor_on(host, host_boots), PowerSite.of(inventory, host_boots)
+def _connected_ups_readings(
+    host: str, host_boots: HostBoots, inventory: Inventory
+) -> dict[str, Readings]:
+    """Return the readings of each UPS whose driver runs on this host. Skips the check if none."""
+    monitor, site = _running_ups_monitor(host, host_boots), PowerSite.of(inventory, host_boots)
     own = {
         watched.name: site.readings(label)
         for label, watched in site.obeyed[host].items()
@@ -74,8 +81,8 @@ def cabled_to(host: str, host_boots: HostBoots, inventory: Inventory) -> dict[st
     return own
 
 
-def machines_woken(waker: str, site: PowerSite) -> dict[str, str]:
-    """The machine behind each target of a host's wakers; empty for one that is not of the site."""
+def _wake_on_lan_targets(waker: str, site: PowerSite) -> dict[str, str]:
+    """Map each Wake-on-LAN target of a host to its inventory name, or to "" if it has none."""
     macs = {card.mac: name for name, it in site.hosts.items() for card in it.cards.value or ()}
     for name, facts in site.hosts.items():
         macs |= {card.mac: name for card in (facts.power.value or HostPower()).cards}
@@ -88,19 +95,19 @@ def machines_woken(waker: str, site: PowerSite) -> dict[str, str]:
     return {target: name if name in machines else "" for target, name in named.items()}
 
 
-def is_woken(host: str, site: PowerSite) -> bool:
-    """Whether another host sends it a Wake-on-LAN packet after a power failure."""
-    return any(host in machines_woken(it, site).values() for it in site.hosts if it != host)
+def _is_woken_by_another_host(host: str, site: PowerSite) -> bool:
+    """Return whether another host sends this one a Wake-on-LAN packet after a power failure."""
+    return any(host in _wake_on_lan_targets(it, site).values() for it in site.hosts if it != host)
 
 
-def reboots_itself(facts: HostBootFacts, monitor: UpsSoftware) -> bool:
-    """Whether its hook reboots it after a shutdown that the monitor has begun."""
+def _reboots_after_ups_shutdown(facts: HostBootFacts, monitor: UpsSoftware) -> bool:
+    """Return whether the shutdown hook reboots the host after the UPS monitor has shut it down."""
     wait_s = poweroff_wait_s(monitor) or 0
     return 0 < wait_s < monitor.hook_timeout_s and not hook_obstacle(facts, monitor)
 
 
-def has_usable_minsupplies(host: str, software: UpsSoftware) -> None:
-    """Fail if MINSUPPLIES keeps upsmon from starting, or from ever shutting the host down."""
+def _expect_usable_minsupplies(host: str, software: UpsSoftware) -> None:
+    """Fail the check if MINSUPPLIES keeps upsmon from starting or from shutting the host down."""
     needed, file = software.min_supplies, software.monitor_file
     expect(
         0 < needed <= (software.supplies or 0),
@@ -113,8 +120,11 @@ def has_usable_minsupplies(host: str, software: UpsSoftware) -> None:
     )
 
 
-def appliance_orders_the_cut(host: str, appliance: Appliance, site: PowerSite) -> None:
-    """DSM leaves its standby by itself when the mains return, so only its clients need the cut."""
+def _expect_appliance_cuts_outlets(host: str, appliance: Appliance, site: PowerSite) -> None:
+    """Fail the check if an appliance does not tell the UPS to cut its outlets at shutdown.
+
+    Synology DSM wakes from standby when mains power returns, so only its clients need the cut.
+    """
     if appliance.cuts:
         return
     evidence = f"ssh {host}: {appliance.file}"
@@ -137,7 +147,8 @@ def appliance_orders_the_cut(host: str, appliance: Appliance, site: PowerSite) -
         'enters Standby Mode"; under General, enable the restart after a power failure',
     )
     for name in (it for it in site.inventory.nodes if site.inventory.ssh_of(it) is not None):
-        value_of(boot_facts(site.hosts, name).power)  # a host that was not read may be a client
+        # a host that was not inspected may be a client
+        value_of(boot_facts(site.hosts, name).power)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -192,7 +203,7 @@ def test_reboot_leaves_the_ups_outlets_on(host: str, host_boots: HostBoots) -> N
     """
     facts = boot_facts(host_boots, host)
     if facts.power.because == only_root(host) and (
-        running(facts, *MONITORS, "apcupsd")
+        _is_any_unit_active(facts, *MONITORS, "apcupsd")
         or not any(it.name.startswith("nut-driver@") for it in value_of(facts.units))
     ):
         # A monitor deletes the flag when it starts, and does not start with MODE=none.
@@ -226,12 +237,12 @@ def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
     MINSUPPLIES above the sum of the power values. A host on which NUT is installed but not
     configured is exempt.
     """
-    power, source = power_of(host, host_boots), host_boots[host].power.source
+    power, source = _ups_software_facts(host, host_boots), host_boots[host].power.source
     if power.appliance is not None:
         raise Unproven(f"{source}: {unread_monitor(host, host_boots[host])}")
     for software in (it for it in power.software if it.watched and it.supplies is not None):
         if software.running or software.settings.get("MODE", "none") != "none":
-            has_usable_minsupplies(host, software)
+            _expect_usable_minsupplies(host, software)
     for software in power.software if power.monitor is None else ():
         mode = software.settings.get("MODE")
         serves = bool(software.drivers) and mode in ("standalone", "netserver")
@@ -244,7 +255,7 @@ def test_ups_monitor_stops_its_host(host: str, host_boots: HostBoots) -> None:
             if software.watched
             else f"add a MONITOR line for the UPS to {software.monitor_file}; then {RESTART}",
         )
-    monitor = monitor_on(host, host_boots)
+    monitor = _running_ups_monitor(host, host_boots)
     evidence, command = f"ssh {host}: {monitor.monitor_file}", monitor.shutdown_command
     expect(
         monitor.shutdown_action != "nothing",
@@ -272,9 +283,9 @@ def test_ups_is_told_to_cut_its_outlets(
     still read the flag and the configuration. On Synology DSM 7 and OPNsense, only the setting for
     the cut is read. Not checked: whether the driver can reach the device that late in the shutdown.
     """
-    facts, power = boot_facts(host_boots, host), power_of(host, host_boots)
+    facts, power = boot_facts(host_boots, host), _ups_software_facts(host, host_boots)
     if power.appliance is not None and power.appliance.cabled:
-        appliance_orders_the_cut(host, power.appliance, PowerSite.of(inventory, host_boots))
+        _expect_appliance_cuts_outlets(host, power.appliance, PowerSite.of(inventory, host_boots))
         return
     monitor = power.monitor
     on_the_host = "run NUT outside a container, on the machine that is connected to the UPS"
@@ -343,11 +354,15 @@ def test_host_returns_when_the_mains_return_early(
     ``POWEROFF_WAIT`` that systemd cuts short (after 90 s, or 45 s on Fedora), or that sleep rejects
     because the hook of NUT 2.8.0 passes quotes and comments on to it.
     """
-    facts, monitor = boot_facts(host_boots, host), monitor_on(host, host_boots)
+    facts, monitor = boot_facts(host_boots, host), _running_ups_monitor(host, host_boots)
     site, file = PowerSite.of(inventory, host_boots), f"{monitor.directory}/nut.conf"
     label, watched = next(iter(site.obeyed[host].items()))
     cycles, wait_s = site.cycles_on_mains(label), poweroff_wait_s(monitor)
-    if cycles.value or reboots_itself(facts, monitor) or is_woken(host, site):
+    if (
+        cycles.value
+        or _reboots_after_ups_shutdown(facts, monitor)
+        or _is_woken_by_another_host(host, site)
+    ):
         return
     off_s = site.readings(label).real_delay("offdelay").value or 0
     # The wait must outlast the site's slowest shutdown, which only the forecast knows.
@@ -422,12 +437,14 @@ def test_no_battery_timer_stops_a_host_alone(
     that another host wakes passes. Also fails for a timer that is not cancelled when mains power
     returns.
     """
-    facts, monitor = boot_facts(host_boots, host), monitor_on(host, host_boots)
+    facts, monitor = boot_facts(host_boots, host), _running_ups_monitor(host, host_boots)
     primary = any(it.primary for it in monitor.watched)
-    woken = is_woken(host, PowerSite.of(inventory, host_boots))
+    woken = _is_woken_by_another_host(host, PowerSite.of(inventory, host_boots))
     for timer in (it for it in monitor.timers if it.action in ("force", "stop")):
         evidence = tuple(f"ssh {host}: {path}" for path in (timer.file, timer.script) if path)
-        returns = timer.action == "force" and (primary or reboots_itself(facts, monitor))
+        returns = timer.action == "force" and (
+            primary or _reboots_after_ups_shutdown(facts, monitor)
+        )
         after = "" if timer.after_s is None else f" after {timer.after_s:g} s"
         if monitor.program != "nut":
             fix = f"set TIMEOUT 0 in {timer.file}; then systemctl restart apcupsd.service"
@@ -468,12 +485,12 @@ def test_ups_delays_bring_the_power_back(
     ``ondelay`` even without mains power. Other models that use usbhid-ups need an ``ondelay``
     greater than ``offdelay``.
     """
-    for name, ups in cabled_to(host, host_boots, inventory).items():
+    for name, ups in _connected_ups_readings(host, host_boots, inventory).items():
         off_s, on_s = ups.delay("offdelay").value, ups.delay("ondelay").value
         model = ups.values.get("ups.model", "").upper().replace(" ", "")
         cyberpower = ups.is_cyberpower
-        impatient = cyberpower and any(known in model for known in RETURN_WITHOUT_MAINS)
-        later_s = 0 if impatient else (off_s or 20) + (CYBERPOWER_STEP_S if cyberpower else 10)
+        ignores_mains = cyberpower and any(known in model for known in RETURN_WITHOUT_MAINS)
+        later_s = 0 if ignores_mains else (off_s or 20) + (CYBERPOWER_STEP_S if cyberpower else 10)
         if ups.options.get("ondelay") == "-1":
             wrong, change = (
                 "stays off after it cuts its outlets: ondelay is -1",
@@ -487,8 +504,8 @@ def test_ups_delays_bring_the_power_back(
                 f"cuts its outlets at once: CyberPower rounds offdelay ({off_s:g} s) down to "
                 "whole minutes"
             )
-            change = f"set offdelay = 60 and ondelay = {0 if impatient else 120}"
-        elif impatient and on_s is not None and on_s >= CYBERPOWER_STEP_S:
+            change = f"set offdelay = 60 and ondelay = {0 if ignores_mains else 120}"
+        elif ignores_mains and on_s is not None and on_s >= CYBERPOWER_STEP_S:
             wrong = f"switches on after ondelay ({on_s:g} s) even without mains power"
             change = "set ondelay = 0"
         elif ups.driver == "usbhid-ups" and not cyberpower and off_s and on_s and on_s <= off_s:
@@ -517,8 +534,8 @@ def test_battery_has_a_reserve_when_hosts_start(
     begins early: on a timer of the primary, or at 50% charge or more. A timer counts only if
     upssched would start it.
     """
-    monitor = monitor_on(host, host_boots)
-    for name, ups in cabled_to(host, host_boots, inventory).items():
+    monitor = _running_ups_monitor(host, host_boots)
+    for name, ups in _connected_ups_readings(host, host_boots, inventory).items():
         if ups.apcupsd:
             level = ups.options.get("BATTERYLEVEL")
             fix = f"set BATTERYLEVEL {RESERVE_PERCENT} in {monitor.monitor_file}; then "
@@ -564,7 +581,7 @@ def test_ups_false_alarm_stops_no_host(host: str, host_boots: HostBoots) -> None
     ``ups.status``. Also fails for a secondary that relies on a raised DEADTIME, which 2.8.1 and
     2.8.2 ignore.
     """
-    monitor = monitor_on(host, host_boots)
+    monitor = _running_ups_monitor(host, host_boots)
     if monitor.program != "nut":
         pytest.skip(f"the UPS monitor is apcupsd, not NUT ({host_boots[host].power.source})")
     file = f"{monitor.directory}/upssched.conf"
@@ -603,7 +620,7 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
 
     The role is primary or secondary.
     """
-    power, source = power_of(host, host_boots), host_boots[host].power.source
+    power, source = _ups_software_facts(host, host_boots), host_boots[host].power.source
     site = PowerSite.of(inventory, host_boots)
     declared = {label: it for label, it in site.supplies.items() if it.feeds}
     obeyed = site.obeyed.get(host, {})
@@ -619,9 +636,9 @@ def test_ups_roles_are_as_declared(host: str, host_boots: HostBoots, inventory: 
         supply, watched, key = site.supplies[label], obeyed.get(label), f"power.supplies.{label}"
         evidence, server = (f"inventory: {key}", source), site.server_of(label)
         if watched is None:
-            if power.monitor is None and (unread := unread_monitor(host, host_boots[host])):
-                raise Unproven(f"{source}: {unread}")
-            # A machine may have its cable to one UPS and serve another.
+            if power.monitor is None and (unreadable := unread_monitor(host, host_boots[host])):
+                raise Unproven(f"{source}: {unreadable}")
+            # A machine may be connected to one UPS and serve another.
             expect(
                 bool(obeyed) and host not in (*supply.feeds, *supply.secondaries),
                 f"this host is declared on the UPS {label}, but no monitor shuts it down for that "
@@ -666,7 +683,7 @@ def test_ups_server_is_reached_on_battery(
 
     Notes: Only the devices declared in ``power.network`` are checked.
     """
-    monitor_on(host, host_boots)
+    _running_ups_monitor(host, host_boots)
     site = PowerSite.of(inventory, host_boots)
     guest = inventory.guests.get(host)
     near = {host, *inventory.guests_of(host), *((guest.node,) if guest else ())}
@@ -674,14 +691,14 @@ def test_ups_server_is_reached_on_battery(
     devices = inventory.power.network if inventory.power is not None else ()
     if not servers or not devices:
         pytest.skip("the UPS server is on the same machine, or power.network lists no device")
-    dark = [device for device in devices if site.declared_feed(device) is None]
+    unpowered = [device for device in devices if site.declared_feed(device) is None]
     expect(
-        not dark,
-        f"no UPS powers {', '.join(dark)}, so this host would not learn of an outage from "
+        not unpowered,
+        f"no UPS powers {', '.join(unpowered)}, so this host would not learn of an outage from "
         f"{', '.join(servers)}, and would run until the battery is empty",
         evidence=("inventory: power.network", host_boots[host].power.source),
-        fix=f"plug {', '.join(dark)} into a UPS and add it to that supply's feeds; if a device is "
-        "not between the two machines, remove it from power.network",
+        fix=f"plug {', '.join(unpowered)} into a UPS and add it to that supply's feeds; if a "
+        "device is not between the two machines, remove it from power.network",
     )
 
 
@@ -699,7 +716,7 @@ def test_wake_on_lan_reaches_its_hosts(
     wolnut's ``restore_delay_sec`` expires before a machine has shut down. Not checked: the firmware
     setting, and whether Wake-on-LAN stays enabled after the shutdown.
     """
-    wakers, source = power_of(host, host_boots).wakers, host_boots[host].power.source
+    wakers, source = _ups_software_facts(host, host_boots).wakers, host_boots[host].power.source
     if not wakers:
         pytest.skip(f"this host wakes no machine after a power failure ({source})")
     site = PowerSite.of(inventory, host_boots)
@@ -714,7 +731,7 @@ def test_wake_on_lan_reaches_its_hosts(
         evidence=(*evidence, "inventory: power.supplies"),
         fix=f"plug {node} into a UPS, and add it to that supply's feeds",
     )
-    woken, unseen, untimed = machines_woken(host, site), [], []
+    woken, unverified, untimed = _wake_on_lan_targets(host, site), [], []
     for name in sorted({*woken.values()} & {*inventory.nodes} - {host}):
         power, stop = value_of(boot_facts(host_boots, name).power), stop_time(site, name)
         for waker in wakers if power.monitor is not None else ():
@@ -735,7 +752,7 @@ def test_wake_on_lan_reaches_its_hosts(
             )
         cards = power.cards
         if not cards:
-            unseen.append(name)
+            unverified.append(name)
             continue
         aimed_at = [it for it in cards if it.mac in woken] or cards
         expect(
@@ -745,11 +762,11 @@ def test_wake_on_lan_reaches_its_hosts(
             fix=f"on {name}, now and at each boot: ethtool -s {aimed_at[0].name} wol g",
             touches=(name,),
         )
-    if unseen:
-        raise Unproven(f"ssh {unseen[0]}: ethtool is missing, or reports Wake-on for no NIC")
+    if unverified:
+        raise Unproven(f"ssh {unverified[0]}: ethtool is missing, or reports Wake-on for no NIC")
     if untimed:
         value_of(untimed[0])
-    if not all(woken.values()):  # a stranger, unless it is a node whose cards were not read
+    if not all(woken.values()):  # an unknown target may be a node whose NICs were not read
         for name in (it for it in inventory.nodes if inventory.ssh_of(it) is not None):
             value_of(boot_facts(host_boots, name).cards)
             value_of(host_boots[name].power)

@@ -1,4 +1,4 @@
-"""Was every machine read, and is each the intended one?"""
+"""Check that every machine could be inspected, and that each one is the intended machine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Helpers with which checks are written."""
+"""Helpers for writing checks."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from blackstart.model.observed import remembered
 from blackstart.model.quantities import format_duration
 
 LONGEST_S = 3600
-"""The longest lease whose end a drill waits for, in seconds."""
+"""The longest DHCP lease, in seconds, whose expiry a drill will wait for."""
 
 T = TypeVar("T")
 HostBoots = Mapping[str, HostBootFacts]
-"""The type of the fixture ``host_boots``."""
+"""The type of the ``host_boots`` fixture: each host's boot facts, by host name."""
 
 
 def expect(  # noqa: PLR0913 - a keyword each
@@ -39,10 +39,10 @@ def expect(  # noqa: PLR0913 - a keyword each
     harms: tuple[str, ...] | None = None,
     because: Cause | None = None,
 ) -> None:
-    """State a claim. When it does not hold, the check ends with this problem, evidence and fix.
+    """Fail the check with this problem, evidence and fix, unless ``holds`` is true.
 
-    ``fix`` is a command or an instruction that destroys no data. ``because`` is what is behind it,
-    if that makes other claims fail, too: they are then reported together.
+    ``fix`` is a command or an instruction that destroys no data. ``because`` is a root cause that
+    several findings share, so that they are reported together.
     """
     if not holds:
         sources = (evidence,) if isinstance(evidence, str) else evidence
@@ -52,37 +52,39 @@ def expect(  # noqa: PLR0913 - a keyword each
 
 
 def value_of(fact: Observed[T]) -> T:
-    """The value of a fact. Raises ``Unproven`` with its source when it was not read."""
+    """Return the value of a fact. Raises ``Unproven``, citing its source, if it was not read."""
     if fact.value is None:
         raise Unproven(f"{fact.source}: {fact.error or 'no answer'}", because=fact.because)
     return fact.value
 
 
 known = value_of
-"""Its name in earlier versions."""
+"""An older name for ``value_of``."""
 
 
 def cited(host: str, lines: Iterable[Located]) -> tuple[str, ...]:
-    """Lines of a host's files as evidence: ``ssh pve1: /etc/fstab:7``."""
+    """Format lines of a host's files as evidence, such as ``ssh pve1: /etc/fstab:7``."""
     return tuple(f"ssh {host}: {line.where}" for line in lines)
 
 
 def guest_facts(facts: SiteFacts, guest: str) -> GuestFacts:
-    """The facts of a guest. Raises ``Unproven`` when it was not read."""
+    """Return the facts of a guest. Raises ``Unproven`` if the guest was not inspected."""
     if guest not in facts.guests:
         raise Unproven(f"guest {guest} was not inspected")
     return facts.guests[guest]
 
 
 def boot_facts(host_boots: Mapping[str, HostBootFacts], host: str) -> HostBootFacts:
-    """A host's facts about its next boot. Raises ``Unproven`` when it was not read."""
+    """Return a host's facts about its next boot. Raises ``Unproven`` if it was not inspected."""
     if host not in host_boots:
         raise Unproven(f"host {host} was not inspected")
     return host_boots[host]
 
 
 def has_own_kernel(facts: HostBootFacts) -> None:
-    """Skip a check of what a container gets from its node: kernel, disks, mounts, clock."""
+    """Skip the check if the host is a container, which gets its kernel, disks, mounts and clock
+    from its node.
+    """
     kind = facts.container
     if value_of(kind):
         pytest.skip(
@@ -91,10 +93,10 @@ def has_own_kernel(facts: HostBootFacts) -> None:
 
 
 class HostView:
-    """One host's facts as plain values, for one check: ``boot.units``, ``boot.fstab``.
+    """A view of one host's boot facts as plain values, such as ``boot.units`` or ``boot.fstab``.
 
-    Reading a fact that the host did not give raises ``Unproven``. The view remembers what was read
-    and cites it as evidence. ``facts`` has the facts themselves; reading those is not remembered.
+    Accessing a fact that could not be read raises ``Unproven``. The view records which facts a
+    check used and cites them as evidence. ``facts`` gives the raw facts, whose use is not recorded.
     """
 
     def __init__(self, host_boots: HostBoots, host: str) -> None:
@@ -122,7 +124,7 @@ class HostView:
         touches: tuple[str, ...] = (),
         harms: tuple[str, ...] | None = None,
     ) -> None:
-        """State a claim. The evidence is ``lines``, then the source of each other fact read."""
+        """Fail the check unless ``holds`` is true, citing ``lines`` and every other fact used."""
         if holds:
             return
         lines = tuple(lines)
@@ -135,17 +137,21 @@ class HostView:
         raise Found(problem, evidence=evidence, fix=fix, touches=touches, harms=harms)
 
     def skip(self, reason: str) -> NoReturn:
-        """End a check that does not apply, citing the fact that was read last."""
+        """Skip a check that does not apply, citing the source of the last fact used."""
         pytest.skip(f"{reason} ({self._last_source})" if self._read else reason)
 
     def skip_in_container(self) -> None:
-        """Skip a check of what a container gets from its node: kernel, disks, mounts, clock."""
+        """Skip the check if the host is a container, which gets its kernel, disks, mounts and clock
+        from its node.
+        """
         has_own_kernel(self.facts)
 
 
 def resolves_meanwhile(facts: HostBootFacts, inventory: Inventory, host: str) -> bool:
-    """Whether one of a host's resolvers is neither itself nor its guest, so that it is up while the
-    host alone reboots. False when that was not read.
+    """Return whether the host has a DNS resolver that stays up while only this host reboots.
+
+    That is a resolver other than the host and its guests. Returns False if the resolvers could not
+    be read.
     """
     own = {address for card in facts.cards.value or () for address in card.addresses}
     own |= {str(guest.address) for guest in inventory.guests_of(host).values()}
@@ -154,24 +160,24 @@ def resolves_meanwhile(facts: HostBootFacts, inventory: Inventory, host: str) ->
 
 
 def k3s_facts(facts: SiteFacts, server: str) -> K3sFacts:
-    """The facts of the k3s cluster. Raises ``Unproven`` when ``server`` was not read."""
+    """Return the facts of the k3s cluster. Raises ``Unproven`` if ``server`` was not inspected."""
     if facts.k3s is None or server not in facts.k3s.servers:
         raise Unproven(f"k3s server {server} was not inspected")
     return facts.k3s
 
 
 def maas_facts(facts: SiteFacts) -> MaasFacts:
-    """The facts from MAAS. Raises ``Unproven`` when it was not read."""
+    """Return the facts from MAAS. Raises ``Unproven`` if MAAS was not queried."""
     if facts.maas is None:
         raise Unproven("MAAS was not queried")
     return facts.maas
 
 
 def longest_lease_s(facts: SiteFacts, guest: str) -> int:
-    """Seconds of the longest lease that the DHCP server in a guest gives by default.
+    """Return the longest default lease time, in seconds, of the DHCP server in a guest.
 
-    Raises ``Unproven`` when that was not read, and for more than an hour: no drill withholds DHCP
-    for that long.
+    Raises ``Unproven`` if it could not be read, or if it exceeds an hour, because no drill blocks
+    DHCP for that long.
     """
     if guest not in facts.dhcp:
         raise Unproven(f"the DHCP server in {guest} was not inspected")
@@ -186,20 +192,20 @@ def longest_lease_s(facts: SiteFacts, guest: str) -> int:
 
 
 @remembered
-def _judged(inventory: Inventory, facts: SiteFacts) -> Judged:
-    """The findings of the whole address book, made once for the checks of all guests."""
+def _address_findings(inventory: Inventory, facts: SiteFacts) -> Judged:
+    """Compute the address findings of the whole site, cached for the checks of all guests."""
     return findings(address_book(inventory, facts))
 
 
 def addresses_are_well(
     inventory: Inventory, facts: SiteFacts, kind: FindingKind, guest: str | None = None
 ) -> None:
-    """State that the address book has no finding of a kind, for one guest or for all.
+    """Fail the check if there is an address finding of this kind, for one guest or for all.
 
-    Raises ``Found`` with every finding, ``Unproven`` without any when something needed was not
-    read.
+    Raises ``Found`` with all such findings. If there are none but a required source could not be
+    read, raises ``Unproven``.
     """
-    judged = _judged(inventory, facts)
+    judged = _address_findings(inventory, facts)
     wrong: list[Finding | Waived] = [*judged.findings, *judged.waived]
     found = [item for item in wrong if item.kind == kind and guest in (None, item.subject)]
     gaps = [item for item in judged.gaps if item.kind == kind and guest in (None, item.subject)]

@@ -1,4 +1,4 @@
-"""Whether a host has one of its addresses when a unit starts at boot."""
+"""Work out whether a host's address is already up when a unit starts at boot."""
 
 from __future__ import annotations
 
@@ -22,18 +22,19 @@ MAKERS = (
     (re.compile(r"virbr\d+"), ("libvirtd.service", "virtnetworkd.service")),
     (re.compile(r"lxcbr0"), ("lxc-net.service",)),
 )
-"""Bridges that a program makes anew when it starts."""
+"""Name patterns of bridges that a service recreates when it starts, with that service's units."""
 
 
 def made_by(card: Card) -> tuple[str, ...]:
-    """The units whose program makes this interface at each boot; empty for any other."""
+    """Return the units that create this interface at each boot, or nothing for other interfaces."""
     return next((units for name, units in MAKERS if name.fullmatch(card.name)), ())
 
 
 def is_up_first(card: Card, facts: HostBootFacts, name: str) -> bool:
-    """Whether this interface has its addresses before the unit ``name`` starts.
+    """Return whether this interface has its addresses before the unit ``name`` starts.
 
-    A tunnel has them from a unit of its own, or like any other from the network's configuration.
+    A tunnel gets its addresses from its own unit or, like other interfaces, from the network
+    configuration.
     """
     units = value_of(facts.units)
     earlier = before(units, name)
@@ -45,7 +46,7 @@ def is_up_first(card: Card, facts: HostBootFacts, name: str) -> bool:
             return True
         if own is None:
             return False
-    # ifupdown's service ends when the addresses are there.
+    # ifupdown's service finishes only after the addresses are assigned.
     if own is not None and own.by == IFUPDOWN and not own.late and IFUPDOWN in earlier:
         return True
     waiting = waits_for_network(units, value_of(facts.interfaces))
@@ -55,7 +56,7 @@ def is_up_first(card: Card, facts: HostBootFacts, name: str) -> bool:
 
 
 def configured(card: Card, facts: HostBootFacts) -> Stanza | None:
-    """What a program that runs here does with this interface at boot; ``None`` for nothing."""
+    """Return the interface's configuration in an active network manager, or ``None``."""
     active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
     stanzas = (*value_of(facts.interfaces), *value_of(facts.managed))
     names = {card.name, *card.other_names}

@@ -1,4 +1,4 @@
-"""Which Compose project a command means, and how a project's definition is applied."""
+"""Match Docker Compose commands to containers, and build the command that applies a project."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from blackstart.model.host_docker import EngineContainer
 
 
 def is_project(item: EngineContainer, paths: Iterable[str], names: Iterable[str] = ()) -> bool:
-    """Whether Compose, given these directories, files and project names, means this container.
+    """Return whether a Compose command with these paths and project names covers this container.
 
-    Where its labels have no directory, the name decides: by default it is that of the directory.
+    If the container's labels record no file path, the project name decides. It defaults to the name
+    of the directory.
     """
     given = {name.strip("\"'") for name in names}
     if item.project in given:
@@ -23,17 +24,17 @@ def is_project(item: EngineContainer, paths: Iterable[str], names: Iterable[str]
         for base in words
         if base.startswith("/")
         for word in words
-        if word.startswith("/") or not _is_definition(base)
+        if word.startswith("/") or not _is_compose_file(base)
     }
     files = {file for file in item.files if file.startswith("/") and not _is_pipe(file)}
     if files:
         return bool(whole & {*files, *map(posixpath.dirname, files)})
-    homes = {posixpath.dirname(path) if _is_definition(path) else path for path in whole}
+    homes = {posixpath.dirname(path) if _is_compose_file(path) else path for path in whole}
     defaults = {re.sub("[^-_a-z0-9]", "", posixpath.basename(home).lower()) for home in homes}
     return not given and item.project in defaults - {""}
 
 
-def _is_definition(path: str) -> bool:
+def _is_compose_file(path: str) -> bool:
     return path.endswith((".yml", ".yaml", ".json"))
 
 
@@ -42,6 +43,6 @@ def _is_pipe(path: str) -> bool:
 
 
 def compose_up(containers: Iterable[EngineContainer]) -> str:
-    """The command that applies a definition, with the Compose that made these containers."""
+    """Return the ``up -d`` command for the Compose version that created these containers."""
     old = {item.old_compose for item in containers if item.project} == {True}
     return f"docker{'-' if old else ' '}compose up -d"

@@ -1,4 +1,4 @@
-"""Helpers for checks of containers: the engine, what it starts at boot, and what it waits for."""
+"""Helpers for Docker checks: which containers start at boot, and what Docker waits for."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from blackstart.model.host_units import (
 from blackstart.model.inventory import Inventory
 
 LASTING = ("always", "unless-stopped")
-"""Restart policies that apply when the engine starts; ``on-failure`` does not (docker-run(1))."""
+"""Restart policies that start a container with Docker; ``on-failure`` does not (docker-run(1))."""
 ENGINES = ("docker.service", "snap.docker.dockerd.service")
 UNIT_PREFIXES = ("", "docker-", "docker.", "docker@", "container-", "docker-container@")
 SUPERVISED = (
@@ -41,21 +41,23 @@ SUPERVISED = (
     (re.compile(r".+-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$"), ("nomad.service",)),
     (re.compile(r"/.*umbrel/app-data/"), ("umbrel.service",)),
 )
-"""Containers that another program makes and starts at boot, by their names or Compose files, with
-its units: Home Assistant's supervisor, Pterodactyl, Dokku, Nomad, Umbrel."""
+"""Name or Compose file patterns of containers that another program starts at boot, with that
+program's units: Home Assistant's supervisor, Pterodactyl, Dokku, Nomad and Umbrel.
+"""
 MASTERS = {"nextcloud-aio-": "nextcloud-aio-mastercontainer"}
-"""Containers that make others, by the beginning of their names."""
+"""Name prefixes of containers that another container creates, mapped to that container."""
 NODE = "-control-plane"
 MADE_ANEW = re.compile(
     r"buildx_buildkit_|k8s_|testcontainers-ryuk-"
     r"|ddev-|minikube$|runner-.*-project-\d+-concurrent-\d|(GITEA|FORGEJO)-ACTIONS-TASK-\d"
 )
-"""Made when needed: Docker's builders, pods of Kubernetes, jobs of GitLab, Gitea and Forgejo, sites
-that developers start for themselves."""
+"""Names of containers that are created on demand: Docker builders, Kubernetes pods, CI jobs of
+GitLab, Gitea and Forgejo, and local development environments.
+"""
 
 
 def engine(facts: HostBootFacts) -> DockerFacts:
-    """The engine's facts. Skips the check where no engine is installed or enabled."""
+    """Return the host's Docker facts. Skips the check if Docker is not installed or not enabled."""
     docker = value_of(facts.docker)
     if docker.engine == "absent":
         pytest.skip(f"Docker is not installed ({facts.docker.source})")
@@ -73,14 +75,16 @@ def engine(facts: HostBootFacts) -> DockerFacts:
 
 
 def engine_of(boot: HostView) -> DockerFacts:
-    """Like ``engine``, and the view cites Docker as evidence."""
+    """Return the Docker facts like ``engine``, and record them as evidence in the view."""
     engine(boot.facts)
     docker: DockerFacts = boot.docker
     return docker
 
 
-def _is_of_kind(item: EngineContainer, docker: DockerFacts) -> bool:
-    """Whether it is a node of kind(1), Kubernetes in Docker, whose own policy starts it once."""
+def _is_kind_node(item: EngineContainer, docker: DockerFacts) -> bool:
+    """Return whether the container is a node of kind (Kubernetes in Docker), whose restart policy
+    starts it only once.
+    """
     clusters = (it.name.removesuffix(NODE) for it in docker.containers if it.name.endswith(NODE))
     return item.restart_policy == "on-failure" and any(
         item.name.startswith(f"{cluster}-") for cluster in clusters
@@ -88,13 +92,13 @@ def _is_of_kind(item: EngineContainer, docker: DockerFacts) -> bool:
 
 
 def running(docker: DockerFacts) -> list[EngineContainer]:
-    """Running containers that are meant to last. Skips the check where there is none."""
+    """Return the running containers that are meant to be permanent. Skips the check if none."""
     found = [
         item
         for item in docker.containers
         if item.state in ("running", "restarting")
         and not (item.one_off or item.swarm or item.passing or MADE_ANEW.match(item.name))
-        and not _is_of_kind(item, docker)
+        and not _is_kind_node(item, docker)
     ]
     if not found:
         pytest.skip("no container is running (docker ps)")
@@ -102,7 +106,10 @@ def running(docker: DockerFacts) -> list[EngineContainer]:
 
 
 def started_by_engine(docker: DockerFacts) -> list[EngineContainer]:
-    """Running containers with a restart policy for boot. Skips the check where there is none."""
+    """Return the running containers whose restart policy starts them at boot.
+
+    Skips the check if there are none.
+    """
     found = [item for item in running(docker) if item.restart_policy in LASTING]
     if not found:
         pytest.skip(
@@ -112,10 +119,10 @@ def started_by_engine(docker: DockerFacts) -> list[EngineContainer]:
 
 
 def has_its_unit(item: EngineContainer, facts: HostBootFacts) -> bool:
-    """Whether a systemd unit starts the container at boot: the owner's, or Home Assistant's; or a
-    script that a boot runs.
+    """Return whether a systemd unit or a boot script starts the container at boot.
 
-    Docker advises against a restart policy in addition to such a unit.
+    The unit may be a custom one or belong to a supervisor such as Home Assistant's. Docker advises
+    against combining such a unit with a restart policy.
     """
     units = [unit for unit in value_of(facts.units) if unit.enabled == "enabled"]
     active = [unit for unit in units if unit.active == "active"]
@@ -132,16 +139,16 @@ def has_its_unit(item: EngineContainer, facts: HostBootFacts) -> bool:
         return True
     starters = {starter.file: starter for starter in value_of(facts.starters)}
     if any(
-        unit.file in starters and _starts(starters[unit.file], unit.name, item)
+        unit.file in starters and _unit_starts_container(starters[unit.file], unit.name, item)
         for unit in units
         if unit.active != "failed"
     ):
         return True
-    return _in_a_script(item, value_of(facts.acts), value_of(facts.units))
+    return _is_started_by_script(item, value_of(facts.acts), value_of(facts.units))
 
 
 def starting_units(item: EngineContainer, facts: HostBootFacts) -> list[Unit]:
-    """Return the owner's enabled units that start this container, directly or through a script."""
+    """Return the enabled custom units that start this container, directly or through a script."""
     units = value_of(facts.units)
     starters = {starter.file: starter for starter in value_of(facts.starters)}
     names = {f"{prefix}{item.name}.service" for prefix in UNIT_PREFIXES}
@@ -153,16 +160,21 @@ def starting_units(item: EngineContainer, facts: HostBootFacts) -> list[Unit]:
         and unit.file.startswith(OWNERS)
         and (
             unit.name in names
-            or (unit.file in starters and _starts(starters[unit.file], unit.name, item))
-            or _in_a_script(
+            or (
+                unit.file in starters
+                and _unit_starts_container(starters[unit.file], unit.name, item)
+            )
+            or _is_started_by_script(
                 item, [it for it in value_of(facts.acts) if it.file == unit.file], units
             )
         )
     ]
 
 
-def _in_a_script(item: EngineContainer, acts: Sequence[BootAct], units: Sequence[Unit]) -> bool:
-    """Whether a script that a boot runs names the container, or Compose and its project."""
+def _is_started_by_script(
+    item: EngineContainer, acts: Sequence[BootAct], units: Sequence[Unit]
+) -> bool:
+    """Return whether a boot script starts the container by name or through its Compose project."""
     begun = [act for act in acts if {*act.words} & {"run", "up", *STARTS}]
     if named(begun, units, "docker", item.name):
         return True
@@ -177,12 +189,12 @@ def _in_a_script(item: EngineContainer, acts: Sequence[BootAct], units: Sequence
 
 
 def directories(acts: Iterable[BootAct], file: str) -> list[str]:
-    """The directories in which a script or a unit works."""
+    """Return the directories that a script or unit changes into."""
     return [word for act in acts if (act.file, act.program) == (file, "cd") for word in act.words]
 
 
 def has_its_master(item: EngineContainer, docker: DockerFacts) -> bool:
-    """Whether another running container makes this one."""
+    """Return whether another running container creates and manages this one."""
     running = {other.name for other in docker.containers if other.state == "running"}
     return any(
         item.name.startswith(prefix) and master in running - {item.name}
@@ -190,8 +202,8 @@ def has_its_master(item: EngineContainer, docker: DockerFacts) -> bool:
     )
 
 
-def _starts(starter: Starter, unit: str, item: EngineContainer) -> bool:
-    """Whether the unit starts this container by name, or its whole Compose project."""
+def _unit_starts_container(starter: Starter, unit: str, item: EngineContainer) -> bool:
+    """Return whether the unit starts this container by name or through its Compose project."""
     paths = [expanded(path, unit) for path in starter.projects]
     names = [expanded(name, unit) for name in starter.names]
     containers = {expanded(name, unit) for name in starter.containers}
@@ -199,12 +211,12 @@ def _starts(starter: Starter, unit: str, item: EngineContainer) -> bool:
 
 
 def touched(inventory: Inventory, host: str) -> tuple[str, ...]:
-    """Compose projects that the inventory declares for a host."""
+    """Return the names of the Compose projects that the inventory declares on a host."""
     return tuple(name for name, item in inventory.compose.items() if item.guest == host)
 
 
 def own_unit(facts: HostBootFacts) -> Unit:
-    """The engine's unit. Raises ``Unproven`` when its ``After=`` was not read."""
+    """Return Docker's systemd unit. Raises ``Unproven`` if its ``After=`` could not be read."""
     for unit in value_of(facts.units):
         if unit.name in ENGINES and unit.after:
             return unit
@@ -212,14 +224,14 @@ def own_unit(facts: HostBootFacts) -> Unit:
 
 
 def is_awaited(facts: HostBootFacts, name: str) -> bool:
-    """Whether an ``ExecStartPre=`` of the engine's unit names this path or address."""
+    """Return whether an ``ExecStartPre=`` of Docker's unit mentions this path or address."""
     return any(name in line.text for line in value_of(facts.engine_waits))
 
 
 def other_waits(facts: HostBootFacts) -> str:
-    """Commands and units of the owner that run before the engine and may wait for anything.
+    """List the custom commands and units that run before Docker and so could delay its start.
 
-    Comma-separated, for a message; empty when there is none.
+    The result is comma-separated for use in a message, and empty if there are none.
     """
     units = {unit.name: unit for unit in value_of(facts.units)}
     own = [
@@ -234,7 +246,7 @@ def other_waits(facts: HostBootFacts) -> str:
 
 
 def unit_waits(unit: Unit, facts: HostBootFacts) -> str:
-    """Name what may make a unit that starts containers wait for a mount; empty if nothing does."""
+    """Name the script or units that could make ``unit`` wait for a mount; empty if none."""
     if any(it.file == unit.file and it.tests_mounts for it in value_of(facts.starters)) or any(
         it.file == unit.file and it.program == "mount" for it in value_of(facts.acts)
     ):
@@ -256,9 +268,9 @@ def unit_waits(unit: Unit, facts: HostBootFacts) -> str:
 def late(
     facts: HostBootFacts, paths: dict[str, list[str]], starter: Unit | None = None
 ) -> Iterator[tuple[Mounted, list[str]]]:
-    """Yield the mounts that neither the engine nor ``starter`` waits for, with their containers.
+    """Yield each mount that neither Docker nor ``starter`` waits for, with the containers using it.
 
-    ``paths`` maps a host path to the containers that use it.
+    ``paths`` maps each host path to the names of the containers that use it.
     """
     needed: dict[str, tuple[Mounted, list[str]]] = {}
     for path, names in paths.items():
@@ -266,14 +278,14 @@ def late(
         if item is not None:
             needed.setdefault(item.target, (item, []))[1].extend(names)
     for item, names in needed.values():
-        if not _is_there_first(item, facts, starter):
+        if not _is_mounted_before_docker(item, facts, starter):
             yield item, sorted({*names})
 
 
-def _is_there_first(item: Mounted, facts: HostBootFacts, starter: Unit | None) -> bool:
-    """Whether the engine starts only after this mount succeeded, or it is mounted on access.
+def _is_mounted_before_docker(item: Mounted, facts: HostBootFacts, starter: Unit | None) -> bool:
+    """Return whether Docker starts only after this mount has succeeded, or it mounts on access.
 
-    Mounts without a unit file are the subject of ``what_is_mounted_comes_back``.
+    Mounts without a unit file pass here, because ``what_is_mounted_comes_back`` checks them.
     """
     mounted, units = value_of(facts.mounted), value_of(facts.units)
     if any(other.target == item.target and other.fstype == "autofs" for other in mounted):

@@ -1,4 +1,7 @@
-"""Whether what a domain needs is there when libvirt starts it at boot, which it tries once."""
+"""Predict whether a domain's resources are available when libvirt starts it at boot.
+
+libvirt tries each start only once.
+"""
 
 from __future__ import annotations
 
@@ -27,17 +30,20 @@ EARLY = (
     *("/etc/network/", "/etc/netplan/", "/etc/systemd/network/", "/etc/NetworkManager/"),
     *("/etc/sysconfig/network", "/etc/netctl/"),
 )
-"""Files that a boot has applied when it starts libvirt."""
+"""Configuration paths that are already applied when libvirt starts at boot."""
 UNORDERED = ("/etc/rc.", "/etc/cron", "/var/spool/cron/", "/etc/networkd-dispatcher/")
-"""Scripts that a boot runs, in no order with libvirt."""
+"""Paths of boot scripts that have no start order relative to libvirt."""
 OF_A_DESKTOP = ("/media/", "/run/media/", "/run/user/")
 OF_A_MANAGER = re.compile(r"(lxd|incus|mpqemu)br\d+|(cni-)?podman\d+|cni\d+")
-"""Bridges that another program keeps in a database of its own."""
+"""Names of bridges that another program recreates from its own database."""
 
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """Why a boot lacks something: for ``certain``, or depending on what comes first."""
+    """The reason why a resource may be missing at boot, and its fix.
+
+    ``certain`` is false if the outcome depends on a race during the boot.
+    """
 
     why: str
     fix: str
@@ -45,7 +51,7 @@ class Trouble:
 
 
 def run_by_hooks(files: Iterable[str], domains: DomainFacts) -> list[str]:
-    """Those of these files that libvirt runs, or that a hook which it runs may call."""
+    """Return the files that libvirt runs as hooks, or that a working hook may call."""
     below = [it for it in files if it.startswith(HOOKS)]
     runs = {it.path: it.state == "runs" for it in known(domains.hooks)} if below else {}
     return [it for it in below if runs.get(it, OTHER_HOOKS.fullmatch(it) or any(runs.values()))]
@@ -53,20 +59,23 @@ def run_by_hooks(files: Iterable[str], domains: DomainFacts) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class NextBoot:
-    """One libvirt host at its next boot."""
+    """A model of one libvirt host's next boot, used to predict which resources will be missing."""
 
     boot: HostBootFacts
     domains: DomainFacts
     connection: Connection
 
     def trouble(self, need: Need) -> Trouble | None:
-        """That of something which is there now. Raises ``Unproven`` where it is not seen."""
+        """Return why a resource that exists now may be missing at the next boot, or ``None``.
+
+        Raises ``Unproven`` if the facts are not enough to tell.
+        """
         if need.kind == "interface":
-            return self._interface(need)
+            return self._interface_trouble(need)
         if need.kind == "address":
-            return self._address(need)
+            return self._address_trouble(need)
         if need.volatile:
-            return self._made(need, need.named_in, self._ends(need))
+            return self._creation_trouble(need, need.named_in, self._volatile_trouble(need))
         if need.kind == "usb" and need.name.startswith("at ") and "device" in need.name:
             fix = "identify the USB device by <vendor> and <product>, as shown by lsusb"
             return Trouble("may get a different device number after a reboot", fix, certain=False)
@@ -74,10 +83,10 @@ class NextBoot:
             links = "input" if "input" in need.name else "disk"
             fix = f"refer to {need.name} by its link in /dev/{links}/by-id"
             return Trouble("may be a different device after a reboot", fix, certain=False)
-        # A socket is made by its server, and what_runs_is_enabled asks for that.
-        return self._path(need) if need.real and need.kind != "socket" else None
+        # A socket is created by its server, which what_runs_is_enabled checks.
+        return self._path_trouble(need) if need.real and need.kind != "socket" else None
 
-    def _ends(self, need: Need) -> Trouble:
+    def _volatile_trouble(self, need: Need) -> Trouble:
         if need.kind == "secret":
             fix = "define the secret with ephemeral='no', and set its value again"
             return Trouble("is kept only in memory", fix)
@@ -87,18 +96,23 @@ class NextBoot:
         }.get(need.kind, f"point the domain at the file that backs {need.name}")
         return Trouble("was created by hand", fix)
 
-    def _daemon(self) -> str:
+    def _libvirt_unit(self) -> str:
         names = ("libvirtd.service", f"virt{self.connection.driver}d.service")
         for unit in known(self.boot.units):
             if unit.name in names and unit.after:
                 return unit.name
         raise Unproven(f"{self.boot.units.source}: the start order of {names[0]} could not be read")
 
-    def _order(self, line: str) -> str:
-        return f"systemctl edit {self._daemon()}, with [Unit] {line}"
+    def _ordering_fix(self, line: str) -> str:
+        return f"systemctl edit {self._libvirt_unit()}, with [Unit] {line}"
 
-    def _made(self, need: Need, files: tuple[str, ...], otherwise: Trouble) -> Trouble | None:
-        """By the files that may make it; ``otherwise`` where no boot runs any of them."""
+    def _creation_trouble(
+        self, need: Need, files: tuple[str, ...], otherwise: Trouble
+    ) -> Trouble | None:
+        """Check that one of ``files`` creates the resource before libvirt starts.
+
+        Returns ``otherwise`` if none of the files is run at boot.
+        """
         if run_by_hooks(files, self.domains) or any(it.startswith(EARLY) for it in files):
             return None
         places = {part.removesuffix(".d") for it in files for part in PurePosixPath(it).parts[-2:]}
@@ -108,9 +122,11 @@ class NextBoot:
             if (unit.file in files or unit.name in places) and (unit.wanted_by or unit.triggered_by)
         ]
         if units:
-            return self._after(units)
+            return self._ordering_trouble(units)
         if script := next((it for it in files if it.startswith(UNORDERED)), ""):
-            fix = f"move those commands from {script} into a unit with Before={self._daemon()}"
+            fix = (
+                f"move those commands from {script} into a unit with Before={self._libvirt_unit()}"
+            )
             return Trouble(f"is created by {script}, which libvirt does not wait for", fix, False)
         if script := next((it for it in files if not it.startswith((HOOKS, *OWNERS))), ""):
             raise Unproven(
@@ -118,8 +134,8 @@ class NextBoot:
             )
         return otherwise
 
-    def _after(self, makers: list[str]) -> Trouble | None:
-        units, daemon, maker = known(self.boot.units), self._daemon(), makers[0]
+    def _ordering_trouble(self, makers: list[str]) -> Trouble | None:
+        units, daemon, maker = known(self.boot.units), self._libvirt_unit(), makers[0]
         if {*makers} & {daemon, *before(units, daemon)}:
             return None
         if daemon in before(units, maker):
@@ -128,24 +144,24 @@ class NextBoot:
             )
             return Trouble(f"is created by {maker}, which starts after libvirt", fix)
         why = f"is created by {maker}, which libvirt does not wait for"
-        return Trouble(why, self._order(f"After={maker}"), certain=False)
+        return Trouble(why, self._ordering_fix(f"After={maker}"), certain=False)
 
-    def _interface(self, need: Need) -> Trouble | None:
+    def _interface_trouble(self, need: Need) -> Trouble | None:
         if need.network:
-            return self._network(need.network)
+            return self._network_trouble(need.network)
         cards = known(self.boot.cards)
         card = next((it for it in cards if need.name in (it.name, *it.other_names)), None)
         if card is None:
             raise Unproven(f"{self.boot.cards.source}: interface {need.name} is not listed")
         units = known(self.boot.units)
         active = {unit.name for unit in units if unit.active == "active"}
-        # Open vSwitch and TrueNAS make theirs from a database. Whether one that is configured comes
-        # up, interface_that_is_up_comes_up_again asks.
+        # Open vSwitch and TrueNAS create interfaces from a database. For a configured interface,
+        # interface_that_is_up_comes_up_again checks that it comes up.
         if card.kind in ("", "openvswitch") or TRUENAS in active or configured(card, self.boot):
             return None
         makers = [it for it in made_by(card) if it in active and not card.name.startswith("virbr")]
         if makers:
-            return self._after(makers)
+            return self._ordering_trouble(makers)
         if OF_A_MANAGER.fullmatch(card.name):
             raise Unproven(f"cannot tell whether {card.name} is created before libvirt starts")
         stanzas = (*known(self.boot.interfaces), *known(self.boot.managed))
@@ -155,13 +171,13 @@ class NextBoot:
         scripts = (it.file for it in acts if it.program == "ip" and card.name in it.words)
         fix = f"add {card.name} to the host's network configuration"
         by_hand = Trouble("was created by hand", fix)
-        trouble = self._made(need, (*need.made_in, *scripts), by_hand)
+        trouble = self._creation_trouble(need, (*need.made_in, *scripts), by_hand)
         others = [it for it in need.named_in if it not in need.made_in]
         if trouble is by_hand and others:
             raise Unproven(f"cannot tell whether {others[0]} creates {card.name} at boot")
         return trouble
 
-    def _network(self, name: str) -> Trouble | None:
+    def _network_trouble(self, name: str) -> Trouble | None:
         networks = {it.name: it for it in known(self.domains.needed) if it.kind == "network"}
         if name in networks and networks[name].autostart:
             return None
@@ -170,16 +186,16 @@ class NextBoot:
             fix = f"define the libvirt network {name} and enable its autostart"
         return Trouble(f"belongs to the network {name}, which has no autostart", fix)
 
-    def _address(self, need: Need) -> Trouble | None:
+    def _address_trouble(self, need: Need) -> Trouble | None:
         card = next((it for it in known(self.boot.cards) if need.name in it.addresses), None)
         if (6 if ":" in need.name else 4) in known(self.boot.nonlocal_bind) or (
-            card is not None and is_up_first(card, self.boot, self._daemon())
+            card is not None and is_up_first(card, self.boot, self._libvirt_unit())
         ):
             return None
-        fix = self._order("Wants=network-online.target and After=network-online.target")
+        fix = self._ordering_fix("Wants=network-online.target and After=network-online.target")
         return Trouble("may not be up yet when libvirt starts", fix, certain=False)
 
-    def _path(self, need: Need) -> Trouble | None:
+    def _path_trouble(self, need: Need) -> Trouble | None:
         mounted = known(self.boot.mounted)
         for path in dict.fromkeys((need.real, need.name)):
             if re.match(r"/(sys|proc|dev(?!/shm/)|run/(libvirt|current-system))/", path):
@@ -191,13 +207,16 @@ class NextBoot:
             if emptied:
                 fix = f"copy {need.name} to a disk on the host, and use the new path in the domain"
                 lost = Trouble(f"is in {emptied}, which is emptied at boot", fix)
-                return self._made(need, need.named_in, lost)
-            if mount is not None and (trouble := self._mount(need, mount)):
+                return self._creation_trouble(need, need.named_in, lost)
+            if mount is not None and (trouble := self._mount_trouble(need, mount)):
                 return trouble
         return None
 
-    def _mount(self, need: Need, mount: Mounted) -> Trouble | None:
-        """Mounts without a line in fstab or a unit are for ``what_is_mounted_comes_back``."""
+    def _mount_trouble(self, need: Need, mount: Mounted) -> Trouble | None:
+        """Return why this mount may be missing when libvirt starts, or ``None``.
+
+        ``what_is_mounted_comes_back`` covers mounts that have neither an fstab entry nor a unit.
+        """
         target, units = mount.target, known(self.boot.units)
         line = next((it for it in known(self.boot.fstab) if it.path == target), None)
         if (line is not None and mounting.is_required(line)) or any(
@@ -207,25 +226,26 @@ class NextBoot:
             return None
         own = next((it for it in units if it.where == target and it.file), None)
         if (own is not None and own.wanted_by) or (line is not None and mounting.at_boot(line)):
-            return self._unawaited(need, mount, own.name if own else "")
+            return self._mount_order_trouble(need, mount, own.name if own else "")
         script = named(known(self.boot.acts), units, "mount", target)
         of_a_desktop = target.startswith(OF_A_DESKTOP) and mount.fstype != "zfs"
         if not (script or line or own or of_a_desktop):
             return None
         fix = f"add {target} to /etc/fstab, without noauto"
         by_hand = Trouble(f"is on {target}, which is not mounted at boot", fix)
-        return self._made(need, (script,) if script else (), by_hand)
+        return self._creation_trouble(need, (script,) if script else (), by_hand)
 
-    def _unawaited(self, need: Need, mount: Mounted, name: str) -> Trouble | None:
-        units, daemon = known(self.boot.units), self._daemon()
+    def _mount_order_trouble(self, need: Need, mount: Mounted, name: str) -> Trouble | None:
+        units, daemon = known(self.boot.units), self._libvirt_unit()
         if name in before(units, daemon) or any(
-            # The owner's own unit, which starts the guests once the mount is there.
+            # A custom unit that starts the guests once the mount is up.
             it.file.startswith(OWNERS) and it.wanted_by and {name, daemon} <= {*it.after}
             for it in units
         ):
             return None
-        # After= alone: with RequiresMountsFor=, a mount that fails keeps every guest off.
-        fix = self._order(f"After={name}") if name else "systemctl daemon-reload"
-        # A network mount waits for an address, and libvirt does not. Its mount point is there.
+        # Use only After=: with RequiresMountsFor=, one failed mount keeps every guest off.
+        fix = self._ordering_fix(f"After={name}") if name else "systemctl daemon-reload"
+        # A network mount waits for an address and libvirt does not, so the mount is always late.
+        # The mount point itself exists anyway.
         certain = mounting.is_network(mount.fstype) and need.real != mount.target
         return Trouble(f"is on {mount.target}, which libvirt does not wait for", fix, certain)

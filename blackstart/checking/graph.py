@@ -8,7 +8,7 @@ from blackstart.model.cause import common
 
 
 def all_seen(graph: BootGraph, parts: frozenset[str]) -> None:
-    """Raises ``Unproven`` when something about these parts could not be read."""
+    """Raise ``Unproven`` if anything about these parts of the boot graph could not be read."""
     gaps = [gap for gap in graph.unknown if gap.part in parts]
     if gaps:
         raise Unproven("; ".join(map(str, gaps)), because=common(gap.because for gap in gaps))

@@ -1,4 +1,4 @@
-"""Helpers for checks of guests: the guest's row, its configuration, what its start opens."""
+"""Helpers for checks of Proxmox VE guests: their configuration, storage, backups and quorum."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from blackstart.model.proxmox_rights import grant
 from blackstart.model.restore_points import restorable
 
 QUIET_DEVICE = ("", "Connected")
-"""States of a quorum device that votes."""
+"""The states in which a quorum device provides its vote."""
 _SHOWN_TO_AUDITORS = ("iso", "vztmpl", "import")
 
 
 def row_of(proxmox: ProxmoxFacts, inventory: Inventory, guest: str) -> GuestRow:
-    """The guest as the cluster lists it. Raises ``Unproven`` when it does not."""
+    """Return the guest's entry in the cluster's resource list. Raises ``Unproven`` if absent."""
     declared = inventory.guests[guest]
     for row in value_of(proxmox.guests):
         if (row.kind, row.vmid) == (declared.kind, declared.vmid):
@@ -41,9 +41,10 @@ def row_of(proxmox: ProxmoxFacts, inventory: Inventory, guest: str) -> GuestRow:
 
 
 def shown(proxmox: ProxmoxFacts, path: str) -> None:
-    """Raises ``Unproven`` when a path, or something below it, is hidden from the token.
+    """Raise ``Unproven`` if the API token cannot see this ACL path or something below it.
 
-    What a filtered list lacks may then exist. The message has the command that shows it.
+    Proxmox VE filters lists by privilege, so an item missing from a list may still exist. The
+    message includes the command that grants access.
     """
     pooled = path.startswith(("/vms", "/storage"))
     hiding = {
@@ -61,7 +62,10 @@ def shown(proxmox: ProxmoxFacts, path: str) -> None:
 
 
 def known_stores(proxmox: ProxmoxFacts, names: Iterable[str | None]) -> dict[str, StoreDefinition]:
-    """The definitions of all stores. Raises ``Unproven`` when one of these may be hidden."""
+    """Return all storage definitions by name.
+
+    Raises ``Unproven`` if one of ``names`` is missing and may be hidden from the API token.
+    """
     found = {store.name: store for store in value_of(proxmox.stores)}
     for name in names:
         if name is not None and name not in found:
@@ -70,9 +74,9 @@ def known_stores(proxmox: ProxmoxFacts, names: Iterable[str | None]) -> dict[str
 
 
 def config_of(proxmox: ProxmoxFacts, row: GuestRow) -> dict[str, str]:
-    """The configuration of its next start. Raises ``Unproven`` when it was not read."""
+    """Return the configuration for the guest's next start. Raises ``Unproven`` if unavailable."""
     if row.path not in proxmox.plans:
-        away = _away(proxmox, row.node)
+        away = _node_outage_cause(proxmox, row.node)
         raise Unproven(
             f"the configuration of {row.path} on {row.node} could not be read", because=away
         )
@@ -80,36 +84,36 @@ def config_of(proxmox: ProxmoxFacts, row: GuestRow) -> dict[str, str]:
 
 
 def where_configured(proxmox: ProxmoxFacts, row: GuestRow) -> str:
-    """The source of ``config_of``."""
+    """Return where the guest's configuration was read from, for use as evidence."""
     return proxmox.plans[row.path].config.source
 
 
 def node_facts(proxmox: ProxmoxFacts, node: str) -> HypervisorFacts:
-    """Facts of a node. Raises ``Unproven`` when the cluster does not have it."""
+    """Return the facts of a node. Raises ``Unproven`` if the cluster has no such node."""
     value_of(proxmox.online)
     if node not in proxmox.hypervisors:
         raise Unproven(f"{proxmox.online.source}: the cluster has no node {node}")
     return proxmox.hypervisors[node]
 
 
-def _away(proxmox: ProxmoxFacts, node: str) -> Cause | None:
-    """Why nothing of a node was read, if that is so."""
+def _node_outage_cause(proxmox: ProxmoxFacts, node: str) -> Cause | None:
+    """Return the reason why a node could not be inspected, if there is one."""
     there = proxmox.hypervisors.get(node)
     return there.stores.because if there is not None else None
 
 
 def managed(proxmox: ProxmoxFacts, row: GuestRow) -> bool:
-    """Whether high availability, and not its node, starts the guest."""
+    """Return whether high availability, rather than its node, starts the guest."""
     return row.sid in {item.sid for item in value_of(proxmox.high_availability).managed}
 
 
 def opened_by(proxmox: ProxmoxFacts, row: GuestRow) -> tuple[Opened, ...]:
-    """Everything on a store that the guest's start opens, saved memory included."""
+    """Return the storage volumes that the guest needs to start, including saved memory state."""
     return tuple(it for it in opened(config_of(proxmox, row)) if not it.is_path)
 
 
 def store_trouble(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> str | None:
-    """Why the guest's node cannot use the store of something that the start opens."""
+    """Return why the guest's node cannot use the storage of this volume, or ``None`` if it can."""
     definitions = known_stores(proxmox, (item.store,))
     seen = node_facts(proxmox, row.node).stores
     problem = trouble(item, row.node, definitions.values(), value_of(seen))
@@ -119,14 +123,14 @@ def store_trouble(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> str | N
 
 
 def known_active(seen: Observed[tuple[StoreState, ...]], name: str | None = None) -> None:
-    """Raises ``Unproven`` when it is not known whether a node can use a store, or all of them."""
+    """Raise ``Unproven`` if it is unknown whether the named storage (default: any) is active."""
     silent = [it.name for it in value_of(seen) if it.active is None and name in (None, it.name)]
     if silent:
         raise Unproven(f"cannot tell whether storage {', '.join(silent)} is usable: {seen.source}")
 
 
 def store_away(proxmox: ProxmoxFacts, row: GuestRow) -> Cause | None:
-    """The cause, when all that keeps the guest from its volumes is one store that is not active."""
+    """Return the root cause if one inactive storage is all that blocks the guest's volumes."""
     definitions, states = value_of(proxmox.stores), value_of(node_facts(proxmox, row.node).stores)
     ill = {
         item.store: is_inactive(item, row.node, definitions, states)
@@ -138,9 +142,9 @@ def store_away(proxmox: ProxmoxFacts, row: GuestRow) -> Cause | None:
 
 
 def gone(proxmox: ProxmoxFacts, row: GuestRow, items: Iterable[Opened]) -> list[Opened]:
-    """Which of these are missing from their store; another check covers unusable stores.
+    """Return the volumes that are missing from their storage, ignoring storage that is unusable.
 
-    Raises ``Unproven`` where a list could not be read, or may hide them from this token.
+    Raises ``Unproven`` if a content list could not be read, or may hide them from the API token.
     """
     missing = []
     for item in items:
@@ -148,16 +152,16 @@ def gone(proxmox: ProxmoxFacts, row: GuestRow, items: Iterable[Opened]) -> list[
             continue
         place = f"{row.node}/{item.store}"
         if place not in proxmox.content:
-            away = _away(proxmox, row.node)
+            away = _node_outage_cause(proxmox, row.node)
             raise Unproven(f"storage {item.store} on {row.node} could not be read", because=away)
         listed = {own_name(volume.volid) for volume in value_of(proxmox.content[place])}
         if own_name(item.volid) not in listed:
-            _must_be_shown(proxmox, row, item)
+            _require_volume_visible(proxmox, row, item)
             missing.append(item)
     return missing
 
 
-def _must_be_shown(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> None:
+def _require_volume_visible(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> None:
     declared = known_stores(proxmox, (item.store,))[item.store or ""]
     if declared.content and item.content not in declared.content:
         raise Unproven(
@@ -180,13 +184,13 @@ def _must_be_shown(proxmox: ProxmoxFacts, row: GuestRow, item: Opened) -> None:
 
 
 def grant_for(proxmox: ProxmoxFacts, path: str) -> str:
-    """The command for a privilege that is missing on a path: the same one for all paths."""
+    """Return the command that grants the API token its missing privileges on a path."""
     hidden = proxmox.hidden.value or {}
     return hidden.get(path) or proxmox.grant or grant(proxmox.who, path)
 
 
 def rights(proxmox: ProxmoxFacts, path: str) -> tuple[str, ...]:
-    """The token's privileges on a path. Raises ``Unproven`` when they were not read."""
+    """Return the API token's privileges on a path. Raises ``Unproven`` if they are unavailable."""
     if path not in proxmox.rights:
         raise Unproven(f"the API token's privileges on {path} could not be read")
     return value_of(proxmox.rights[path])
@@ -199,10 +203,11 @@ def backups_of(
     only: set[str] | None = None,
     since: float | None = None,
 ) -> tuple[list[Volume], tuple[str, ...]]:
-    """The guest's backups on any store, newest first, and the stores read.
+    """Return the guest's backups, newest first, and the sources that were read.
 
-    Raises ``Unproven`` when the lists have none, but one may be hidden or on an unreadable store;
-    with ``since`` (seconds since the epoch) also when they have none that is whole and that new.
+    ``only`` limits the search to these storages. Raises ``Unproven`` if no backup is listed but one
+    may be hidden or on unreadable storage. With ``since`` (a Unix time), only restorable backups
+    from then on count for that.
     """
     holding = {
         store.name
@@ -218,9 +223,11 @@ def backups_of(
         for volume in seen.value or ()
         if volume.content == "backup" and volume.vmid == row.vmid and volume.made_at is not None
     }
-    found = sorted(volumes.values(), key=_at, reverse=True)
+    found = sorted(volumes.values(), key=_backup_time, reverse=True)
     sources = tuple(sorted({seen.source for seen in lists.values()}))
-    enough = found if since is None else [it for it in restorable(found) if _at(it) >= since]
+    enough = (
+        found if since is None else [it for it in restorable(found) if _backup_time(it) >= since]
+    )
     if enough:
         return found, sources
     for seen in lists.values():
@@ -234,16 +241,16 @@ def backups_of(
         )
     if not found:
         for store in sorted(holding):
-            _must_show_backups(proxmox, row, store)
+            _require_backups_visible(proxmox, row, store)
     shown(proxmox, "/storage")
     return found, sources or (proxmox.stores.source,)
 
 
-def _at(volume: Volume) -> float:
+def _backup_time(volume: Volume) -> float:
     return volume.made_at or 0.0
 
 
-def _must_show_backups(proxmox: ProxmoxFacts, row: GuestRow, store: str) -> None:
+def _require_backups_visible(proxmox: ProxmoxFacts, row: GuestRow, store: str) -> None:
     path, vm = f"/storage/{store}", f"/vms/{row.vmid}"
     may = rights(proxmox, path)
     if "Datastore.Allocate" in may:
@@ -262,9 +269,10 @@ def _must_show_backups(proxmox: ProxmoxFacts, row: GuestRow, store: str) -> None
 def votes_without(
     hypervisor: str, proxmox: ProxmoxFacts, facts: SiteFacts
 ) -> tuple[int, int, tuple[str, ...]]:
-    """Votes left without the node, and votes needed: as corosync counts, else as configured.
+    """Return the votes left without this node, the votes needed for quorum, and the sources.
 
-    The count includes what the API's configuration lacks: two_node, a silent device.
+    corosync's live count is preferred to the API's configuration, because it also reflects
+    ``two_node`` and an unresponsive quorum device.
     """
     votes, source = value_of(proxmox.votes), proxmox.votes.source
     seen = facts.cluster
@@ -279,7 +287,8 @@ def votes_without(
         if node != hypervisor and online.get(node, False)
     )
     if votes.device is not None:
-        # ffsplit has one vote, lms one less than there are nodes (corosync-qdevice(8)).
+        # ffsplit gives the device one vote, and lms one fewer than there are nodes
+        # (corosync-qdevice(8)).
         own = len(votes.nodes) - 1 if "LMS" in votes.device.algorithm else 1
         expected += own
         left += own if votes.device.state in QUIET_DEVICE else 0

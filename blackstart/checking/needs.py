@@ -1,4 +1,4 @@
-"""What a boot starts that needs a directory: containers, exports, other mounts."""
+"""Find what depends on a directory at boot: containers, NFS exports, storage and other mounts."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from blackstart.model.host_boot import HostBootFacts
 
 
 def needed_by(path: str, facts: HostBootFacts) -> tuple[str, ...]:
-    """What a boot starts with data at or below this path.
+    """Return the names of everything that starts at boot and uses data in or below this path.
 
-    Raises ``Unproven`` when that was not read.
+    Raises ``Unproven`` if the necessary facts could not be read.
     """
-    return tuple(dict.fromkeys(_needed_by(path, facts)))
+    return tuple(dict.fromkeys(_iter_path_users(path, facts)))
 
 
-def _needed_by(top: str, facts: HostBootFacts) -> Iterator[str]:
+def _iter_path_users(top: str, facts: HostBootFacts) -> Iterator[str]:
     def is_in(path: str) -> bool:
         return f"{path}/".startswith(f"{top}/")
 

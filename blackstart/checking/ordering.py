@@ -1,7 +1,7 @@
-"""Ordering cycles among the units of a boot.
+"""Detect ordering cycles among the systemd units that start at boot.
 
-systemd breaks one by deleting the start of one of its units, and not the same at every boot. A
-unit that is started by hand meets no cycle, so all may be well until then.
+systemd breaks a cycle by dropping the start job of one unit, not always the same one. Starting a
+unit by hand does not trigger the cycle, so it can go unnoticed until the next boot.
 """
 
 from __future__ import annotations
@@ -23,18 +23,20 @@ _AFTER = ("x-systemd.after", "x-systemd.requires")
 
 
 def expect_no_cycle(facts: HostBootFacts, *suffixes: str) -> None:
-    """Expect that no unit of these types (``.service``) waits for itself at boot."""
+    """Fail the check if a unit with one of these suffixes is in an ordering cycle at boot."""
     units = {unit.name: unit for unit in value_of(facts.units)}
-    lines = {_unit_of(it.path): it for it in facts.fstab.value or () if _starts_at_boot(it)}
-    started = _started(units.values(), lines)
+    lines = {
+        _mount_unit_name(it.path): it for it in facts.fstab.value or () if _is_mounted_at_boot(it)
+    }
+    started = _units_in_boot_transaction(units.values(), lines)
     after = {name: {*units[name].after} & started if name in units else set() for name in started}
     for name, line in lines.items():
-        # A unit of the owner takes the place of the generated one.
+        # A custom unit overrides the one generated from fstab.
         if name not in units or not units[name].file.startswith(OWNERS):
-            for later, earlier in _orders(name, line):
+            for later, earlier in _fstab_orderings(name, line):
                 if {later, earlier} <= started:
                     after[later].add(earlier)
-    found = (_cycle(after, name) for name in sorted(started) if name.endswith(suffixes))
+    found = (_shortest_cycle(after, name) for name in sorted(started) if name.endswith(suffixes))
     cycle = min(filter(None, found), key=len, default=[])
     places = [units[it].file for it in cycle if it in units and units[it].file.startswith(OWNERS)]
     places += [lines[it].where for it in cycle if it in lines]
@@ -51,31 +53,31 @@ def expect_no_cycle(facts: HostBootFacts, *suffixes: str) -> None:
     )
 
 
-def _starts_at_boot(line: FstabLine) -> bool:
+def _is_mounted_at_boot(line: FstabLine) -> bool:
     by_others = mounting.on_demand(line) or mounting.mounted_with(line) or mounting.is_swap(line)
     return mounting.at_boot(line) and not by_others and line.path != "/"
 
 
-def _unit_of(path: str) -> str:
-    """The mount unit of a path (systemd.unit(5), String Escaping)."""
+def _mount_unit_name(path: str) -> str:
+    """Return the name of the mount unit for a path (systemd.unit(5), String Escaping)."""
     plain = re.sub(rb"[^\w:./]", lambda it: b"\\x%02x" % it[0][0], path.strip("/").encode())
     return f"{plain.decode().replace('/', '-')}.mount"
 
 
-def _orders(name: str, line: FstabLine) -> Iterator[tuple[str, str]]:
-    """``(later, earlier)`` by a line of fstab, which systemd may not have read yet."""
+def _fstab_orderings(name: str, line: FstabLine) -> Iterator[tuple[str, str]]:
+    """Yield the ``(later, earlier)`` unit orderings of an fstab line, even if not yet loaded."""
     if not mounting.is_optional(line):
         yield "remote-fs.target" if mounting.is_remote(line) else "local-fs.target", name
     for key, _, value in (option.partition("=") for option in line.options):
-        other = _unit_of(value) if value.startswith("/") else value
+        other = _mount_unit_name(value) if value.startswith("/") else value
         if key in _AFTER:
             yield name, other
         elif key == "x-systemd.before":
             yield other, name
 
 
-def _started(units: Iterable[Unit], mounts: Iterable[str]) -> set[str]:
-    """The units that a boot starts in one transaction: ordering matters among these alone."""
+def _units_in_boot_transaction(units: Iterable[Unit], mounts: Iterable[str]) -> set[str]:
+    """Return the units in the boot transaction, which are the only ones whose order matters."""
     found = {*mounts, *(f"{name}.target" for name in _EVERY_BOOT)}
     left = [unit for unit in units if unit.load == "loaded"]
     found |= {it.name for it in left if it.name.endswith(".target") and it.active == "active"}
@@ -84,10 +86,10 @@ def _started(units: Iterable[Unit], mounts: Iterable[str]) -> set[str]:
     return found
 
 
-def _cycle(after: Mapping[str, set[str]], start: str) -> list[str]:
-    """The shortest way from a unit back to itself; empty for none."""
+def _shortest_cycle(after: Mapping[str, set[str]], start: str) -> list[str]:
+    """Return the shortest cycle through the unit ``start``, or an empty list if there is none."""
     ways, seen = [[start]], {start}
-    for way in ways:  # grows meanwhile
+    for way in ways:  # breadth-first: the list grows during the loop
         if len(way) > 1 and start in after[way[-1]]:
             return way
         new = sorted(after[way[-1]] - seen)

@@ -1,4 +1,4 @@
-"""How a host's own tools install a package, build an initrd and keep firewall rules."""
+"""Distribution-specific commands to install packages, build an initrd and save firewall rules."""
 
 from __future__ import annotations
 
@@ -11,31 +11,31 @@ _INSTALL = {
     r"-default$": "zypper install",
     r"-(arch|zen|hardened)\d|-\d+-lts$": "pacman -S",
 }
-"""By the release of its kernel: Fedora, Red Hat and their kin, openSUSE, Arch Linux."""
+"""Install commands by kernel release pattern: the Red Hat family, openSUSE and Arch Linux."""
 APT = "apt install"
 
 
 def installing(facts: HostBootFacts) -> str:
-    """The command before a package's name; Debian's and Ubuntu's where nothing else is known."""
+    """Return the host's package install command, defaulting to ``apt install``."""
     running = facts.kernels.value.running if facts.kernels.value else ""
     return next((said for sign, said in _INSTALL.items() if re.search(sign, running)), APT)
 
 
 def new_initrd(facts: HostBootFacts) -> str:
-    """The command that builds its initrds again."""
+    """Return the command that rebuilds the host's initrds."""
     known = {APT: "update-initramfs -u", "pacman -S": "mkinitcpio -P"}
     return known.get(installing(facts), "dracut -f --regenerate-all")
 
 
 def saving_rules(facts: HostBootFacts) -> str:
-    """How the present rules of iptables are kept for the next boot."""
+    """Return instructions for saving the host's current iptables rules for the next boot."""
     known = {
         APT: "apt install iptables-persistent, then: netfilter-persistent save",
         "dnf install": "dnf install iptables-services, then: iptables-save "
         ">/etc/sysconfig/iptables; systemctl enable iptables",
         "pacman -S": "iptables-save >/etc/iptables/iptables.rules; systemctl enable iptables",
     }
-    # Saved rules would compete with these, and Debian's package removes ufw.
+    # Saved rules would conflict with these firewalls, and Debian's iptables-persistent removes ufw.
     active = {unit.name for unit in facts.units.value or () if unit.active == "active"}
     if "ufw.service" in active:
         return "add the rule to /etc/ufw/before.rules, or to a systemd unit if ufw is off"

@@ -1,4 +1,4 @@
-"""Whether a boot makes again what services and containers have in the directories it empties."""
+"""Predict whether paths in /run, /tmp and /dev/shm that services need are recreated at boot."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from blackstart.model.host_units import OWNERS, Unit, before, came_with, expande
 
 Order = Literal["early", "late", "unknown"]
 ROOTS = ("/run", "/tmp", "/dev/shm")  # noqa: S108 - no file is made here
-_OF_THE_SYSTEM = re.compile(
+_SYSTEM_PATHS = re.compile(
     r"/run/(systemd|udev|dbus|log|lock|shm|mount|utmp|user(/\d+)?$|user/\d+/(bus|podman)|netns"
     r"|docker|containerd|podman|crio|k3s|flannel|calico|cilium|libvirt|lxc|lxcfs|NetworkManager"
     r"|resolvconf|network|cloud-init|metadata|credentials|initramfs|media|snapd|reboot-required"
     r"|current-system|booted-system|wrappers|opengl-driver|agenix|nvidia|screen)([/.]|$)"
 )
-"""Made early in a boot, by programs whose units do not say so."""
+"""Paths that system programs create early in the boot without declaring them in a unit."""
 _SANDBOX = (
     *("ReadWritePaths", "ReadWriteDirectories", "ReadOnlyPaths", "ReadOnlyDirectories"),
     *("InaccessiblePaths", "ExecPaths", "NoExecPaths"),
@@ -43,27 +43,30 @@ _SOCKET = re.compile(r"sock(et)?$|\.s\.PGSQL")
 _MADE_ON_USE = re.compile(r"cache|transcod|pulse|pipewire|wayland|x11|xauth|\.(lock|pid|log)$")
 
 
-def _within(path: str, directory: str) -> bool:
+def _is_within(path: str, directory: str) -> bool:
     return f"{path}/".startswith(f"{directory}/")
 
 
-def _top(path: str) -> str:
-    """The directory of one program: ``/run/web`` for ``/run/web/a/b``."""
-    root = next((it for it in ROOTS if _within(path, it)), None)
+def _program_directory(path: str) -> str:
+    """Return the program's top directory for a path, such as ``/run/web`` for ``/run/web/a/b``."""
+    root = next((it for it in ROOTS if _is_within(path, it)), None)
     if root is None or root == path:
         return posixpath.dirname(path) if root is None else path
     return f"{root}/{path.removeprefix(root).split('/')[1]}"
 
 
 def _is_named_after(unit: Unit, path: str) -> bool:
-    """Whether a path has a service's name: ``/run/tailscale`` of tailscaled."""
-    name, word = unit.name.rpartition(".")[0], posixpath.basename(_top(path)).partition(".")[0]
+    """Return whether a path is named after the unit, as ``/run/tailscale`` is after tailscaled."""
+    name, word = (
+        unit.name.rpartition(".")[0],
+        posixpath.basename(_program_directory(path)).partition(".")[0],
+    )
     names = {name, *re.split("[-_@]", name)}
     return word.removesuffix("d") in {it.removesuffix("d") for it in names}
 
 
-def _uses(unit: Unit, facts: HostBootFacts) -> list[VolatileUse]:
-    """The lines of a unit that are in force after its overrides, with its instance filled in."""
+def _effective_unit_settings(unit: Unit, facts: HostBootFacts) -> list[VolatileUse]:
+    """Return the unit's effective settings after drop-ins, with its instance name expanded."""
     names = (unit.name, re.sub("@.*[.]", "@.", unit.name))
     every = value_of(facts.volatile)
     overrides = [it for it in every if any(f"/{name}.d/" in it.file for name in names)]
@@ -81,10 +84,11 @@ def _uses(unit: Unit, facts: HostBootFacts) -> list[VolatileUse]:
     return uses
 
 
-def _by_tmpfiles(path: str, facts: HostBootFacts) -> bool:
-    """Whether tmpfiles.d makes it, something in it, or a link or a copy that contains it."""
+def _is_created_by_tmpfiles(path: str, facts: HostBootFacts) -> bool:
+    """Return whether tmpfiles.d creates the path, something in it, or a link or copy above it."""
     return any(
-        (kind in "dDvqQfFpLC" and _within(made, path)) or (kind in "LC" and _within(path, made))
+        (kind in "dDvqQfFpLC" and _is_within(made, path))
+        or (kind in "LC" and _is_within(path, made))
         for use in value_of(facts.volatile)
         if use.key == "tmpfiles"
         for kind in use.flags[:1]
@@ -92,13 +96,18 @@ def _by_tmpfiles(path: str, facts: HostBootFacts) -> bool:
     )
 
 
-def _writes(uses: Iterable[VolatileUse], path: str) -> bool:
-    """Whether these lines name the path's directory, other than as something that they need."""
-    return any(_top(it) == _top(path) for use in uses if use.key not in _NEEDS for it in use.paths)
+def _may_write_path(uses: Iterable[VolatileUse], path: str) -> bool:
+    """Return whether these settings mention the path's directory other than as a prerequisite."""
+    return any(
+        _program_directory(it) == _program_directory(path)
+        for use in uses
+        if use.key not in _NEEDS
+        for it in use.paths
+    )
 
 
-def _started(facts: HostBootFacts) -> list[Unit]:
-    """Services and sockets that a boot starts."""
+def _services_started_at_boot(facts: HostBootFacts) -> list[Unit]:
+    """Return the services and sockets that start at boot."""
     return [
         unit
         for unit in value_of(facts.units)
@@ -113,25 +122,30 @@ def _came_up_at_boot(unit: Unit, facts: HostBootFacts) -> bool:
 
 
 def is_made(path: str, unit: Unit, facts: HostBootFacts) -> bool:
-    """Whether a boot makes a directory or file without the help of this unit's commands."""
-    if path in ROOTS or _OF_THE_SYSTEM.match(path) or _by_tmpfiles(path, facts):
+    """Return whether the path is created at boot by something other than this unit's commands."""
+    if path in ROOTS or _SYSTEM_PATHS.match(path) or _is_created_by_tmpfiles(path, facts):
         return True
-    own = [it for use in _uses(unit, facts) if use.key == "RuntimeDirectory" for it in use.paths]
+    own = [
+        it
+        for use in _effective_unit_settings(unit, facts)
+        if use.key == "RuntimeDirectory"
+        for it in use.paths
+    ]
     mounts = [it.path for it in value_of(facts.fstab) if mounting.at_boot(it)]
     mounts += [it.where for it in value_of(facts.units) if it.where and it.wanted_by]
     scripts = [
         it for it in value_of(facts.volatile) if it.key == "script" and "/systemd/" not in it.file
     ]
-    if any(_within(it, path) for it in (*own, *mounts)) or _writes(scripts, path):
+    if any(_is_within(it, path) for it in (*own, *mounts)) or _may_write_path(scripts, path):
         return True
     earlier = before(value_of(facts.units), unit.name)
-    for other in _started(facts):
+    for other in _services_started_at_boot(facts):
         if other.file == unit.file or unit.name in other.after:
             continue
-        uses = _uses(other, facts)
+        uses = _effective_unit_settings(other, facts)
         if other.name not in earlier:
             uses = [it for it in uses if _makes_directories(it)]
-        if _writes(uses, path) or (other.name in earlier and _is_named_after(other, path)):
+        if _may_write_path(uses, path) or (other.name in earlier and _is_named_after(other, path)):
             return True
     return False
 
@@ -140,11 +154,11 @@ def _makes_directories(use: VolatileUse) -> bool:
     return "mkdir" in use.flags or use.key.startswith(("RuntimeDirectory", "Listen"))
 
 
-def _needs(uses: list[VolatileUse]) -> Iterator[tuple[VolatileUse, str]]:
-    """Paths without which a unit does not start.
+def _required_paths(uses: list[VolatileUse]) -> Iterator[tuple[VolatileUse, str]]:
+    """Yield each path that must exist for a unit to start, with the setting that requires it.
 
-    systemd opens most before any command, ``ExecStartPre=`` included. A program may make the
-    directory of its socket or PID file itself, but in /run only as root.
+    systemd opens most of them before it runs any command, including ``ExecStartPre=``. A program
+    may create the directory for its socket or PID file itself, but in /run only if it runs as root.
     """
     keys = {use.key for use in uses if "root" in use.flags}
     user = any(use.key in ("User", "DynamicUser") and "root" not in use.flags for use in uses)
@@ -158,40 +172,48 @@ def _needs(uses: list[VolatileUse]) -> Iterator[tuple[VolatileUse, str]]:
             if use.key in _OUTPUTS:
                 yield use, posixpath.dirname(path)
             elif use.key in _NEEDS:
-                if use.key not in _SANDBOX or not _is_prepared(path, uses):
+                if use.key not in _SANDBOX or not _is_created_outside_sandbox(path, uses):
                     yield use, path
-            elif user and not prepared and path.startswith("/run/") and _is_written(use, path):
-                yield use, _top(path if "mkdir" in use.flags else posixpath.dirname(path))
+            elif (
+                user
+                and not prepared
+                and path.startswith("/run/")
+                and _setting_writes_path(use, path)
+            ):
+                yield (
+                    use,
+                    _program_directory(path if "mkdir" in use.flags else posixpath.dirname(path)),
+                )
 
 
-def _is_prepared(path: str, uses: list[VolatileUse]) -> bool:
-    """Whether a command outside the sandbox creates a path before the first command inside it."""
+def _is_created_outside_sandbox(path: str, uses: list[VolatileUse]) -> bool:
+    """Return whether an unsandboxed command creates the path before the first sandboxed one."""
     all_outside = any(it.key == "PermissionsStartOnly" and "unconfined" in it.flags for it in uses)
     commands = (it for it in uses if it.key == "ExecStartPre")
     outside = [*takewhile(lambda it: all_outside or "unconfined" in it.flags, commands)]
     scripts = [it for it in uses if it.key == "script"] if outside else []
-    return any(_within(made, path) for it in (*outside, *scripts) for made in it.paths)
+    return any(_is_within(made, path) for it in (*outside, *scripts) for made in it.paths)
 
 
-def _is_written(use: VolatileUse, path: str) -> bool:
+def _setting_writes_path(use: VolatileUse, path: str) -> bool:
     if use.key in ("ExecStart", "ExecStartPre"):
         return "mkdir" in use.flags or path.endswith((".pid", ".sock", ".socket"))
     return use.key == "PIDFile"
 
 
 def never_made(unit: Unit, facts: HostBootFacts) -> dict[str, VolatileUse]:
-    """Paths that a unit needs and no boot makes, each with a line that needs it.
+    """Return the paths that a unit needs but nothing creates at boot, with the setting for each.
 
-    A unit that runs since the last boot has found them.
+    A unit that has been running since the last boot evidently found its paths, so it has none.
     """
     if _came_up_at_boot(unit, facts):
         return {}
     missing: dict[str, VolatileUse] = {}
-    for use, path in _needs(_uses(unit, facts)):
-        # A packaged server makes its own directory, where its clients look for it.
+    for use, path in _required_paths(_effective_unit_settings(unit, facts)):
+        # A packaged server creates its own directory, which its clients then use.
         served = any(
             it.file != unit.file and not it.file.startswith(OWNERS) and _is_named_after(it, path)
-            for it in _started(facts)
+            for it in _services_started_at_boot(facts)
         )
         if not (served or is_made(path, unit, facts)):
             missing.setdefault(path, use)
@@ -199,7 +221,7 @@ def never_made(unit: Unit, facts: HostBootFacts) -> dict[str, VolatileUse]:
 
 
 def making(path: str, use: VolatileUse, unit: str) -> str:
-    """How a boot is made to provide this path; ``unit`` is quoted for a shell."""
+    """Return instructions for creating this path at boot. ``unit`` must be shell-quoted."""
     if use.key in _FILES:
         return f"keep {path} on a disk, or have a unit create it before {unit} starts"
     if path.startswith("/run/") and use.key not in (*_TESTED, *_OUTPUTS):
@@ -212,7 +234,7 @@ def making(path: str, use: VolatileUse, unit: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class MountedInput:
-    """A path in memory that a container reads, and when a boot writes it, compared to Docker."""
+    """A tmpfs path that a container reads, and whether it is written before Docker starts."""
 
     container: str
     path: str
@@ -220,8 +242,8 @@ class MountedInput:
     writer: str = ""
 
 
-def _kind(item: EngineContainer, path: str, facts: HostBootFacts) -> str:
-    """What a mounted path is: as the host says, or by its name where that was not read."""
+def _classify_mounted_path(item: EngineContainer, path: str, facts: HostBootFacts) -> str:
+    """Classify a bind-mounted path as a file, socket or directory, guessing by name if unknown."""
     name = posixpath.basename(path).lower()
     if kind := value_of(facts.docker).volatile.get(path):
         return kind
@@ -236,65 +258,78 @@ def _kind(item: EngineContainer, path: str, facts: HostBootFacts) -> str:
 
 
 def mounted_inputs(item: EngineContainer, facts: HostBootFacts) -> Iterator[MountedInput]:
-    """Files, sockets and directories of secrets that Docker mounts from memory at boot."""
+    """Yield the files, sockets and secret directories that a container mounts from tmpfs."""
     for source, inside in item.places.items() if item.restart_policy in LASTING else ():
         path = re.sub("^/var/run(?=/|$)", "/run", source)
         mount = mounting.holder(value_of(facts.mounted), path)
-        emptied = any(_within(path, root) for root in ROOTS)
+        emptied = any(_is_within(path, root) for root in ROOTS)
         if mount is not None and mount.target not in ROOTS:
             emptied = mounting.is_in_memory(mount) and not path.startswith(("/sys/", "/var/log"))
-        if not emptied or path in ROOTS or _OF_THE_SYSTEM.match(path):
+        if not emptied or path in ROOTS or _SYSTEM_PATHS.match(path):
             continue
         device = path.startswith("/dev") and not path.startswith(ROOTS)
-        kind = _kind(item, source, facts)
+        kind = _classify_mounted_path(item, source, facts)
         if device or _MADE_ON_USE.search(path.lower()):
             continue
-        # A container that can write to a directory may fill it for the others.
+        # A container with write access to a directory may populate it for the other containers.
         filled = any(
             source in {*it.places} - {*it.read_only} for it in value_of(facts.docker).containers
         )
         if kind != "directory" or (not filled and _SECRETS.search(f"{path} {inside}".lower())):
-            yield MountedInput(item.name, source, *_order(path, kind, facts))
+            yield MountedInput(
+                item.name, source, *_write_order_relative_to_docker(path, kind, facts)
+            )
 
 
-def _writers(path: str, facts: HostBootFacts) -> list[Unit]:
-    """Units that name the path; else those named after it; else agents for secrets."""
-    units = _started(facts)
+def _likely_writer_units(path: str, facts: HostBootFacts) -> list[Unit]:
+    """Return the units that probably write this path.
+
+    These are units that mention it, else units named after it, else secret management agents.
+    """
+    units = _services_started_at_boot(facts)
     return (
-        [it for it in units if _writes(_uses(it, facts), path)]
+        [it for it in units if _may_write_path(_effective_unit_settings(it, facts), path)]
         or [it for it in units if _is_named_after(it, path) and it.name not in ENGINES]
         or [it for it in units if _AGENT.search(it.name) and not it.name.startswith("systemd-")]
     )
 
 
-def _order(path: str, kind: str, facts: HostBootFacts) -> tuple[Order, str]:
-    """When a boot writes the path, and what does."""
+def _write_order_relative_to_docker(
+    path: str, kind: str, facts: HostBootFacts
+) -> tuple[Order, str]:
+    """Return whether the path is written before or after Docker starts at boot, and by what."""
     units = value_of(facts.units)
     engines = [it for it in units if it.name in ENGINES]
     earlier = {name for it in engines for name in (it.name, *before(units, it.name))}
-    # sops-nix fills a file system of its own before systemd starts.
-    generations = any(it.target == f"{_top(path)}.d" for it in value_of(facts.mounted))
+    # sops-nix populates its own file system before systemd starts.
+    generations = any(
+        it.target == f"{_program_directory(path)}.d" for it in value_of(facts.mounted)
+    )
     in_time = kind == "early" and any(_came_up_at_boot(it, facts) for it in engines)
-    if in_time or generations or _by_tmpfiles(path, facts):
+    if in_time or generations or _is_created_by_tmpfiles(path, facts):
         return "early", "the boot"
-    writers = _writers(path, facts)
+    writers = _likely_writer_units(path, facts)
     if first := next((it for it in writers if it.name in earlier or ".socket" in it.name), None):
         return "early", first.name
-    later = [it for it in _started(facts) if {*it.after} & {*ENGINES}]
+    later = [it for it in _services_started_at_boot(facts) if {*it.after} & {*ENGINES}]
     if kind == "socket":
-        # A daemon that starts beside Docker usually listens long before the first container.
+        # A daemon that starts in parallel with Docker usually listens before any container starts.
         waiting = [it.name for it in writers if it in later and _is_named_after(it, path)]
         return ("late", waiting[0]) if waiting else ("early", "")
-    own = [it.name for it in _started(facts) if it.file.startswith(OWNERS) and it not in engines]
+    own = [
+        it.name
+        for it in _services_started_at_boot(facts)
+        if it.file.startswith(OWNERS) and it not in engines
+    ]
     if writers:
-        # A mounted directory shows what is written into it later.
+        # A bind-mounted directory also shows files that are written into it later.
         return "early" if kind == "directory" else "late", writers[0].name
     candidates = [name for name in own if name in earlier or kind == "directory"]
     candidates += [line.where for line in value_of(facts.engine_waits)]
     if kind == "directory":
-        candidates += [it.file for it in value_of(facts.volatile) if _writes([it], path)]
+        candidates += [it.file for it in value_of(facts.volatile) if _may_write_path([it], path)]
     if not candidates:
         return "late", ""
-    # Whichever unit of the owner writes it, Docker waits for it, unless the file says otherwise.
+    # Docker waits for all custom units, so for the writer too, unless the host reports a late file.
     waits = {*own} <= earlier and value_of(facts.docker).volatile.get(path) != "file"
     return "early" if waits and not path.startswith(ROOTS[1:]) else "unknown", ", ".join(candidates)
