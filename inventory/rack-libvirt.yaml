@@ -1,4 +1,4 @@
-# The embedded rack with libvirt: two hosts, a pair of name servers, a pair of routers, a NAS.
+# The practice rack with libvirt: two hosts, a pair of DNS servers, a pair of routers, a NAS.
 # `inventory/rack.yaml` explains each part.
 site: rack-libvirt
 rack: libvirt
@@ -21,7 +21,7 @@ nodes:
   kvm1:
     address: 10.77.0.11
     api: libvirt
-    # Its guests are containers of libvirt, and not virtual machines.
+    # Its guests are libvirt containers, not virtual machines.
     libvirt_uri: lxc:///system
     boot_budget: 5m
     out_of_band: {url: "https://10.77.0.111", system: kvm1, user: blackstart, password: rack:bmc-password, ca: rack:ca.crt}
@@ -36,7 +36,7 @@ nodes:
   kvm2:
     address: 10.77.0.12
     api: libvirt
-    # Its guests are containers of libvirt, and not virtual machines.
+    # Its guests are libvirt containers, not virtual machines.
     libvirt_uri: lxc:///system
     boot_budget: 5m
     out_of_band: {url: "https://10.77.0.112", system: kvm2, user: blackstart, password: rack:bmc-password, ca: rack:ca.crt}
@@ -61,7 +61,7 @@ nodes:
       cold-start: {until: 2099-12-31, reason: the rack exists to be broken}
     stand_ins: [management controller (Redfish over QEMU)]
 
-# Each is the domain of its own name. The disks of app1 and app2 are on the NAS.
+# Each guest is the libvirt domain of the same name. The disks of app1 and app2 are on the NAS.
 guests:
   dns1:
     node: kvm1
@@ -145,7 +145,7 @@ dns:
     app1.rack.test: {addresses: [10.77.0.80]}
     app2.rack.test: {addresses: [10.77.0.81]}
 
-# The routers hold it in turn (VRRP).
+# The routers take turns holding this address (VRRP).
 virtual_addresses:
   gateway: {address: 10.77.0.2, held_by: [router1, router2]}
 

@@ -1,38 +1,38 @@
-# The embedded rack, written down as an owner would write down their own site.
+# The inventory of the built-in practice rack, written as you would write your own.
 #
-# The inventory is the only thing a person writes. It says what there is, what must
-# come back and in which time, and what may be broken; it never says how.
+# An inventory lists the site's machines and services, how quickly each must recover, and
+# which faults are permitted. docs/inventory.md describes every key.
 #
 #   blackstart inventory check inventory/rack.yaml
 #
 # YAML 1.2: indent by spaces, write dates as 2026-12-31, durations with a unit (90s, 5m).
-# Budgets here are wide, because the rack may run on emulated processors; on hardware
-# yours are what a person in front of a dark television would call "soon".
+# The budgets here are generous, because the rack may run on emulated processors. On real
+# hardware, use the longest outage that the people who depend on a service would put up with.
 
-# The name of the site. A drill breaks nothing unless it is armed by this very name.
+# The name of the site. A drill changes nothing unless you pass this name to --arm.
 site: rack
-# Only the embedded rack has this line: its network and its secrets are known by it.
+# Only the practice rack has this key; it selects the rack's network and secrets.
 rack: pve
 domain: rack.test
 
-# Probes ask so often; the default is once a second. Every answer costs an emulated machine a
-# process or a thread, so more than this would be the outage.
+# The probe rate; the default is once a second. Each answer costs an emulated machine a process
+# or a thread, so a higher rate would itself cause an outage.
 probing:
   rate_hz: 2
   timeout: 2s
-  # `verify` and `graph` take three looks (the site, its hosts' boots, its APIs), elsewhere all at
-  # once. Emulated processors have no time for that: three at once ran into their own bounds.
+  # `verify` and `graph` take three snapshots (site state, boot configuration, APIs), by
+  # default in parallel. On emulated processors, that makes them time out.
   looks_at_once: 1
-# Recovered means held: good without a gap for so long, and not the first good answer.
+# To count as recovered, everything must answer without interruption for this long.
 hold: 10s
-# What converges by itself (DNS caches, placement) is given so long before it is compared.
+# DNS caches and guest placement get this long to settle before the site is compared.
 settle: 60s
-# A fault that needs undoing carries its undo on the target: it fires there when the harness
-# has given no sign of life for so long, whatever became of the harness.
+# The dead-man timer: a target reverts its fault by itself after this long without contact
+# from blackstart, whatever has happened to blackstart.
 dead_man: 20s
 
-# How machines are reached. Host keys are verified against known_hosts, always.
-# A secret is a reference: env:NAME, file:/path, or, here only, rack:NAME.
+# The default ssh login. Host keys are always verified against known_hosts.
+# Secrets are references: env:NAME, file:/path or, only in this inventory, rack:NAME.
 ssh:
   user: root
   key: rack:id_ed25519
@@ -50,19 +50,19 @@ nodes:
     api: proxmox
     # From the fault to the end of the boot.
     boot_budget: 5m
-    # How long its shutdown takes; a journal or a drill that has measured it counts first.
+    # How long its shutdown takes; a time measured by the journal or a drill takes precedence.
     stop_budget: 35s
-    # The way in when the machine itself is dead. A power cut needs it.
+    # The BMC, which works even when the machine is down. A power cut needs it.
     out_of_band:
       url: https://10.77.0.111
       system: pve1
       user: blackstart
       password: rack:bmc-password
       ca: rack:ca.crt
-    # The same controller in its other language; it has the serial console, too.
+    # The same BMC over IPMI, which also provides the serial console.
     ipmi: {address: 10.77.0.111, user: blackstart, password: rack:bmc-password}
-    # Consent: which fault, until when (that day included). Without it nothing is broken.
-    # The rack exists to be broken; yours should get dates that are near.
+    # Consent: the permitted faults, each until a date (inclusive). Any other fault is refused.
+    # The rack exists to be broken; on your own site, keep the dates near.
     may_break:
       reboot:
         until: 2099-12-31
@@ -70,26 +70,26 @@ nodes:
       power-cut:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # Every machine of the site at once. Each consents by itself, or nobody goes dark.
+      # All machines lose power at once. Every node must consent, or the drill is refused.
       cold-start:
         until: 2099-12-31
         reason: the rack exists to be broken
       power-history:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # A guest may be killed for want of memory.
+      # The OOM killer may end a guest.
       memory:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # It alone loses the NAS, on which nothing is changed.
+      # Only this node loses the NAS; nothing is changed on the NAS.
       nas-cut-off:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # Copies of guests are restored beside them, and destroyed.
+      # Copies of guests are restored beside the originals, and then destroyed.
       rehearsal:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # The same, while MAAS imports its boot images.
+      # Memory pressure while MAAS imports its boot images.
       image-sync:
         until: 2099-12-31
         reason: the rack exists to be broken
@@ -135,11 +135,11 @@ nodes:
       rehearsal:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # It alone loses the NAS, on which nothing is changed.
+      # Only this node loses the NAS; nothing is changed on the NAS.
       nas-cut-off:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # The shutdown command of its upsmon.
+      # Runs the shutdown command that its upsmon would run.
       ups-shutdown:
         until: 2099-12-31
         reason: the rack exists to be broken
@@ -147,7 +147,7 @@ nodes:
       packet-loss:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # Ten minutes back, with its time-keeping paused.
+      # Its clock is set back ten minutes, with time synchronisation paused.
       clock-step:
         until: 2099-12-31
         reason: the rack exists to be broken
@@ -155,8 +155,8 @@ nodes:
       - Proxmox VE API, qm, pvesm, pvecm
       - management controller (Redfish over QEMU)
 
-  # Storage and backups live here, and the third vote of the cluster. It may fail to serve
-  # in three ways; its power is only cut with that of all the others.
+  # The NAS holds storage and backups, and the cluster's third vote. Three faults interrupt
+  # its file service; it loses power only together with all other nodes.
   nas1:
     address: 10.77.0.20
     role: nas
@@ -170,19 +170,19 @@ nodes:
       ca: rack:ca.crt
     ipmi: {address: 10.77.0.120, user: blackstart, password: rack:bmc-password}
     may_break:
-      # The server's unit is stopped: clients hang, and wait for its grace afterwards.
+      # The NFS server is stopped: clients hang, and then wait for its grace period.
       nas-stop:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # Packets to it are dropped: it looks well to itself, and clients hang.
+      # Packets to the NAS are dropped: it looks healthy locally, but clients hang.
       nas-block:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # Its processors are busy. A hypervisor's would starve the emulated machines beside it.
+      # CPU load. On a hypervisor, this would starve the other emulated machines.
       cpu-load:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # It runs and no longer exports: handles of clients go stale.
+      # The server runs but exports nothing, so the clients' file handles go stale.
       nas-stale:
         until: 2099-12-31
         reason: the rack exists to be broken
@@ -195,7 +195,7 @@ nodes:
     stand_ins:
       - management controller (Redfish over QEMU)
 
-# Who hangs on which power. NUT is real; the UPS is an imitation that behaves as declared here.
+# What is plugged into the UPS. NUT is real; the UPS is emulated and behaves as declared here.
 power:
   supplies:
     rack:
@@ -203,14 +203,14 @@ power:
       name: rackups
       feeds: [nas1, pve1, pve2, switch]
       secondaries: [pve1, pve2]
-      # It cuts and restores its outlets when ordered, even if the mains are back by then.
+      # It cycles its outlets on command, even if mains power has returned by then.
       cycles_on_mains: true
   network: [switch]
 
 # Every guest that must come back, with the address and MAC it must come back with.
-# `budget` runs from the fault to the moment from which it is good and stays good.
+# `budget` is the time allowed from the fault until the guest is healthy again and stays so.
 guests:
-  # DHCP and DNS of the whole site: nothing else is well for long without it.
+  # Provides DHCP and DNS for the whole site, so everything else depends on it.
   maas:
     vmid: 102
     kind: qemu
@@ -224,14 +224,14 @@ guests:
       service-restart:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # Held away for longer than a lease, so that every guest loses its address.
+      # DHCP is stopped for longer than a lease, so that every guest loses its address.
       service-stop:
         until: 2099-12-31
         reason: the rack exists to be broken
       guest-reboot:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # Its hypervisor may be short of memory for that, and kill it.
+      # The import may exhaust its hypervisor's memory, which then kills this guest.
       image-sync:
         until: 2099-12-31
         reason: the rack exists to be broken
@@ -245,7 +245,7 @@ guests:
     mac: bc:24:11:77:00:3c
     names: [docker1.rack.test, web.rack.test]
     budget: 5m
-    # Containers can only be seen from inside, so the harness may log in here.
+    # Containers can be read only from inside the guest, so blackstart may log in here.
     ssh: true
     may_break:
       memory:
@@ -257,11 +257,11 @@ guests:
       guest-stop:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # The same, and Docker knows none of its containers any more: the site must redeploy them.
+      # The guest is stopped and Docker loses its containers, so the site must redeploy them.
       containers-lost:
         until: 2099-12-31
         reason: the rack exists to be broken
-      # Its DHCP client asks anew, and may come back at another address.
+      # Its DHCP client requests a new lease, and may get another address.
       lease-renewal:
         until: 2099-12-31
         reason: the rack exists to be broken
@@ -282,7 +282,7 @@ guests:
     mac: bc:24:11:77:00:47
     names: [k3s1.rack.test]
     budget: 5m
-    # To look at its k3s from inside, when a drill is about its address.
+    # Lets blackstart inspect k3s inside the guest when a drill concerns its address.
     ssh: true
     may_break:
       guest-stop:
@@ -342,7 +342,7 @@ guests:
     mac: bc:24:11:77:00:50
     names: [app1.rack.test]
     budget: 5m
-    # To make its DHCP client ask anew.
+    # Lets blackstart make its DHCP client request a new lease.
     ssh: true
     may_break:
       guest-stop:
@@ -352,7 +352,7 @@ guests:
         until: 2099-12-31
         reason: the rack exists to be broken
 
-# What gives out the addresses: its reservations and its DHCP are held against what is declared.
+# MAAS assigns the addresses; its reservations and DHCP are compared with this inventory.
 maas:
   url: https://10.77.0.53:5443/MAAS
   key: rack:maas-api-key
@@ -393,7 +393,7 @@ compose:
     services: [web]
     sentinel: /opt/web/data/index.html
 
-# What a person would notice.
+# The services whose outage a user would notice.
 services:
   web:
     http: http://10.77.0.60/
@@ -416,9 +416,9 @@ services:
     guest: k3s3
     budget: 5m
 
-# NFS mounts: who mounts what where, and from whom. A mount that is there need not answer:
-# each is asked on its host, and a drill on the NAS is proven by these clients. The budget
-# holds for a reboot of the host as well, which takes its mounts along.
+# NFS mounts: which host mounts what, where, and from which server. A mount can be listed and
+# still hang, so each is probed on its host; a fault on the NAS is measured on these clients.
+# The budget also applies when the host reboots, which takes its mounts down too.
 mounts:
   pve1-vms: {host: pve1, path: /mnt/nas/vms, server: nas1, export: /export/vms, budget: 5m}
   pve1-backups:
@@ -427,57 +427,57 @@ mounts:
   pve2-backups:
     {host: pve2, path: /mnt/nas/backups, server: nas1, export: /export/backups, budget: 5m}
 
-# What no drill may take from the house, whatever it breaks: once none of a group has
-# answered for `grace`, the drill ends at once and everything is put back.
+# What no drill may take down completely: if no member of a group answers for `grace`, the
+# drill stops at once and reverts its fault.
 never_down:
   household-dns:
     any_of: [dns/maas, dns/dns2]
     grace: 5s
 
-# Certificates are bound to addresses: a guest that returns at another one is refused
-# by its peers, and a whole cluster goes down although every machine of it is up.
+# These certificates contain IP addresses. A guest that comes back with another address is
+# rejected by its peers, so a cluster can be down although all of its machines are up.
 certificates:
   k3s1: {guest: k3s1, port: 6443, ca: rack:ca.crt}
   k3s2: {guest: k3s2, port: 6443, ca: rack:ca.crt}
   k3s3: {guest: k3s3, port: 6443, ca: rack:ca.crt}
 
-# Who gives addresses on a wire, asked on an interface of the machine that runs the drill. The
-# harness runs in the rack's own network namespace, whose bridge is br0. Anybody else who
-# offers there is a finding. The guest's own budget, and a while for what follows its boot.
+# The DHCP server, probed from an interface of the machine that runs the drill. blackstart runs
+# in the rack's network namespace, whose bridge is br0. An offer from any other server is a
+# finding. The budget is the guest's own, plus time for the server to start.
 dhcp:
   maas:
     address: 10.77.0.53
     interface: br0
     guest: maas
     budget: 6m
-    # Around a drill a lease is really taken, renewed and given back: a server that cannot
-    # write its lease file offers, too. It costs an address of the pool for a moment.
+    # Before and after a drill, a real lease is taken, renewed and released, because a server
+    # that cannot write its lease file still makes offers. This briefly uses a pool address.
     lease: true
 
-# The cluster's own view of its nodes. Three servers, of which two are a quorum: with pve2
-# two go down at once, and nobody can be asked until one is back.
+# The k3s cluster. It needs two of its three servers; pve2 hosts two, so while pve2 is down
+# the API does not answer.
 k3s:
   servers: [k3s1, k3s2, k3s3]
-  # Of an account that may list nodes and nothing else (docs/k3s.md).
+  # The token of an account that may only list nodes (docs/k3s.md).
   token: rack:k3s-token
   ca: rack:ca.crt
 
-# No Proxmox node is taken down without a fresh copy of the cluster's configuration: the
-# newest file below the path counts, by that host's own clock. The rack makes one at its
-# first start and then every night that it sees.
+# A drill takes no Proxmox VE node down without a recent copy of the cluster's configuration.
+# The newest file below the path counts, by that host's clock. The rack makes a copy at its
+# first start, and then every night while it runs.
 backups:
   etc_pve: {host: nas1, path: /export/backups/etc-pve, max_age: 8d}
 
-# Differences after a drill that are accepted, each with a reason and an end. None here:
-# a healthy rack comes back as it was. An example:
+# Differences after a drill that are tolerated, each with a reason and an expiry date. There
+# are none here, because a healthy rack comes back unchanged. An example:
 #
 # tolerate:
 #   - path: hosts/pve1/failed_units
 #     reason: the sensor daemon loses its race at boot, ticket 12
 #     until: 2026-12-31
 
-# Findings of `blackstart verify` that the owner lives with: which check of which target, why,
-# and until when (that day included). Each is shown in every run all the same.
+# Findings of `blackstart verify` that are accepted: the check, its target, the reason, and the
+# last day. Every run still shows them.
 accept:
   - check: dhcp_has_a_second_server
     target: rack
@@ -500,9 +500,9 @@ accept:
     reason: a boot on emulated processors is shorter so, and each drill asks its containers
     until: 2099-12-31
 
-# What `blackstart verify` asks and what means nothing here, each with its reason. It is asked
-# all the same and shown; an entry that is not needed is itself a finding. What is wrong and
-# accepted for a while belongs into `accept:`, with a date.
+# Checks of `blackstart verify` that do not apply here, each with its reason. They still run and
+# are shown; an entry that is not needed is itself a finding. A real problem that is accepted
+# for a while belongs in `accept:`, with a date.
 not_applicable:
   - check: next_kernel_is_whole
     targets: [pve1, pve2, nas1]
@@ -517,7 +517,7 @@ not_applicable:
     targets: [nas1]
     reason: a node exporter is on the hypervisors only (docs/rack.md)
 
-# What a drill here really exercises; the report shows it beside the stand-ins.
+# The real software that drills exercise here; the report lists it next to the stand-ins.
 real:
   - Linux kernel and systemd on three QEMU machines that really reboot and lose power
   - corosync quorum with a quorum device
@@ -525,7 +525,7 @@ real:
   - Docker Engine and Compose, TLS certificates
   - NUT (upsd, upsmon, dummy-ups and the shutdown hook)
 
-# What is no real product here; the report says so, too.
+# The emulated parts of the rack; the report lists these too.
 stand_ins:
   - Proxmox VE API (qm, pvesm, pvecm, /etc/pve) on pve1 and pve2
   - MAAS API and image sync on maas (its DHCP and DNS servers are real)

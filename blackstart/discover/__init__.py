@@ -1,1 +1,1 @@
-"""Writes a first inventory from what the APIs show, for a person to complete."""
+"""Generates a first inventory from APIs and hosts, for the user to complete."""

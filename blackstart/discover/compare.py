@@ -1,4 +1,4 @@
-"""What a site has and an inventory lacks, as YAML to paste; and the other way round."""
+"""Compares a discovered site with an existing inventory; missing entries become YAML to paste."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ Entries = Mapping[str, Any]
 
 
 def compared(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
-    """Lines for a person. Entries belong together by name or address, mounts by host and path.
+    """Yield the output of ``discover --compare``: what the inventory lacks, and what differs.
 
-    Consents, budgets and everything else that only an owner knows are not compared.
+    Entries are matched by name or address, and mounts by host and path. Consents, budgets and other
+    settings that only the user knows are not compared.
     """
     same = _Names(found, declared)
     lacking = [line for kind, new in lacks(found, declared).items() for line in _section(kind, new)]
@@ -37,14 +38,15 @@ def compared(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
 
 
 def lacks(found: Inventory, declared: Inventory) -> dict[tuple[str, ...], Entries]:
-    """What the inventory lacks: new entries by name, by the keys that lead to their section."""
+    """Return the discovered entries that the inventory lacks, by section path and name."""
     same = _Names(found, declared)
     every = {kind: _lacking(kind, found, declared, same) for kind in _KINDS}
     return {kind: new for kind, new in every.items() if new}
 
 
 class _Names:
-    """Names of nodes and guests as the inventory calls them, found by name, else by address."""
+    """Translates the names of discovered machines to those in the inventory, matching by address.
+    """
 
     def __init__(self, found: Inventory, declared: Inventory) -> None:
         self._known: dict[str, str] = {}
@@ -125,14 +127,14 @@ def _lacking(kind: tuple[str, ...], found: Inventory, declared: Inventory, same:
 
 
 def _section(kind: tuple[str, ...], new: Entries) -> Iterator[str]:
-    """Entries below their section."""
+    """Yield the YAML lines of a section's heading and its new entries."""
     for depth, word in enumerate(kind):
         yield f"{'  ' * depth}{word}:"
     yield from (dumped({name: body}, 2 * len(kind)) for name, body in new.items())
 
 
 def _login(found: Inventory, declared: Inventory, name: str) -> Entries:
-    """``ssh:`` of a node, unless the inventory's own means the same."""
+    """Return a discovered node's ``ssh:`` entry, unless it equals the inventory's default."""
     access = found.nodes[name].ssh or found.ssh
     if access == declared.ssh:
         return {}
@@ -157,7 +159,7 @@ def _moved(found: Inventory, declared: Inventory) -> Iterator[str]:
 
 
 def _replugged(found: Inventory, declared: Inventory, same: _Names) -> Iterator[str]:
-    """Of each UPS that both have: who obeys it and is not declared so, and the other way round."""
+    """Yield a comment for each machine whose UPS monitor disagrees with the declared ``power:``."""
     actual = {key: body for key, _, body in _supplies(found, same)}
     read = {same(name) for name in _machines(found) if found.ssh_of(name) is not None}
     for key, label, body in _supplies(declared, str):
@@ -175,6 +177,6 @@ def _replugged(found: Inventory, declared: Inventory, same: _Names) -> Iterator[
 
 
 def _plain(part: Any, *keys: str) -> dict[str, Any]:
-    """These values as the inventory writes them, without what is so anyway."""
+    """Return the given fields of a section as plain YAML data, omitting defaults."""
     written = part.model_dump(mode="json", include={*keys}, exclude_defaults=True)
     return {key: written[key] for key in keys if key in written}

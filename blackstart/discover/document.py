@@ -1,5 +1,7 @@
-"""Writes an inventory from a survey: strict, without any consent, with comments where a person must
-decide. It contains secrets only as references.
+"""Renders discovered data as the text of an inventory.
+
+The result permits no faults, refers to secrets without containing them, and has comments wherever
+the user must decide something.
 """
 
 from __future__ import annotations
@@ -25,14 +27,14 @@ from blackstart.model.parts import Domain, with_colons
 from blackstart.model.survey import BackupJob, Survey
 from blackstart.shipped import example
 
-# --- Comments about what was seen and has no place in the inventory yet.
+# --- Comments about discovered things that have no entry in the inventory yet.
 
 NO_NODES: Mapping[str, str] = {}
 _SID = {"vm": "qemu", "ct": "lxc"}
 
 
 def to_add() -> tuple[str, ...]:
-    """What no API shows, and a person adds."""
+    """Return the comment lines that list what cannot be discovered and must be added by hand."""
     return (
         "decide: which services must keep working? To declare dns, services, mounts, compose, k3s,",
         f"dhcp and never_down, see {example()}.",
@@ -42,9 +44,9 @@ def to_add() -> tuple[str, ...]:
 def closing(
     survey: Survey, names: Mapping[int, str], nodes: Mapping[str, str] = NO_NODES
 ) -> Iterator[str]:
-    """Comment lines: stores, backups, high availability, guests that stay off, what to add.
+    """Yield the final comments: storages, backups, high availability, and what to add by hand.
 
-    ``nodes`` are those that are declared, with their addresses.
+    ``nodes`` are the declared nodes, with their addresses.
     """
     for line in _lines(survey, names, nodes):
         yield f"# {line}"
@@ -76,7 +78,7 @@ def _stores(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]:
 
 
 def _servers(survey: Survey) -> dict[str, str]:
-    """Addresses of machines outside the cluster that stores come from, with a name for each."""
+    """Map the address of each storage server outside the cluster to a generated node name."""
     inside = {node.address for node in survey.nodes}
     for guest in survey.guests:
         shown = (guest.facts.interfaces.value or {}).values()
@@ -103,7 +105,7 @@ def _backups(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
         yield _unread(uncovered)
     elif uncovered.value:
         yield from _folded(f"no job covers {_all_named(uncovered.value, names)}")
-    # The vendor's list of what no job covers takes a job that is disabled for one.
+    # Proxmox VE's list of uncovered guests counts a disabled job as coverage.
     for disabled, vmids in _only_disabled(jobs.value or ()).items():
         are = "is" if len(disabled) == 1 else "are"
         only = f"only {one_line(', '.join(disabled))}, which {are} disabled"
@@ -111,7 +113,7 @@ def _backups(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
 
 
 def _only_disabled(jobs: Iterable[BackupJob]) -> dict[tuple[str, ...], list[int]]:
-    """Guests that no enabled job covers, by the disabled ones that do."""
+    """Return the guests that only disabled backup jobs cover, grouped by those jobs."""
     safe = {vmid for job in jobs if job.enabled for vmid in job.guests}
     waiting: dict[int, tuple[str, ...]] = {}
     for job in jobs:
@@ -145,7 +147,7 @@ def _all_named(vmids: Iterable[int], names: Mapping[int, str]) -> str:
 
 
 def _folded(text: str) -> Iterator[str]:
-    """A list of guests that may be long: none of them is cut off."""
+    """Wrap a possibly long list of guests into indented lines, without truncating it."""
     yield from textwrap.wrap(text, 96, initial_indent="  ", subsequent_indent="    ")
 
 
@@ -153,11 +155,10 @@ def _unread(seen: Observed[Any]) -> str:
     return "  " + one_line(f"could not be read: {seen.source}: {seen.error}")
 
 
-# --- Writes an inventory from a survey: strict, without any consent, with comments where a person
-# must
+# --- The inventory's text.
 
 HOME_DOMAIN = "home.arpa"
-"""Reserved for homes (RFC 8375); for a site without a search domain."""
+"""The domain for a site without a search domain; reserved for home networks (RFC 8375)."""
 NO_HOSTS = Hosts()
 NO_GUESTS, NO_DOMAINS = guests.Placement((), ()), domains.DomainPlacement()
 _DOMAIN: TypeAdapter[str] = TypeAdapter(Domain)
@@ -165,9 +166,9 @@ _DOMAIN: TypeAdapter[str] = TypeAdapter(Domain)
 
 @dataclass(frozen=True, slots=True)
 class MaasFound:
-    """The inventory's section for MAAS, its address, its reservations, and remarks.
+    """What was discovered from MAAS: its inventory section, address, reservations and remarks.
 
-    ``machines``: machines and devices, for a site where no other API shows nodes and guests.
+    ``machines`` are its machines and devices, for a site where no other API lists nodes and guests.
     """
 
     section: Mapping[str, str]
@@ -185,7 +186,7 @@ def inventory_text(
     taken_at: str,
     hosts: Hosts = NO_HOSTS,
 ) -> str:
-    """The whole file. Raises ``Unproven`` when no node can be declared."""
+    """Render the inventory of a Proxmox VE cluster. Raises ``Unproven`` if no node is usable."""
     found = nodes.members(survey.nodes, access)
     if not found.addresses:
         gone = "; ".join(found.left_out) or "the API lists none"
@@ -196,7 +197,7 @@ def inventory_text(
     whole = not placement.left_out and survey.hidden.value == {}
     read = _Read.of(hosts, found.addresses, guests_at, maas.reserved if maas else {}, whole=whole)
     source = f"the API of Proxmox VE {survey.version}"
-    # Named hosts give a site its name, whether or not they run Proxmox VE.
+    # A site that was discovered through its hosts is named after their domain.
     site = survey.name if access.token else hosts.domain.value or survey.name
     lines = [
         *_head(f"{source}{read.beside}", taken_at, site, survey.domain, hosts),
@@ -216,7 +217,7 @@ def inventory_text(
 
 
 def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> str:
-    """The inventory of a site from MAAS alone. Raises ``Unproven`` without a usable machine."""
+    """Render an inventory from MAAS's machines. Raises ``Unproven`` if none is usable."""
     found = machines.place(maas.machines)
     if not found.nodes and not hosts:
         gone = "; ".join(found.left_out) or "it lists no machines"
@@ -240,7 +241,7 @@ def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> st
 
 
 def cluster_text(hosts: Hosts, maas: MaasFound | None, taken_at: str) -> str | None:
-    """Return the inventory of the cluster that pvesh has shown on these hosts, if it has."""
+    """Render the inventory of the cluster that pvesh found on these hosts; ``None`` if none."""
     if hosts.cluster is None:
         return None
     reached = {host.name: host.address for host in hosts.found if host.runs("proxmox")}
@@ -249,7 +250,7 @@ def cluster_text(hosts: Hosts, maas: MaasFound | None, taken_at: str) -> str | N
 
 
 def hosts_text(hosts: Hosts, taken_at: str) -> str:
-    """Return the inventory of at least one host that was read, with the guests that it shows."""
+    """Render an inventory from one or more hosts that were read over ssh, with their guests."""
     if text := cluster_text(hosts, None, taken_at):
         return text
     read, domain = _Read.of(hosts, {}, {}, {}, whole=True), hosts.domain
@@ -269,7 +270,7 @@ def hosts_text(hosts: Hosts, taken_at: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Read:
-    """Hosts that were read by ssh, at their places in the inventory."""
+    """The hosts that were read over ssh, with their guests and mounts, named for the inventory."""
 
     placement: HostPlacement
     domains: domains.DomainPlacement
@@ -287,7 +288,8 @@ class _Read:
         *,
         whole: bool,
     ) -> _Read:
-        """``whole``: no guest of these nodes was left out."""
+        """Match the hosts to the nodes and guests of an API; ``whole`` means no guest was left out.
+        """
         placement = hosts.place(nodes, guests)
         inside = domains.place(placement, {**nodes, **guests}, reserved)
         if inside.placed:  # some of the hosts may be guests of another
@@ -304,7 +306,7 @@ class _Read:
         return cls(placement, inside, mounts, {**known, **mounts.stores})
 
     def nodes(self) -> Iterator[str]:
-        """Lines below ``nodes:`` for what no API shows."""
+        """Yield the lines below ``nodes:`` for the machines that no API lists."""
         yield from self.placement.written()
         yield from served.stores(self.mounts)
 
@@ -314,11 +316,11 @@ class _Read:
         return f" and {_counted(hosts)}" if hosts else ""
 
     def guests(self) -> tuple[str, ...]:
-        """Lines below ``guests:`` for those that were read over ssh."""
+        """Return the lines below ``guests:`` for the guests that were read over ssh."""
         return tuple(domains.written(self.domains, self.placement))
 
     def guests_alone(self) -> Iterator[str]:
-        """The same with their section, where no API shows others."""
+        """Yield a complete ``guests:`` section, for a site where no API lists other guests."""
         if self.domains != NO_DOMAINS:
             yield from guests.written(NO_GUESTS, (), more=self.guests())
             yield ""
@@ -370,7 +372,8 @@ def _proxmox(access: Access) -> Iterator[str]:
 
 
 def _maas(maas: MaasFound, read: _Read, guests: Mapping[str, str]) -> Iterator[str]:
-    """The section for MAAS and the machine it runs on; ``guests``: addresses by name."""
+    """Yield the ``maas:`` section, with the machine that runs it; ``guests`` has addresses by name.
+    """
     section = dict(maas.section)
     if "fingerprint" in section:
         section["fingerprint"] = with_colons(section["fingerprint"])

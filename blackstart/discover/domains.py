@@ -1,4 +1,4 @@
-"""Guests that an inventory can contain, from hypervisors that were read by ssh."""
+"""Turns the guests of hypervisors that were read over ssh into inventory entries."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ OUTSIDE = "only its host reports it, not a guest agent; is it fixed, and reachab
 
 @dataclass(frozen=True, slots=True)
 class DomainPlaced:
-    """A guest by its name in the inventory, and its node."""
+    """A guest that was read over ssh, with its name, node and address in the inventory."""
 
     name: str
     node: str
@@ -31,7 +31,7 @@ class DomainPlaced:
 
 @dataclass(frozen=True, slots=True)
 class DomainPlacement:
-    """Guests that can be declared, and why others cannot."""
+    """The guests read over ssh that can be declared, and the reasons why the others cannot."""
 
     placed: tuple[DomainPlaced, ...] = ()
     left_out: tuple[str, ...] = ()
@@ -43,10 +43,10 @@ class DomainPlacement:
 
 
 def place(found: HostPlacement, others: Mapping[str, str], reserved: Reserved) -> DomainPlacement:
-    """Each guest of a host that no API shows, with a known and unique address.
+    """Select and name the guests of hosts that no API lists; each needs a unique address.
 
-    ``others`` are the declared nodes and guests, with their addresses. One that was read by ssh
-    itself keeps the name that it has as a host.
+    ``others`` are the declared nodes and guests, with their addresses. A guest that was also read
+    as a host keeps that name.
     """
     carriers = [it for it in found.placed if not it.section and ssh_hypervisors(it.host.seen)]
     hosts = [it for it in found.placed if not it.section and it not in carriers]
@@ -75,7 +75,7 @@ def place(found: HostPlacement, others: Mapping[str, str], reserved: Reserved) -
 
 
 def written(found: DomainPlacement, hosts: HostPlacement) -> Iterator[str]:
-    """Lines below ``guests:``."""
+    """Yield the YAML lines below ``guests:`` for these guests."""
     for item in found.placed:
         seen = item.seen
         if item.known.decide:
@@ -89,7 +89,7 @@ def written(found: DomainPlacement, hosts: HostPlacement) -> Iterator[str]:
 
 
 def _address(seen: DomainSeen, reserved: Reserved) -> Known | Unknown:
-    """As for any guest; else the one address that its host has for one of its cards."""
+    """Return a guest's address as ``address_of`` does, else the one that its host knows."""
     known = address_of(seen, reserved)
     if isinstance(known, Known):
         return known
@@ -101,12 +101,12 @@ def _address(seen: DomainSeen, reserved: Reserved) -> Known | Unknown:
 
 
 def _read_itself(address: str, hosts: Collection[HostPlaced]) -> str | None:
-    """The name of the host that is this guest."""
+    """Return the name of the host, if any, that was read over ssh at this guest's address."""
     return next((it.name for it in hosts if address in it.host.addresses), None)
 
 
 def _free(seen: DomainSeen, node: str, taken: Collection[str]) -> str:
-    """A name that no other has: its own, else with that of its node, else with a number."""
+    """Return an unused name for a guest: its own, else with its node's name or a number added."""
     plain = label(seen.name, "vm")
     ends = chain(("", f"-{node}"), (f"-{number}" for number in count(2)))
     offered = (plain[: max(MOST - len(end), 1)].rstrip("-") + end[:MOST] for end in ends)

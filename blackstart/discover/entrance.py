@@ -1,4 +1,4 @@
-"""Parses the address of an API as typed, or as copied from a browser."""
+"""Parses the API and host addresses that a user passes to ``discover``."""
 
 from __future__ import annotations
 
@@ -20,21 +20,23 @@ _OWN_PATHS = ("", "api2", "api2/json")
 
 @dataclass(frozen=True, slots=True)
 class Entrance:
-    """An API's host (IPv6 without brackets) and port."""
+    """The host (IPv6 without brackets) and port of an API."""
 
     host: str
     port: int
 
     @property
     def ip(self) -> IPv4Address | IPv6Address | None:
-        """The host as an address; ``None`` for a name."""
+        """The host as an IP address; ``None`` if it is a name."""
         with suppress(ValueError):
             return ip_address(self.host)
         return None
 
     @property
     def lasting(self) -> str | None:
-        """The host as an address that an inventory can hold: not a name, not link-local IPv6."""
+        """The host if an inventory can use it as an address; ``None`` for a name or link-local
+        IPv6.
+        """
         found = self.ip
         if found is None or (found.version == 6 and found.is_link_local):
             return None
@@ -43,7 +45,8 @@ class Entrance:
 
 @dataclass(frozen=True, slots=True)
 class LibvirtEntrance:
-    """A host with libvirt: the login (``user`` may be empty), and files that the URL names."""
+    """A parsed libvirt URL: the ssh login (``user`` may be empty) and the key files that it names.
+    """
 
     user: str
     host: str
@@ -53,8 +56,9 @@ class LibvirtEntrance:
 
 
 def proxmox_entrance(text: str) -> Entrance:
-    """``https://192.0.2.11:8006``, with optional scheme, port and final slash, or with the path
-    that a browser shows. Raises ``UsageError``.
+    """Parse a Proxmox VE URL such as ``https://192.0.2.11:8006``. Raises ``UsageError``.
+
+    The scheme, port and final slash are optional, and a URL copied from a browser works too.
     """
     parts = _split(_whole(text.strip()), "--proxmox")
     if parts.scheme != "https":
@@ -65,9 +69,9 @@ def proxmox_entrance(text: str) -> Entrance:
 
 
 def ssh_entrance(text: str, option: str = "--host") -> tuple[str, str, int | None]:
-    """User (or empty), host and port (or ``None``) of ``[USER@]HOST[:PORT]``.
+    """Parse ``[USER@]HOST[:PORT]`` into the user (or empty), host and port (or ``None``).
 
-    IPv6 goes in brackets before a port. Raises ``UsageError``.
+    An IPv6 address needs brackets before a port. Raises ``UsageError``.
     """
     user, _, place = text.strip().rpartition("@")
     with suppress(ValueError):
@@ -83,9 +87,9 @@ def ssh_entrance(text: str, option: str = "--host") -> tuple[str, str, int | Non
 
 
 def libvirt_entrance(text: str) -> LibvirtEntrance:
-    """``qemu+ssh://root@192.0.2.21/system``, as virsh(1) takes it. Raises ``UsageError``.
+    """Parse a libvirt URL such as ``qemu+ssh://root@192.0.2.21/system``. Raises ``UsageError``.
 
-    blackstart runs virsh on the host itself, so only URLs that name a login there fit.
+    blackstart runs virsh on the host itself, so only ssh URLs are accepted.
     """
     example = "write qemu+ssh://root@HOST/system"
     try:
@@ -123,9 +127,9 @@ def _user(text: str, option: str) -> str:
 
 
 def maas_url(text: str) -> str:
-    """``http(s)://HOST:PORT/MAAS``; a missing ``/MAAS`` is added. Raises ``UsageError``.
+    """Validate a MAAS URL, adding ``/MAAS`` if it is missing. Raises ``UsageError``.
 
-    The scheme is required: it decides whether the key travels encrypted.
+    The scheme is required, because it decides whether the key is sent encrypted.
     """
     example = "write https://192.0.2.53:5443/MAAS"
     parts = _split(text.strip(), "--maas")
@@ -145,7 +149,7 @@ def _whole(text: str) -> str:
 
 
 def _split(url: str, option: str) -> SplitResult:
-    """The parts of a URL. Errors do not show it, because it may contain a login."""
+    """Split a URL. Errors do not quote it, because it may contain credentials."""
     try:
         parts = urlsplit(url)
         port = parts.port

@@ -1,4 +1,4 @@
-"""Selects the guests that an inventory can contain, with reasons for the others."""
+"""Turns the guests of a Proxmox VE cluster into inventory entries, or says why it cannot."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _ELSEWHERE = Unknown("its node is left out")
 
 @dataclass(frozen=True, slots=True)
 class Placed:
-    """A guest in the inventory."""
+    """A discovered guest, with its name and address in the inventory."""
 
     name: str
     guest: GuestSeen
@@ -27,14 +27,14 @@ class Placed:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """Guests that can be declared, and descriptions of the others."""
+    """The discovered guests that can be declared, and the reasons why the others cannot."""
 
     placed: tuple[Placed, ...]
     left_out: tuple[str, ...]
 
 
 def place(survey: Survey, nodes: Mapping[str, str], reserved: Reserved) -> Placement:
-    """Each guest on a declared node with a known and unique address."""
+    """Select and name the guests that are on a declared node and have a known, unique address."""
     placed: list[Placed] = []
     left_out: list[str] = []
     names = guest_names(survey.guests, set(nodes))
@@ -59,7 +59,7 @@ def written(
     hosts: HostPlacement = NO_HOSTS,
     more: Sequence[str] = (),
 ) -> Iterator[str]:
-    """The guests' lines in the inventory; ``more`` are those of further guests."""
+    """Yield the inventory's ``guests:`` section; ``more`` are the lines of further guests."""
     yield "# decide: which of these guests must recover, and how quickly? `budget:` is the time"
     yield "# allowed from the fault until the guest is healthy again (default: 5 minutes)."
     yield "guests:" if found.placed or has_entries(more) else "guests: {}"
@@ -73,12 +73,13 @@ def written(
 
 
 def has_entries(lines: Iterable[str]) -> bool:
-    """Whether any of them is more than a comment."""
+    """Return whether any of these YAML lines is not a comment."""
     return any(not line.lstrip().startswith("#") for line in lines)
 
 
 def hidden(seen: Observed[dict[str, str]]) -> Iterator[str]:
-    """What the token may not see: guests, and whatever else is missing below."""
+    """Yield comments about the paths that are hidden from the API token, and how to grant access.
+    """
     if seen.value is None:
         error = one_line(str(seen.error))
         yield f"  # decide: guests may be hidden from the token; its rights were not read: {error}"
@@ -107,7 +108,11 @@ def _guest(item: Placed, more: Mapping[str, Any]) -> Iterator[str]:
 def entry(
     name: str, facts: GuestFacts, body: Mapping[str, Any], more: Mapping[str, Any]
 ) -> Iterator[str]:
-    """Yield a guest's lines. One that is off although its node starts it may be broken."""
+    """Yield a guest's YAML entry.
+
+    A guest that is off gets ``running: false``, unless it is set to start at boot and so may have
+    failed.
+    """
     off: dict[str, bool] = {}
     if facts.status.value is None:
         error = one_line(str(facts.status.error))

@@ -1,4 +1,4 @@
-"""Nodes of a site from hosts that were read by ssh, beside what an API shows or without one."""
+"""Turns hosts that were read over ssh into nodes, merging them with those that an API lists."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ _CARRIERS: frozenset[Kind] = frozenset({*HYPERVISORS, "k3s-server", "k3s-agent"}
 
 @dataclass(frozen=True, slots=True)
 class HostFound:
-    """A host that was read. ``called`` is the name it was asked by, or its address.
+    """A host that ``discover`` has read; ``called`` is the name or address that the user gave.
 
-    ``resolves`` has the addresses that its DNS server gives for names; ``None`` where none answers.
-    ``domains`` are its guests, read over ssh. ``here``: it is this machine, read without ssh.
-    ``cluster``: what pvesh shows there, if it was asked.
+    ``resolves`` has its DNS server's answers by name, or ``None`` if it runs none. ``domains`` are
+    its guests, read over ssh. ``here`` is whether it is the local machine, read without ssh.
+    ``cluster`` is what pvesh reported there, if it was run.
     """
 
     called: str
@@ -41,13 +41,13 @@ class HostFound:
 
     @property
     def addresses(self) -> frozenset[str]:
-        """Every address that it has."""
+        """All of the host's IP addresses."""
         cards = self.seen.cards.value or ()
         return frozenset({self.address, *(it for card in cards for it in card.addresses)})
 
     @property
     def name(self) -> str:
-        """Its own name as an inventory can have it, else the one it was asked by."""
+        """The host's own name as a valid node name, or else the name that the user gave."""
         own = self.seen.own_name.value
         plain = f"host-{self.called.replace('.', '-')}" if family(self.called) else self.called
         asked = label(plain, "host")
@@ -55,19 +55,21 @@ class HostFound:
         return asked if found == "localhost" else found
 
     def runs(self, *kinds: Kind) -> bool:
-        """Whether it is one of these."""
+        """Return whether the host runs any of these kinds of system, such as ``proxmox``."""
         return not {*kinds}.isdisjoint(self.seen.kinds.value or ())
 
     def listens(self, port: int) -> bool:
-        """Whether the address that it was reached at accepts connections to a port."""
+        """Return whether the host listens on a port at the address where it was reached."""
         listeners = self.seen.listeners.value or ()
         return any(it.port == port and it.address in ("", self.address) for it in listeners)
 
 
 @dataclass(frozen=True, slots=True)
 class HostPlaced:
-    """A host, by its name in the inventory. ``section`` is ``nodes`` or ``guests`` of an API, or
-    empty for a node that no API shows.
+    """A discovered host with its name in the inventory.
+
+    ``section`` is ``nodes`` or ``guests`` if an API lists it there, and empty for a node that no
+    API lists.
     """
 
     name: str
@@ -77,10 +79,10 @@ class HostPlaced:
 
 @dataclass(frozen=True)
 class Hosts:
-    """What was read, and why the others were not.
+    """The hosts that ``discover`` has read, and the reasons why others could not be read.
 
-    ``files_only`` are hosts that let us in and run no script, by address with the name they were
-    asked by: many a NAS.
+    ``files_only`` are hosts that accept the login but run no commands, like many a NAS. It maps
+    their addresses to the names that the user gave.
     """
 
     found: tuple[HostFound, ...] = ()
@@ -92,13 +94,15 @@ class Hosts:
 
     @cached_property
     def access(self) -> SshAccess:
-        """The ssh access of most of them: that of the site. An alias is one host's own."""
+        """The most common ssh settings, which become the site's default; host key aliases are
+        omitted.
+        """
         ways = [it.access.model_copy(update={"host_key_alias": None}) for it in self.found]
         return max(ways, key=ways.count)
 
     @property
     def cluster(self) -> Survey | None:
-        """The Proxmox VE cluster that pvesh has shown, if no host belongs to another one."""
+        """The Proxmox VE cluster that pvesh reported, unless some host belongs to another one."""
         seen = next((it.cluster.value for it in self.found if it.cluster is not None), None)
         members = {node.name for node in seen.nodes} if seen is not None else set()
         named = {host.name for host in self.found if host.runs("proxmox")}
@@ -106,7 +110,7 @@ class Hosts:
 
     @property
     def domain(self) -> Observed[str]:
-        """The domain that most of them search names in, or have in their own name."""
+        """The most common DNS domain of the hosts, from their search domains or their own names."""
         found: Counter[str] = Counter()
         for host in self.found:
             own = host.seen.own_name.value
@@ -117,10 +121,10 @@ class Hosts:
         return Observed(source="ssh", value=found.most_common(1)[0][0])
 
     def place(self, nodes: Mapping[str, str], guests: Mapping[str, str]) -> HostPlacement:
-        """Each host once; ``nodes`` and ``guests`` of an API by name, with their addresses.
+        """Give each distinct host a name, matching it to the ``nodes`` and ``guests`` of an API.
 
-        One with the same address or the same name as a node is that node. Of two other hosts with
-        one name, the second gets the name it was asked by, or a number.
+        Both map names to addresses. A host with the same address or name as a node is that node. Of
+        two other hosts with one name, the second gets the name that the user gave, or a number.
         """
         placed: list[HostPlaced] = []
         left_out = list(self.left_out)
@@ -147,14 +151,14 @@ class Hosts:
 
 @dataclass(frozen=True, slots=True)
 class HostPlacement:
-    """Hosts by their names in the inventory, and the reasons for what is left out."""
+    """The discovered hosts with their names in the inventory, and why others were left out."""
 
     placed: tuple[HostPlaced, ...] = ()
     left_out: tuple[str, ...] = ()
     hosts: Hosts = field(default_factory=Hosts)
 
     def body(self, name: str) -> dict[str, Any]:
-        """What stands at a node or guest of an API beside what the API shows."""
+        """Return the ``ssh`` key to add to a node or guest that an API lists, if it needs one."""
         if not self.hosts:
             return {}
         for item in self.placed:
@@ -164,12 +168,13 @@ class HostPlacement:
         return {}
 
     def closed(self, name: str) -> dict[str, Any]:
-        """The same for a node; one that was not asked has no login."""
+        """Return a node's ``ssh`` key like ``body``, but ``ssh: none`` if it was not read."""
         asked = not self.hosts or any(item.name == name for item in self.placed)
         return self.body(name) if asked else {"ssh": "none"}
 
     def written(self) -> Iterator[str]:
-        """Lines below ``nodes:`` for the hosts that no API shows, and for what was left out."""
+        """Yield the lines below ``nodes:`` for the hosts that no API lists, and for omitted hosts.
+        """
         for item in self.placed:
             host = item.host
             if item.section:
@@ -200,14 +205,14 @@ NO_HOSTS = HostPlacement()
 
 
 def is_nas(host: HostFound) -> bool:
-    """Whether it is a storage server above all: it exports, and carries nothing else."""
+    """Return whether a host is mainly a NAS: it exports shares and runs no guests or containers."""
     docker = host.seen.docker.value
     carries = host.runs(*_CARRIERS) or (docker is not None and bool(docker.containers))
     return host.runs("nas") or (bool(host.seen.exports.value) and not carries)
 
 
 def ssh_hypervisors(seen: HostSurvey) -> list[Hypervisor]:
-    """Its hypervisors that are asked over ssh; none beside one with an API of its own.
+    """Return a host's hypervisors that are controlled over ssh; none if it also runs Proxmox VE.
 
     A node has one ``api:``, so only the first is declared.
     """
@@ -216,7 +221,7 @@ def ssh_hypervisors(seen: HostSurvey) -> list[Hypervisor]:
 
 
 def ssh_section(access: SshAccess) -> dict[str, Any]:
-    """``ssh:`` of the inventory, without what is so anyway."""
+    """Return ssh settings as the inventory's ``ssh:`` section, omitting defaults."""
     section = {"user": access.user, **access.model_dump(mode="json", exclude_defaults=True)}
     if access.jump:
         section["jump"] = [{"address": hop["address"], **hop} for hop in section["jump"]]
@@ -228,14 +233,15 @@ def _access(host: HostFound, hosts: Hosts) -> dict[str, Any]:
 
 
 def _same(one: HostFound, other: HostFound) -> bool:
-    """Whether both are one machine: reached at an address that the other has."""
+    """Return whether two hosts are one machine: one was reached at an address that the other has.
+    """
     return one.address in other.addresses or other.address in one.addresses
 
 
 def _known(
     host: HostFound, nodes: Mapping[str, str], guests: Mapping[str, str]
 ) -> HostPlaced | None:
-    """The node or guest of an API that it is."""
+    """Return the node or guest of an API that a host matches, by address or by node name."""
     for section, known in (("nodes", nodes), ("guests", guests)):
         for name, address in known.items():
             if address in host.addresses:
@@ -244,7 +250,7 @@ def _known(
 
 
 def _free(host: HostFound, taken: Collection[str]) -> str:
-    """A name for it that no other has."""
+    """Return an unused inventory name for a host."""
     asked = "" if family(host.called) else label(host.called, "")
     offered: Iterable[str] = (name for name in (host.name, asked) if name)
     for name in offered:
@@ -255,7 +261,7 @@ def _free(host: HostFound, taken: Collection[str]) -> str:
 
 
 def _others(host: HostFound) -> Iterator[str]:
-    """Its other addresses of that family, on cards, bonds and VLANs."""
+    """Yield a host's other addresses of the same IP version, on NICs, bonds and VLANs."""
     for card in host.seen.cards.value or ():
         if card.kind in ("", "vlan", "bond") and card.up:
             yield from (

@@ -1,4 +1,4 @@
-"""Nodes and guests of a site without Proxmox VE, from the machines in MAAS."""
+"""Turns the machines in MAAS into nodes and guests, for a site without Proxmox VE."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LOWEST_VMID = 100
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """A machine, its address and MAC. ``node``: the host of a virtual machine."""
+    """A MAAS machine with its address and MAC; ``node`` is the host of a virtual machine."""
 
     name: str
     address: str
@@ -33,7 +33,7 @@ class Machine:
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """What can be declared, and the reasons for what cannot."""
+    """The MAAS machines that can be declared as nodes and guests, and why the others cannot."""
 
     nodes: tuple[Machine, ...]
     guests: tuple[Machine, ...]
@@ -41,7 +41,7 @@ class Found:
 
 
 def place(machines: Iterable[MaasNode]) -> Found:
-    """Physical machines become nodes, virtual machines guests of their host."""
+    """Sort MAAS machines into nodes (physical ones) and guests (virtual ones)."""
     nodes: dict[str, Machine] = {}
     guests: dict[str, Machine] = {}
     left_out: list[str] = []
@@ -76,7 +76,7 @@ def place(machines: Iterable[MaasNode]) -> Found:
 
 
 def domain_of(machines: Iterable[MaasNode]) -> Observed[str]:
-    """The domain that most machines are in."""
+    """Return the DNS domain that most MAAS machines are in."""
     domains = Counter(item.fqdn.partition(".")[2] for item in machines)
     domain = next((name for name, _ in domains.most_common(1)), "")
     if "." not in domain:
@@ -90,7 +90,7 @@ def written(
     more: Iterable[str] = (),
     more_guests: Sequence[str] = (),
 ) -> Iterator[str]:
-    """The lines of the inventory; ``more`` are those of further nodes."""
+    """Yield the ``nodes:`` and ``guests:`` sections; ``more`` are the lines of further nodes."""
     yield "# decide: add `role: nas` to each storage server."
     yield DECIDE_BMC
     yield "nodes:"
@@ -121,13 +121,13 @@ def _is_virtual(item: MaasNode) -> bool:
 
 
 def _host(item: MaasNode, nodes: dict[str, Machine]) -> str | None:
-    """The node of a virtual machine: MAAS names a VM host after its machine."""
+    """Return the node that hosts a virtual machine; MAAS names a VM host after its machine."""
     named = label(item.pod or "", "")
     return named if named in nodes else next(iter(nodes)) if len(nodes) == 1 else None
 
 
 def _address(item: MaasNode) -> tuple[str | None, str | None, str]:
-    """Its first address (IPv4 before IPv6), the MAC, and its other addresses of that family."""
+    """Return a machine's first address (IPv4 preferred), its MAC, and its others of that family."""
     held = [
         (link.address, card.mac)
         for card in item.interfaces

@@ -1,4 +1,4 @@
-"""Selects the nodes that an inventory can contain, with address and certificate."""
+"""Turns the members of a Proxmox VE cluster into nodes, with their addresses and certificates."""
 
 from __future__ import annotations
 
@@ -18,11 +18,10 @@ DECIDE_BMC = "# decide: add `out_of_band:` to each node with a BMC, to reach it 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """How the API was reached, for the inventory.
+    """How ``discover`` reached the Proxmox VE API, to be written into the inventory.
 
-    ``pinned``: each node's certificate is in the inventory; ``fingerprint`` is the one that was
-    pinned for this connection. Without a ``token`` it was pvesh, on the nodes whose ssh addresses
-    are in ``reached``.
+    ``fingerprint`` is the one that was pinned for this connection. Without a ``token``, pvesh was
+    used on the nodes whose ssh addresses are in ``reached``.
     """
 
     entrance: Entrance
@@ -33,8 +32,10 @@ class Access:
 
     @property
     def pinned(self) -> bool:
-        """Also when a name was verified: such a certificate usually lacks the addresses that the
-        inventory uses.
+        """Whether each node's certificate fingerprint must be written into the inventory.
+
+        That includes a certificate that was verified by name, since it usually lacks the IP
+        addresses that the inventory uses.
         """
         by_name = self.ca is None and self.entrance.ip is None
         return self.fingerprint is not None or by_name
@@ -42,16 +43,16 @@ class Access:
 
 @dataclass(frozen=True, slots=True)
 class Members:
-    """Nodes by name with their address, and descriptions of the others."""
+    """The addresses of the cluster nodes that can be declared, and why the others cannot."""
 
     addresses: Mapping[str, str]
     left_out: tuple[str, ...]
 
 
 def members(nodes: Iterable[NodeSeen], access: Access) -> Members:
-    """Each node once, with the IPv4 address that answered here, else the cluster's own address.
+    """Choose each node's address: the IPv4 one that answered, or else the cluster's own.
 
-    An IPv6 address that answered here counts only where the cluster shows none.
+    An IPv6 address that answered is used only if the cluster lists none.
     """
     addresses: dict[str, str] = {}
     left_out: list[str] = []
@@ -77,7 +78,7 @@ def members(nodes: Iterable[NodeSeen], access: Access) -> Members:
 def written(
     nodes: Iterable[NodeSeen], found: Members, access: Access, hosts: HostPlacement = NO_HOSTS
 ) -> Iterator[str]:
-    """The nodes' lines in the inventory."""
+    """Yield the inventory's ``nodes:`` section for the cluster's members."""
     yield DECIDE_BMC
     yield "nodes:"
     for node in nodes:

@@ -1,4 +1,4 @@
-"""Adds to an inventory what it lacks. Every line that is there stays as it is."""
+"""Adds missing entries to the text of an inventory, without changing any existing line."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from blackstart.errors import UsageError
 
 
 def merged(text: str, new: Mapping[tuple[str, ...], Entries]) -> str:
-    """The text of an inventory with new entries at the end of their sections.
+    """Return an inventory's text with new entries added at the end of their sections.
 
-    Raises ``UsageError`` for a section in braces, to which no line can be added.
+    Raises ``UsageError`` for a section that is written in braces, to which no line can be added.
     """
     for keys, entries in new.items():
         text = _added(text, keys, entries)
@@ -47,8 +47,10 @@ def _added(text: str, keys: tuple[str, ...], entries: Entries) -> str:
 
 
 def _end(lines: list[str], at: int, indent: int) -> int:
-    """The line behind the section whose key is in line ``at``; without its last blank lines and
-    comments, which belong to what follows."""
+    """Return the index after the last entry of the section whose key is in line ``at``.
+
+    Trailing blank lines and comments belong to the next section.
+    """
     end = at + 1
     for number in range(at + 1, len(lines)):
         line = lines[number]

@@ -1,4 +1,4 @@
-"""Writes names, data and foreign texts in the form that an inventory needs."""
+"""Formats names, YAML data and untrusted text for use in an inventory."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ _OTHER = re.compile(r"[^a-z0-9-]+")
 
 
 def label(text: str, otherwise: str) -> str:
-    """The first label of a name by RFC 1123; ``otherwise`` when nothing valid is left."""
+    """Turn the first label of a name into a valid host name; ``otherwise`` if nothing is left."""
     first = text.lower().split(".")[0]
     return _OTHER.sub("-", first)[:MOST].strip("-") or otherwise
 
 
 def is_hostname(text: str) -> bool:
-    """Whether an inventory can use it as a node's name."""
+    """Return whether text is valid as the name of a node."""
     try:
         return bool(hostname(text))
     except ValueError:
@@ -33,9 +33,9 @@ def is_hostname(text: str) -> bool:
 
 
 def guest_names(guests: tuple[GuestSeen, ...], taken: set[str]) -> dict[int, str]:
-    """A unique name for each guest, by vmid; ``taken`` are those of nodes.
+    """Return a unique name for each guest, by vmid; ``taken`` are the names of the nodes.
 
-    Of several guests with one name the first keeps it; the others get their vmid added.
+    Of several guests with one name, the first keeps it, and the others get their vmid added.
     """
     used = set(taken)
     names: dict[int, str] = {}
@@ -49,14 +49,15 @@ def guest_names(guests: tuple[GuestSeen, ...], taken: set[str]) -> dict[int, str
     return names
 
 
-# --- Writes data as YAML, and foreign texts as comments.
+# --- YAML data, and untrusted text in comments.
 
 LONGEST_COMMENT = 160
 WIDEST = 4096
 
 
 def dumped(data: Mapping[str, Any], indent: int = 0) -> str:
-    """A mapping as YAML, with each text quoted so that it is read back as text."""
+    """Serialise a mapping as indented YAML, quoting strings so that they are read back as strings.
+    """
     yaml = YAML()
     yaml.width = WIDEST  # no text is wrapped
     out = io.StringIO()
@@ -65,6 +66,6 @@ def dumped(data: Mapping[str, Any], indent: int = 0) -> str:
 
 
 def one_line(text: str) -> str:
-    """A text made safe for a comment: one line, printable, limited in length."""
+    """Make text safe for a YAML comment: a single line, printable, and limited in length."""
     words = " ".join("".join(char if char.isprintable() else " " for char in text).split())
     return words if len(words) <= LONGEST_COMMENT else f"{words[:LONGEST_COMMENT]}..."

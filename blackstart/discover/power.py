@@ -1,4 +1,4 @@
-"""``power:`` of an inventory, from the UPS monitors of the hosts that were read."""
+"""Generates an inventory's ``power:`` section from the UPS monitors of the discovered hosts."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from blackstart.model.inventory import PowerSupply
 
 
 def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
-    """The section with its comments; nothing for a site without a UPS monitor.
+    """Yield the ``power:`` section with its comments; nothing for a site without a UPS monitor.
 
-    ``nodes`` are all declared ones, with their addresses.
+    ``nodes`` are all declared nodes, with their addresses.
     """
     supplies: dict[tuple[str, str], dict[str, Any]] = {}
     remarks: list[str] = []
@@ -59,7 +59,7 @@ def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
 def _server(
     ups: WatchedUps, on: HostPlaced, found: HostPlacement, nodes: Mapping[str, str]
 ) -> str | None:
-    """The machine by its name in the inventory, else by its address or full name."""
+    """Return a UPS's server by its inventory name, or else by its address or full DNS name."""
     written = ups.server.lower()
     short = written if family(written) else written.partition(".")[0]
     known = [(it.name, it.host.addresses) for it in found.placed]

@@ -1,4 +1,7 @@
-"""What hosts serve and mount: entries of an inventory where they are certain, else comments."""
+"""Generates entries for the mounts, DNS servers, Compose projects and ports of discovered hosts.
+
+Entries that are not certain are written as comments.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ _OWN_PORTS = frozenset(
     }
 )
 _EPHEMERAL = 32768
-"""From here on the kernel gives out ports to programs that ask for any (ip_local_port_range)."""
+"""The start of the kernel's ephemeral port range (ip_local_port_range)."""
 _ENGINES = (*COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/containers")
 _PATH: TypeAdapter[str] = TypeAdapter(Path)
 _NAME: TypeAdapter[str] = TypeAdapter(Fqdn)
@@ -38,10 +41,11 @@ _NAME: TypeAdapter[str] = TypeAdapter(Fqdn)
 
 @dataclass(frozen=True, slots=True)
 class Mounts:
-    """NFS mounts whose server is a node; those of ``servers`` that may be one; and why others are
-    left out.
+    """The discovered NFS mounts, and the servers that they come from.
 
-    ``stores`` are servers that are a node without a login, by name with their address.
+    ``entries`` are mounts whose server is a node. ``waiting`` are mounts of ``servers`` that may be
+    nodes. ``stores`` are servers that become nodes without a login, by name with their address.
+    ``left_out`` explains the other mounts.
     """
 
     entries: Mapping[str, Mapping[str, str]]
@@ -58,11 +62,11 @@ def mounts_of(
     *,
     whole: bool = False,
 ) -> Mounts:
-    """What the hosts mount; ``nodes`` and ``guests`` are all declared ones, with addresses.
+    """Collect the hosts' NFS mounts; ``nodes`` and ``guests`` map all declared names to addresses.
 
-    A server that is known by its address alone becomes a node ``nasN`` where it can be nothing
-    else. It may be a guest unless the addresses of all guests are known (``whole``), and a host
-    that was to be read and did not answer.
+    A server that is known only by its address becomes a node ``nasN`` if it cannot be anything
+    else. It may be a guest, unless the addresses of all guests are known (``whole``), or a host
+    that did not answer.
     """
     entries: dict[str, Mapping[str, str]] = {}
     waiting: dict[str, Mapping[str, str]] = {}
@@ -104,14 +108,15 @@ def mounts_of(
 
 
 def _store(called: str, taken: Collection[str]) -> str:
-    """A free name for a server: as its owner calls it, else ``nasN``."""
+    """Return an unused node name for a file server: the one that the user gave, or ``nasN``."""
     own = "" if family(called) else label(called, "")
     numbered = (f"nas{number}" for number in count(1))
     return next(name for name in chain([own], numbered) if name and name not in taken)
 
 
 def _is_sure(name: str, servers: Mapping[str, str], found: HostPlacement, *, whole: bool) -> bool:
-    """Whether a server is a machine of its own, and not one of the hosts that were to be read."""
+    """Return whether a file server is certainly a separate machine, not a guest or a failed host.
+    """
     address = next(address for address, known in servers.items() if known == name)
     if address in found.hosts.files_only:
         return True
@@ -119,7 +124,8 @@ def _is_sure(name: str, servers: Mapping[str, str], found: HostPlacement, *, who
 
 
 def stores(mounts: Mounts) -> Iterator[str]:
-    """Lines below ``nodes:`` for servers that no source showed but their clients."""
+    """Yield the lines below ``nodes:`` for file servers that are known only through their clients.
+    """
     for name, address in mounts.stores.items():
         yield f"  # decide: {name} is checked only through its clients' mounts. Replace `ssh: none`"
         yield "  #   with a user and a key to check its disks and services too."
@@ -127,7 +133,7 @@ def stores(mounts: Mounts) -> Iterator[str]:
 
 
 def written(found: HostPlacement, mounts: Mounts, nodes: Mapping[str, str]) -> Iterator[str]:
-    """Lines after nodes and guests."""
+    """Yield the sections after nodes and guests: mounts, DNS, Compose projects and services."""
     if not found.placed:
         return
     yield from _mounts(mounts)
@@ -158,7 +164,7 @@ def _mounts(mounts: Mounts) -> Iterator[str]:
 
 
 def _names(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
-    """``dns:`` with the names that every server knows, each by the address of its machine."""
+    """Yield the ``dns:`` section, with the node names that every DNS server resolves correctly."""
     servers = {it.name: it for it in found.placed if it.host.resolves is not None}
     if not servers:
         return
@@ -182,7 +188,7 @@ def _names(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
 
 
 def _projects(found: HostPlacement) -> Iterator[str]:
-    """Compose projects as comments: only their owner knows a file that never changes."""
+    """Yield the Compose projects as comments, because only the user can choose a sentinel file."""
     lines: list[str] = []
     taken: dict[str, object] = {}
     for item in found.placed:
@@ -212,7 +218,7 @@ def _projects(found: HostPlacement) -> Iterator[str]:
 
 
 def _services(found: HostPlacement) -> Iterator[str]:
-    """Ports that accept connections, as comments: who would be missed, a person knows."""
+    """Yield the listening ports as commented-out services, for the user to choose from."""
     lines: list[str] = []
     for item in found.placed:
         host = item.host
@@ -257,19 +263,19 @@ def _remarks(item: HostPlaced) -> Iterator[str]:
 
 
 def is_dns_name(text: str) -> bool:
-    """Whether an inventory can have it below ``dns.names``."""
+    """Return whether text is valid as a key of ``dns.names``."""
     return _fits(_NAME, text)
 
 
 def _as_comment(entry: Mapping[str, Any]) -> Iterator[str]:
-    """An entry that takes effect without its ``#``."""
+    """Yield a YAML entry commented out, so that removing each ``#`` activates it."""
     yield from (f"# {line}" for line in dumped(entry, 2).splitlines())
 
 
 def _network_mounts(host: HostFound) -> Iterator[Mounted]:
-    """Mounts from servers, without those that engines make and that the kernel's client adds.
+    """Yield a host's network mounts, except those of container engines and NFS submounts.
 
-    The client mounts a file system inside an export by itself, and drops it when it is idle.
+    The NFS client mounts a file system inside an export by itself, and drops it when it is idle.
     """
     # Of several at one place the last is on top.
     by_target = {it.target: it for it in host.seen.mounted.value or ()}
@@ -286,7 +292,7 @@ def _inside(item: Mounted, other: Mounted) -> bool:
 
 
 def _not_mounted(item: HostPlaced) -> Iterator[str]:
-    """Entries of fstab for network mounts that are not there now."""
+    """Describe each network mount in a host's fstab that is not currently mounted."""
     targets = {it.target for it in item.host.seen.mounted.value or ()}
     for line in item.host.seen.fstab.value or ():
         if is_from_network(line) and line.path not in targets and item.host.seen.mounted.known:
@@ -294,7 +300,7 @@ def _not_mounted(item: HostPlaced) -> Iterator[str]:
 
 
 def _node(server: str, found: HostPlacement, nodes: Mapping[str, str]) -> str | None:
-    """The node behind the server of a mount, by address or by name."""
+    """Return the node that a mount's server refers to, by address or by name."""
     address = canonical(server)
     by_address = next((name for name, known in nodes.items() if known == address), None)
     if by_address is not None:

@@ -1,1 +1,1 @@
-"""Reads the files that people write: bounded YAML, and the inventory in it, with line numbers."""
+"""Loads user-written YAML files, such as the inventory, and reports errors with line numbers."""

@@ -1,7 +1,7 @@
-"""Reads the hosts of an Ansible inventory, INI or YAML, as text: nothing of it is run.
+"""Parses the hosts of an Ansible inventory (INI or YAML) without executing any of it.
 
-Only how each host is reached by ssh is taken, from the host, else from its groups (the deepest
-counts, as in Ansible). ``group_vars/`` and ``host_vars/`` are not read.
+Only each host's ssh settings are read: from the host, or else from its groups, where the most
+deeply nested group wins, as in Ansible. ``group_vars/`` and ``host_vars/`` are not read.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ _SECTION = re.compile(r"^\[([^:\]\s]+)(?::(\w+))?\]\s*(?:[#;].*)?$")
 _RANGE = re.compile(r"\[(\d+|[A-Za-z]):(\d+|[A-Za-z])(?::(\d+))?\]")
 _PORT = re.compile(r"^(\[[^\]]+\]|[^:]+):(\d{1,5})$")
 _BEGINS_YAML = re.compile(r"^(---|[\w.-]+:)(\s|$)")
-# The first of these that is set counts; the others are older names of the same.
+# Ansible's variable names for each setting. The first one that is set wins; the others are legacy
+# aliases.
 _VARIABLES = {
     "address": ("ansible_host", "ansible_ssh_host"),
     "user": ("ansible_user", "ansible_ssh_user"),
@@ -46,7 +47,10 @@ Variables = dict[str, str]
 
 @dataclass(frozen=True, slots=True)
 class AnsibleHost:
-    """One host; what the file does not say is empty. ``apart``: why it cannot be asked by ssh."""
+    """A host of an Ansible inventory; settings that the file omits are empty.
+
+    ``apart`` is the reason why the host cannot be reached over ssh, if there is one.
+    """
 
     name: str
     line: int
@@ -66,7 +70,7 @@ class _Group:
 
 @dataclass
 class _Found:
-    """Groups and hosts while they are read; ``lines`` are those where hosts first stand."""
+    """The groups and hosts parsed so far; ``lines`` has the line where each host first appears."""
 
     groups: dict[str, _Group] = field(default_factory=dict)
     hosts: dict[str, Variables] = field(default_factory=dict)
@@ -78,7 +82,7 @@ class _Found:
         return self.groups.setdefault(name, _Group())
 
     def add(self, pattern: str, variables: Variables, group: _Group | None, line: int) -> None:
-        """The hosts of a pattern. One that is named again keeps what was said before."""
+        """Add the hosts that a pattern expands to; a repeated host keeps its earlier variables."""
         for name in _expanded(pattern, line):
             if name not in self.hosts and len(self.hosts) >= MOST_HOSTS:
                 raise NotReadable(line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory")
@@ -89,7 +93,10 @@ class _Found:
 
 
 def read_ansible(path: Path) -> tuple[AnsibleHost, ...]:
-    """Every host of a file, in its order. Raises ``DocumentError`` with line and remedy."""
+    """Return the hosts of an Ansible inventory, in file order.
+
+    Raises ``DocumentError`` with the line and a remedy.
+    """
     try:
         text = text_of(path, _REMEDY)
         if text.startswith("#!"):
@@ -165,7 +172,7 @@ def _unquoted(text: str) -> str:
 
 def _yaml(text: str) -> _Found:
     document, found = read_yaml(text), _Found()
-    # Values that readers take differently concern nobody here; keys that are lost do.
+    # Ambiguous values do not matter here, but invalid and duplicate keys would lose hosts.
     for path, problem in document.problems.items():
         if str(path[-1]).startswith("line "):
             raise NotReadable(problem.line, problem.text)
@@ -209,7 +216,7 @@ def _mapping(
 
 
 def _kept(variables: Mapping[str, object]) -> Variables:
-    """The variables that are used, by the names here; passwords are never taken."""
+    """Return the connection variables under blackstart's names; passwords are never read."""
     found: Variables = {}
     for name, kept in _KEPT.items():
         if variables.get(name) is not None:
@@ -218,7 +225,7 @@ def _kept(variables: Mapping[str, object]) -> Variables:
 
 
 def _expanded(pattern: str, line: int) -> Iterator[str]:
-    """``web[01:03]`` is web01, web02 and web03; each range includes its end."""
+    """Expand a host pattern: ``web[01:03]`` yields web01, web02 and web03."""
     parts, at, many = [], 0, 1
     for match in _RANGE.finditer(pattern):
         choices = _range(match, line)
@@ -259,7 +266,7 @@ def _hosts(found: _Found) -> Iterator[AnsibleHost]:
 
 
 def _depths(found: _Found) -> dict[str, int]:
-    """How far each group is below the topmost; ``all`` is above every other."""
+    """Return the nesting depth of each group; the group ``all`` has depth 0."""
     depths = {name: 0 if name == ALL else 1 for name in found.groups}
     for _ in range(len(found.groups) + 1):
         deeper = {
@@ -303,7 +310,7 @@ def _host(name: str, line: int, said: Variables) -> AnsibleHost:
 
 
 def _without_port(name: str) -> tuple[str, int | None]:
-    """``HOST:PORT`` and ``[IPV6]:PORT`` in two."""
+    """Split ``HOST:PORT`` or ``[IPV6]:PORT`` into the host and the optional port."""
     match = _PORT.match(name)
     if match is None or family(name) == 6:
         return name.strip("[]"), None

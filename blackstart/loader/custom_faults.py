@@ -1,4 +1,4 @@
-"""Imports an owner's own faults from installed packages and from a folder.
+"""Imports the user's custom faults from installed packages and from a ``faults/`` folder.
 
 This happens before the inventory is validated, because its consents must name existing faults.
 """
@@ -22,10 +22,10 @@ FOLDER, BESIDE = "faults", "scenarios"
 
 
 def import_own(inventory: Path) -> None:
-    """Import every module of the entry points ``blackstart.faults`` and of ``faults/``.
+    """Import the custom faults of the ``blackstart.faults`` entry points and of ``faults/``.
 
-    The folder is beside ``scenarios/``, in the current directory, that of the inventory or its
-    parent. Raises ``InventoryError`` with each module that cannot be imported.
+    That folder must be next to ``scenarios/``, in the current directory, the inventory's directory
+    or its parent. Raises ``InventoryError``, listing each module that cannot be imported.
     """
     wrong: list[str] = []
     for entry in _installed(tuple(sys.path)):
@@ -37,7 +37,7 @@ def import_own(inventory: Path) -> None:
     for file in _files(inventory):
         parent = str(file.parent.parent)
         if parent not in sys.path:
-            sys.path.append(parent)  # last, so that it hides no other module
+            sys.path.append(parent)  # last, so that it shadows no other module
         try:
             module = import_module(f"{FOLDER}.{file.stem}")
         except Exception as error:
@@ -52,12 +52,13 @@ def import_own(inventory: Path) -> None:
 
 @cache
 def _installed(_: tuple[str, ...]) -> tuple[EntryPoint, ...]:
-    """Those that the packages on this search path have; each look reads a file of every package."""
+    """Return the fault entry points, cached by search path: a lookup reads a file per package."""
     return tuple(entry_points(group=GROUP))
 
 
 def accept_unknown(document: object) -> None:
-    """Accept consents to unknown faults without importing the owner's code."""
+    """Register a placeholder for each unknown fault in ``may_break``, without importing user code.
+    """
     for kind in ("nodes", "guests"):
         for _, body in entries(document, kind):
             for name in section(body, "may_break"):
@@ -77,7 +78,7 @@ def _said(error: Exception) -> str:
 
 
 def _line(error: Exception, file: Path) -> int:
-    """The line at which an import failed."""
+    """Return the line of ``file`` at which its import failed."""
     if isinstance(error, SyntaxError) and error.filename == str(file):
         return error.lineno or 1
     line, trace = 1, error.__traceback__

@@ -1,4 +1,7 @@
-"""Reads YAML text within bounds: one document, no tabs, limited depth and repetition."""
+"""Parses a restricted subset of YAML into plain data, recording the line of every value.
+
+The subset is one document, without tabs, and with limited nesting and alias expansion.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +30,9 @@ from ruamel.yaml.scanner import Scanner
 from blackstart.model.document import Path
 from blackstart.model.saved_text import INVISIBLE, ODD_SPACE, STRAY, fences, stray_problem, strays
 
-# --- Turns YAML nodes into plain data in which every value has its line.
-#
-# Values that readers interpret differently are refused: numbers that older readers see as octal,
+# Values that YAML parsers disagree on are rejected: numbers that YAML 1.1 reads as octal,
 # sexagesimal or grouped must be quoted. Merge keys and tags, which YAML 1.2
-# (https://yaml.org/spec/1.2.2/) does not need, are refused as well.
+# (https://yaml.org/spec/1.2.2/) does not need, are rejected as well.
 
 MAX_DEPTH = 24
 MAX_VALUES = 50_000
@@ -46,14 +47,14 @@ _PRIVATE = re.compile(r"pass|token|secret|key|credential", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class LineProblem:
-    """One problem; ``text`` is ``what is wrong; remedy``."""
+    """A problem at one line of a file; ``text`` has the form ``what is wrong; remedy``."""
 
     line: int
     text: str
 
 
 class NotReadable(Exception):
-    """The text is not YAML, or uses a feature that is refused here."""
+    """Raised when a file cannot be read, is not valid YAML, or uses an unsupported feature."""
 
     def __init__(self, line: int, text: str) -> None:
         self.problem = LineProblem(line, text)
@@ -62,21 +63,21 @@ class NotReadable(Exception):
 
 @dataclass
 class YamlDocument:
-    """Plain data (mappings, lists, text, numbers, booleans, ``None``) and its lines."""
+    """A parsed YAML document: its plain data, the line of each value, and non-fatal problems."""
 
     data: object = None
     lines: dict[Path, int] = field(default_factory=dict)
     problems: dict[Path, LineProblem] = field(default_factory=dict)
 
     def line_of(self, path: Path) -> int:
-        """The line of a value, or of the nearest enclosing part of the document."""
+        """Return the line of the value at ``path``, or of its nearest parent that exists."""
         while path and path not in self.lines:
             path = path[:-1]
         return self.lines.get(path, 1)
 
 
 def shown(value: object, path: Path) -> str:
-    """A value as messages quote it: short, and hidden where it might be a secret."""
+    """Format a value for an error message: truncated, and hidden if it might be a secret."""
     if _is_private(path):
         return "the value"
     text = str(value).lower() if isinstance(value, bool) else str(value)
@@ -91,9 +92,9 @@ def _is_private(path: Path) -> bool:
 
 
 class NodeReader:
-    """Turns a node graph into plain data. An alias is expanded at each of its places.
+    """Converts YAML nodes to plain data, expanding each alias wherever it is used.
 
-    ``MAX_DEPTH`` and ``MAX_VALUES`` bound the expansion of nested aliases.
+    ``MAX_DEPTH`` and ``MAX_VALUES`` limit the expansion of nested aliases.
     """
 
     def __init__(self, document: YamlDocument) -> None:
@@ -105,7 +106,7 @@ class NodeReader:
         self._document.problems.setdefault(path, LineProblem(node.start_mark.line + 1, text))
 
     def value(self, node: Node, path: Path) -> object:
-        """The data of a node. Raises ``NotReadable`` beyond those bounds."""
+        """Convert a node to plain data. Raises ``NotReadable`` if it is too deep or too large."""
         self._values += 1
         line = node.start_mark.line + 1
         if self._values > MAX_VALUES:
@@ -154,7 +155,8 @@ class NodeReader:
         return read
 
     def _key(self, node: Node, path: Path) -> str | None:
-        """The text of a key; ``None``, with a problem noted, for an invalid one."""
+        """Return the text of a mapping key; record a problem and return ``None`` if it is invalid.
+        """
         place = (*path, f"line {node.start_mark.line + 1}")
         if not isinstance(node, ScalarNode):
             self._note(place, node, "a list or mapping is used as a key; write a name")
@@ -191,10 +193,9 @@ class NodeReader:
         return text
 
 
-# --- Reads YAML text within bounds: one document, no tabs, limited depth and repetition.
 
-# In prose such characters are meant. They are not as indentation, after a key or a dash, or at a
-# single word.
+# Unusual spaces and invisible characters may be intended in prose, but not as indentation, after a
+# key or a dash, or attached to a single word.
 _MISPLACED = re.compile(
     rf"([\w.-]+:|-)?{STRAY.pattern}"
     rf"|[!-~]+[ \n]*{STRAY.pattern}\s*($|#)"
@@ -204,16 +205,18 @@ _CURLY_QUOTED = re.compile("[\u2018\u201c\u201e][!-~]+[\u2019\u201c\u201d]")
 
 
 def read_yaml(text: str) -> YamlDocument:
-    """Read one YAML document. Raises ``NotReadable`` for what is not YAML or exceeds a bound.
+    """Parse one YAML document. Raises ``NotReadable`` if it is invalid or exceeds a limit.
 
-    Problems that leave it readable (a duplicate key, an ambiguous number) are in ``problems``.
+    Non-fatal problems, such as a duplicate key or an ambiguous number, are returned in
+    ``problems``.
     """
     return deepcopy(_read(text))
 
 
 @lru_cache(maxsize=256)
 def _read(text: str) -> YamlDocument:
-    """Once: a command, its run of pytest and each drill in it want the same file."""
+    """Parse YAML text. Cached, because a command, its pytest run and each drill load the same file.
+    """
     try:
         root = _compose(text)
     except MarkedYAMLError as error:
@@ -226,7 +229,7 @@ def _read(text: str) -> YamlDocument:
         remedy = "this looks like UTF-16: save the file as UTF-8" if wide else "remove it"
         raise NotReadable(line, f"{what}; {remedy}") from None
     except (OverflowError, ValueError) as error:
-        # The scanner hands the number of an escape such as \U99999999 to chr() unchecked.
+        # The scanner passes the number of an escape such as \U99999999 to chr() unchecked.
         raise NotReadable(1, f"invalid YAML: {error}; correct the \\U escape") from None
     document = YamlDocument()
     if root is not None:
@@ -244,10 +247,11 @@ def _compose(text: str) -> Node | None:
 
 
 def _pasted(text: str, problem: tuple[int, str]) -> tuple[int, str] | None:
-    """The fence or the stray character that causes a syntax error, if one does."""
+    """Return the Markdown fence or stray character that caused a syntax error, if any did."""
     lines = text.split("\n")
     for number, fence in fences(text):
-        if number == problem[0] or not lines[number - 1].startswith(" "):  # else in a block of text
+        # otherwise it is in a block scalar
+        if number == problem[0] or not lines[number - 1].startswith(" "):
             return number, fence
     nearest = max((stray for stray in strays(text) if stray[0] <= problem[0]), default=None)
     if nearest is None:
@@ -262,7 +266,7 @@ def _pasted(text: str, problem: tuple[int, str]) -> tuple[int, str] | None:
 
 
 def _check_unquoted(event: Any) -> None:
-    """Refuse pasted characters that YAML would silently take as part of a key or a value."""
+    """Reject pasted characters that YAML would silently include in an unquoted key or value."""
     start = event.start_mark
     if _CURLY_QUOTED.fullmatch(event.value):
         what = f"U+{ord(event.value[0]):04X} is a typographic quotation mark"
@@ -288,15 +292,15 @@ def _syntax(error: MarkedYAMLError) -> tuple[int, str]:
 
 
 class _Scanner(Scanner):
-    """Looks once for each token whether more text must be read, and not once for each question.
+    """A YAML scanner that caches ``need_more_tokens`` for each token.
 
-    The parser asks up to ten questions about a token; this is a tenth of its time.
+    The parser calls it up to ten times per token, which is a tenth of the parsing time.
     """
 
     _settled = -1
 
     def need_more_tokens(self) -> bool:
-        """Whether the next token is not known yet."""
+        """Return whether more text must be scanned to know the next token."""
         if self._settled == self.tokens_taken:
             return False
         needed = bool(super().need_more_tokens())
@@ -306,7 +310,7 @@ class _Scanner(Scanner):
 
 
 class _CheckedParser(Parser):
-    """Checks each event before a node is made of it; a second pass would take as long again."""
+    """A YAML parser that validates each event as it goes; a second pass would double the time."""
 
     def __init__(self, loader: Any) -> None:
         super().__init__(loader)
@@ -315,7 +319,8 @@ class _CheckedParser(Parser):
         self._checked: object = None
 
     def peek_event(self) -> Any:
-        """The next event, which stays in the queue. Raises ``NotReadable`` for a forbidden one."""
+        """Return the next event without consuming it. Raises ``NotReadable`` if it is not allowed.
+        """
         event = super().peek_event()
         if event is not None and event is not self._checked:
             self._check(event)
@@ -323,7 +328,7 @@ class _CheckedParser(Parser):
         return event
 
     def get_event(self) -> Any:
-        """The next event. Raises as ``peek_event`` does."""
+        """Consume and return the next event. Raises ``NotReadable`` if it is not allowed."""
         self.peek_event()
         return super().get_event()
 

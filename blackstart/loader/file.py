@@ -1,4 +1,4 @@
-"""Reads a file that a person writes: its text within bounds, and every problem with its line."""
+"""Reads a user-written file up to a size limit, validates it, and reports problems by line."""
 
 from __future__ import annotations
 
@@ -16,16 +16,20 @@ from blackstart.model.document import Problem
 from blackstart.model.saved_text import decode, encoding_of
 
 MAX_BYTES = 1 << 18
-"""More than anyone writes by hand; stops a device or a log that was given by mistake."""
+"""The size limit of a file. It rejects a device or a log that was passed by mistake."""
 
 _NO_KEYS = frozenset({"[key]", "[access]", "[none]"})
-"""Steps of pydantic's paths that are not in the file: a key itself, a variant of a value."""
+"""Parts of pydantic's error paths that are not keys in the file, such as union tags."""
 
 M = TypeVar("M", bound=BaseModel)
 
 
 def text_of(path: Path, remedy: str, *, too_large: str = "") -> str:
-    """The text of a regular file. Raises ``NotReadable``; ``remedy`` says which file to name."""
+    """Return the text of a regular file. Raises ``NotReadable``.
+
+    ``remedy`` tells the user which file to pass; ``too_large`` replaces it for a file over the size
+    limit.
+    """
     try:
         mode = path.stat().st_mode
         if stat.S_ISDIR(mode):
@@ -52,10 +56,10 @@ def text_of(path: Path, remedy: str, *, too_large: str = "") -> str:
 
 
 def understood(document: YamlDocument, model: type[M]) -> tuple[M | None, list[LineProblem]]:
-    """The document as its model (``None`` when it is invalid), and its problems.
+    """Validate a document against a model; return the instance (or ``None``) and all problems.
 
-    Strict JSON mode accepts no number for an address and no text for a number, but reads dates,
-    addresses and lists as written.
+    Pydantic's strict JSON mode rejects a number as an address and text as a number, but accepts
+    dates, addresses and lists as YAML writes them.
     """
     found = list(document.problems.values())
     try:
@@ -65,13 +69,13 @@ def understood(document: YamlDocument, model: type[M]) -> tuple[M | None, list[L
 
 
 def at_line(document: YamlDocument, problem: Problem) -> LineProblem:
-    """A problem with its line number, and that of the other place concerned."""
+    """Attach line numbers to a problem: its own, and that of the conflicting entry, if any."""
     also = f" (line {document.line_of(problem.also)})" if problem.also is not None else ""
     return LineProblem(document.line_of(problem.path), f"{problem.what}{also}; {problem.remedy}")
 
 
 def told(name: str, found: Iterable[LineProblem]) -> list[str]:
-    """``FILE:LINE: what is wrong; remedy``, one line for each problem, in the file's order."""
+    """Format each problem as ``FILE:LINE: what is wrong; remedy``, sorted by line."""
     ordered = sorted(set(found), key=lambda problem: (problem.line, problem.text))
     return [_one_line(f"{name}:{problem.line}: {problem.text}") for problem in ordered]
 

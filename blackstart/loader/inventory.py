@@ -1,7 +1,7 @@
-"""Loads an inventory and reports every problem at once, each with its line and remedy.
+"""Loads an inventory and reports all of its problems at once, each with its line and a remedy.
 
-The YAML layer, the model and the rules across its parts all report; only text that is not YAML ends
-the reading early.
+Problems come from the YAML parser, the pydantic model and the cross-reference rules. Only invalid
+YAML stops the validation early.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ _TOO_LARGE = (
 
 
 def load(path: Path, *, own_faults: bool = True) -> Inventory:
-    """The inventory in a file. Raises ``InventoryError``, as ``parse`` does.
+    """Load an inventory file. Raises ``InventoryError``, as ``parse`` does.
 
-    Without ``own_faults`` none of the owner's code is imported and a consent to any fault is
-    accepted: neither may keep ``recover`` from its work.
+    With ``own_faults=False``, no user code is imported and a consent may name any fault, so that a
+    broken custom fault cannot stop ``recover``.
     """
     try:
         remedy = f"pass an inventory file (for an example, see {example()})"
@@ -41,11 +41,11 @@ def load(path: Path, *, own_faults: bool = True) -> Inventory:
 
 
 def parse(text: str, name: str, *, any_fault: bool = False) -> Inventory:
-    """The inventory in a text; ``name`` is the file name for messages.
+    """Parse the text of an inventory; ``name`` is the file name to use in messages.
 
     With ``any_fault``, consents to unknown faults are accepted. Raises ``InventoryError`` with one
-    line ``FILE:LINE: what is wrong; remedy`` for each problem; problems of the whole file are at
-    line 1.
+    line ``FILE:LINE: what is wrong; remedy`` for each problem; problems of the whole file are
+    reported at line 1.
     """
     try:
         document = read_yaml(text)

@@ -1,4 +1,4 @@
-"""Words pydantic's errors for the person who wrote the file: what is wrong; remedy."""
+"""Turns pydantic's validation errors into messages of the form ``what is wrong; remedy``."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from blackstart.model.parts import NoAddress
 
 
 def wording(detail: ErrorDetails, path: Path, root: type[BaseModel] = Inventory) -> str:
-    """``what is wrong; remedy`` for one error; a value that may be secret is not quoted.
+    """Describe a validation error as ``what is wrong; remedy``, without quoting possible secrets.
 
-    ``root`` is the model of the whole document; it gives the valid keys of each place.
+    ``root`` is the model of the whole document, from which valid keys are suggested.
     """
     write = _WORDS.get(detail["type"], _other)
     return write(_Finding(detail, path, root))
@@ -48,7 +48,7 @@ def _unknown_key(finding: _Finding) -> str:
 
 
 def _keys_at(finding: _Finding) -> tuple[str, ...]:
-    """The valid keys at the place of the error."""
+    """Return the keys that are valid in the section where the error occurred."""
     kind: object = finding.root
     for step in finding.path[:-1]:
         kind = next(_below(kind, step), None)
@@ -61,7 +61,7 @@ def _is_model(kind: object) -> TypeGuard[type[BaseModel]]:
 
 
 def _options(kind: object) -> Iterator[object]:
-    """The alternatives of a type, without annotations."""
+    """Yield the members of a union type, with ``Annotated`` removed."""
     if get_origin(kind) is Annotated:
         yield from _options(get_args(kind)[0])
     elif get_origin(kind) in {Union, types.UnionType}:
@@ -116,7 +116,10 @@ def _empty(finding: _Finding) -> str:
 
 
 def _expects(kind: str, example: str, unquoted: str = "") -> Callable[[_Finding], str]:
-    """``unquoted`` is the pattern of texts that would be right without quotation marks."""
+    """Return a formatter for a value of the wrong type.
+
+    ``unquoted`` is a regular expression for strings that would be valid without their quotes.
+    """
 
     def write(finding: _Finding) -> str:
         if finding.value is None:

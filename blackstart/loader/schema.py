@@ -1,4 +1,4 @@
-"""The inventory as a JSON schema, for editors that complete keys and mark mistakes."""
+"""Generates the inventory's JSON schema, which editors use for completion and validation."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ _UNITS = {86400: "d", 3600: "h", 60: "m", 1: "s"}
 
 
 def json_schema() -> dict[str, Any]:
-    """Keys, types, defaults and descriptions, as written in YAML.
+    """Return the JSON schema of an inventory: its keys, types, defaults and descriptions.
 
-    Rules that need the whole file (such as a guest on an undeclared node) are checked only by
+    Rules that span the whole file (such as a guest on an undeclared node) are checked only by
     ``blackstart inventory check``.
     """
     for field in Inventory.model_fields.values():
-        if isinstance(field.default, Part):  # older pydantic cannot write one that is not built yet
+        # older pydantic cannot serialise a model that is not built yet
+        if isinstance(field.default, Part):
             field.default.model_rebuild()
     schema = Inventory.model_json_schema()
     _as_written(schema)
@@ -26,7 +27,7 @@ def json_schema() -> dict[str, Any]:
 
 
 def _as_written(schema: Any) -> None:
-    """Defaults of durations with their unit; titles are dropped, as they repeat the keys."""
+    """Add units to the default durations in a schema, and drop titles, which repeat the keys."""
     if isinstance(schema, list):
         for item in schema:
             _as_written(item)

@@ -1,1 +1,2 @@
-"""The data model: pure data and pure functions, without I/O or imports from other packages here."""
+"""The data model: records and pure functions, without I/O or imports of other blackstart packages.
+"""

@@ -1,4 +1,4 @@
-"""The act that an operator plans (a reboot, a cold start, an upgrade), and what it touches."""
+"""The operation that a user plans (a reboot, a cold start or an upgrade), and what it affects."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ ACTS = f"{REBOOT}:NODE, {COLD_START} or {UPGRADE}"
 
 
 class Act(Record):
-    """``reboot`` of one node, a ``cold-start`` of the whole site, an ``upgrade`` of it.
+    """A planned operation: a ``reboot`` of one node, or a ``cold-start`` or ``upgrade`` of the
+    site.
 
-    An upgrade reboots one node after the other, so it touches all of them.
+    An upgrade reboots the nodes one after another, so it affects all of them.
     """
 
     kind: str
@@ -24,10 +25,10 @@ class Act(Record):
         return f"{self.kind}:{self.node}" if self.node else self.kind
 
     def touches(self, inventory: Inventory) -> frozenset[str] | None:
-        """Names of everything that the act takes down; ``None`` for the whole site.
+        """Return the names of everything that the operation affects; ``None`` for the whole site.
 
-        A node takes its guests, their services and its mounts along; a NAS takes its clients'
-        mounts. What belongs to the whole site (quorum, addresses) is touched by every act.
+        Rebooting a node affects its guests, their services and its mounts; a NAS also affects its
+        clients' mounts. Site-wide subjects (quorum, addresses) are affected by every operation.
         """
         if self.node is None:
             return None
@@ -36,22 +37,26 @@ class Act(Record):
         return frozenset({inventory.site, *hosts, *_served_by(hosts, inventory)})
 
     def is_harmed(self, harms: tuple[str, ...]) -> bool:
-        """Whether it is one of these acts (``cold-start``, ``reboot``, ``reboot:NODE``); without
-        any, every act is. An upgrade is harmed by what harms any of its reboots.
+        """Return whether a finding that harms the given operations applies to this one.
+
+        ``harms`` has entries such as ``cold-start``, ``reboot`` or ``reboot:NODE``; if it is empty,
+        every operation is harmed. Whatever harms a reboot also harms an upgrade.
         """
         if self.kind == UPGRADE and any(act.startswith(REBOOT) for act in harms):
             return True
         return not harms or not {self.kind, str(self)}.isdisjoint(harms)
 
     def takes_down(self, inventory: Inventory) -> tuple[str, ...]:
-        """Names of the machines that the act takes down, and of their guests that run."""
+        """Return the names of the nodes that the operation takes down, and of their running guests.
+        """
         nodes = [self.node] if self.node is not None else [*inventory.nodes]
         running = (name for name, guest in inventory.guests.items() if guest.running)
         return (*nodes, *(name for name in running if inventory.guests[name].node in nodes))
 
 
 def _served_by(hosts: set[str], inventory: Inventory) -> Iterator[str]:
-    """Names of what these hosts carry: services, projects, certificates, servers, mounts."""
+    """Yield the names of the services, projects, certificates, servers and mounts on these hosts.
+    """
     servers = inventory.dns.servers if inventory.dns else {}
     for carried in (
         *(inventory.services, inventory.compose, inventory.certificates),
@@ -64,7 +69,7 @@ def _served_by(hosts: set[str], inventory: Inventory) -> Iterator[str]:
 
 
 def parse_act(text: str, inventory: Inventory) -> Act:
-    """Read ``reboot:pve1``, ``cold-start`` or ``upgrade``. Raises ``ValueError`` otherwise."""
+    """Parse ``reboot:pve1``, ``cold-start`` or ``upgrade``. Raises ``ValueError`` otherwise."""
     kind, _, node = text.partition(":")
     if kind == REBOOT and node in inventory.nodes:
         return Act(kind=kind, node=node)

@@ -1,8 +1,8 @@
-"""The address book: what each source says of the address of each guest, side by side.
+"""The address book: a table that compares each guest's address across all sources.
 
-One row for each declared guest that is meant to run. In the outage of July 2025 the hypervisor said
-DHCP, MAAS had no reservation, the DHCP server had a dynamic host entry and the certificate carried
-the old address; no tool compared them.
+It has one row for each declared guest that should be running. In the outage of July 2025, the
+hypervisor was set to DHCP, MAAS had no reservation, the DHCP server had a dynamic host entry and
+the certificate had the old address; no tool compared them.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ Column = Literal[
 ]
 Topic = Literal["ranges", "holders", "served"]
 DYNAMIC = "dynamic"
-"""The note of a host entry that exists only in the lease file."""
+"""The ``note`` of a DHCP host entry that exists only in the lease file."""
 ELSEWHERE = "on "
-"""How the note of a host entry or lease begins that is not of MAAS' server: with its machine."""
+"""The prefix of the ``note`` of a host entry or lease on a DHCP server other than MAAS's."""
 COLUMNS: tuple[Column, ...] = (
     *("configured", "reserved", "host entry"),
     *("leased", "seen", "DNS", "reverse", "certificate"),
@@ -33,11 +33,11 @@ COLUMNS: tuple[Column, ...] = (
 
 
 class Cell(Record):
-    """What one source says of one guest: addresses, or names in the column ``reverse``.
+    """One source's entry for one guest: addresses, or DNS names in the column ``reverse``.
 
-    ``agrees``: whether it matches the inventory; ``None`` when the source says nothing about that.
-    ``note`` tells sources of one column apart (``reservedip``, ``dynamic``). With an ``error`` the
-    source was not read; ``because`` is as in ``Observed``.
+    ``agrees`` is whether the entry matches the inventory, or ``None`` if it cannot be compared.
+    ``note`` distinguishes sources in the same column (``reservedip``, ``dynamic``). ``error`` is
+    set if the source could not be read; ``because`` is as in ``Observed``.
     """
 
     column: Column
@@ -50,7 +50,7 @@ class Cell(Record):
 
 
 class Row(Record):
-    """One guest. ``configured`` is ``None`` when its configuration was not read."""
+    """One guest's row of the address book; ``configured`` is ``None`` if it could not be read."""
 
     guest: str
     mac: str
@@ -59,19 +59,19 @@ class Row(Record):
     cells: tuple[Cell, ...]
 
     def of(self, column: Column) -> tuple[Cell, ...]:
-        """The cells of one column."""
+        """Return the cells in one column."""
         return tuple(cell for cell in self.cells if cell.column == column)
 
 
 class SourcedRange(Record):
-    """A dynamic range and who says so."""
+    """A dynamic DHCP range and the source that it was read from."""
 
     range: AddressRange
     source: str
 
 
 class Holder(Record):
-    """A record that belongs to no declared guest. ``who``: its MAC, or the name."""
+    """An address record that belongs to no declared guest; ``who`` is its MAC address or name."""
 
     kind: Literal["reservation", "host entry", "lease", "DNS record"]
     address: str
@@ -80,9 +80,9 @@ class Holder(Record):
 
 
 class Served(Record):
-    """A network with DHCP, and its servers; one alone is a single point of failure.
+    """A network and its DHCP servers; a single server is a single point of failure.
 
-    ``away`` says why each failover partner that is set up hands out no address.
+    ``away`` explains, for each configured failover partner that serves no addresses, why not.
     """
 
     network: str
@@ -92,7 +92,7 @@ class Served(Record):
 
 
 class Acceptance(Record):
-    """The owner's acceptance of a single DHCP server: why, until when, whether it has expired."""
+    """The user's acceptance of having only one DHCP server; ``over`` is whether it has expired."""
 
     reason: str
     until: date
@@ -100,15 +100,17 @@ class Acceptance(Record):
 
 
 class Book(Record):
-    """All rows, and what concerns the site as a whole.
+    """The address book of a site: a row for each guest, and site-wide DHCP data.
 
-    ``maas``: whether the inventory declares one; without it the source of addresses is unknown.
-    ``others``: declared addresses that belong to no guest, and what has them. ``unread``: by topic,
-    what of ``ranges``, ``holders`` and ``served`` could not be read, and why; ``causes``: which
-    endpoint is behind a line of that. ``one_server``: the owner's acceptance of a single DHCP
-    server. ``networks``: those that MAAS knows, and whether it serves DHCP there; ``None`` when
-    they could not be read. ``servers``: the guests that serve DHCP. ``asked``: those of
-    them, besides the one of MAAS, whose configuration was read.
+    Attributes:
+        maas: Whether the inventory declares MAAS; without it, the source of addresses is unknown.
+        others: The declared addresses that belong to no guest, each with its owner.
+        unread: Why parts of ``ranges``, ``holders`` and ``served`` could not be read, by topic.
+        causes: The unreachable endpoint behind each of those reasons.
+        one_server: The user's acceptance of having only one DHCP server.
+        networks: Whether MAAS serves DHCP in each of its networks; ``None`` if unknown.
+        servers: The guests that serve DHCP.
+        asked: Those of them, other than MAAS's, whose configuration was read.
     """
 
     site: str
@@ -126,6 +128,6 @@ class Book(Record):
     asked: tuple[str, ...] = ()
 
     def network_of(self, address: str) -> str | None:
-        """The network in MAAS that contains an address."""
+        """Return the MAAS network that contains an address, if there is one."""
         found = ip_address(address)
         return next((item for item in self.networks or () if found in ip_network(item)), None)

@@ -1,4 +1,4 @@
-"""Findings of an address book: each names its sources and its fix."""
+"""Derives findings from an address book, each with its sources and a fix."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Finding(Record):
 
 
 class Waived(Record):
-    """A finding that the owner accepts until a date: reported, but no failure."""
+    """An address finding that the user accepts until a date; it is reported but does not fail."""
 
     kind: FindingKind
     subject: str
@@ -44,7 +44,7 @@ class Waived(Record):
 
 
 class Gap(Record):
-    """What could not be judged, and why. ``because`` is as in ``Observed``."""
+    """An address check that lacked the data for a verdict. ``because`` is as in ``Observed``."""
 
     kind: FindingKind
     subject: str
@@ -53,9 +53,9 @@ class Gap(Record):
 
 
 class Judged(Record):
-    """All findings of an address book, and all that it could not judge.
+    """The result of evaluating an address book: its findings, and the checks that lacked data.
 
-    ``waived`` findings are accepted by the owner and do not affect the verdict.
+    ``waived`` findings are accepted by the user and do not affect the verdict.
     """
 
     findings: tuple[Finding, ...]
@@ -64,14 +64,14 @@ class Judged(Record):
 
     @property
     def verdict(self) -> Verdict:
-        """Fail with any finding, else unproven with any gap."""
+        """Fail if there is a finding, otherwise unproven if there is a gap, otherwise pass."""
         if self.findings:
             return Verdict.FAIL
         return Verdict.UNPROVEN if self.gaps else Verdict.PASS
 
 
 def findings(book: Book) -> Judged:
-    """Judge a book. A book without rows is a gap, not a pass."""
+    """Evaluate an address book. One without rows is unproven, not a pass."""
     found: list[Finding | Gap | Waived] = []
     for row in book.rows:
         found += [*_disagreements(row), *_moves(book, row), *_in_a_range(book, row)]
@@ -113,11 +113,11 @@ def _disagreements(row: Row) -> Iterator[Finding | Gap]:
 
 
 def _moves(book: Book, row: Row) -> Iterator[Finding | Gap]:
-    """Whether the address survives the next start of the DHCP server.
+    """Yield a finding if the guest's address would change when the DHCP server restarts.
 
     MAAS removes every host entry from the lease file before it starts dhcpd, so entries made while
-    dhcpd ran are lost; the address of a pool lease may go to another client. Another server keeps
-    what its configuration reserves. Only IPv4 addresses are judged.
+    dhcpd ran are lost; the address of a pool lease may go to another client. Other servers keep
+    what their configuration reserves. Only IPv4 addresses are checked.
     """
     mode = row.configured.mode if row.configured is not None else "inside"
     if mode in ("static", "no such card") or family(row.declared) == 6:
@@ -146,7 +146,7 @@ def _moves(book: Book, row: Row) -> Iterator[Finding | Gap]:
     weak = [*entries, *(cell for cell in row.of("leased") if cell.agrees)]
     leases = [cell for cell in weak if cell.note.startswith(ELSEWHERE)]
     if mode == "inside" and not weak and row.guest in book.servers:
-        return  # a DHCP server starts only on an interface that has an address: not one of its own
+        return  # a DHCP server needs an address before it starts, so it cannot be its own client
     if leases:
         why = f"it is only a lease ({leases[0].source}), which another client may get later"
         fix = f"reserve {row.declared} for {row.mac} on that DHCP server"
@@ -172,7 +172,7 @@ _SAY = (
 
 
 def _unreserved(book: Book) -> str:
-    """Why a site without MAAS does not tell who reserves an address."""
+    """Explain why no reservation for an address is known on a site without MAAS."""
     if book.asked:
         return f"the DHCP server on {' and '.join(book.asked)} does not reserve it"
     if book.servers:
@@ -192,9 +192,9 @@ def _unknown(row: Row, why: str) -> Gap:
 
 
 def _another_by_dhcp(row: Row) -> Iterator[Gap]:
-    """MAAS has several addresses for the card, and DHCP gives only the first of them."""
+    """Yield a gap if DHCP assigns the NIC another of the addresses that MAAS has for it."""
     if any(cell.agrees for cell in row.of("seen")):
-        return  # it sets the declared one itself, as DHCP gives another
+        return  # the guest sets the declared address itself, since DHCP assigns another
     for cell in row.of("host entry"):
         if cell.note == "dhcpd.conf" and any(family(says) == 4 for says in cell.says):
             given = ", ".join(cell.says)
@@ -202,7 +202,7 @@ def _another_by_dhcp(row: Row) -> Iterator[Gap]:
 
 
 def _not_served(book: Book, row: Row, reserved: list[Cell]) -> Iterator[Finding | Gap]:
-    """MAAS has a reservation, but the DHCP server has no host entry for it."""
+    """Yield a finding if MAAS has a reservation but its DHCP server has no matching host entry."""
     if any(cell.error is not None or cell.note != DYNAMIC for cell in row.of("host entry")):
         return
     network = book.network_of(row.declared)
@@ -234,7 +234,7 @@ def _will_move(book: Book, row: Row, weak: list[Cell]) -> Finding:
 
 
 def _reserving(book: Book, row: Row) -> str:
-    """The steps to reserve the address in MAAS, beginning with what MAAS would refuse (400)."""
+    """Return the steps to reserve the address in MAAS, first removing what MAAS would reject."""
     steps = []
     if book.networks is not None and book.network_of(row.declared) is None:
         steps.append("add its subnet to MAAS")
@@ -258,7 +258,7 @@ def _reserving(book: Book, row: Row) -> str:
 
 
 def _in_a_range(book: Book, row: Row) -> Iterator[Finding]:
-    """dhcpd does not exclude fixed addresses from a range: another client can be given one."""
+    """Yield a finding if the address is in a dynamic range: dhcpd may give it to another client."""
     inside = _ranges_with(book, row.declared)
     if inside:
         text = f"{row.guest} is declared at {row.declared} (inventory), inside {inside}"
@@ -267,7 +267,8 @@ def _in_a_range(book: Book, row: Row) -> Iterator[Finding]:
 
 
 def _ranges_with(book: Book, address: str) -> str:
-    """The dynamic ranges that contain an address, each once with all that name it."""
+    """Describe the dynamic ranges that contain an address, with their sources; empty if none does.
+    """
     found: dict[str, dict[str, None]] = {}
     for item in book.ranges:
         if address in item.range:
@@ -299,7 +300,7 @@ def _orphans(book: Book) -> Iterator[Finding | Gap]:
 
 
 def _alone(book: Book) -> Iterator[Finding | Gap | Waived]:
-    """Report a single DHCP server once: for its network, an IPv4 one first, else for itself."""
+    """Report a network with only one DHCP server, once per site and preferring an IPv4 network."""
     alone = [item for item in book.served if len(item.servers) < 2]
     alone.sort(key=lambda item: ":" in item.network)
     for item in alone[:1]:

@@ -1,4 +1,4 @@
-"""Makes the address book of facts: a row for each guest, and the records of no declared guest."""
+"""Builds the address book from facts: a row for each guest, and records without a known owner."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ from blackstart.model.inventory import Guest, Inventory
 from blackstart.model.maas_facts import DnsRecord, MaasFacts, Reservation
 from blackstart.model.observed import Observed, missing_because, remembered, unread
 
-# --- Who reserves an address for a guest, as cells of its row: MAAS and the DHCP server's files.
+# --- Cells for reservations and leases, from MAAS and the DHCP servers' files.
 
 NOT_READ = "not read"
 NO_HOME = "the inventory does not say where MAAS runs; set maas.guest to its guest or node"
 
 
 def addresses_of(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...] | None:
-    """The addresses that the guest's agent reports for a MAC; ``None`` when that is unknown."""
+    """Return the addresses that a guest's agent reports for a MAC address; ``None`` if unknown."""
     guest = facts.guests.get(name)
     if guest is None or guest.interfaces.value is None:
         return None
@@ -47,7 +47,8 @@ def addresses_of(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...] | Non
 
 
 def unread_cell(column: Column, seen: Observed[Any] | None, source: str, note: str = "") -> Cell:
-    """The cell of a source that was not read, and why; ``source`` where there is no fact at all."""
+    """Return the cell for a source that could not be read; ``source`` is used if ``seen`` is None.
+    """
     if seen is None:
         return Cell(column=column, source=source, error=NOT_READ, note=note)
     error, because = seen.error or NOT_READ, seen.because
@@ -55,7 +56,7 @@ def unread_cell(column: Column, seen: Observed[Any] | None, source: str, note: s
 
 
 def reserved(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[Cell]:
-    """What MAAS reserves for the guest's MAC, and for others at the guest's address."""
+    """Yield cells for MAAS's reservations that have the guest's MAC address or its IP address."""
     if inventory.maas is None:
         return
     if facts.maas is None:
@@ -78,13 +79,13 @@ def reserved(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[C
 
 
 def _is_one_more(address: str, guest: Guest, kept: Collection[str]) -> bool:
-    """Whether it is an additional address: of the other family, or a VLAN or bond on this card."""
+    """Return whether an address is an extra one: of the other IP family, or on a VLAN or bond."""
     other = family(address) not in (None, guest.address.version)
     return other or (address != str(guest.address) and str(guest.address) in kept)
 
 
 def other_servers(inventory: Inventory) -> tuple[str, ...]:
-    """The machines of declared DHCP servers, without that of MAAS."""
+    """Return the machines that run declared DHCP servers, except the one that runs MAAS."""
     maas = inventory.maas.guest if inventory.maas is not None else None
     found = dict.fromkeys(server.guest for server in inventory.dhcp.values())
     return tuple(name for name in found if name is not None and name != maas)
@@ -93,7 +94,7 @@ def other_servers(inventory: Inventory) -> tuple[str, ...]:
 def served(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest, settings: Configured | None
 ) -> Iterator[Cell]:
-    """Host entries and leases of the DHCP servers, as cells of a guest's row."""
+    """Yield cells for the DHCP servers' host entries and leases that concern a guest."""
     for other in other_servers(inventory):
         if other in facts.dhcp:
             yield from _entries(facts.dhcp[other], guest, f"{ELSEWHERE}{other}")
@@ -113,9 +114,10 @@ def served(
 
 
 def _linked(facts: SiteFacts, guest: Guest) -> set[str]:
-    """The addresses that MAAS has for the guest's card.
+    """Return the addresses that MAAS has for the guest's NIC.
 
-    MAAS writes one host entry for a card, with the first of them. Only a DHCP client gets it.
+    MAAS writes one host entry per NIC, with the first of these addresses. Only a DHCP client gets
+    it.
     """
     held = (facts.maas.reservations.value if facts.maas is not None else None) or ()
     return {item.ip for item in held if item.mac == guest.mac}
@@ -140,7 +142,7 @@ def _entries(
             note = usual if entry.mac == guest.mac else f"{usual}, for {entry.mac or entry.name}"
             agrees: bool | None = entry.mac == guest.mac and _leads_to(entry, guest)
             if entry.mac is None:
-                agrees = None  # it goes by a name or a client identifier, which may be the guest's
+                agrees = None  # it matches by name or client identifier, which may be the guest's
             if entry.mac == guest.mac and not agrees:
                 others = [_is_one_more(address, guest, kept) for address in entry.addresses]
                 agrees = None if others and all(others) else False
@@ -164,12 +166,12 @@ def _concerns(entry: HostEntry, guest: Guest) -> bool:
 
 
 def _leads_to(entry: HostEntry, guest: Guest) -> bool:
-    """A host name in ``fixed-address`` is resolved by dhcpd; DNS has its own column."""
+    """Return whether a host entry has the guest's address, or a name that dhcpd resolves to it."""
     return bool({*entry.addresses} & {str(guest.address), *guest.names})
 
 
 def _gets_its_address(server: DhcpFacts, guest: Guest) -> bool:
-    """Whether the server gives the guest's MAC the declared address at its next request."""
+    """Return whether the server would give the guest its declared address at the next request."""
     recorded = {entry.name: entry for entry in server.recorded.value or ()}
     entries = [*recorded.values()]
     entries += [item for item in server.declared.value or () if item.name not in recorded]
@@ -205,11 +207,11 @@ def _leases(
         )
 
 
-# --- Turns facts into rows of the address book: what each source says, and whether it agrees.
+# --- A guest's row: the value in each source, and whether it matches the inventory.
 
 
 def row_of(inventory: Inventory, facts: SiteFacts, name: str) -> Row:
-    """The row of one guest."""
+    """Build the address book's row for one guest."""
     guest = inventory.guests[name]
     settings = _settings(facts, name, guest)
     cells = [
@@ -246,7 +248,7 @@ def _settings(facts: SiteFacts, name: str, guest: Guest) -> Observed[Configured]
 def _configured(
     inventory: Inventory, settings: Observed[Configured], name: str, guest: Guest
 ) -> Iterator[Cell]:
-    """The hypervisor's configuration; nothing when the inventory declares no hypervisor API."""
+    """Yield the cell for the hypervisor's configuration, if the inventory declares a hypervisor."""
     found = settings.value
     if found is None:
         if is_asked_about(inventory, name):
@@ -262,7 +264,8 @@ def _configured(
 
 
 def _seen(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -> Iterator[Cell]:
-    """What the guest shows at its MAC, and any other machine that shows its address."""
+    """Yield cells for the addresses that the guest reports, and for other guests with its address.
+    """
     shown = facts.guests[name].interfaces if name in facts.guests else None
     own = addresses_of(facts, name, guest.mac)
     if shown is None or own is None:
@@ -284,7 +287,7 @@ def _seen(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -> It
 
 @remembered
 def _cards_by_address(facts: SiteFacts) -> dict[str, list[tuple[str, str]]]:
-    """Each guest and MAC that shows an address."""
+    """Map each reported IP address to the guests and MAC addresses that have it."""
     found: dict[str, list[tuple[str, str]]] = {}
     for name, seen in facts.guests.items():
         for mac in seen.interfaces.value or ():
@@ -294,7 +297,7 @@ def _cards_by_address(facts: SiteFacts) -> dict[str, list[tuple[str, str]]]:
 
 
 def _forward(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[Cell]:
-    """Every name server's answer to every declared name, and MAAS' own DNS records."""
+    """Yield cells for each DNS server's answers for the guest's names, and for MAAS's records."""
     dns = inventory.dns
     asked = {name: dns.names[name] for name in guest.names if dns is not None and name in dns.names}
     for server in dns.servers if dns is not None else ():
@@ -329,10 +332,10 @@ def _reverse(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) ->
 
 
 def _names_of(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -> set[str]:
-    """Every name that a reverse record of the guest's address may have.
+    """Return every name that a reverse DNS record of the guest's address may have.
 
-    There is usually one such record, with the machine's own name, while ``names`` may have only
-    further ones. MAAS gives it the name that its machine or device has there.
+    There is usually one such record, with the machine's own name, while ``names`` may list only
+    aliases. MAAS uses the name of its machine or device.
     """
     found = {*guest.names, f"{name}.{inventory.domain}".lower()}
     declared = inventory.dns.names if inventory.dns is not None else {}
@@ -345,7 +348,8 @@ def _names_of(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -
 def _answer(
     column: Column, seen: Observed[tuple[str, ...]] | None, note: str, wanted: set[str] | None
 ) -> Cell:
-    """A server's answer; it agrees when it has one of ``wanted`` (``None``: not compared)."""
+    """Return the cell for a DNS answer, which must contain one of ``wanted`` unless that is None.
+    """
     if seen is None or seen.value is None:
         return unread_cell(column, seen, "dns", note)
     agrees = bool(wanted & {*seen.value}) if wanted is not None else None
@@ -378,13 +382,13 @@ T = TypeVar("T")
 
 
 _LINKS = ("static-link", "auto-link")
-"""What only machines, devices and controllers have, or the management controller of one."""
+"""Kinds of reservation that only MAAS's machines, devices, controllers and their BMCs have."""
 ONE_SERVER = "dhcp_has_a_second_server"
-"""The check that an owner with a single DHCP server accepts."""
+"""The name of the check that a user with a single DHCP server accepts in the inventory."""
 
 
 def address_book(inventory: Inventory, facts: SiteFacts) -> Book:
-    """The address book of a site. Without MAAS in the inventory it has only rows."""
+    """Build the address book of a site. Without MAAS in the inventory, it has only guest rows."""
     rows = tuple(
         row_of(inventory, facts, name) for name, guest in inventory.guests.items() if guest.running
     )
@@ -422,7 +426,7 @@ def _networks(sources: _Sources) -> dict[str, bool] | None:
 
 
 def _leave(inventory: Inventory, taken_at: float) -> Acceptance | None:
-    """The owner's acceptance of a single DHCP server, on the day of the facts."""
+    """Return the inventory's acceptance of a single DHCP server, as of the time of the facts."""
     today = datetime.fromtimestamp(taken_at, UTC).date()
     for item in inventory.accept:
         if (item.check, item.target) == (ONE_SERVER, inventory.site):
@@ -432,7 +436,7 @@ def _leave(inventory: Inventory, taken_at: float) -> Acceptance | None:
 
 @dataclass(frozen=True, slots=True)
 class _Sources:
-    """The sources asked; ``unread`` collects what they could not say."""
+    """The DHCP and MAAS facts for an address book; ``unread`` collects those that are missing."""
 
     inventory: Inventory
     server: DhcpFacts
@@ -442,7 +446,7 @@ class _Sources:
     causes: dict[str, Cause] = field(default_factory=dict)
 
     def items(self, topic: Topic, seen: Observed[tuple[T, ...]]) -> tuple[T, ...]:
-        """A list of facts; empty, with a line in ``unread``, when it was not read."""
+        """Return an observed list; if it could not be read, record why and return an empty one."""
         if seen.value is None:
             why = f"{seen.source}: {seen.error or NOT_READ}"
             self.missed(topic, why)
@@ -452,12 +456,12 @@ class _Sources:
         return seen.value
 
     def missed(self, topic: Topic, why: str) -> None:
-        """Remember what is not known, once."""
+        """Record why a topic could not be read, ignoring duplicates."""
         self.unread.setdefault(topic, {})[why] = None
 
 
 def _sources(inventory: Inventory, facts: SiteFacts) -> _Sources | None:
-    """The sources to ask; ``None`` where the inventory declares no MAAS."""
+    """Gather the DHCP and MAAS facts; return ``None`` if the inventory declares no MAAS."""
     if inventory.maas is None:
         return None
     unseen = unread(DhcpFacts, "dhcpd", NOT_READ if inventory.maas.guest else NO_HOME)
@@ -467,7 +471,7 @@ def _sources(inventory: Inventory, facts: SiteFacts) -> _Sources | None:
 
 
 def _others(inventory: Inventory) -> Iterator[tuple[str, str]]:
-    """Declared addresses that belong to no guest, with what has them."""
+    """Yield each declared address that belongs to no guest, with a description of its owner."""
     dns = inventory.dns
     for name, known in (dns.names if dns else {}).items():
         yield from ((str(address), name) for address in known.addresses)
@@ -482,7 +486,7 @@ def _others(inventory: Inventory) -> Iterator[tuple[str, str]]:
 
 
 def _ranges(sources: _Sources) -> Iterator[SourcedRange]:
-    """Dynamic ranges as the server has them, and as MAAS defines them."""
+    """Yield the dynamic ranges in the DHCP server's files, and then those defined in MAAS."""
     for item in sources.items("ranges", sources.server.ranges):
         yield SourcedRange(range=item, source=sources.server.ranges.source)
     for each in sources.items("ranges", sources.maas.dynamic_ranges):
@@ -491,7 +495,7 @@ def _ranges(sources: _Sources) -> Iterator[SourcedRange]:
 
 
 def _held(sources: _Sources) -> Iterator[Holder]:
-    """Every record that reserves an address, for guests and all others."""
+    """Yield every reservation, host entry and active lease, whoever owns it."""
     server, maas = sources.server, sources.maas
     for item in sources.items("holders", maas.reservations):
         who = item.mac or item.hostname or "an unknown machine"
@@ -512,11 +516,11 @@ def _held(sources: _Sources) -> Iterator[Holder]:
 def _holders(
     sources: _Sources, others: dict[str, str], ranges: tuple[SourcedRange, ...]
 ) -> Iterator[Holder]:
-    """Records whose owner the inventory does not know; one for each address and owner.
+    """Yield the address records whose owner is not in the inventory, once per address and owner.
 
     A lease within a dynamic range is not an orphan. A DNS record counts only when nothing else
-    reserves its address. What MAAS itself uses is none either: addresses of machines, devices and
-    controllers, of their management controllers, and those that a DNS record of a user names.
+    reserves its address. Addresses that MAAS itself uses are not orphans either: those of machines,
+    devices, controllers and their BMCs, and those in a DNS record that a user created.
     """
     inventory = sources.inventory
     macs = {guest.mac for guest in inventory.guests.values()}
@@ -525,7 +529,7 @@ def _holders(
     known |= {it.ip for it in reservations or () if it.kind in _LINKS or _is_named(it, records)}
     held = tuple(_held(sources))
     if reservations is None:
-        # MAAS writes host entries for its machines, and whose they are is not known.
+        # MAAS writes host entries for its own machines, which cannot be identified now.
         held = tuple(item for item in held if item.kind != "host entry")
     told: set[tuple[str, str]] = set()
     for item in held:
@@ -550,7 +554,7 @@ def _holders(
 
 
 def _is_named(held: Reservation, records: tuple[DnsRecord, ...] | None) -> bool:
-    """Whether it may be the address of a DNS record that a user made; those have no MAC."""
+    """Return whether a reservation may belong to a user-created DNS record; those have no MAC."""
     if held.mac is not None:
         return False
     return records is None or any(
@@ -563,7 +567,7 @@ def _within(address: str, ranges: tuple[SourcedRange, ...]) -> bool:
 
 
 def _served(sources: _Sources) -> Iterator[Served]:
-    """Networks with DHCP as MAAS has it, and the server as its own files have it."""
+    """Yield the DHCP servers of each network according to MAAS, then according to dhcpd's files."""
     hostnames = {rack.system_id: rack.hostname for rack in sources.maas.racks.value or ()}
     for subnet in sources.items("served", sources.maas.subnets):
         if subnet.dhcp_on:

@@ -1,6 +1,7 @@
-"""Checks that the owner declares not applicable: still run, and shown with the reason.
+"""Applies the inventory's ``not_applicable`` entries to findings.
 
-A NAS with ``ssh: none`` is one declaration for all that only a login there shows.
+Such checks still run, and are shown with the user's reason. ``ssh: none`` on a NAS counts as one
+such entry for every check that needs a login there.
 """
 
 from __future__ import annotations
@@ -19,20 +20,19 @@ DUE_CHECKS = re.compile(
     r"upgrade_\w+|due_kernel_\w+|due_packages_are_of_one_release|no_package_is_half_installed"
     r"|every_package_source_has_a_list|release_checker_finds_no_obstacle"
 )
-"""Names of the checks that run only before an upgrade."""
+"""Matches the names of the checks that run only before an upgrade."""
 DECLARED = "inventory: not_applicable"
-"""The evidence of a finding that rests only on the owner's declaration."""
+"""The evidence line of a finding that passes only because the inventory says so."""
 
 
 def declared(
     findings: Iterable[Finding], inventory: Inventory, *, whole: bool = True
 ) -> tuple[Finding, ...]:
-    """The findings, with those that the owner declares not applicable marked with the reason, and
-    with what can be declared of a NAS without a login.
+    """Mark the findings that the inventory declares not applicable as passed, with the reason.
 
-    A declaration is itself a finding when its check passes anyway or no check has that name and
-    target: it would hide the day on which the check applies. Some of the checks (not ``whole``) do
-    not show that.
+    Findings about a NAS that refuses ssh get a hint about ``ssh: none``. An entry whose check
+    passes anyway, or matches no check and target, becomes a finding itself, because it would hide a
+    future failure. That is detected only if all checks ran (``whole``).
     """
     reasons = reasons_of(inventory)
     told: list[Finding] = []
@@ -68,13 +68,13 @@ def declared(
 
 
 def seen_by_clients(finding: Finding, inventory: Inventory) -> str | None:
-    """Why a claim that only a login on a NAS would show does not apply; ``None`` if it does."""
+    """Return why a check does not apply if it needs a login on a NAS with ``ssh: none``."""
     hidden = finding.verdict is Verdict.UNPROVEN and finding.because == closed(finding.target)
     return BY_CLIENTS if hidden and is_seen_by_clients(inventory, finding.target) else None
 
 
 def _with_a_way_out(finding: Finding, inventory: Inventory) -> Finding:
-    """The finding; where a NAS without a login is behind it, with what to declare of it."""
+    """Add a hint about ``ssh: none`` to a finding that a failed ssh login to a NAS caused."""
     cause = finding.because
     node = inventory.nodes.get(cause.name) if cause is not None else None
     if cause is None or node is None or node.role != "nas" or cause.kind != SSH_FAILED:
@@ -84,7 +84,7 @@ def _with_a_way_out(finding: Finding, inventory: Inventory) -> Finding:
 
 
 def reasons_of(inventory: Inventory) -> dict[tuple[str, str], str]:
-    """Why a check does not apply to a target, by the names of both."""
+    """Map each check and target in ``not_applicable`` to the user's reason."""
     return {
         (item.check, target): item.reason
         for item in inventory.not_applicable

@@ -1,7 +1,7 @@
-"""The boot graph as data: what waits for what after a cold start, and the evidence.
+"""The boot graph: which components wait for which after a cold start, with evidence.
 
-A part starts when everything that it needs is there. A name, a lease and a quorum need only some of
-several. A part that waits for itself never starts.
+A component (``Part``) starts when all of its dependencies are up. DNS names, leases and quorum need
+only some of theirs. A component that depends on itself never starts.
 """
 
 from __future__ import annotations
@@ -16,17 +16,16 @@ from pydantic import Field
 from blackstart.model.cause import Cause
 from blackstart.model.observed import Observed, Record
 
-# --- Which parts start when each needs some of the others, and what is lost without some of them.
 
 
 class Support:
-    """Parts that start because enough of their needs do.
+    """Computes which components can start, and which are lost when others are removed.
 
-    ``needs``: what each part needs, an entry for each link. ``enough``: how many of them must be
-    there; a part without an entry never starts.
+    ``needs`` lists each component's dependencies, one entry per link. ``enough`` is how many of
+    them must be up; a component without an entry never starts.
 
-    Building takes as long as there are links, and ``without`` only as long as much is lost, so that
-    each part of a large site can be taken away in turn.
+    Construction is linear in the number of links, and ``without`` in the number of lost components,
+    so that each component of a large site can be removed in turn.
     """
 
     def __init__(self, needs: Mapping[str, Sequence[str]], enough: Mapping[str, int]) -> None:
@@ -34,13 +33,13 @@ class Support:
         self._leads_to: dict[str, list[str]] = {part: [] for part in needs}
         for part in enough:
             for need in needs[part]:
-                self._leads_to.setdefault(need, []).append(part)  # it may be no part itself
+                self._leads_to.setdefault(need, []).append(part)  # it may not be a component itself
         self._place = self._started()
         self.parts = frozenset(self._place)
 
     @cached_property
     def _carried(self) -> dict[str, int]:
-        """How many needs are there before each part, and so carry it."""
+        """For each component, the number of its dependencies that start before it."""
         place, last = self._place, len(self._place)
         return {
             part: sum(place.get(need, last) < own for need in self._needs[part])
@@ -49,14 +48,14 @@ class Support:
 
     @cached_property
     def _spare(self) -> set[str]:
-        """Parts that start without some of their needs."""
+        """The components that can start without some of their dependencies."""
         return {part for part in self._place if self._enough[part] < len(self._needs[part])}
 
     def _started(self) -> dict[str, int]:
-        """Each part that starts, and its place in an order in which all can start."""
+        """Map each component that can start to its position in a valid start order."""
         met: Counter[str] = Counter()
         queue = [part for part, enough in self._enough.items() if enough <= 0]
-        for part in queue:  # grows meanwhile
+        for part in queue:  # the queue grows during the loop
             for later in self._leads_to[part]:
                 met[later] += 1
                 if met[later] == self._enough[later]:
@@ -64,12 +63,12 @@ class Support:
         return {part: place for place, part in enumerate(queue)}
 
     def without(self, gone: Iterable[str]) -> frozenset[str]:
-        """The parts that do not start any more when these are gone, and these."""
+        """Return the components that no longer start when ``gone`` are removed, including those."""
         taken = {part for part in gone if part in self._place}
         lost = self._dropped(taken)
         spare = (lost & self._spare) - taken  # the others need something that is lost
         queue = [part for part in spare if self._stands(part, lost)]
-        for part in queue:  # grows meanwhile
+        for part in queue:  # the queue grows during the loop
             if part in lost:
                 lost.discard(part)
                 again = (it for it in self._leads_to[part] if it in lost and it not in taken)
@@ -77,9 +76,12 @@ class Support:
         return frozenset(lost)
 
     def _dropped(self, taken: set[str]) -> set[str]:
-        """What loses too much of what carried it; some of it may stand on other needs."""
+        """Return the components that lose too many of the dependencies that started before them.
+
+        Some of them may still start with other dependencies.
+        """
         lost, queue, less = set(taken), list(taken), Counter[str]()
-        for part in queue:  # grows meanwhile
+        for part in queue:  # the queue grows during the loop
             place = self._place[part]
             for later in self._leads_to[part]:
                 if later in lost or self._place.get(later, -1) < place:
@@ -95,11 +97,13 @@ class Support:
         return there >= self._enough[part]
 
 
-# --- The boot graph as data: what waits for what after a cold start, and the evidence.
 
 
 class PartKind(StrEnum):
-    """What a part is. Parts of a subject have its name (``guest/maas``); see ``subjects``."""
+    """The kind of a component in the boot graph.
+
+    A component that is probed has the same name as its subject, such as ``guest/maas``.
+    """
 
     POWER = "power"
     NODE = "node"
@@ -122,15 +126,15 @@ SEEN = (
     *(PartKind.NODE, PartKind.MOUNT, PartKind.GUEST),
     *(PartKind.DNS, PartKind.DHCP, PartKind.COMPOSE, PartKind.SERVICE),
 )
-"""Kinds whose loss a user notices; the others are only steps towards them."""
+"""The kinds of component whose loss a user notices; the others are intermediate steps."""
 
 
 class LinkKind(StrEnum):
-    """How one part waits for another.
+    """How one component of the boot graph depends on another.
 
-    ``needs``: cannot work without it. ``after``: waits its turn, whether or not the other
-    started (a guest's ``startup`` order). ``wants``: neither waits for it nor fails without it
-    (``nofail``).
+    ``needs``: it cannot work without the other. ``after``: it starts later, whether or not the
+    other started (a guest's ``startup`` order). ``wants``: it neither waits for the other nor fails
+    without it (``nofail``).
     """
 
     NEEDS = "needs"
@@ -139,13 +143,13 @@ class LinkKind(StrEnum):
 
 
 class Part(Record):
-    """One thing that starts. ``id`` is ``KIND/NAME``.
+    """A component of the boot graph, such as a node, a mount or a guest. ``id`` is ``KIND/NAME``.
 
-    ``host`` is the machine that carries it, ``None`` for what belongs to the site. Kinds: ``node``
-    is there when its system answers, ``boot`` when it begins to start guests, ``start`` is a
-    guest's turn, ``guest`` the guest itself, answering. ``at_least`` is how many of its needs are
-    enough, ``None`` for all. ``never`` is why it does not start by itself, ``evidence`` where that
-    was read.
+    ``host`` is the machine that it runs on, or ``None`` if it is site-wide. A ``node`` is up when
+    its system answers, ``boot`` when it begins to start guests, ``start`` when a guest's start is
+    due, and ``guest`` when the guest answers. ``at_least`` is how many of its dependencies suffice,
+    or ``None`` for all. ``never`` is why it does not start automatically, and ``evidence`` where
+    that was read.
     """
 
     id: str
@@ -159,9 +163,10 @@ class Part(Record):
 
 
 class Link(Record):
-    """``after`` waits for ``before`` and then ``delay_s`` seconds; ``why`` is for people.
+    """A dependency: ``after`` starts ``delay_s`` seconds after ``before`` is up.
 
-    ``evidence``: the file and line, the API path or the inventory key that says so.
+    ``why`` explains it to the user; ``evidence`` is the file and line, API path or inventory key
+    that it comes from.
     """
 
     before: str
@@ -173,7 +178,7 @@ class Link(Record):
 
 
 class Unknown(Record):
-    """What could not be read of the graph: which part, what, and the source.
+    """A fact about a component of the boot graph that could not be read, and its source.
 
     ``because`` is as in ``Observed``.
     """
@@ -188,28 +193,28 @@ class Unknown(Record):
 
 
 class BootGraph(Record):
-    """Every part of a site, every link between them, and what could not be read."""
+    """A site's components, the dependencies between them, and the facts that could not be read."""
 
     site: str
     parts: tuple[Part, ...]
     links: tuple[Link, ...]
     unknown: tuple[Unknown, ...] = ()
     etcd: Observed[tuple[str, ...]] | None = None
-    """The servers of k3s that run embedded etcd."""
+    """The k3s servers that run embedded etcd."""
 
     @cached_property
     def by_id(self) -> Mapping[str, Part]:
-        """Parts by id."""
+        """The components by id."""
         return {part.id: part for part in self.parts}
 
     @cached_property
     def needs(self) -> Mapping[str, tuple[Link, ...]]:
-        """What each part needs."""
+        """The hard dependencies of each component, by its id."""
         return self._to({LinkKind.NEEDS})
 
     @cached_property
     def waits(self) -> Mapping[str, tuple[Link, ...]]:
-        """What each part waits for: its needs, and its turn."""
+        """The hard dependencies and start-order links of each component, by its id."""
         return self._to({LinkKind.NEEDS, LinkKind.AFTER})
 
     def _to(self, kinds: set[LinkKind]) -> dict[str, tuple[Link, ...]]:
@@ -224,7 +229,7 @@ class BootGraph(Record):
         return {}
 
     def _support(self, given: Iterable[PartKind]) -> Support:
-        """What starts when all parts of the ``given`` kinds do."""
+        """Return a cached ``Support`` that assumes that components of the ``given`` kinds start."""
         granted = frozenset(given)
         if granted not in self._supports:
             enough = {
@@ -234,33 +239,34 @@ class BootGraph(Record):
         return self._supports[granted]
 
     def _enough(self, part: Part, granted: frozenset[PartKind]) -> int:
-        """How many of its needs a part waits for."""
+        """Return how many of a component's dependencies must be up before it starts."""
         if part.kind in granted:
             return 0
         return len(self.needs[part.id]) if part.at_least is None else part.at_least
 
     @cached_property
     def _needed(self) -> Mapping[str, tuple[str, ...]]:
-        """The ids of what each part needs."""
+        """The ids of each component's hard dependencies."""
         return {part: tuple(link.before for link in links) for part, links in self.needs.items()}
 
     def ready(self, *, gone: Iterable[str] = (), given: Iterable[PartKind] = ()) -> frozenset[str]:
-        """Ids of the parts whose needs are all met when the ``gone`` ones do not start.
+        """Return the ids of the components whose dependencies are met if ``gone`` do not start.
 
-        Kinds that are ``given`` always start.
+        Components of the ``given`` kinds are assumed to start.
         """
         support, lost = self._support(given), frozenset(gone)
         return support.parts - support.without(lost) if lost else support.parts
 
     def lost(self, gone: Iterable[str], *, given: Iterable[PartKind] = ()) -> frozenset[str]:
-        """Ids of all that does not start without the ``gone`` ones; also what starts too early."""
+        """Return the ids of the components that fail without ``gone``, or start too early anyway.
+        """
         return self._support(given).without((*gone, *self.too_early))
 
     @cached_property
     def too_early(self) -> Mapping[str, frozenset[str]]:
-        """Parts whose turn comes before that of what they need, each with those later parts.
+        """The components that start before a dependency, each with the components that start later.
 
-        The boot neither waits for them nor retries: the start fails.
+        The boot neither waits for the dependency nor retries, so the start fails.
         """
         turns: dict[str, list[str]] = {}
         for link in self.links:
@@ -280,23 +286,23 @@ class BootGraph(Record):
 
     @cached_property
     def _ordered(self) -> frozenset[str]:
-        """Parts that could wait for all their needs and their turn: none of them is too early."""
+        """The components whose start order is consistent with all of their dependencies."""
         waits = {part: tuple(link.before for link in links) for part, links in self.waits.items()}
         return Support(waits, {part: len(before) for part, before in waits.items()}).parts
 
     def behind(self, part: str) -> frozenset[str]:
-        """Ids of everything that a part needs, directly or indirectly, and its own."""
+        """Return the ids of a component and of all its direct and indirect dependencies."""
         return reached(part, self._needed) | {part}
 
     def starting(
         self, *, gone: Iterable[str] = (), given: Iterable[PartKind] = ()
     ) -> frozenset[str]:
-        """``ready`` without the parts that start too early, and all that need them."""
+        """Like ``ready``, but omit components that start too early, and those that need them."""
         return self.ready(gone=(*gone, *self.too_early), given=given)
 
 
 def reached(part: str, turns: Mapping[str, Collection[str]]) -> frozenset[str]:
-    """Everything that a part leads to; itself only if it is in a cycle."""
+    """Return every component reachable from ``part``, including itself only if it is in a cycle."""
     found: set[str] = set()
     left = [part]
     while left:
@@ -307,9 +313,9 @@ def reached(part: str, turns: Mapping[str, Collection[str]]) -> frozenset[str]:
 
 
 def instant(part: Part, times: Iterable[float]) -> float:
-    """When a part's needs are met, given the instants (s) at which each of them is.
+    """Return the time at which a component's dependencies are met, given when each is up.
 
-    0 when it needs nothing; infinite when not enough of them ever come.
+    The result is 0 if it has no dependencies, and infinity if too few of them come up.
     """
     ordered = sorted(times)
     if part.at_least is not None:

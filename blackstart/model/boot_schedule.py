@@ -1,7 +1,7 @@
-"""When each part of the boot graph is up: stages, instants, and what delays each.
+"""Predicts when each component of the boot graph is up, in which stage, and what delays it.
 
-Instants are seconds since power returned. They rest on what earlier drills measured; without a
-measurement they are lower bounds, from declared delays alone.
+Times are seconds since power returned. They are based on measurements from earlier drills; without
+any, they are lower bounds from the configured delays alone.
 """
 
 from __future__ import annotations
@@ -16,17 +16,18 @@ from blackstart.model.observed import Record
 
 
 class Own(Record):
-    """Seconds that a part takes once its needs are met, and the drill that measured it."""
+    """The time that a component takes once its dependencies are up, and the drill that measured it.
+    """
 
     seconds: float
     drill: str
 
 
 class Expected(Record):
-    """When a part is up. ``stage`` counts the chain of needs before it.
+    """The predicted time at which a component is up; ``stage`` is its depth in the dependencies.
 
-    ``lower_bound``: something that it waits for was never measured. ``held_by``: what it waits for
-    last.
+    ``lower_bound`` is set if one of its dependencies was never measured. ``held_by`` is the
+    dependency that comes up last.
     """
 
     part: str
@@ -37,25 +38,27 @@ class Expected(Record):
 
 
 class Stage(Record):
-    """Parts with the same number of needs in a chain before them."""
+    """The components at the same dependency depth of the boot graph."""
 
     number: int
     parts: tuple[Expected, ...]
 
 
 class Prediction(Record):
-    """A graph, the measured time of each part, and which parts are probed."""
+    """The inputs of a boot prediction: the graph, measured start times, and the probed components.
+    """
 
     graph: BootGraph
     own: Mapping[str, Own] = {}
     probed: frozenset[str] = frozenset()
 
     def expected(self, late: Mapping[str, float] | None = None) -> tuple[Expected, ...]:
-        """Every part that starts, in order; ``late`` parts get their power that much later (s)."""
+        """Predict each component that starts, in time order; ``late`` delays their power (seconds).
+        """
         return _Sweep(self, late or {}).expected()
 
     def stages(self, late: Mapping[str, float] | None = None) -> tuple[Stage, ...]:
-        """The parts whose loss a user notices, by stage (counted from 1), in order of time."""
+        """Group the user-visible components into stages, numbered from 1 and each in time order."""
         found: dict[int, list[Expected]] = {}
         for item in self.expected(late):
             if self.graph.by_id[item.part].kind in SEEN:
@@ -67,7 +70,7 @@ class Prediction(Record):
 
 
 def own_times(graph: BootGraph, back_s: Mapping[str, float], drill: str) -> dict[str, Own]:
-    """How long each part took by itself, from the instants (s) at which a drill saw them back."""
+    """Derive each component's own start duration from the times at which a drill saw it recover."""
     sweep = _Sweep(Prediction(graph=graph), {}, fixed=back_s)
     sweep.expected()
     return {
@@ -79,22 +82,25 @@ def own_times(graph: BootGraph, back_s: Mapping[str, float], drill: str) -> dict
 
 @dataclass
 class _Sweep:
-    """Walks the graph in order of time, as Dijkstra does. A part that needs some of several is
-    ready when the last one that it needs is there."""
+    """Walks the boot graph in time order, like Dijkstra's algorithm.
+
+    A component that needs only some of its dependencies is ready as soon as that many are up.
+    """
 
     prediction: Prediction
     late: Mapping[str, float]
     fixed: Mapping[str, float] = field(default_factory=dict)
     since: dict[str, float] = field(default_factory=dict)
-    """When the needs of each part were met."""
+    """The time at which each component's dependencies were met."""
 
     patient: bool = True
-    """Whether turns are kept. The last pass ignores them: two nodes' start orders can wait for each
-    other."""
+    """Whether start order is respected. The last pass ignores it, because the start orders of two
+    nodes can wait for each other.
+    """
 
     @cached_property
     def starting(self) -> frozenset[str]:
-        """Ids of the parts that start at all."""
+        """The ids of the components that start at all."""
         return self.prediction.graph.starting()
 
     def expected(self) -> tuple[Expected, ...]:
@@ -125,7 +131,7 @@ class _Sweep:
         return tuple(there.values())
 
     def _waits(self, part: str) -> list[Link]:
-        """What a part really waits for: parts that never start are left out."""
+        """Return the links that a component waits on, omitting components that never start."""
         known = self._known[self.patient]
         if part not in known:
             graph = self.prediction.graph
@@ -138,7 +144,7 @@ class _Sweep:
         return {True: {}, False: {}}
 
     def _of(self, part: Part, there: Mapping[str, Expected]) -> Expected | None:
-        """When a part is up; ``None`` while it still waits."""
+        """Predict when a component is up; return ``None`` while its dependencies are not met."""
         links = self._waits(part.id)
         met = [link for link in links if link.before in there]
         if len(met) < (len(links) if part.at_least is None else part.at_least):

@@ -1,4 +1,4 @@
-"""What hides or breaks several claims at once: a host that is away, a store that is not mounted."""
+"""Root causes that several findings share, such as an unreachable host or an inactive storage."""
 
 from __future__ import annotations
 
@@ -8,10 +8,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """One cause. Findings with the same ``name`` are reported as one.
+    """The root cause of findings. Findings whose causes have the same ``name`` are reported as one.
 
-    ``name`` is the host, the API or the store; ``problem`` says in one sentence what is wrong with
-    it, ``fix`` what helps, if that is known.
+    ``name`` is the host, API or storage; ``problem`` is one sentence on what is wrong with it, and
+    ``fix`` the remedy, if one is known. ``kind`` is a reason code for causes that code must
+    recognise.
     """
 
     name: str
@@ -25,16 +26,13 @@ SSH_FAILED = "ssh-failed"
 
 
 def common(causes: Iterable[Cause | None]) -> Cause | None:
-    """The cause that explains all of several gaps: ``None`` when one of them has another reason.
-
-    Where several endpoints are away together, the first one counts.
-    """
+    """Return the first cause if every item has one; ``None`` if any item has no known cause."""
     found = list(causes)
     return found[0] if found and None not in found else None
 
 
 def inactive(store: str) -> Cause:
-    """A store that is enabled, and that no node can use as it is."""
+    """Return the cause for a storage that is enabled but not active."""
     return Cause(
         f"storage {store}",
         f"storage {store} is not active",
@@ -43,12 +41,12 @@ def inactive(store: str) -> Cause:
 
 
 def offline(node: str) -> Cause:
-    """A node that the others of its cluster do not see."""
+    """Return the cause for a node that its cluster reports as offline."""
     return Cause(node, f"the other cluster nodes report {node} as offline", f"switch {node} on")
 
 
 def only_root(host: str) -> Cause:
-    """What a login without root's rights does not see."""
+    """Return the cause for facts that cannot be read without root privileges."""
     problem = f"some facts on {host} can be read only by root"
     fix = (
         "let the user run sudo (for a password, set `sudo_password:` in `ssh:`), or "
@@ -58,7 +56,7 @@ def only_root(host: str) -> Cause:
 
 
 def not_booted(host: str, container: str = "") -> Cause:
-    """A host without systemd, which alone tells what a boot starts; often a container."""
+    """Return the cause for a host, often a container, whose boot is unknown without systemd."""
     name = f"boot of {host}"
     if container:
         what = (

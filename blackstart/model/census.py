@@ -1,7 +1,7 @@
-"""What a site's hosts run that its inventory omits, and the inventory with that added.
+"""Records the guests and mounts that the inventory omits, and adds them to the inventory.
 
-Leaving something out of the inventory must not improve a verdict, so checks and drills begin with
-a census (``blackstart.collect.census``). Nothing that it adds has a consent or a login.
+Leaving something out of the inventory must not improve a verdict, so checks and drills begin with a
+census (``blackstart.collect.census``). Nothing that it adds has a consent or a login.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _PROTOCOLS = {"nfs": "nfs", "nfs4": "nfs", "cifs": "smb", "smb3": "smb"}
 
 
 class UndeclaredGuest(Guest):
-    """A guest that the census has added. Its address is ``NO_ADDRESS`` where none is known."""
+    """A guest that runs but is not in the inventory. An unknown address is ``NO_ADDRESS``."""
 
 
 class FoundGuest(Record):
@@ -52,7 +52,7 @@ class FoundMount(Record):
 
 
 class HostCensus(Record):
-    """What one host runs without a declaration. ``gaps``: what could not be listed or judged."""
+    """The undeclared guests, mounts and containers of one host; ``gaps`` could not be listed."""
 
     api: Api | None = None
     libvirt_uri: LibvirtUri | None = None
@@ -63,17 +63,17 @@ class HostCensus(Record):
 
 
 class Census(Record):
-    """The census of every host. ``nodes_of``: the node of each host that is a guest."""
+    """What each host runs that the inventory omits; ``nodes_of`` maps guests to their nodes."""
 
     hosts: dict[str, HostCensus] = {}  # noqa: RUF012 - pydantic copies it
     nodes_of: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
 
     def gaps_on(self, node: str) -> tuple[Cause, ...]:
-        """Return the gaps of a node and of its guests."""
+        """Return the reasons why the census of a node and its guests is incomplete."""
         return self.gaps_of(node, *(guest for guest, it in self.nodes_of.items() if it == node))
 
     def gaps_of(self, *hosts: str) -> tuple[Cause, ...]:
-        """Return what could not be listed or judged on these hosts, each cause once."""
+        """Return the reasons why the census of these hosts is incomplete, without duplicates."""
         found = (gap for host in hosts if host in self.hosts for gap in self.hosts[host].gaps)
         return tuple(dict.fromkeys(found))
 
@@ -113,7 +113,7 @@ def without_undeclared_guests(inventory: Inventory) -> Inventory:
 
 
 def is_undeclared(guest: Guest) -> bool:
-    """Tell whether the census has added this guest."""
+    """Return whether a guest was added by the census instead of being declared."""
     return isinstance(guest, UndeclaredGuest)
 
 
@@ -159,7 +159,7 @@ def _as_mount(inventory: Inventory, host: str, found: FoundMount) -> NfsMount | 
 
 
 def _unused(wanted: Collection[str], taken: Collection[str]) -> str:
-    """Return the first of these names that is free as a label, else one with a number."""
+    """Return the first of the wanted names that is not taken, or else add a number to it."""
     labels = [re.sub(r"[^a-z0-9-]+", "-", it.lower()).strip("-")[:58] or "guest" for it in wanted]
     numbered: Iterator[str] = (f"{labels[0]}-{number}" for number in count(2))
     return next(name for name in chain(labels, numbered) if name not in taken)

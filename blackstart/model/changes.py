@@ -1,4 +1,4 @@
-"""Changes that several faults make on a host; the others stand in the file of their fault."""
+"""Changes to a host that several faults share; the others are defined next to their fault."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from blackstart.model.undo import (
 
 
 class StopUnit(Change):
-    """Stop a unit that is active (systemctl(1))."""
+    """Stop an active systemd unit."""
 
     kind: Literal["stop-unit"] = "stop-unit"
     unit: Unit
@@ -29,7 +29,7 @@ class StopUnit(Change):
         return is_network_unit(self.unit)
 
     def possible(self) -> str:
-        """Exits with 0 when the unit is active."""
+        """Return a shell test that succeeds if the unit is active."""
         return f"systemctl is-active --quiet '{self.unit}'"
 
     def command(self) -> str:
@@ -40,7 +40,7 @@ class StopUnit(Change):
 
 
 class RestartUnit(Change):
-    """Restart a unit that is active (systemctl(1)); the undo starts it where it stays down."""
+    """Restart an active systemd unit; the undo starts it if it stays down."""
 
     kind: Literal["restart-unit"] = "restart-unit"
     unit: Unit
@@ -49,11 +49,11 @@ class RestartUnit(Change):
         return is_network_unit(self.unit)
 
     def possible(self) -> str:
-        """Exits with 0 when the unit is active."""
+        """Return a shell test that succeeds if the unit is active."""
         return f"systemctl is-active --quiet '{self.unit}'"
 
     def command(self) -> str:
-        """The change; it does not wait for the unit, so that a slow start is seen as one."""
+        """Return the restart command. It does not block, so that a slow start is measured."""
         return f"systemctl restart --no-block '{self.unit}'"
 
     def undo(self) -> tuple[Undo, ...]:
@@ -61,7 +61,7 @@ class RestartUnit(Change):
 
 
 class StopGuest(Change):
-    """Stop a running guest hard, like a power cut. Fields are as in ``StartGuest``."""
+    """Force a running guest off, like a power cut. The fields are as in ``StartGuest``."""
 
     kind: Literal["stop-guest"] = "stop-guest"
     vmid: GuestId
@@ -72,7 +72,7 @@ class StopGuest(Change):
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when the guest runs."""
+        """Return a shell test that succeeds if the guest is running."""
         tool = TOOLS[self.tool]
         return tool.only_with(self.mac, self.vmid, tool.runs(self.vmid))
 
@@ -85,9 +85,9 @@ class StopGuest(Change):
 
 
 class RunOwn(Change):
-    """Run the line with which a user's own fault breaks something.
+    """Run the shell command that injects a custom fault.
 
-    ``network`` is the author's declaration that it cuts the network.
+    ``network`` is set if the fault's author declares that it cuts the network.
     """
 
     kind: Literal["run-own"] = "run-own"
@@ -102,15 +102,15 @@ class RunOwn(Change):
         return self.network or changes_network(self.line) or changes_network(self.back)
 
     def possible(self) -> str:
-        """Exits with 0 when the undo would restore the present state."""
+        """Return a shell test that succeeds if the undo would restore the current state."""
         return f"sh -c {shlex.quote(self.possible_if)}"
 
     def command(self) -> str:
-        """The change, in its own shell."""
+        """Return the command that injects the fault, wrapped in its own shell."""
         return f"sh -c {shlex.quote(self.line)}"
 
     def active(self) -> str:
-        """Exits with 0 once the fault took effect."""
+        """Return a shell test that succeeds once the fault has taken effect."""
         return f"sh -c {shlex.quote(self.active_if)}"
 
     def undo(self) -> tuple[Undo, ...]:
@@ -118,5 +118,5 @@ class RunOwn(Change):
 
 
 def undo_of(changes: tuple[Change, ...]) -> tuple[Undo, ...]:
-    """The undo of all changes, in reverse order."""
+    """Return the undo actions of all changes, in reverse order."""
     return tuple(action for change in reversed(changes) for action in change.undo())

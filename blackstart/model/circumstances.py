@@ -1,6 +1,6 @@
-"""What guards ask beyond the facts: running tasks, damage, and this machine itself.
+"""State that only guards need: running tasks, storage damage, and the machine that runs blackstart.
 
-Read once before a drill, and not compared afterwards.
+It is read once before a drill, and not compared afterwards.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from blackstart.model.families import Ip
 
 
 class RunningTask(Record):
-    """A task that the hypervisors' API shows as running; ``subject`` is a vmid or empty."""
+    """A running Proxmox VE task; ``subject`` is a vmid or empty."""
 
     kind: str
     node: str
@@ -23,7 +23,7 @@ class RunningTask(Record):
 
 
 class Store(Record):
-    """A store that is enabled on a node, and whether the node can use it now."""
+    """A storage that is enabled on a node, and whether the node can use it now."""
 
     node: str
     name: str
@@ -31,9 +31,9 @@ class Store(Record):
 
 
 class Managed(Record):
-    """A guest that the high-availability stack starts elsewhere: ``vm:100``, ``ct:120``.
+    """A guest that Proxmox VE's high availability manages; ``sid`` is like ``vm:100``.
 
-    ``requested`` is the state that its owner wants, ``state`` the present one (ha-manager(1)).
+    ``requested`` is the configured state and ``state`` the current one (ha-manager(1)).
     """
 
     sid: str
@@ -43,26 +43,26 @@ class Managed(Record):
 
     @property
     def vmid(self) -> int:
-        """The guest's number, which no other guest of the cluster has."""
+        """The guest's id, which is unique in the cluster."""
         return int(self.sid.partition(":")[2])
 
     @property
     def stays_off(self) -> str | None:
-        """Why a guest that is off is not started, in a word; in ``error`` it waits for a person."""
+        """The HA state that keeps a stopped guest off, if any; ``error`` needs manual action."""
         if self.requested in ("stopped", "disabled"):
             return self.requested
         return self.state if self.state == "error" else None
 
 
 MOVES_NO_GUEST = ("conditional", "freeze", "failover")
-"""Shutdown policies that give the other nodes no guest while the one that goes still votes."""
+"""HA shutdown policies that move no guest while the node that shuts down still votes."""
 
 
 class HighAvailability(Record):
-    """State of ``ha-manager``: ``disarmed`` as a whole, ``maintenance`` by node.
+    """The state of ``ha-manager``; ``maintenance`` lists the nodes in maintenance mode.
 
     ``idle`` are the nodes whose local resource manager has no watchdog open. ``shutdown_policy`` is
-    empty where it was not read.
+    empty if it was not read.
     """
 
     managed: tuple[Managed, ...]
@@ -72,7 +72,7 @@ class HighAvailability(Record):
     shutdown_policy: str = ""
 
     def are_idle(self, nodes: Iterable[str]) -> bool:
-        """Whether none of these nodes would reset itself without quorum, as things are now.
+        """Return whether none of these nodes would currently fence itself on losing quorum.
 
         The master closes its own watchdog when it loses its lock (pve-ha-manager, CRM.pm).
         """
@@ -87,19 +87,19 @@ class Capacity(Record):
 
     @property
     def free(self) -> int:
-        """Bytes that are not used."""
+        """The unused memory in bytes."""
         return max(self.total - self.used, 0)
 
 
 class Memory(Record):
-    """Memory of nodes that are online, and each guest's maximum (bytes, by sid)."""
+    """The memory of each online node, and each guest's maximum memory in bytes by its HA id."""
 
     nodes: dict[str, Capacity]
     guests: dict[str, int]
 
 
 class Vitals(Record):
-    """A guest now: ``uptime_s`` since its hypervisor started it, memory in bytes as seen there."""
+    """A guest's state according to its hypervisor: running or not, uptime, and memory in bytes."""
 
     running: bool
     uptime_s: float
@@ -107,21 +107,21 @@ class Vitals(Record):
 
 
 class NewestFile(Record):
-    """The newest file below a directory, empty files left out; ``age_s`` by that host's clock."""
+    """The newest non-empty file below a directory; ``age_s`` is by its host's clock."""
 
     path: str
     age_s: float
 
 
 class StorageHealth(Record):
-    """Damage of a host's arrays and pools; ``seen`` says how each kind was examined."""
+    """Damage found in a host's RAID arrays and pools; ``seen`` says how each kind was examined."""
 
     damage: tuple[str, ...]
     seen: tuple[str, ...]
 
 
 class Route(Record):
-    """One route of this machine; ``gateway`` is ``None`` for a directly connected network."""
+    """A route of the local machine; ``gateway`` is ``None`` for a directly connected network."""
 
     network: IPv4Network | IPv6Network
     gateway: Ip | None
@@ -129,14 +129,14 @@ class Route(Record):
 
 
 class LocalMount(Record):
-    """One mount of this machine; ``server`` is set for a network file system."""
+    """A mount of the local machine; ``server`` is set for a network file system."""
 
     path: str
     server: str | None
 
 
 class Here(Record):
-    """The machine that the harness runs on. ``boot_id`` is that of its kernel."""
+    """The machine that runs blackstart: its kernel's boot id, network settings and mounts."""
 
     boot_id: str
     addresses: tuple[Ip, ...]
@@ -145,9 +145,9 @@ class Here(Record):
     mounts: tuple[LocalMount, ...]
 
     def server_of(self, path: PurePath) -> str | None:
-        """The server of the mount that holds a file; ``None`` when it is local.
+        """Return the server of the mount that contains a path; ``None`` for a local file system.
 
-        Raises ``LookupError`` when no mount holds it.
+        Raises ``LookupError`` if no mount contains it.
         """
         holding = [mount for mount in self.mounts if path.is_relative_to(mount.path)]
         if not holding:
@@ -156,9 +156,9 @@ class Here(Record):
         return max(reversed(holding), key=lambda mount: len(PurePath(mount.path).parts)).server
 
     def gateway_to(self, address: Ip) -> Ip | None:
-        """The first hop to an address; ``None`` when it is directly connected.
+        """Return the first hop towards an address; ``None`` if it is directly connected.
 
-        Raises ``LookupError`` without a route to it.
+        Raises ``LookupError`` if there is no route to it.
         """
         if address in self.addresses:
             return None

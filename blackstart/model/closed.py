@@ -1,4 +1,4 @@
-"""Hosts with ``ssh: none``: what findings say of them, and the grant that would show more."""
+"""Messages and helpers for hosts that are declared with ``ssh: none``."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ BY_CLIENTS = "a NAS with `ssh: none` is checked only through its clients' mounts
 
 
 def closed(host: str) -> Cause:
-    """The cause of all that is not seen on such a host."""
+    """Return the cause for facts that were not read because the host has ``ssh: none``."""
     return Cause(host, f"{host} is not inspected (`ssh: none` in the inventory)", LOGIN)
 
 
 def is_seen_by_clients(inventory: Inventory, host: str) -> bool:
-    """Whether it is a NAS whose owner declares that there is no login."""
+    """Return whether a host is a NAS without an ssh login, checked only through its clients."""
     node = inventory.nodes.get(host)
     return node is not None and node.role == "nas" and inventory.ssh_of(host) is None
 
 
 def names_of(inventory: Inventory, host: str) -> frozenset[str]:
-    """What clients may call a node: its name, its address and its names in DNS, in lower case."""
+    """Return a node's name, address and DNS names, in lower case, as its clients may use them."""
     address = str(inventory.nodes[host].address)
     declared = inventory.dns.names.items() if inventory.dns else ()
     names = {address, host, f"{host}.{inventory.domain}"}
@@ -37,7 +37,7 @@ def names_of(inventory: Inventory, host: str) -> frozenset[str]:
 
 
 def without_login(host: str) -> str:
-    """What to declare of a NAS without a login."""
+    """Return the hint to declare ``ssh: none`` for a NAS that has no login."""
     return (
         f"if {host} has no ssh login, write `ssh: none` below nodes.{host}, so that it is checked "
         "through its clients' mounts"

@@ -1,7 +1,7 @@
-"""Consents that can never be used: to a fault that is impossible for the target as declared.
+"""Inventory rules that reject a consent to a fault that cannot be injected into its target.
 
-Pure functions over the document as written, as in ``blackstart.model.references``. An owner with
-such a consent believes that a fault is drilled, and no scenario ever runs it.
+A user with such a consent would believe that the fault is drilled, although no scenario ever runs
+it. The rules are pure functions over the raw document, as in ``blackstart.model.references``.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _ONE: Mapping[Kind, str] = {"nodes": "node", "guests": "guest"}
 
 
 def _consents(document: Document) -> Iterator[tuple[Kind, str, Document, str]]:
-    """Kind, name and body of each target, with each fault that it opted in to."""
+    """Yield the section, name and entry of each target, with each fault that it consents to."""
     for kind in _ONE:
         for name, body in entries(document, kind):
             given = section(body, "may_break")
@@ -38,7 +38,7 @@ def _of_another_kind(document: Document) -> Iterator[Problem]:
 
 
 def _without_what_it_needs(document: Document) -> Iterator[Problem]:
-    """Faults that would always be refused, because the inventory lacks what they need."""
+    """Report consents to faults that need something that the inventory does not declare."""
     for kind, name, body, fault in _consents(document):
         row = faults()[fault]
         if kind not in row.applies_to or row.needs is None:
@@ -90,11 +90,11 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
         "add that to the guest, or remove this consent",
     ),
 }
-"""What must be declared: how it is recognised, the problem without it, and the remedy."""
+"""For each prerequisite of a fault: a test for it, the error without it, and the remedy."""
 
 
 def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
-    """Whether a consent of this node or guest to the fault would be of use."""
+    """Return whether the fault could be injected into this node or guest if it consented."""
     kind: Kind = "nodes" if name in inventory.nodes else "guests"
     declared = inventory.nodes.get(name) or inventory.guests[name]
     row = faults().get(fault)

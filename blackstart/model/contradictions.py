@@ -1,6 +1,6 @@
-"""Contradictions in an inventory: parts that are valid alone and wrong together.
+"""Inventory rules that find contradictions: entries that are valid alone but not together.
 
-Pure functions over the document as written, as in ``blackstart.model.references``.
+The rules are pure functions over the raw document, as in ``blackstart.model.references``.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ def _services(document: Document) -> Iterator[Problem]:
 
 
 def _secure_shells(document: Document) -> Iterator[Problem]:
-    """sshd locks out an address that connects without logging in (probes.tcp)."""
+    """Report TCP probes of an ssh port: sshd blocks clients that connect without logging in."""
     logins = [body for _, body in entries(document, "nodes")]
     ports = {section(body, "ssh").get("port", 22) for body in (document, *logins)}
     for name, service in entries(document, "services"):
@@ -88,7 +88,7 @@ def _urls(document: Document) -> Iterator[Problem]:
 
 
 def _maas_url(url: str, maas: Document) -> Iterator[Problem]:
-    """MAAS serves its API below ``/MAAS/api/2.0``; a CA verifies nothing without TLS."""
+    """Report a MAAS URL that does not end with ``/MAAS``, and TLS settings on a plain http URL."""
     if not url.rstrip("/").endswith("/MAAS"):
         what = "the URL of MAAS must end with /MAAS"
         yield Problem(("maas", "url"), what, "write it as https://192.0.2.53:5443/MAAS")
@@ -115,7 +115,7 @@ def _url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[Problem]:
 
 
 def _trust(document: Document) -> Iterator[Problem]:
-    """``ca`` and ``fingerprint`` exclude each other: it would be unclear which one counts."""
+    """Report ``ca`` together with ``fingerprint``, and a fingerprint on a node without an API."""
     one = "keep one of the two"
     for name in ("proxmox", "maas"):
         access = section(document, name)
@@ -135,7 +135,7 @@ def _trust(document: Document) -> Iterator[Problem]:
 
 
 def _closed(document: Document) -> Iterator[Problem]:
-    """What is read or undone by ssh cannot have ``ssh: none``."""
+    """Report entries that need ssh, to be read or undone, on a host with ``ssh: none``."""
     everywhere = document.get("ssh") == "none"
     closed = {
         name
@@ -188,7 +188,7 @@ def _hosts_without_guests(document: Document) -> Iterator[Problem]:
 
 
 def _proxmox_login(document: Document) -> Iterator[Problem]:
-    """Proxmox VE needs a token, or an ssh login for pvesh."""
+    """Report Proxmox VE nodes that have neither an API token nor an ssh login for pvesh."""
     access = document.get("proxmox")
     if isinstance(access, Mapping) and access and access.get("token") is None:
         remedy = "add it, or remove `proxmox:` to use pvesh over ssh"
@@ -231,7 +231,7 @@ def _power_network(document: Document) -> Iterator[Problem]:
 
 
 def _power_supplies(document: Document) -> Iterator[Problem]:
-    """Each machine hangs on one UPS and obeys one, and each UPS is declared once."""
+    """Report a UPS that is declared twice, and a machine that is listed under more than one."""
     first: dict[tuple[str, str], Path] = {}
     ups = section(document, "ups")
     for label, supply in entries(document, "power", "supplies"):

@@ -1,4 +1,4 @@
-"""One armed undo on one host; ``blackstart.safety.deadman`` installs it there."""
+"""The dead-man timer on one host; ``blackstart.safety.deadman`` installs it there."""
 
 from __future__ import annotations
 
@@ -7,20 +7,20 @@ from dataclasses import dataclass
 
 HOME = "/var/lib/blackstart"
 RUN = "/run/blackstart-deadman"
-"""Where leases are: in memory, so that a full or read-only disk aborts no healthy drill."""
+"""The directory of the timers' leases. It is in memory, so that a full disk aborts no drill."""
 UNIT_PREFIX = "blackstart-deadman-"
 FIRED = 75
-"""Exit code of a guarded command whose dead-man has fired (sysexits.h: ``EX_TEMPFAIL``)."""
+"""The exit code of a guarded command whose timer has fired (sysexits.h: ``EX_TEMPFAIL``)."""
 NOT_RENEWED = 74
-"""Exit code where the lease could not be written (``EX_IOERR``)."""
+"""The exit code of a guarded command that could not write the lease (``EX_IOERR``)."""
 _ID = re.compile(r"^[a-z0-9][a-z0-9-]{0,60}$")
 
 
 @dataclass(frozen=True, slots=True)
 class DeadMan:
-    """``lease_s``: seconds without renewal after which it fires.
+    """A timer on a host that undoes a fault after ``lease_s`` seconds without renewal.
 
-    Raises ``ValueError`` for an id that could not be part of a path and a unit's name.
+    Raises ``ValueError`` for an id that is not safe in a path or a unit name.
     """
 
     id: str
@@ -36,24 +36,25 @@ class DeadMan:
 
     @property
     def home(self) -> str:
-        """Its directory on the target."""
+        """The timer's persistent directory on the target."""
         return f"{HOME}/{self.id}"
 
     @property
     def run(self) -> str:
-        """Its directory on the target for files that end with the boot."""
+        """The timer's directory on the target for files that a reboot clears."""
         return f"{RUN}/{self.id}"
 
     @property
     def unit(self) -> str:
-        """Its units' name, without the suffix."""
+        """The name of the timer's systemd units, without the suffix."""
         return f"{UNIT_PREFIX}{self.id}"
 
     def renewal(self) -> str:
-        """The line that renews its lease.
+        """Return the shell command that renews the timer's lease.
 
-        By uptime and boot id: neither can be set, and a lease never outlives a boot. The heartbeat
-        and a guarded command may renew it at the same moment: each writes a file of its own.
+        The lease holds the uptime and the boot id: neither can be set, and a lease never outlives a
+        boot. The heartbeat and a guarded command may renew it at the same moment, so each writes
+        its own temporary file.
         """
         return (
             'echo "$(cat /proc/sys/kernel/random/boot_id) $(cut -d. -f1 /proc/uptime)" '
@@ -61,11 +62,12 @@ class DeadMan:
         )
 
     def guarding(self, command: str) -> str:
-        """``command``, run only while this dead-man is armed, with the lease renewed just before.
+        """Wrap ``command`` so that it renews the lease first, and runs only if the timer is armed.
 
-        A harness that slept longer than its lease (a closed laptop) would otherwise inject a fault
-        that nothing undoes. Exits with ``FIRED`` when the dead-man has fired, before or meanwhile,
-        and with ``NOT_RENEWED``, without running the command, when the lease cannot be written.
+        Otherwise, after sleeping longer than the lease (a closed laptop), blackstart could inject a
+        fault that nothing undoes. The result exits with ``FIRED`` if the timer fired before or
+        during the command, and with ``NOT_RENEWED``, without running the command, if the lease
+        cannot be written.
         """
         armed = f"[ -e {self.run}/lease ] && ! [ -e {self.run}/fired ]"
         return (

@@ -1,4 +1,4 @@
-"""What an ISC DHCP server has on disk: its configuration and its lease file."""
+"""Records for the configuration and the lease file of an ISC DHCP server."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from blackstart.model.observed import Observed, Record
 
 
 class Lease(Record):
-    """The last record of one address. Times in seconds since the epoch; ``None``: never, unset.
+    """The latest lease record of one address. Times are Unix times; ``None`` if never or unset.
 
-    ``state`` in dhcpd's words: active, free, expired, released, abandoned, reset, backup.
+    ``state`` is dhcpd's: active, free, expired, released, abandoned, reset or backup.
     """
 
     address: str
@@ -22,16 +22,16 @@ class Lease(Record):
     state: str
 
     def held_at(self, wall: float) -> bool:
-        """Whether a client holds it at a wall-clock time (seconds)."""
+        """Return whether the lease is active at the given Unix time."""
         return self.state == "active" and (self.ends is None or self.ends > wall)
 
 
 class HostEntry(Record):
-    """A host declaration. ``addresses`` as written: a host name stands for its DNS answer.
+    """A DHCP host declaration. ``addresses`` are as written, and may be host names.
 
-    ``dynamic`` ones were made over OMAPI while the server ran and exist only in its lease file;
-    ``deleted`` records that the entry of this name was removed. ``line`` is in ``file``, or without
-    one in the server's main file; 0 where that is not known.
+    ``dynamic`` entries were made over OMAPI while the server ran, and exist only in its lease file;
+    ``deleted`` records that the entry of this name was removed. ``line`` is in ``file``, or in the
+    server's main file if that is empty; it is 0 if unknown.
     """
 
     name: str
@@ -43,26 +43,28 @@ class HostEntry(Record):
     file: str = ""
 
     def where(self, source: str) -> str:
-        """Its place, for people; ``source`` is that of the main file (``ssh HOST: PATH``)."""
+        """Return the entry's file and line, given the main file's source (``ssh HOST: PATH``)."""
         if self.file:
             source = f"{source.partition(': ')[0]}: {self.file}"
         return f"{source} line {self.line}" if self.line else source
 
 
-# dhcpd.leases(5). What is in neither begins or ends an exchange that the two are in.
+# Failover states from dhcpd.leases(5). Any other state means that the two servers are still
+# negotiating.
 _AWAY_BY_MINE = frozenset({"communications-interrupted", "partner-down", "resolution-interrupted"})
 _AWAY_BY_PARTNERS = frozenset({"unknown-state", "paused", "shutdown"})
 
 
 class FailoverState(Record):
-    """How a server sees itself and its failover partner, in dhcpd's words (dhcpd.leases(5))."""
+    """The failover state of a DHCP server and of its partner, as in dhcpd.leases(5)."""
 
     mine: str
     partner: str
 
     @property
     def partner_serves(self) -> bool | None:
-        """Whether the partner gives addresses too; ``None`` while the two are still agreeing."""
+        """Whether the partner also serves addresses; ``None`` while the two are still negotiating.
+        """
         if self.mine == self.partner == "normal":
             return True
         if self.mine in _AWAY_BY_MINE or self.partner in _AWAY_BY_PARTNERS:
@@ -74,13 +76,13 @@ class FailoverState(Record):
 
 
 class AddressRange(Record):
-    """A dynamic range of a server, both ends included."""
+    """A dynamic DHCP range, including both ends."""
 
     first: str
     last: str
 
     def __contains__(self, address: str) -> bool:
-        """Whether an address, as text, lies within; false for host names."""
+        """Return whether the range contains an address; false for a host name."""
         if family(address) is None or family(address) != family(self.first):
             return False
         first, found, last = (int(ip_address(it)) for it in (self.first, address, self.last))
@@ -91,10 +93,10 @@ class AddressRange(Record):
 
 
 class LeaseTrial(Record):
-    """The result of asking a server for a lease and, at once, for its renewal.
+    """The result of requesting a DHCP lease and renewing it immediately.
 
-    ``address`` and ``lease_s`` (seconds) are what it gave; ``refused`` says what it did instead,
-    ``None`` when it gave and renewed the lease.
+    ``address`` and ``lease_s`` describe the lease. ``refused`` says what the server did instead,
+    and is ``None`` if it granted and renewed the lease.
     """
 
     address: str | None = None
@@ -103,21 +105,21 @@ class LeaseTrial(Record):
 
 
 class DhcpFacts(Record):
-    """What an ISC DHCP server has on disk."""
+    """The configuration and the lease file of an ISC DHCP server."""
 
     declared: Observed[tuple[HostEntry, ...]]
-    """Hosts in its configuration: they survive any restart."""
+    """Host entries in the configuration, which survive a restart."""
     recorded: Observed[tuple[HostEntry, ...]]
-    """Hosts in its lease file, made while it ran: MAAS removes them at each start."""
+    """Host entries in the lease file, made at run time; MAAS removes them at each start."""
     leases: Observed[tuple[Lease, ...]]
-    """The last record of each address that it has given."""
+    """The latest lease of each address that the server has assigned."""
     ranges: Observed[tuple[AddressRange, ...]]
-    """The ranges from which it gives addresses."""
+    """The dynamic ranges from which the server assigns addresses."""
     partners: Observed[tuple[str, ...]]
-    """The failover partners that share its leases."""
+    """The failover partners that share the server's leases."""
     lease_s: Observed[int]
-    """Seconds of the longest lease that it gives by default (``default-lease-time``)."""
-    # Facts that were saved before it was read have none.
+    """The longest default lease time, in seconds (``default-lease-time``)."""
+    # Facts saved by earlier versions lack this.
     failover: Observed[dict[str, FailoverState]] = Observed(
         source="dhcpd.leases", error="not recorded"
     )

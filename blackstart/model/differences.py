@@ -1,4 +1,4 @@
-"""Differences between two snapshots of a site, and which of them are not declared."""
+"""Compares two snapshots of a site, and decides which differences the inventory tolerates."""
 
 from __future__ import annotations
 
@@ -42,13 +42,10 @@ from blackstart.model.maas_facts import (
 from blackstart.model.observed import Observed
 from blackstart.model.subjects import mounts_asked
 
-# --- A snapshot flattened for comparison: every fact under a path, with how it may change.
-#
-# Classes of change: ``identity`` must be equal; a ``set`` must have the same members;
-# ``converging`` must be equal once settled; ``volatile`` is ignored. A fifth, ``expected``, belongs
-# to the act (the boot id of a rebooted node) and is assigned by ``differences``.
-
-# --- One fact in the form in which it is compared: its members as text, and how they may change.
+# For comparison, a snapshot is flattened: every fact gets a path and a class of change.
+# ``identity`` must be equal; a ``set`` must have the same members; ``converging`` must be equal
+# once the site has settled; ``volatile`` is ignored. ``compare`` assigns a fifth class,
+# ``expected``, to intended changes such as the boot id of a rebooted node.
 
 Klass = Literal["identity", "set", "converging", "expected", "volatile"]
 Members = Mapping[str, str]
@@ -56,10 +53,10 @@ Members = Mapping[str, str]
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """One fact. ``members`` is ``None`` when it was not read; ``why`` gives the reason.
+    """A fact as text members, ready for comparison; ``None`` and ``why`` if it was not read.
 
-    A plain value is the one member ``""``. With ``only_new``, vanished members are no difference;
-    with ``only_old``, new ones are none.
+    A plain value is the single member ``""``. With ``only_new``, vanished members are no
+    difference; with ``only_old``, new ones are none.
     """
 
     klass: Klass
@@ -76,36 +73,36 @@ def reading(
     *,
     only_new: bool = False,
 ) -> Reading:
-    """The reading of an observed fact; ``members`` is called only when it was read."""
+    """Convert an observed fact to a ``Reading``; ``members`` is called only if it has a value."""
     if not observed.known:
         return Reading(klass, None, f"{observed.error or 'no value'} ({observed.source})")
     return Reading(klass, members(observed.value), only_new=only_new)
 
 
 def plain(value: object) -> Members:
-    """A value that is compared as a whole."""
+    """Convert a value to a single member, so that it is compared as a whole."""
     return {"": str(value)}
 
 
 def in_order(values: Iterable[str]) -> Members:
-    """Values whose order is irrelevant, compared as a whole."""
+    """Sort values and join them into a single member, so that their order does not matter."""
     return {"": ", ".join(sorted(values)) or "none"}
 
 
 def present(values: Iterable[str]) -> Members:
-    """Values each of which is present or absent."""
+    """Make each value its own member, so that each is compared by presence."""
     return dict.fromkeys(values, "present")
 
 
-# --- Facts from MAAS about addresses, flattened for comparison, each with how it may change.
+# --- MAAS facts, flattened for comparison.
 
 
 def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, Reading]]:
-    """Every fact by its name.
+    """Yield each MAAS fact by name, ready for comparison.
 
-    Names and services are reported late, so they converge. Names that follow a lease come and go
-    with their clients and are not compared, and neither are the versions of images: MAAS imports
-    them every hour by itself.
+    MAAS reports names and services late, so they are ``converging``. Names that follow a lease come
+    and go with their clients and are not compared. Neither are image versions, because MAAS imports
+    images every hour.
     """
     yield "version", reading(maas.version, "identity", lambda version: plain(version.text))
     yield "administrator", reading(maas.administrator, "identity", plain)
@@ -126,7 +123,7 @@ def _reservations(reservations: Iterable[Reservation]) -> Members:
 
 
 def _maas_nodes(nodes: Iterable[MaasNode]) -> Members:
-    """Interfaces with a fixed address; DHCP addresses are in the leases."""
+    """List the fixed addresses of each MAAS node; DHCP addresses are covered by the leases."""
     return {
         f"{node.kind} {node.hostname}": ", ".join(
             sorted(
@@ -160,7 +157,7 @@ def _ranges(ranges: Iterable[DynamicRange]) -> Members:
 
 
 def _records(maas: MaasFacts) -> Reading:
-    """Records with a lasting address; which addresses are for leases, the ranges say."""
+    """Return MAAS's DNS records for comparison, omitting those of leases and dynamic ranges."""
     pools = maas.dynamic_ranges
     if maas.dns_records.known and not pools.known:
         return reading(pools, "converging", plain)
@@ -196,14 +193,14 @@ def _newest(events: tuple[MaasEvent, ...]) -> Members:
 
 
 def _joined(pairs: Iterable[tuple[str, str]]) -> Members:
-    """One member for each name, with all of its values, sorted."""
+    """Group (name, value) pairs into one member per name, with its values sorted and joined."""
     found: dict[str, set[str]] = {}
     for name, value in pairs:
         found.setdefault(name, set()).add(value)
     return {name: ", ".join(sorted(values)) for name, values in found.items()}
 
 
-# --- A snapshot flattened for comparison: every fact under a path, with how it may change.
+# --- Site facts, flattened for comparison.
 
 # Interface names that change at each start: docker's and libvirt's veth pairs,
 # Proxmox' taps and firewall bridges (qemu-server, pve-container), nspawn's, CNI plugins',
@@ -222,7 +219,7 @@ HANGS = ", which does not answer"
 
 
 def fingerprint(facts: SiteFacts) -> dict[str, Reading]:
-    """Every fact of a snapshot by its path, such as ``hosts/pve1/kernel``."""
+    """Flatten a snapshot into its facts by path, such as ``hosts/pve1/kernel``."""
     found: dict[str, Reading] = {}
     for name, host in facts.hosts.items():
         found |= _prefixed(f"hosts/{name}", _host(host))
@@ -259,7 +256,7 @@ def _prefixed(
 
 
 def _undeclared(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
-    """Yield what the inventory omits. Only a loss counts: nothing says what else it should be."""
+    """Yield the facts about undeclared guests, containers and mounts; only a loss counts."""
 
     def kept(seen: Observed[Any], members: Callable[[Any], Members]) -> Reading:
         return replace(reading(seen, "converging", members), only_old=True)
@@ -311,7 +308,7 @@ def _mounts(mounts: Iterable[Mount]) -> Members:
 
 
 def _interfaces(addresses: Mapping[str, Iterable[str]]) -> Members:
-    """IPv4 by interface; IPv6 privacy addresses (RFC 8981) change by themselves."""
+    """List each lasting interface's IPv4 addresses; IPv6 privacy addresses change on their own."""
     return {
         name: _v4(items) for name, items in addresses.items() if not _PASSING_INTERFACE.match(name)
     }
@@ -335,10 +332,10 @@ def _config(config: Mapping[str, str]) -> Members:
 
 
 def _macs(interfaces: Mapping[str, Iterable[str]]) -> Members:
-    """Addresses by MAC, without the interfaces that a guest creates for its containers.
+    """List a guest's addresses by MAC, omitting interfaces that it creates for its containers.
 
-    Docker's bridge is 02:42:…, and a veth's MAC is random; QEMU's own 52:54:00 is
-    locally administered too and is kept.
+    Those have locally administered MACs: Docker's bridge is 02:42:…, and a veth's is random. QEMU's
+    52:54:00 is locally administered too, and is kept.
     """
     return {
         mac.lower(): _v4(items)
@@ -353,7 +350,7 @@ def _compose(project: ComposeFacts) -> Iterator[tuple[str, Reading]]:
 
 
 def _services(containers: Iterable[Container]) -> Members:
-    """Containers by service: ids and names change each time, their number does not."""
+    """Count containers by service, because their ids and names change with each deployment."""
     kinds = Counter(
         (item.service, f"{item.state}, {item.image}, restart {item.restart_policy or 'no'}")
         for item in containers
@@ -380,7 +377,7 @@ def _dhcp(server: DhcpFacts) -> Iterator[tuple[str, Reading]]:
 
 
 def _hosts(hosts: Iterable[HostEntry]) -> Members:
-    """Live host entries by name; records of deletions are left out."""
+    """List the DHCP host entries by name, omitting deleted ones."""
     return {
         host.name: f"{host.mac} has {', '.join(host.addresses) or 'no address'}"
         for host in hosts
@@ -411,7 +408,7 @@ def _nodes(nodes: Iterable[K3sNode]) -> Members:
     }
 
 
-# --- Differences between two snapshots of a site, and which of them are not declared.
+# --- Comparing two snapshots.
 
 NOTHING = "absent"
 UNREAD = "not read"
@@ -421,13 +418,13 @@ _RECOVERIES = (
     ("maas/racks/*", ("dead", "degraded"), "running"),
     ("maas/images/*", ("incomplete",), "complete"),
 )
-"""Paths, their ill values and their healthy one: to get well is no harm."""
+"""Changes that are recoveries, not differences: a path, its unhealthy values, its healthy one."""
 
 
 class Difference(BaseModel):
-    """One fact that changed. ``unread`` when it could be read only once.
+    """A fact that differs between two snapshots; ``unread`` is set if only one of them has it.
 
-    ``tolerated`` is the owner's reason for accepting it, where a tolerance is in force.
+    ``tolerated`` is the user's reason, if a tolerance in the inventory covers the difference.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -450,17 +447,18 @@ def compare(
     rebooted: Set[str] = frozenset(),
     filled: Set[str] = frozenset(),
 ) -> tuple[Difference, ...]:
-    """Every difference, volatile ones included, by path; a recovery is none.
+    """Return all differences between two snapshots by path, including volatile ones.
 
-    ``rebooted`` names the hosts whose new boot id the act declared, ``filled`` those whose
-    kernel was meant to kill for want of memory. A fact that could be read only once is
-    ``converging``, because it may be readable again in a moment.
+    A change from unhealthy to healthy is not a difference. A new boot id is expected on the
+    ``rebooted`` hosts, and OOM kills on the ``filled`` ones. A fact that only one snapshot could
+    read is ``converging``, because it may be readable again in a moment.
     """
     was, now = fingerprint(before), fingerprint(after)
     inner = tuple(f"undeclared/{key}/" for key in before.undeclared_guests)
     found: list[Difference] = []
     for path in sorted({*was, *now}):
-        # An undeclared guest that is off has no inside to compare; that it is off is a difference.
+        # An undeclared guest that is off has no internal state to compare; being off is already a
+        # difference.
         if (path in was and path in now) or not path.startswith(inner):
             found += _of(path, was.get(path), now.get(path))
     expected = (
@@ -510,10 +508,10 @@ def _unread(reading: Reading | None) -> bool:
 def tolerated(
     found: Iterable[Difference], tolerate: Iterable[Tolerance], today: date
 ) -> tuple[Difference, ...]:
-    """The same differences, each with the owner's reason where a tolerance covers it today.
+    """Return the differences, adding the user's reason to each that a tolerance covers today.
 
-    A tolerance covers its path (a glob, ``fnmatch``) and everything below it, until its date. A
-    fact that was not read is never covered.
+    A tolerance covers its path (an ``fnmatch`` glob) and everything below it, until its date. A
+    fact that could not be read is never covered.
     """
     in_force = [item for item in tolerate if today <= item.until]
 
@@ -527,12 +525,12 @@ def tolerated(
 
 
 def is_tolerated(path: str, tolerate: Iterable[Tolerance], today: date) -> bool:
-    """Tell whether a tolerance covers a path today."""
+    """Return whether a tolerance covers a path today."""
     return any(today <= item.until and _covers(item, path) for item in tolerate)
 
 
 def expired(path: str, tolerate: Iterable[Tolerance], today: date) -> Tolerance | None:
-    """The tolerance that covered a path and has expired."""
+    """Return an expired tolerance that covered a path, if there is one."""
     gone = (item for item in tolerate if today > item.until and _covers(item, path))
     return next(gone, None)
 
@@ -544,7 +542,7 @@ def _covers(tolerance: Tolerance, path: str) -> bool:
 def undeclared(
     found: Iterable[Difference], tolerate: Iterable[Tolerance], today: date
 ) -> tuple[Difference, ...]:
-    """The differences that are neither volatile, expected nor tolerated."""
+    """Return the differences that are not volatile, expected, unreadable or tolerated."""
     return tuple(
         item
         for item in tolerated(found, tolerate, today)
@@ -553,7 +551,7 @@ def undeclared(
 
 
 def unread(inventory: Inventory, before: SiteFacts, after: SiteFacts) -> tuple[str, ...]:
-    """What could not be compared, and why: facts or declared things that were not read."""
+    """List the facts that could not be compared because a snapshot lacks them, with the reasons."""
     found: list[str] = []
     for when, facts in (("before", before), ("after", after)):
         readings = fingerprint(facts)

@@ -1,7 +1,7 @@
-"""An inventory as written: plain mappings and lists, and problems at a place in them.
+"""Helpers for the raw inventory (plain mappings and lists) and for problems in it.
 
-Rules work on this and not on the validated model, so that they find a dangling reference in one
-place even when an address is wrong in another.
+Rules work on the raw document instead of the validated model, so that they can report a dangling
+reference in one place even when an address is invalid in another.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 MOST_NAMED = 12
-"""The most words that a suggestion lists."""
+"""The maximum number of valid names that a suggestion lists."""
 
 Path = tuple[str | int, ...]
 Document = Mapping[str, object]
@@ -18,7 +18,7 @@ Document = Mapping[str, object]
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """What is wrong at ``path``, and the remedy. ``also`` is the other place concerned."""
+    """An error at ``path`` in the inventory, with its remedy; ``also`` is the conflicting entry."""
 
     path: Path
     what: str
@@ -30,8 +30,8 @@ Rule = Callable[[Document], Iterator[Problem]]
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """``did you mean 'x'?`` for the nearest known word, else a list of the known ones."""
-    from difflib import get_close_matches  # noqa: PLC0415 - a right file needs none of it
+    """Suggest the known word closest to a misspelt one, or else list the known words."""
+    from difflib import get_close_matches  # noqa: PLC0415 - a valid file does not need it
 
     words = list(known)
     near = get_close_matches(word, words, n=1)
@@ -44,7 +44,7 @@ def did_you_mean(word: str, known: Iterable[str]) -> str:
 
 
 def section(document: object, *keys: str) -> Document:
-    """The mapping below ``keys``, empty when there is none or it is something else."""
+    """Return the mapping at the path ``keys``; an empty one if it is missing or no mapping."""
     found = document
     for key in keys:
         found = found.get(key) if isinstance(found, Mapping) else None
@@ -52,20 +52,20 @@ def section(document: object, *keys: str) -> Document:
 
 
 def entries(document: object, *keys: str) -> Iterator[tuple[str, Document]]:
-    """Name and body of every entry below ``keys`` that is a mapping."""
+    """Yield the name and content of each entry at the path ``keys`` that is a mapping."""
     for name, body in section(document, *keys).items():
         if isinstance(body, Mapping):
             yield name, body
 
 
 def text(body: Document, key: str) -> str | None:
-    """The value of ``key`` when it is text."""
+    """Return the value of ``key`` if it is a string, otherwise ``None``."""
     value = body.get(key)
     return value if isinstance(value, str) else None
 
 
 def texts(body: Document, key: str) -> Iterator[tuple[int, str]]:
-    """Index and value of every text in the list ``key``."""
+    """Yield the index and value of each string in the list at ``key``."""
     items = body.get(key)
     for index, item in enumerate(items if isinstance(items, list) else []):
         if isinstance(item, str):

@@ -1,4 +1,4 @@
-"""What the definition of a libvirt domain names outside itself, and whether its host has it."""
+"""Host resources that a libvirt domain's definition refers to, and whether the host has them."""
 
 from __future__ import annotations
 
@@ -22,32 +22,32 @@ Kind = Literal[
 
 
 class Need(Record):
-    """One thing without which libvirt refuses to start the domain with the UUID ``domain``."""
+    """A host resource without which libvirt cannot start the domain with the UUID ``domain``."""
 
     domain: str
     kind: Kind
     name: str
-    """As the definition has it: a path, an interface, ``0000:01:00.0``, ``0bda:2838``."""
+    """The resource as the definition names it: a path, an interface, or a PCI or USB id."""
     role: str
-    """What it is to the domain, for messages: ``kernel``, ``backing file``, ``bridge``."""
+    """What the domain uses it as, for messages: ``kernel``, ``backing file``, ``bridge``."""
     of_drive: bool = False
-    """Whether it is the image of a drive, or a part of that."""
+    """Whether the resource is a disk image, or part of one."""
     there: bool | None = None
-    """Whether a start could use it now; ``None`` where that was not seen."""
+    """Whether a start could use the resource now; ``None`` if that could not be read."""
     why: str = ""
-    """Why not, where there is more to say than that it is missing: ``is not executable``."""
+    """Why the resource is unusable, unless it is simply missing: ``is not executable``."""
     real: str = ""
-    """A path with its links resolved."""
+    """The path with its symbolic links resolved."""
     volatile: bool = False
-    """Whether it is a device or secret that ends with this boot, unless something makes it anew."""
+    """Whether it is a device or secret that a reboot removes, unless something recreates it."""
     named_in: tuple[str, ...] = ()
-    """Hooks, units, scripts and network files that name it, and so may make it."""
+    """The hooks, units, scripts and network files that mention it, and so may create it."""
     made_in: tuple[str, ...] = ()
-    """Those of them whose line is one that makes an interface."""
+    """Those files of ``named_in`` in which the matching line creates an interface."""
     network: str = ""
-    """The network of libvirt that makes this bridge."""
+    """The libvirt network that creates this bridge."""
 
     @property
     def told(self) -> str:
-        """For messages: ``the kernel /boot/guest``."""
+        """A description for messages, such as ``the kernel /boot/guest``."""
         return f"the {self.role} {self.name}"

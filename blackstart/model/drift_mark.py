@@ -1,14 +1,14 @@
-"""The marker file that shows that the drift of a replayed incident is applied to the rack.
+"""The marker file that shows that a replayed incident's misconfiguration is applied to the rack.
 
-A reset of the rack removes it with everything else.
+Resetting the rack removes it.
 """
 
 from __future__ import annotations
 
 MARK = "/var/lib/blackstart-incident"
-"""A file on the last declared machine; it contains ``INCIDENT@DRIFT``."""
+"""The marker file, on the last declared machine; it contains ``INCIDENT@DRIFT``."""
 
 
 def look_for(mark: str) -> str:
-    """The POSIX shell command that prints the marker's content; nothing where there is none."""
+    """Return a shell command that prints the marker file, or nothing if it does not exist."""
     return f"[ ! -e {mark} ] || cat {mark}"

@@ -1,7 +1,7 @@
-"""Facts: one immutable snapshot of the whole site at an instant.
+"""Facts: an immutable snapshot of the whole site at one moment.
 
-Every fact names its source. A fact that could not be read says why: its ``value`` is then ``None``,
-and nothing may be concluded from it.
+Every fact names its source. A fact that could not be read has an error instead of a ``value``, and
+nothing may be concluded from it.
 """
 
 from __future__ import annotations
@@ -39,80 +39,85 @@ class Mount(Record):
     fstype: str
     """``nfs4``, ``ext4`` ..."""
     answers: bool
-    """Whether a read from it ended in time: a dead NFS mount stays in the table, and hangs."""
+    """Whether a read finished in time; a dead NFS mount stays listed, but hangs."""
 
 
 class HostFacts(Record):
-    """The present state of one node, as it says itself over ssh."""
+    """The current state of one node, read over ssh."""
 
     boot_id: Observed[str]
-    """Random for each boot (random(4)): another one means that it was rebooted."""
+    """A random id for each boot (random(4)); a new one means that the node rebooted."""
     uptime_s: Observed[float]
-    """Seconds since its boot."""
+    """Seconds since the node booted."""
     kernel: Observed[str]
     """The release of the running kernel, as ``6.12.48+deb13-amd64``."""
     system_state: Observed[str]
-    """What ``systemctl is-system-running`` says: ``running``, ``degraded``, ``starting`` ..."""
+    """The output of ``systemctl is-system-running``: ``running``, ``degraded``, ``starting`` ..."""
     failed_units: Observed[tuple[str, ...]]
-    """Units that systemd calls failed."""
+    """The systemd units in the failed state."""
     mounts: Observed[tuple[Mount, ...]]
     """Every mounted file system."""
     addresses: Observed[dict[str, tuple[str, ...]]]
-    """The addresses of each interface, by its name; without those of the host alone."""
+    """The addresses of each interface by name, without host-scoped ones such as loopback."""
     memory_available_kib: Observed[int]
     """``MemAvailable`` of ``/proc/meminfo``, in KiB."""
     oom_lines: Observed[tuple[str, ...]]
-    """The newest lines of the kernel's log about processes that it killed for want of memory."""
+    """The latest kernel log lines about processes that the OOM killer ended."""
     # Facts saved by earlier versions have none.
     oom_kills: Observed[int] = Observed(source="/proc/vmstat", error="not recorded")
-    """How many processes the kernel has killed for want of memory since the boot."""
+    """The number of OOM kills since the boot."""
 
 
 NEIGHBOURS = "ping, ip neigh show to"
-"""In the source of what only its host shows of a guest: its declared address, and no other."""
+"""Appears in the ``source`` of guest facts that were observed from the host, without an agent.
+
+Such facts can confirm only the declared address.
+"""
 
 
 class GuestFacts(Record):
     """One guest, as its hypervisor sees it."""
 
     node: Observed[str]
-    """The node on which it is."""
+    """The node that the guest is on."""
     status: Observed[str]
     """``running``, ``stopped`` ..."""
     onboot: Observed[bool]
-    """Whether its node starts it at boot."""
+    """Whether the node starts the guest at boot."""
     config: Observed[dict[str, str]]
-    """Its configuration, as the API gives it: text by key."""
+    """The guest's configuration from the API, as text by key."""
     booted: Observed[bool]
-    """Whether its guest agent answers (virtual machine), or its init is up (container); without an
-    agent, whether it answers its host."""
+    """Whether the guest agent answers (virtual machine) or init is up (container); without an
+    agent, whether the guest answers its host.
+    """
     interfaces: Observed[dict[str, tuple[str, ...]]]
-    """Its addresses as seen from the inside, by the MAC of the card; without an agent, only the
-    declared one."""
+    """The addresses that the guest reports, by MAC address; without an agent, only the declared
+    one.
+    """
 
 
 class Container(Record):
     """One container of a Compose project."""
 
     service: str
-    """The name of its service in the Compose file."""
+    """The name of the container's service in the Compose file."""
     state: str
     """``running``, ``exited`` ..."""
     image: str
-    """The image that it was made of."""
+    """The image that the container was created from."""
     restart_policy: str
     """``always``, ``unless-stopped``, ``on-failure`` or ``no``."""
 
 
 ABSENT = ""
-"""Digest of a sentinel that does not exist."""
+"""The checksum that stands for a sentinel file that does not exist."""
 
 
 class ComposeFacts(Record):
-    """One declared Compose project."""
+    """The state of one declared Compose project."""
 
     containers: Observed[tuple[Container, ...]]
-    """Its containers, running or not."""
+    """The project's containers, running or not."""
     sentinel_sha256: Observed[str]
     """The digest of the declared sentinel file, or ``ABSENT``."""
 
@@ -123,13 +128,13 @@ class CertificateFacts(Record):
     fingerprint_sha256: Observed[str]
     """The digest of the certificate."""
     addresses: Observed[tuple[str, ...]]
-    """The IP addresses for which it is valid."""
+    """The IP addresses for which the certificate is valid."""
     verified: Observed[bool]
-    """Whether it is valid for the declared CA and address."""
+    """Whether the certificate is valid for the declared CA and address."""
 
 
 class ClusterFacts(Record):
-    """Votes and members of the Proxmox VE cluster, as a node sees them that is up."""
+    """The votes and members of the Proxmox VE cluster, according to a node that is up."""
 
     quorate: Observed[bool]
     """Whether enough members are up for the cluster to work."""
@@ -138,7 +143,7 @@ class ClusterFacts(Record):
     votes: Observed[int]
     """The votes that the cluster has now."""
     quorum: Observed[int]
-    """The votes that it needs (votequorum(5))."""
+    """The votes that the cluster needs for quorum (votequorum(5))."""
 
 
 AVAILABLE = "available"
@@ -146,10 +151,10 @@ AVAILABLE = "available"
 
 
 class SiteFacts(Record):
-    """The present state of the whole site. Keys are names of the inventory, unless it is said."""
+    """A snapshot of the whole site. Keys are names from the inventory, unless stated otherwise."""
 
     taken_at: float
-    """When it was read, in seconds since the epoch."""
+    """When the snapshot was taken, in seconds since the epoch."""
     hosts: dict[str, HostFacts] = {}
     """Every node."""
     guests: dict[str, GuestFacts] = {}
@@ -158,24 +163,24 @@ class SiteFacts(Record):
     """What each DNS server answers to each declared name, by ``SERVER/NAME``; empty for an answer
     without an address (``NXDOMAIN``, ``SERVFAIL``)."""
     reverse: dict[str, Observed[tuple[str, ...]]] = {}
-    """The names that it gives for each address, by ``SERVER/ADDRESS``."""
+    """Each DNS server's reverse lookup of each address, by ``SERVER/ADDRESS``."""
     dhcp: dict[str, DhcpFacts] = {}
-    """What each DHCP server has on disk, by the guest or node that it runs on."""
+    """Each DHCP server's configuration and leases, by the guest or node that it runs on."""
     offers: dict[str, Observed[tuple[str, ...]]] = {}
-    """The DHCP servers that offered an address, by the interface of this machine."""
+    """The DHCP servers that offered an address, by the local interface that asked."""
     leases: dict[str, Observed[LeaseTrial]] = {}
-    """A lease that was taken on trial, by DHCP server; only around a drill, where the inventory
-    allows it (``lease: true``)."""
+    """The result of a trial lease, by DHCP server; only around a drill, and with ``lease: true``.
+    """
     compose: dict[str, ComposeFacts] = {}
     """Every declared Compose project."""
     certificates: dict[str, CertificateFacts] = {}
     """Every declared TLS endpoint."""
     mounts: dict[str, Observed[tuple[Mount, ...]]] = {}
-    """What is mounted where a mount is declared; empty for nothing."""
+    """What is mounted at each declared mount point; empty if nothing is."""
     undeclared: dict[str, Observed[str]] = {}
     """Whether each guest that the inventory omits runs, by ``NODE/ID``; only around a drill."""
     undeclared_guests: dict[str, GuestFacts] = {}
-    """The facts of those guests, by ``NODE/ID``; only around a drill."""
+    """The facts of the undeclared guests, by ``NODE/ID``; only around a drill."""
     undeclared_containers: dict[str, Observed[tuple[str, ...]]] = {}
     """Running Docker containers outside ``compose:``, by host; only around a drill."""
     undeclared_mounts: dict[str, Observed[dict[str, str]]] = {}
@@ -185,6 +190,6 @@ class SiteFacts(Record):
     cluster: ClusterFacts | None = None
     """The Proxmox VE cluster; ``None`` without one."""
     maas: MaasFacts | None = None
-    """What MAAS says; ``None`` where none is declared."""
+    """The facts from MAAS; ``None`` if the inventory does not declare it."""
     k3s: K3sFacts | None = None
     """The k3s cluster; ``None`` where none is declared."""

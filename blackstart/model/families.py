@@ -1,7 +1,7 @@
-"""IPv4 and IPv6: which addresses can be compared, and how they are written.
+"""Helpers for comparing and formatting IPv4 and IPv6 addresses.
 
-A machine with both families has one declared address; an address of the other family does not
-contradict it.
+A dual-stack machine has one declared address; an address of the other family does not contradict
+it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ Ip = IPv4Address | IPv6Address
 
 
 def family(address: object) -> int | None:
-    """4 or 6; ``None`` for names and everything else that is not an address."""
+    """Return the IP version of an address, 4 or 6; ``None`` for anything that is not an address."""
     try:
         return ip_address(str(address).partition("/")[0]).version
     except ValueError:
@@ -21,13 +21,13 @@ def family(address: object) -> int | None:
 
 
 def alike(addresses: Iterable[str], to: object) -> tuple[str, ...]:
-    """The addresses of the same family as ``to``."""
+    """Return the addresses that have the same IP version as ``to``."""
     wanted = family(to)
     return tuple(address for address in addresses if family(address) == wanted)
 
 
 def canonical(text: str) -> str:
-    """An address in its canonical form; other text unchanged."""
+    """Return an IP address in its canonical form, and any other text unchanged."""
     try:
         return str(ip_address(text))
     except ValueError:
@@ -35,11 +35,11 @@ def canonical(text: str) -> str:
 
 
 def in_url(address: object) -> str:
-    """An address or a name as written before a port: IPv6 in brackets (RFC 3986)."""
+    """Format an address or name for use before a port, with IPv6 in brackets (RFC 3986)."""
     return f"[{address}]" if family(address) == 6 else str(address)
 
 
 def endpoint_parts(text: str) -> tuple[str, int]:
-    """Host and port of ``192.0.2.10:443`` or ``[2001:db8::10]:443``."""
+    """Split ``192.0.2.10:443`` or ``[2001:db8::10]:443`` into host and port."""
     host, _, port = text.rpartition(":")
     return host.strip("[]"), int(port)

@@ -1,6 +1,6 @@
-"""What a check says of one target, and the decision that a list of findings gives.
+"""The result of a check on one target, and the GO or NO-GO decision that results add up to.
 
-A finding is data, so that terminal, JSON and report agree.
+A finding is plain data, so that the terminal, JSON and reports agree.
 """
 
 from __future__ import annotations
@@ -30,21 +30,27 @@ class Breaks(StrEnum):
 
 
 class Severity(StrEnum):
-    """``critical`` forbids an act that it harms; a ``warning`` is reported and does not."""
+    """How serious a finding is: ``critical`` blocks the operations it harms; ``warning`` does not.
+    """
 
     CRITICAL = "critical"
     WARNING = "warning"
 
 
 class Finding(Record):
-    """One claim about one target: whether it holds, the evidence, and the fix.
+    """The result of one check on one target, with its evidence and fix.
 
-    ``claim`` is the check's own sentence, ``problem`` what is wrong or why it is unknown,
-    ``evidence`` where that was read, ``fix`` a command that destroys no data, ``incident`` the
-    outage behind the check. ``touches`` names what else it is about, ``harms`` the acts that it
-    harms (none: every one that touches it), ``not_applicable`` the evidence that there is nothing
-    to check, ``because`` the host, API or store behind it and behind others, ``own`` the file of
-    an owner's check.
+    Attributes:
+        claim: What the check asserts, in one sentence.
+        problem: What is wrong, or why the check is unproven.
+        evidence: Where that was read.
+        fix: A remedy that destroys no data.
+        incident: The real outage that motivated the check.
+        touches: The names of anything else that the finding concerns.
+        harms: The operations that it harms; if empty, all that affect its target.
+        not_applicable: The evidence that there is nothing to check.
+        because: A root cause that it shares with other findings.
+        own: The file of a custom check.
     """
 
     check: str
@@ -65,39 +71,40 @@ class Finding(Record):
 
     @property
     def blocks_boot(self) -> bool:
-        """Whether something would not start."""
+        """Whether the problem would keep something from starting."""
         return self.breaks is Breaks.BOOT
 
     @property
     def key(self) -> tuple[str, str]:
-        """Its identity across runs."""
+        """The check and target, which identify the finding across runs."""
         return self.check, self.target
 
     def accepted_by(self, accept: Iterable[Acceptance], today: date) -> Acceptance | None:
-        """The acceptance in force for it; never one for a pass."""
+        """Return the unexpired acceptance that covers this finding; a pass never has one."""
         if self.verdict is Verdict.PASS:
             return None
         in_force = (item for item in accept if item.until >= today)
         return next((item for item in in_force if (item.check, item.target) == self.key), None)
 
     def is_touched_by(self, scope: frozenset[str] | None) -> bool:
-        """Whether an act that touches these names (``None``: everything) concerns it."""
+        """Return whether the finding concerns any name in ``scope``; ``None`` means the whole site.
+        """
         return scope is None or not scope.isdisjoint({self.target, *self.touches})
 
     def harms_act(self, act: Act | None) -> bool:
-        """Whether the act (``None``: any) would suffer from it."""
+        """Return whether the finding harms an operation; ``None`` means any operation."""
         return act is None or act.is_harmed(self.harms)
 
 
 FINDINGS: TypeAdapter[tuple[Finding, ...]] = TypeAdapter(tuple[Finding, ...])
-"""Findings as they are kept in a file; raises ``pydantic.ValidationError`` on anything else."""
+"""Serialises and validates stored findings; raises ``pydantic.ValidationError``."""
 
 
 def each_once(found: Iterable[Finding]) -> tuple[Finding, ...]:
-    """The findings without what another one of the same check and target says already.
+    """Remove duplicate findings of the same check and target.
 
-    An owner's check may have the name of another one, often as an old copy of it: a pass counts
-    once, and not at all beside a finding that is none. What differs is kept.
+    A custom check may have the name of a built-in one, often as an old copy of it. A pass counts
+    once, and is dropped next to a finding that did not pass. Findings that differ are kept.
     """
     kept: dict[tuple[str, str], list[Finding]] = {}
     for finding in sorted(found, key=lambda item: item.own is not None):
@@ -117,7 +124,7 @@ def _different(same: list[Finding]) -> Iterable[Finding]:
 
 
 class Accepted(Record):
-    """A finding that the owner accepts until a date, and why."""
+    """A finding that the user accepts until a date, with the reason."""
 
     finding: Finding
     reason: str
@@ -125,12 +132,16 @@ class Accepted(Record):
 
 
 class Decision(Record):
-    """Go or no-go for one act (or in general), and the findings behind it.
+    """The GO or NO-GO decision for one operation (or in general), and the findings behind it.
 
-    ``verdict``: pass is go, fail no-go, unproven neither. ``blockers`` forbid the act,
-    ``unseen`` could forbid it and could not be read, ``warnings`` are wrong and do not forbid it,
-    ``unread`` would be warnings at most and could not be read, ``elsewhere`` concerns other parts
-    of the site, ``good`` and ``not_applicable`` hold.
+    Attributes:
+        verdict: Pass is GO, fail is NO-GO, and unproven is neither.
+        blockers: Failed checks that block the operation.
+        unseen: Unproven checks that would block it if they failed.
+        warnings: Failed checks that do not block it.
+        unread: Unproven checks that would at most be warnings.
+        elsewhere: Findings that do not concern the operation.
+        good: The number of checks that passed.
     """
 
     act: str | None
@@ -146,12 +157,12 @@ class Decision(Record):
 
     @property
     def forbids_only_a_cold_start(self) -> bool:
-        """Whether there are blockers, and none of them harms another act."""
+        """Whether there are blockers, and all of them block only a cold start."""
         return {item.harms for item in self.blockers} == {("cold-start",)}
 
     @property
     def word(self) -> str:
-        """``go``, ``no-go`` or ``unproven``."""
+        """The decision as ``go``, ``no-go`` or ``unproven``."""
         return {Verdict.PASS: "go", Verdict.FAIL: "no-go", Verdict.UNPROVEN: "unproven"}[
             self.verdict
         ]
@@ -160,13 +171,16 @@ class Decision(Record):
 def decide(
     findings: Iterable[Finding], act: Act | None, inventory: Inventory, today: date
 ) -> Decision:
-    """Go only when at least one finding that the act touches passes, none there is critical and
-    harms it, and everything that could be so was read.
+    """Decide whether an operation is safe, given the findings.
 
-    A critical finding that does not harm the act is a warning. An unread claim that would be a
-    warning at most forbids nothing: a critical check that needs the same source is unproven itself.
+    It is GO only if at least one relevant check passed, and no critical check that harms the
+    operation failed or is unproven.
 
-    An acceptance in the inventory removes a finding, wrong or unread, from the decision until its
+    A critical finding that does not harm the operation is a warning. An unproven check that would
+    at most be a warning blocks nothing: a critical check that needs the same source is unproven
+    itself.
+
+    An acceptance in the inventory removes a failed or unproven finding from the decision until its
     date; an expired one has no effect and is itself a finding.
     """
     scope = act.touches(inventory) if act else None
@@ -197,7 +211,7 @@ def decide(
     good = [finding for finding in holding if finding.not_applicable is None]
     verdict = Verdict.FAIL if blockers else Verdict.UNPROVEN if unseen else Verdict.PASS
     if verdict is Verdict.PASS and not any(item.is_touched_by(scope) for item in good):
-        verdict = Verdict.UNPROVEN  # nothing was looked at, or only what the act leaves alone
+        verdict = Verdict.UNPROVEN  # nothing that the operation affects was checked
     return Decision(
         act=str(act) if act else None,
         verdict=verdict,
@@ -213,14 +227,15 @@ def decide(
 
 
 def in_part(decision: Decision) -> Decision:
-    """The same by some of the checks: they can forbid an act, and never allow it."""
+    """Downgrade GO to unproven: a subset of the checks can block an operation but not approve it.
+    """
     if decision.verdict is not Verdict.PASS:
         return decision
     return decision.model_copy(update={"verdict": Verdict.UNPROVEN})
 
 
 def expired(inventory: Inventory, today: date) -> tuple[Finding, ...]:
-    """Acceptances whose date has passed."""
+    """Return a warning for each acceptance in the inventory that has expired."""
     return tuple(
         Finding(
             check="acceptance_has_not_expired",

@@ -1,4 +1,4 @@
-"""Finds a guest's address in what its hypervisor shows."""
+"""Determines a guest's IP address from its hypervisor's data and from MAAS reservations."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Reserved = Mapping[str, tuple[str, ...]]
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """An address and its card. ``decide`` is a question for the owner."""
+    """A guest's IP address and its NIC's MAC; ``decide`` is a doubt for the user to resolve."""
 
     address: str
     mac: str
@@ -28,25 +28,25 @@ class Known:
 
 @dataclass(frozen=True, slots=True)
 class Unknown:
-    """Why there is no address."""
+    """The reason why a guest's address could not be determined."""
 
     why: str
 
 
 class Shown(Protocol):
-    """A guest as any hypervisor shows it."""
+    """The data about a guest that every hypervisor provides."""
 
     @property
     def kind(self) -> Kind:
-        """A virtual machine or a container."""
+        """Whether the guest is a virtual machine or a container."""
 
     @property
     def facts(self) -> GuestFacts:
-        """Its configuration and its addresses."""
+        """The guest's configuration and addresses."""
 
 
 def reserved_by_mac(reservations: Iterable[Reservation]) -> dict[str, tuple[str, ...]]:
-    """The addresses that MAAS gives to each MAC at every start."""
+    """Map each MAC address to the IP addresses that MAAS assigns to it at every start."""
     found: dict[str, set[str]] = {}
     for held in reservations:
         if held.mac is not None and held.fixes:
@@ -55,9 +55,9 @@ def reserved_by_mac(reservations: Iterable[Reservation]) -> dict[str, tuple[str,
 
 
 def address_of(guest: Shown, reserved: Reserved) -> Known | Unknown:
-    """The address seen in the guest, else the configured one, else MAAS' reservation.
+    """Return the address that the guest reports, else its configured one, else MAAS's reservation.
 
-    IPv6 only where there is no IPv4 address.
+    An IPv6 address is used only if there is no IPv4 address.
     """
     found = _address_of(guest, reserved, 4)
     other = _address_of(guest, reserved, 6) if isinstance(found, Unknown) else found
@@ -90,7 +90,7 @@ def _address_of(guest: Shown, reserved: Reserved, version: int) -> Known | Unkno
 
 
 def _seen(guest: Shown, mac: str, found: list[Ip], reserved: tuple[str, ...]) -> Known:
-    """Of several addresses, a configured or reserved one, else the lowest."""
+    """Choose among a guest's reported addresses: a configured or reserved one, else the lowest."""
     config = guest.facts.config.value or {}
     static = configured(guest.kind, config, mac, found[0].version).address
     kept = [address for address in found if str(address) in (static, *reserved)]
@@ -101,7 +101,7 @@ def _seen(guest: Shown, mac: str, found: list[Ip], reserved: tuple[str, ...]) ->
 
 
 def _usable(texts: Iterable[str], version: int) -> Iterator[Ip]:
-    """The addresses of one family that other machines of the network can reach."""
+    """Yield the addresses of one IP version that other machines can reach."""
     for text in texts:
         try:
             address = ip_address(text)
@@ -113,7 +113,7 @@ def _usable(texts: Iterable[str], version: int) -> Iterator[Ip]:
 
 
 def _nowhere(guest: Shown) -> str:
-    """Why the address is unknown."""
+    """Explain why no address was found for a guest."""
     facts = guest.facts
     if facts.status.value == "stopped":
         return "it is off, and has neither a configured nor a reserved address"

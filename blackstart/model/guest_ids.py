@@ -1,4 +1,4 @@
-"""Which guest of a hypervisor is which of the inventory."""
+"""Maps between guests in the inventory and their ids and tools on a hypervisor."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from blackstart.model.libvirt_guests import CONNECTIONS, QEMU, Connection
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """A declared guest as its hypervisor knows it."""
+    """A declared guest's id on its hypervisor, and the tool that controls it."""
 
     tool: GuestTool
     id: GuestId
@@ -23,19 +23,19 @@ class Identity:
 
 
 def hypervisor_of(inventory: Inventory, node: str) -> Hypervisor:
-    """The row of the table for a node."""
+    """Return the description of a node's hypervisor."""
     declared = inventory.nodes.get(node)
     return hypervisor(declared.api, declared.libvirt_uri) if declared else hypervisor(None)
 
 
 def connection_of(inventory: Inventory, node: str) -> Connection:
-    """The connection of libvirt on a node."""
+    """Return the libvirt connection that a node uses."""
     declared = inventory.nodes.get(node)
     return CONNECTIONS[declared.libvirt_uri] if declared and declared.libvirt_uri else QEMU
 
 
 def identity(inventory: Inventory, name: str) -> Identity:
-    """How a declared guest is named to its hypervisor, and with which tool."""
+    """Return a declared guest's id on its hypervisor, and the tool that controls it."""
     guest = inventory.guests[name]
     row = hypervisor_of(inventory, guest.node)
     tool = next((tool for tool in row.tools if tool.kind == guest.kind), row.tools[0])
@@ -43,25 +43,26 @@ def identity(inventory: Inventory, name: str) -> Identity:
 
 
 def if_without_agent(inventory: Inventory, guest: str) -> str:
-    """The end of a sentence about a silent agent: how to say that there is none."""
+    """Return the hint to declare ``agent: false``, to append to a message; only for a QEMU guest.
+    """
     if identity(inventory, guest).tool.kind != "qemu":
         return ""
     return f"; if no guest agent is installed there, write `agent: false` at guests.{guest}"
 
 
 def is_asked_about(inventory: Inventory, name: str) -> bool:
-    """Whether the inventory declares what can tell something of a guest from outside."""
+    """Return whether a guest's hypervisor can be queried, over ssh or the Proxmox VE API."""
     row = hypervisor_of(inventory, inventory.guests[name].node)
     return row.over_ssh or inventory.proxmox is not None
 
 
 def with_guest_lists(inventory: Inventory, nodes: Iterable[str]) -> tuple[str, ...]:
-    """Those of these nodes that can list their guests."""
+    """Return those of the given nodes that have a hypervisor ``api``."""
     return tuple(name for name in nodes if inventory.nodes[name].api is not None)
 
 
 def cluster_members(inventory: Inventory, nodes: Iterable[str] | None = None) -> tuple[str, ...]:
-    """The nodes (of these) that vote, and between which guests may move."""
+    """Return the nodes, optionally among ``nodes``, that belong to a Proxmox VE cluster."""
     return tuple(
         name
         for name in with_guest_lists(inventory, inventory.nodes if nodes is None else nodes)
@@ -70,12 +71,12 @@ def cluster_members(inventory: Inventory, nodes: Iterable[str] | None = None) ->
 
 
 def nodes_with(inventory: Inventory, api: Api) -> tuple[str, ...]:
-    """The nodes that are declared with this ``api:``."""
+    """Return the nodes that are declared with the given ``api:``."""
     return tuple(name for name, node in inventory.nodes.items() if node.api == api)
 
 
 def guests_under(inventory: Inventory, api: Api) -> dict[str, Guest]:
-    """The declared guests of this hypervisor, on all its nodes."""
+    """Return the declared guests on all nodes that have the given hypervisor."""
     return {
         name: guest
         for name, guest in inventory.guests.items()
@@ -84,22 +85,22 @@ def guests_under(inventory: Inventory, api: Api) -> dict[str, Guest]:
 
 
 def asked_over_ssh(inventory: Inventory) -> tuple[str, ...]:
-    """Hypervisors without an API: a login on them controls their guests."""
+    """Return the nodes whose guests are controlled over ssh instead of through an API."""
     return tuple(name for name in inventory.nodes if hypervisor_of(inventory, name).over_ssh)
 
 
 def realm(inventory: Inventory, node: str) -> str:
-    """Where an id is of one guest only: the whole cluster (empty), or the node alone."""
+    """Return the scope in which a guest id is unique: the node, or "" for the whole cluster."""
     return "" if hypervisor_of(inventory, node).clustered else node
 
 
 def declared_guest(inventory: Inventory, node: str, *ids: GuestId) -> str | None:
-    """The name of the declared guest that has one of these ids on a node."""
+    """Return the name of the declared guest that has one of these ids on a node."""
     return next((name for name, own in _around(inventory, node) if own in ids), None)
 
 
 def name_of_killed(inventory: Inventory, node: str, killed: GuestId) -> str:
-    """What to call a guest that the kernel of a node killed, by its id in the kernel's log."""
+    """Return the name of a guest that a node's OOM killer ended, given its id in the kernel log."""
     for name, own in _around(inventory, node):
         if is_same(killed, own):
             return name
@@ -107,9 +108,10 @@ def name_of_killed(inventory: Inventory, node: str, killed: GuestId) -> str:
 
 
 def is_same(killed: GuestId, own: GuestId) -> bool:
-    """Whether an id in the kernel's log is this one.
+    """Return whether a guest id from the kernel log matches a declared id.
 
-    libvirt names a domain's control group after it, without what no host name may have.
+    libvirt names a domain's control group after the domain, minus any characters that are invalid
+    in a host name.
     """
     if isinstance(own, int):
         return killed == own
@@ -118,7 +120,7 @@ def is_same(killed: GuestId, own: GuestId) -> bool:
 
 
 def _around(inventory: Inventory, node: str) -> Iterable[tuple[str, GuestId]]:
-    """Declared guests that may be on a node, with their ids."""
+    """Yield the name and id of each declared guest that can run on a node."""
     there = realm(inventory, node)
     for name, guest in inventory.guests.items():
         if realm(inventory, guest.node) == there:

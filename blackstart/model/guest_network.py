@@ -1,4 +1,4 @@
-"""How a guest's configuration at the hypervisor sets the address of one of its cards."""
+"""Parses the NIC and IP address settings in a guest's Proxmox VE configuration."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ _MAC = re.compile(r"([0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
 
 
 class Configured(Record):
-    """How a card gets its address: ``static``, from this configuration, or ``dhcp``.
+    """How the hypervisor's configuration assigns a NIC's address: ``static`` or ``dhcp``.
 
-    ``inside``: only the guest knows (no cloud-init, or ``ip=manual``). ``key`` is the configuration
-    entry, ``None`` when no card of the guest has the MAC.
+    ``inside`` means that only the guest knows (no cloud-init, or ``ip=manual``). ``key`` is the
+    configuration entry, or ``None`` if no NIC of the guest has the MAC address.
     """
 
     mode: Literal["static", "dhcp", "inside", "no such card"]
@@ -29,12 +29,12 @@ class Configured(Record):
 def configured(
     kind: Kind | None, config: Mapping[str, str], mac: str, version: int = 4
 ) -> Configured:
-    """The card with this MAC, from a configuration as the Proxmox VE API returns it.
+    """Return how the NIC with this MAC gets its address, from a Proxmox VE guest configuration.
 
-    ``version`` is the family of the address that is asked for, 4 or 6.
+    ``version`` is the IP version, 4 or 6.
 
-    ``ipconfigN`` of cloud-init belongs to ``netN``, and without one cloud-init asks DHCP
-    (qm(1), Cloud-Init); a container has both in ``netN`` (pct.conf(5)).
+    cloud-init's ``ipconfigN`` belongs to ``netN``, and without one cloud-init uses DHCP (qm(1),
+    Cloud-Init); a container has both in ``netN`` (pct.conf(5)).
     """
     ip = "ip6" if version == 6 else "ip"
     for key, value in config.items():
@@ -54,14 +54,14 @@ def configured(
 
 
 def reaches_the_guest(config: Mapping[str, str], found: Configured) -> bool:
-    """False for an entry of cloud-init (``ipconfigN``) where the guest has no drive for it."""
+    """Return whether an address setting takes effect: ``ipconfigN`` needs a cloud-init drive."""
     if not (found.key or "").startswith("ipconfig"):
         return True
     return any("cloudinit" in text for name, text in config.items() if name != "name")
 
 
 def cards(config: Mapping[str, str]) -> tuple[str, ...]:
-    """MACs of all cards, in the order of their numbers, in lower case."""
+    """Return the MAC addresses of a guest's NICs, in lower case and in the order of ``netN``."""
     found: dict[int, str] = {}
     for key, value in config.items():
         card = _CARD.fullmatch(key)
@@ -72,7 +72,7 @@ def cards(config: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def bridged(config: Mapping[str, str]) -> dict[str, tuple[str, int | None]]:
-    """The bridge of each card and its VLAN tag there (``tag=``)."""
+    """Return the bridge and VLAN tag of each of a guest's NICs."""
     found = {}
     for key, value in sorted(config.items()):
         parts = _properties(value)
@@ -83,7 +83,7 @@ def bridged(config: Mapping[str, str]) -> dict[str, tuple[str, int | None]]:
 
 
 def _properties(text: str) -> dict[str, str]:
-    """``virtio=BC:24:…,bridge=vmbr0``, by key."""
+    """Parse a property string such as ``virtio=BC:24:…,bridge=vmbr0``."""
     pairs = (part.partition("=") for part in text.split(","))
     return {key: value for key, _, value in pairs}
 

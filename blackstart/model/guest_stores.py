@@ -1,4 +1,4 @@
-"""Whether the volumes that a guest opens at its start are on stores that its node can use."""
+"""Checks whether a node can use the storages that hold a guest's volumes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from blackstart.model.guest_volumes import Opened
 from blackstart.model.proxmox_facts import StoreDefinition, StoreState
 
 FULL = 0.99
-"""From this share on a thin image cannot grow: its guest stops at the next write."""
+"""The usage from which a thin-provisioned image cannot grow, so its guest stops at a write."""
 
 ProblemKind = Literal["missing", "disabled", "other-nodes", "content", "inactive", "full"]
 
@@ -38,9 +38,10 @@ def trouble(
     definitions: Iterable[StoreDefinition],
     states: Iterable[StoreState],
 ) -> StorageProblem | None:
-    """Why the start could not open this volume; ``None`` when it could.
+    """Return why the node could not open this volume when the guest starts; ``None`` if it could.
 
-    Same order as the vendor (PVE::Storage): exists, enabled, this node, content, active.
+    The tests run in the same order as in PVE::Storage: exists, enabled, this node, content type,
+    active.
     """
     name = item.store
     declared = next((store for store in definitions if store.name == name), None)
@@ -56,7 +57,7 @@ def is_inactive(
     definitions: Iterable[StoreDefinition],
     states: Iterable[StoreState],
 ) -> bool:
-    """Whether the store may hold this volume, and is only not active on the node."""
+    """Return whether a volume's storage is configured correctly, but not active on the node."""
     declared = next((store for store in definitions if store.name == item.store), None)
     state = next((store for store in states if store.name == item.store), None)
     allowed = declared is not None and _forbidden(item, node, declared) is None
@@ -69,7 +70,8 @@ def _forbidden(item: Opened, node: str, declared: StoreDefinition) -> StoragePro
     if declared.nodes and node not in declared.nodes:
         message = f"storage {declared.name} is restricted to {', '.join(declared.nodes)}"
         return StorageProblem.of("other-nodes", message)
-    # Only images and discs are asked for (check_volume_storage_type, mountpoint_mount).
+    # Proxmox VE checks the content type only of images and ISOs (check_volume_storage_type,
+    # mountpoint_mount).
     asked = not item.is_subvolume and item.content != "snippets"
     if declared.content and asked and item.content not in declared.content:
         message = f"storage {declared.name} does not allow the content type {item.content}"

@@ -1,8 +1,8 @@
-"""The table of hypervisors.
+"""The registry of supported hypervisors and their command-line tools.
 
-A hypervisor is a folder of ``blackstart.drivers``. Its ``model.py`` belongs to the model (it
-imports only the model, and does no I/O) and is registered here; its ``driver.py`` is registered in
-``blackstart.drivers.hypervisors``. The list is closed: a journal can name only these tools.
+Each hypervisor has a description here in the model, without I/O, and a folder in
+``blackstart.drivers`` whose ``driver.py`` is registered in ``blackstart.drivers.hypervisors``. The
+list is closed: a journal can name only these tools.
 """
 
 from __future__ import annotations
@@ -39,12 +39,12 @@ __all__ = [
 HYPERVISORS: Mapping[Api, Hypervisor] = {row.api: row for row in (PROXMOX, LIBVIRT, INCUS)}
 ROWS: tuple[Hypervisor, ...] = (*HYPERVISORS.values(), LIBVIRT_LXC)
 WITHOUT_API: Api = "proxmox"
-"""The hypervisor of a node without ``api:``, whose guests have a vmid."""
+"""The hypervisor assumed for a node without ``api:``; its guests have a vmid."""
 TOOLS: dict[Tool, GuestTool] = {tool.name: tool for row in ROWS for tool in row.tools}
 
 
 def hypervisor(api: str | None, libvirt_uri: str | None = None) -> Hypervisor:
-    """The row of a node with this ``api:`` (and ``libvirt_uri:``), or with none."""
+    """Return the hypervisor for a node's ``api:`` and ``libvirt_uri:``; Proxmox VE by default."""
     if api == "libvirt" and libvirt_uri == LXC.uri:
         return LIBVIRT_LXC
     rows = (row for name, row in HYPERVISORS.items() if name == api)

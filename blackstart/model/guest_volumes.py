@@ -1,6 +1,6 @@
-"""What a guest's start opens: volumes, files and devices that its configuration names.
+"""Parses the volumes, files and devices that a Proxmox VE guest opens when it starts.
 
-qm.conf(5), pct.conf(5). Unused disks (``unused0``) are not opened.
+See qm.conf(5) and pct.conf(5). Unused disks (``unused0``) are not opened.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ _PASSED_THROUGH = re.compile(r"(hostpci|usb)[0-9]+")
 _DEVICE = re.compile(r"(dev|serial|parallel)[0-9]+")
 _MOUNT_ENTRY = "lxc.mount.entry"
 _DYNAMIC_MAJORS = {"c": (range(234, 255), range(384, 512)), "b": (range(240, 255),)}
-"""For character and block devices (the kernel's admin-guide/devices.txt)."""
+"""The dynamically assigned major numbers of character and block devices (devices.txt)."""
 _STORE = re.compile(r"([A-Za-z][A-Za-z0-9._-]*[A-Za-z0-9]):(.+)")
 MAPPED = {"hostpci": "pci", "usb": "usb", "virtiofs": "dir"}
-"""Devices that can be mapped (qm(1), Resource Mapping), and the kind of mapping."""
+"""The kind of resource mapping for each configuration key that can have one (qm(1))."""
 _FILE_KINDS = ("iso", "snippets", "vztmpl", "import")
 _TEMPLATE = re.compile(r":(base(vol)?-[0-9]+-[^/]+/|[0-9]+/[^/]+/(?=[0-9]+/))")
 _CLOUD_INIT = re.compile(r"[:/](vm-[0-9]+-)?cloudinit(\.[a-z0-9]+)?$")
 
 
 class Opened(Record):
-    """A volume (``store`` and ``volid``) or a path of the host, and the entry that names it."""
+    """A volume or host path that a guest opens at its start; ``key`` is its configuration entry."""
 
     key: str
     store: str | None
@@ -38,12 +38,12 @@ class Opened(Record):
 
     @property
     def is_path(self) -> bool:
-        """Whether it is a path of the host itself."""
+        """Whether this is a path on the host rather than a volume in a storage."""
         return self.store is None
 
     @property
     def content(self) -> str:
-        """Its content type."""
+        """The volume's Proxmox VE content type, such as ``images`` or ``iso``."""
         kind, slash, _ = self.volid.partition(":")[2].partition("/")
         if slash and kind in _FILE_KINDS:
             return kind
@@ -51,31 +51,34 @@ class Opened(Record):
 
     @property
     def is_subvolume(self) -> bool:
-        """Whether it is a file system of its store's own, and no image."""
+        """Whether the volume is a subvolume of its storage rather than a disk image."""
         return "subvol-" in self.volid
 
     @property
     def is_read(self) -> bool:
-        """Whether a guest only reads it."""
+        """Whether the guest only reads the volume."""
         return self.cdrom or self.content in _FILE_KINDS
 
     def is_made_by_start(self, vmid: int) -> bool:
-        """Whether the guest's start makes it again (PVE::QemuServer::Cloudinit)."""
+        """Return whether this is the cloud-init drive, which each start recreates."""
         return f"vm-{vmid}-cloudinit" in self.volid
 
 
-@lru_cache(maxsize=8192)  # the check of each guest asks for all volumes of its store
+@lru_cache(maxsize=8192)  # each guest's check looks up all volumes of its storage
 def own_name(volid: str) -> str:
-    """A volume without the template that a linked clone names before it.
+    """Return a linked clone's volume id without the template prefix.
 
-    A store leaves the template out once the two are separated (``rbd flatten``), and opens the
-    volume by its own name anyway.
+    A storage drops that prefix once the clone is separated from its template (``rbd flatten``), and
+    opens the volume by its own name either way.
     """
     return _TEMPLATE.sub(":", volid, count=1)
 
 
 def properties(text: str, first: str = "") -> dict[str, str]:
-    """``local:100/disk.raw,size=1G`` by key; the part without ``=`` is kept as ``first``."""
+    """Parse a property string such as ``local:100/disk.raw,size=1G``.
+
+    The part without ``=`` gets the key ``first``.
+    """
     found: dict[str, str] = {}
     for part in filter(None, text.split(",")):
         key, equals, value = part.partition("=")
@@ -84,7 +87,7 @@ def properties(text: str, first: str = "") -> dict[str, str]:
 
 
 def mapped_devices(config: Mapping[str, str]) -> list[tuple[str, str, str]]:
-    """Key, kind and name of each mapped device; a shared directory is always mapped."""
+    """Return the key, kind and name of each mapped device; a shared directory is always mapped."""
     found = []
     for key, text in sorted(config.items()):
         kind = MAPPED.get(key.rstrip("0123456789"))
@@ -96,8 +99,7 @@ def mapped_devices(config: Mapping[str, str]) -> list[tuple[str, str, str]]:
 
 
 def left_out_of_backups(config: Mapping[str, str]) -> dict[str, str]:
-    """Volumes of a container of which its owner has not said whether backups have them: none has
-    (pct(1), Mount Points)."""
+    """Return a container's mount points without ``backup=``, which backups omit by default."""
     return {
         key: text
         for key, text in sorted(config.items())
@@ -106,16 +108,16 @@ def left_out_of_backups(config: Mapping[str, str]) -> dict[str, str]:
 
 
 def pinned_machine(config: Mapping[str, str]) -> str | None:
-    """The machine version that the guest requires: ``pc-q35-9.0``; ``None`` when any will do.
+    """Return the QEMU machine version that a guest is pinned to, such as ``pc-q35-9.0``, if any.
 
-    ``+pve1`` is a revision of the vendor's that every later version knows.
+    A suffix such as ``+pve1`` is dropped, because every later release knows it.
     """
     name = properties(config.get("machine", ""), "type").get("type", "").partition("+")[0]
     return name if name.rpartition("-")[2][:1].isdigit() else None
 
 
 def opened(config: Mapping[str, str]) -> Iterator[Opened]:
-    """Everything that the start opens, in the order of the configuration's keys."""
+    """Yield every volume and path that a guest opens at its start, sorted by configuration key."""
     for key in sorted(config):
         if _DRIVE.fullmatch(key):
             parts = properties(config[key], "volume")
@@ -174,16 +176,16 @@ def _one(key: str, name: str, *, cdrom: bool = False) -> Iterator[Opened]:
 
 
 def disks(config: Mapping[str, str]) -> tuple[str, ...]:
-    """Keys of the disks of a virtual machine, without its drives for discs."""
+    """Return the configuration keys of a virtual machine's disks, without its CD-ROM drives."""
     return tuple(
         key for key in sorted(config) if _DISK.fullmatch(key) and "media=cdrom" not in config[key]
     )
 
 
 def boot_order(config: Mapping[str, str]) -> tuple[str, ...]:
-    """Devices that firmware tries, in this order, and no other; empty: any (QEMU, boot strict=on).
+    """Return the only devices that a VM's firmware tries to boot, in order; empty means any.
 
-    Before Proxmox VE 6.3 it was written as letters, of which ``c`` is ``bootdisk`` alone
+    Before Proxmox VE 6.3 the order was written as letters, of which ``c`` is ``bootdisk`` alone
     (PVE::QemuServer, bootorder_from_legacy).
     """
     named = properties(config.get("boot", ""), "legacy")
@@ -199,11 +201,11 @@ def boot_order(config: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def boots_from(config: Mapping[str, str]) -> str | None:
-    """The first device of the boot order that surely boots something, or stops to ask.
+    """Return the first device in a VM's boot order at which the firmware boots or stops.
 
-    Firmware goes on after a network where no server answers, or answers that the machine is to boot
-    its disk (MAAS), after an empty drive, after the disc of cloud-init, and after those of Windows:
-    its drivers boot nothing, its installer waits some seconds for a key.
+    The firmware skips a network where no server answers or MAAS says to boot from disk, an empty
+    drive, the cloud-init disc, and a Windows guest's discs: the driver disc is not bootable, and
+    the installer waits only a few seconds for a key.
     """
     windows = config.get("ostype", "").startswith("w")
     for key in boot_order(config):
@@ -217,7 +219,7 @@ def boots_from(config: Mapping[str, str]) -> str | None:
 
 
 def memory_mib(kind: str, config: Mapping[str, str]) -> tuple[int, int]:
-    """Memory in MiB: the minimum that ballooning leaves a guest, and the maximum; default 512."""
+    """Return a guest's minimum (with ballooning) and maximum memory in MiB; the default is 512."""
     text = properties(config.get("memory", "512"), "current").get("current", "512")
     most = int(text) if text.isdigit() else 512
     balloon = config.get("balloon", "")

@@ -15,9 +15,9 @@ class LoginObstacle(Record):
 
 
 class SshLogin(Record):
-    """The login through which the host was read, judged by sshd's configuration on disk.
+    """Whether sshd's configuration on disk would still accept the login that blackstart used.
 
-    ``state`` is ``absent`` where no sshd of a systemd unit serves the login, and ``invalid`` where
+    ``state`` is ``absent`` if the login is not served by an sshd under systemd, and ``invalid`` if
     sshd rejects its configuration as a whole.
     """
 

@@ -1,4 +1,4 @@
-"""What the scripts of a host's owner do at boot."""
+"""The commands that a host's custom scripts run at boot."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from blackstart.model.observed import Record
 
 
 class BootAct(Record):
-    """One command that a boot runs, as ``mount /mnt/nas``.
+    """One command that a script runs at boot, such as ``mount /mnt/nas``.
 
-    ``file`` is what a boot reads or starts itself: rc.local, a crontab with ``@reboot``, a file of
-    the network's configuration, or a unit. ``words`` are names and paths; others stay on the host,
-    as they may be passwords.
+    ``file`` is where the boot finds it: rc.local, a crontab with ``@reboot``, a network
+    configuration file or a unit. ``words`` are only those arguments that are names or paths; the
+    others stay on the host, as they may be passwords.
     """
 
     file: str
@@ -23,19 +23,20 @@ class BootAct(Record):
 
 
 ONLY_ROOT = ("/var/spool/cron", "/var/spool/cron/crontabs")
-"""What ``unclear`` names where this login may not read the crontabs in there."""
+"""The crontab directories, which ``unclear`` returns if the login may not read them."""
 STARTS = ("start", "restart", "reload-or-restart", "try-restart", "--now")
 
 
 def starts(acts: Iterable[BootAct], units: Iterable[Unit], name: str) -> bool:
-    """Whether a script that a boot runs starts this unit, as ``systemctl start web``."""
+    """Return whether a boot script starts the unit ``name``, as with ``systemctl start web``."""
     started = [act for act in acts if {*act.words} & {*STARTS}]
     names = (name, name.removesuffix(".service"))
     return any(named(started, units, program, *names) for program in ("systemctl", "service"))
 
 
 def named(acts: Iterable[BootAct], units: Iterable[Unit], program: str, *words: str) -> str:
-    """The file of which a boot runs this program with one of these words; empty for none."""
+    """Return the boot script that runs ``program`` with any of these arguments; empty if none does.
+    """
     found = (
         act.file
         for act in at_boot(acts, units)
@@ -45,7 +46,7 @@ def named(acts: Iterable[BootAct], units: Iterable[Unit], program: str, *words: 
 
 
 def at_boot(acts: Iterable[BootAct], units: Iterable[Unit]) -> tuple[BootAct, ...]:
-    """Those of all but the units that nothing starts at boot."""
+    """Return the commands that run at boot, omitting those of units that nothing starts."""
     off = {
         name
         for unit in units
@@ -59,13 +60,15 @@ def at_boot(acts: Iterable[BootAct], units: Iterable[Unit]) -> tuple[BootAct, ..
 
 
 def behind(script: str, host: str) -> Cause | None:
-    """Why a script that ``unclear`` names is not clear, if another login would show it."""
+    """Return the cause ``only_root`` if a script is a crontab directory that only root can read."""
     return only_root(host) if script in ONLY_ROOT else None
 
 
 def unclear(acts: Iterable[BootAct], units: Iterable[Unit], *programs: str) -> str:
-    """The file of which a boot runs one of these programs on what is not written there, such as
-    ``mount "$DISK"`` or ``docker start $(docker ps -aq)``; empty for none."""
+    """Return a boot script that runs one of these programs on a computed argument; empty if none.
+
+    Examples are ``mount "$DISK"`` and ``docker start $(docker ps -aq)``.
+    """
     found = at_boot(acts, units)
     places = {act.file for act in found if act.program == "cd" and act.words}
     lost = {act.file for act in found if act.program == "cd" and not act.words}

@@ -1,4 +1,4 @@
-"""What a host would do at its next boot: what it mounts and starts, and its name.
+"""Facts about a host's next boot: what it would mount and start, and its name.
 
 Only checks read these facts; drills do not compare them.
 """
@@ -32,11 +32,11 @@ from blackstart.model.host_units import Unit
 from blackstart.model.located import Line, Located
 from blackstart.model.observed import Observed, Record
 
-# --- What does no harm to a running host, and does at its next boot, power cut or upgrade.
+# --- Settings that are harmless now, but matter at the next boot, power cut or upgrade.
 
 
 class DrivenDevice(Record):
-    """A path below /dev or a network card that is up, its driver's module, and its PCI id."""
+    """A device file or an active NIC, with its driver's kernel module and its PCI id."""
 
     name: str
     module: str
@@ -44,10 +44,10 @@ class DrivenDevice(Record):
 
 
 class DriverChanges(Record):
-    """``rules`` are lines of files in modprobe.d that changed since the boot; all else is read only
-    where there are some.
+    """The modprobe.d rules that changed since the boot, and the devices that they may affect.
 
-    ``vfio_loads``: a boot loads vfio-pci. ``given``: paths below /dev in configurations of LXC.
+    The other fields are read only if there are such ``rules``. ``vfio_loads`` is whether a boot
+    loads vfio-pci; ``given`` are the device paths in LXC configurations.
     """
 
     rules: tuple[Line, ...] = ()
@@ -57,8 +57,11 @@ class DriverChanges(Record):
 
 
 class LabelledProgram(Record):
-    """A unit's program and its SELinux type. ``enforced_s``: since when, in seconds after the boot,
-    the file is unchanged; ``None`` while SELinux does not enforce."""
+    """A unit's executable and its SELinux type.
+
+    ``enforced_s`` is when the file last changed, in seconds after the boot; ``None`` if SELinux is
+    not enforcing.
+    """
 
     unit: str
     path: str
@@ -67,10 +70,10 @@ class LabelledProgram(Record):
 
 
 class MonitoredUps(Record):
-    """A UPS that feeds this host (upsmon.conf(5)); ``status`` is empty without an answer.
+    """A UPS that powers this host (upsmon.conf(5)); ``status`` is empty if it did not answer.
 
-    ``keeps_order``: this host is its primary with other clients, and neither shuts down nor has the
-    power cut, so that nothing ends a forced shutdown.
+    ``keeps_order`` is set if this host is the primary for other clients, but neither shuts down nor
+    has the power cut, so that nothing ever clears a forced shutdown.
     """
 
     name: str
@@ -79,7 +82,7 @@ class MonitoredUps(Record):
 
 
 class EngineClient(Record):
-    """A container that uses Docker's API, its image, and the day on which that was built."""
+    """A container that uses Docker's API, with its image and that image's build date."""
 
     name: str
     image: str
@@ -87,9 +90,9 @@ class EngineClient(Record):
 
 
 class Upgrades(Record):
-    """Versions by package: ``installed``, and ``due`` where an upgrade may break what runs.
+    """Package versions: those ``installed``, and pending upgrades (``due``) that may break things.
 
-    ``confined``: the host is a container of LXC under AppArmor.
+    ``confined`` is whether the host is an LXC container under AppArmor.
     """
 
     installed: Mapping[str, str] = {}
@@ -102,7 +105,7 @@ class Upgrades(Record):
 
 
 class Condition(Record):
-    """A condition of a unit that does not hold now (systemd.unit(5)); ``text`` is its line."""
+    """A unit's start condition that is currently false (systemd.unit(5)); ``text`` is its line."""
 
     unit: str
     file: str
@@ -110,17 +113,17 @@ class Condition(Record):
 
 
 class TypedKey(Record):
-    """A password that a unit asks a person for, and the file that lacks or wants it."""
+    """A unit that prompts for a password at its start, and the file that needs the password."""
 
     unit: str
     file: str
 
 
 class BoundService(Located):
-    """A unit that is told to listen at a single address, and the line that says so.
+    """A unit that is configured to listen on one specific address, and the line that sets it.
 
-    ``lasts``: it starts without that address, and never listens there. ``address`` may also be the
-    name of an interface.
+    ``lasts`` is set if the unit starts without that address and then never listens on it.
+    ``address`` may also be the name of an interface.
     """
 
     unit: str
@@ -129,10 +132,10 @@ class BoundService(Located):
 
 
 class UserUnit(Record):
-    """A unit that runs in a user's own systemd.
+    """A running unit of a user's systemd instance.
 
-    ``starts``: something starts it with that systemd, which a boot starts for who ``lingers``.
-    ``quadlet``: made of a container's file by Podman.
+    ``starts`` is whether it starts with that instance, which a boot starts only for a user who
+    ``lingers``. ``quadlet`` is whether Podman generated it from a container file.
     """
 
     user: int
@@ -143,11 +146,11 @@ class UserUnit(Record):
 
 
 class VolatileUse(Record):
-    """A line about paths that a boot empties, in a unit, in tmpfiles.d or in a boot script.
+    """A line in a unit, tmpfiles.d or a boot script that uses paths that a reboot clears.
 
-    ``key`` is the unit's setting, ``tmpfiles`` or ``script``. ``flags``: ``mkdir`` (it makes
-    directories), ``root`` (it runs as root), ``unconfined`` (outside the unit's sandbox),
-    ``optional``, ``reset``, or the type of tmpfiles.d(5).
+    ``key`` is the unit's setting, ``tmpfiles`` or ``script``. ``flags`` may have ``mkdir`` (it
+    creates directories), ``root`` (it runs as root), ``unconfined`` (outside the unit's sandbox),
+    ``optional``, ``reset``, or the line's type in tmpfiles.d(5).
     """
 
     file: str
@@ -156,7 +159,7 @@ class VolatileUse(Record):
     paths: tuple[str, ...] = ()
 
 
-# --- What a host would do at its next boot: what it mounts and starts, and its name.
+# --- What a host would mount and start at its next boot.
 
 Bound = Literal["", "tang", "shares", "nothing"]
 Content = Literal["something", "nothing", "no answer", "no right"]
@@ -167,10 +170,9 @@ _NOT_RECORDED: Observed[Any] = Observed(source="ssh", error="not recorded")
 
 
 class FstabLine(Located):
-    """One entry of ``/etc/fstab`` (fstab(5)), its octal escapes undone.
+    """One entry of ``/etc/fstab`` (fstab(5)), with octal escapes decoded.
 
-    ``spec`` is what is mounted (``UUID=...``, ``10.0.0.1:/export``), as written but for its
-    quotes.
+    ``spec`` is the source (``UUID=...``, ``10.0.0.1:/export``), without its quotes.
     """
 
     spec: str
@@ -180,15 +182,18 @@ class FstabLine(Located):
 
 
 class CryptLine(Located):
-    """One entry of ``/etc/crypttab`` (crypttab(5)); ``key`` is empty for a typed passphrase.
+    """One entry of ``/etc/crypttab`` (crypttab(5)).
 
-    ``key_there`` is whether its key file exists now, ``clevis`` whether Clevis is in the initrd,
-    ``early`` whether the initrd opens this one: what the root is built on, or is told to.
-    ``chip`` is whether its own header has a key of the machine's TPM that a boot uses, ``debian``
-    whether Debian's initramfs-tools make the initrd. ``bound`` is what its header says of Clevis:
-    it asks a Tang server, combines several pins (``shares``), or ``nothing`` but passphrases is
-    there; empty where that is not seen. ``online``: the kernel's command line gives the initrd a
-    network.
+    Attributes:
+        key: The key file; empty if a passphrase must be typed.
+        key_there: Whether the key file exists now.
+        clevis: Whether Clevis is in the initrd.
+        early: Whether the initrd opens the volume, because it holds the root or is configured so.
+        chip: Whether the LUKS header has a TPM key that a boot uses.
+        debian: Whether Debian's initramfs-tools build the initrd.
+        bound: The header's Clevis binding: ``tang``, several pins (``shares``), ``nothing`` but
+        passphrases, or empty if unknown.
+        online: Whether the kernel command line gives the initrd a network.
     """
 
     name: str
@@ -207,8 +212,8 @@ class CryptLine(Located):
 class HostsLine(Located):
     """One line of ``/etc/hosts`` (hosts(5)).
 
-    ``passing``: cloud-init makes the file anew from a template at each boot, which lacks this line
-    (``manage_etc_hosts``).
+    ``passing`` is set if the line is lost at the next boot, because cloud-init regenerates the file
+    from a template (``manage_etc_hosts``).
     """
 
     address: str
@@ -217,11 +222,11 @@ class HostsLine(Located):
 
 
 class Kernels(Record):
-    """Releases of the running kernel and of those that could boot.
+    """The releases of the running kernel and of the installed kernels.
 
-    ``pinned`` is the next one according to proxmox-boot-tool or GRUB, empty for the newest.
+    ``pinned`` is the one that proxmox-boot-tool or GRUB boots next; empty for the newest.
     ``firmware`` are kernels without a release in their name, which a board's firmware, ostree or
-    systemd-boot loads. ``bare``: the running one has started without an initrd.
+    systemd-boot loads. ``bare`` is whether the running kernel started without an initrd.
     """
 
     running: str
@@ -234,15 +239,18 @@ class Kernels(Record):
 
 
 class BootLoader(Record):
-    """What loads the kernel: ``named`` is the name that it gave the firmware, such as
-    ``systemd-boot 257.9`` (or empty), ``grub`` are signs that GRUB is installed."""
+    """A host's boot loader.
+
+    ``named`` is the name that it reported to the firmware, such as ``systemd-boot 257.9``, or
+    empty. ``grub`` lists the signs that GRUB is installed.
+    """
 
     named: str
     grub: tuple[str, ...]
 
 
 class MenuTimeout(Line):
-    """How long a GRUB menu waits, in seconds; below 0: until a key is pressed."""
+    """The timeout of a GRUB menu in seconds; if negative, it waits until a key is pressed."""
 
     seconds: int
 
@@ -255,114 +263,114 @@ class EmergencyShell(Record):
 
 
 class HostBootFacts(Record):
-    """What one host would do at its next boot, as it says itself over ssh."""
+    """The facts that decide one host's next boot, read over ssh."""
 
     container: Observed[str]
-    """The kind of container that it is (``lxc`` ...); empty for a machine with a kernel of its
-    own."""
+    """The kind of container that the host is (``lxc`` ...); empty if it has its own kernel."""
     virtual: Observed[bool]
-    """Whether it is a virtual machine."""
+    """Whether the host is a virtual machine."""
     hosts_file: Observed[tuple[HostsLine, ...]]
     """``/etc/hosts``."""
     own_name: Observed[OwnName]
-    """Its own name, and what that resolves to."""
+    """The host's own name, and the addresses that it resolves to."""
     fstab: Observed[tuple[FstabLine, ...]]
     """``/etc/fstab``."""
     misread: Observed[tuple[Line, ...]]
-    """Lines of fstab that the programs which read it do not understand."""
+    """The lines of fstab that are malformed."""
     crypttab: Observed[tuple[CryptLine, ...]]
     """``/etc/crypttab``: the encrypted volumes that a boot opens."""
     mounted: Observed[tuple[Mounted, ...]]
     """What is mounted now."""
     content: Observed[dict[str, Content]]
-    """Whether there is something in each mounted file system, by its path."""
+    """Whether each mounted file system has any content, by its path."""
     devices: Observed[tuple[BlockDevice, ...]]
     """Disks, partitions and volumes, as lsblk(8) shows them."""
     links: Observed[dict[str, str]]
-    """Links below /dev, and what they lead to now: ``/dev/disk/by-id/...`` to ``/dev/sda``."""
+    """The current target of each link below /dev, such as ``/dev/disk/by-id/...``."""
     rooms: Observed[tuple[Room, ...]]
     """The free space of file systems."""
     units: Observed[tuple[Unit, ...]]
     """The units that systemd has loaded."""
     unit_files: Observed[dict[str, str]]
-    """The state on disk (``enabled``, ``masked`` ...) of those in ``UNIT_FILES`` that exist."""
+    """The state on disk (``enabled``, ``masked`` ...) of the existing units in ``UNIT_FILES``."""
     runtime_only: Observed[tuple[str, ...]]
     """Units that are enabled only until the next boot."""
     failed: Observed[tuple[str, ...]]
-    """Units that systemd calls failed."""
+    """The systemd units in the failed state."""
     kernels: Observed[Kernels]
     """The kernels that could boot."""
     boot_partitions: Observed[tuple[str, ...]]
     """UUIDs of the partitions on which proxmox-boot-tool keeps kernels."""
     emergency: Observed[EmergencyShell]
-    """Whether its emergency shell lets anybody in."""
+    """Whether anyone can log in to the emergency shell."""
     interfaces: Observed[tuple[Stanza, ...]]
     """What ifupdown does with each interface at boot."""
     managed: Observed[tuple[Stanza, ...]]
-    """What systemd-networkd and NetworkManager do with theirs."""
+    """What systemd-networkd and NetworkManager do with their interfaces at boot."""
     staged_network: Observed[bool]
-    """Whether a network configuration waits for the next boot (Proxmox VE)."""
+    """Whether Proxmox VE has a pending network configuration that the next boot applies."""
     cards: Observed[tuple[Card, ...]]
     """The network interfaces as they are now."""
     bridging: Observed[dict[str, Bridging]]
-    """The VLANs that a bridge passes on each of its ports, by the port."""
+    """The VLANs that each bridge port carries, by port."""
     pinned_names: Observed[tuple[str, ...]]
-    """Names of interfaces that a ``.link`` file fixes."""
+    """The interface names that a ``.link`` file pins."""
     resolvers: Observed[tuple[str, ...]]
-    """The name servers that it asks."""
+    """The DNS servers that the host uses."""
     clock_in_sync: Observed[bool]
-    """Whether its clock is in sync (timedatectl(1))."""
+    """Whether the host's clock is synchronised (timedatectl(1))."""
     killed: Observed[tuple[str, ...]]
-    """Lines of this boot's journal about what was killed for want of memory, or failed to start."""
+    """This boot's journal lines about OOM kills and failed starts."""
     last_end: Observed[LastEnd]
     """How the boot before this one ended."""
     crash_records: Observed[tuple[str, ...]]
-    """What the kernel left in persistent memory when it crashed."""
+    """The kernel's crash records in persistent storage (pstore)."""
     device_names: Observed[tuple[Line, ...]]
     """Names such as /dev/sdb in backups and scripts: a boot may give them to other disks."""
     listening: Observed[tuple[int, ...]]
-    """TCP ports at which something listens."""
+    """The TCP ports on which something listens."""
     listening_wide: Observed[tuple[int, ...]]
-    """Those of them that are open at every address."""
+    """The TCP ports that are open on every address."""
     controller_device: Observed[bool]
-    """Whether it has a management controller of its own (``/dev/ipmi0``)."""
+    """Whether the host has a BMC (``/dev/ipmi0``)."""
     docker: Observed[DockerFacts]
     """Docker and its containers."""
     arrays: Observed[tuple[Array, ...]]
-    """Arrays of md (``/proc/mdstat``)."""
+    """The md RAID arrays (``/proc/mdstat``)."""
     declared_arrays: Observed[tuple[str, ...]]
     """UUIDs of the arrays in ``mdadm.conf``."""
     datasets: Observed[tuple[Dataset, ...]]
-    """ZFS datasets with a key of their own."""
+    """The ZFS datasets that have their own encryption key."""
     unmounted_datasets: Observed[tuple[str, ...]]
     """ZFS datasets that no boot mounts."""
     pools: Observed[tuple[Pool, ...]]
-    """ZFS pools, file systems of btrfs, and RAID volumes of LVM."""
+    """The ZFS pools, btrfs file systems and LVM RAID volumes."""
     loader: Observed[BootLoader]
     """The boot loader."""
     menus: Observed[tuple[MenuTimeout, ...]]
-    """How long its menus wait for a choice."""
+    """The timeouts of the boot loader's menus."""
     menu_stops: Observed[tuple[Line, ...]]
-    """Settings of GRUB with which a boot asks for a password, or ends in a rescue shell."""
+    """GRUB settings that make a boot ask for a password or stop in a rescue shell."""
     thin_checks: Observed[tuple[Line, ...]]
     """Options of thin_check(8) that decide whether thin pools start after a power cut."""
     exports: Observed[Exports]
-    """The directories that it exports over NFS."""
+    """The directories that the host exports over NFS."""
     cluster_file: Observed[ClusterFile]
-    """Whether its own copy of corosync's configuration is that of the cluster; ``alone`` where
-    there is no other."""
+    """Whether the host's local corosync configuration matches the cluster's; ``alone`` if there is
+    no other copy.
+    """
     generated_network: Observed[GeneratedNetwork]
     """Whether a boot reads the interfaces that the cluster has generated (SDN)."""
     starters: Observed[tuple[Starter, ...]]
-    """Units of the owner's that start containers."""
+    """Custom units that start containers."""
     engine_waits: Observed[tuple[Line, ...]]
     """Commands that Docker's unit runs before the engine."""
     engine_refuses: Observed[str]
     """Why Docker does not accept its ``daemon.json``; empty when it does."""
     ssh_addresses: Observed[tuple[Line, ...]]
-    """The addresses at which sshd is told to listen."""
+    """The addresses on which sshd is configured to listen."""
     ssh_start: Observed[tuple[Line, ...]]
-    """Waits and retries that the owner has given its unit."""
+    """Custom waits and retries in sshd's unit."""
     nonlocal_bind: Observed[tuple[int, ...]]
     """IP versions (4, 6) for which, from the next boot on, programs may listen at an address that
     no interface has yet."""
@@ -373,65 +381,65 @@ class HostBootFacts(Record):
     podman: Observed[tuple[PodmanContainer, ...]]
     """Containers of Podman."""
     written_name: Observed[str]
-    """The name that a boot gives it."""
+    """The host name that the next boot sets."""
     opened_early: Observed[bool]
-    """Whether the initrd may open encrypted volumes that crypttab does not have."""
+    """Whether the initrd may open encrypted volumes that are not in crypttab."""
     bears_swap: Observed[bool]
-    """Whether kubelet is told to start beside swap space."""
+    """Whether kubelet is configured to start even though swap is enabled."""
     rootless: Observed[dict[int, bool]]
-    """Users whose own Docker runs, by number, and whether a boot starts it (``lingers``)."""
+    """For each user id with a running rootless Docker, whether a boot starts it (lingering)."""
     iscsi: Observed[tuple[IscsiSession, ...]]
     """Sessions with iSCSI targets."""
     by_hand: Observed[ByHand]
-    """Programs that a person has started and left running."""
+    """Programs that were started manually and left running."""
     routing: Observed[Routing]
-    """Whether it forwards packets, and whether that is written down for the next boot."""
+    """Whether the host forwards packets, and whether that setting survives a reboot."""
     acts: Observed[tuple[BootAct, ...]]
     """Commands in scripts that a boot runs."""
     unwritten: Observed[tuple[Unwritten, ...]]
-    """Settings of the running host that stand in no file, so that a boot loses them."""
+    """Runtime settings that are in no configuration file, so that a reboot loses them."""
     opened: Observed[tuple[str, ...]]
-    """What firewalld lets in only until it starts again."""
+    """Firewalld openings that exist only in its runtime configuration."""
     conditions: Observed[tuple[Condition, ...]]
-    """Conditions of units that do not hold now, so that these would not start."""
+    """Unit conditions that are currently false, so that those units would not start."""
     typed_keys: Observed[tuple[TypedKey, ...]]
-    """Passwords for which units ask a person."""
+    """The units that prompt for a password when they start."""
     refused: Observed[dict[str, str]]
     """Services that would not start with their present configuration, and why."""
     stub_is_off: Observed[bool]
-    """Whether systemd-resolved is told not to listen at port 53."""
+    """Whether systemd-resolved's stub listener on port 53 is disabled."""
     uncached_pools: Observed[tuple[str, ...]]
-    """ZFS pools that ``zpool.cache`` does not have."""
+    """The ZFS pools that are missing from ``zpool.cache``."""
     user_units: Observed[tuple[UserUnit, ...]]
-    """Units that run in the systemd of a user."""
+    """The running units of users' systemd instances."""
     active_volumes: Observed[tuple[str, ...]]
-    """The only volumes of LVM that a boot activates, ``*`` for all."""
+    """The LVM volumes that a boot may activate; ``*`` for all."""
     mount_files: Observed[dict[str, bool]]
-    """Files that options of fstab name, and whether they are there."""
+    """The files that fstab options refer to, and whether each exists."""
     store_paths: Observed[tuple[str, ...]]
-    """Directories of Proxmox VE from which guests start."""
+    """The Proxmox VE storage directories that guests start from."""
     bound: Observed[tuple[BoundService, ...]]
-    """Web servers that listen at a single address."""
+    """Web servers that listen on one specific address."""
     volatile: Observed[tuple[VolatileUse, ...]] = _NOT_RECORDED
-    """What units, tmpfiles.d and boot scripts need and make below /run, /tmp and /dev/shm."""
+    """What units, tmpfiles.d and boot scripts need and create below /run, /tmp and /dev/shm."""
     module_files: Observed[dict[str, str]] = _NOT_RECORDED
     """The file of each module in ``built_modules``, below its kernel's directory."""
     autostarted: Observed[tuple[str, ...]] = _NOT_RECORDED
-    """Guests that libvirt is told to start at boot."""
+    """The guests that libvirt starts at boot."""
     driver_changes: Observed[DriverChanges] = _NOT_RECORDED
     """Rules of modprobe.d that are newer than the boot, and the devices that they may concern."""
     labels: Observed[tuple[LabelledProgram, ...]] = _NOT_RECORDED
-    """Programs of the owner's units, where the next boot enforces SELinux."""
+    """The executables of custom units, if the next boot enforces SELinux."""
     ups: Observed[tuple[MonitoredUps, ...]] = _NOT_RECORDED
-    """Each UPS for which NUT would shut it down."""
+    """Each UPS for which NUT would shut the host down."""
     upgrades: Observed[Upgrades] = _NOT_RECORDED
-    """Packages of Docker that are due, and what they would meet."""
+    """Pending upgrades of Docker's packages, and the containers that they could break."""
     unlock_address: Observed[tuple[Line, ...]] = _NOT_RECORDED
     """``IP=`` of an initrd with an ssh server; the last one counts. Empty without such a server."""
     power: Observed[HostPower] = _NOT_RECORDED
-    """How NUT or apcupsd is set up, what its UPS says, and Wake-on-LAN."""
+    """The NUT or apcupsd setup, the UPS's readings, and Wake-on-LAN settings."""
     shutdowns: Observed[tuple[float, ...]] = _NOT_RECORDED
-    """Seconds that its last shutdowns took; read only where a UPS monitor runs."""
+    """The durations of recent shutdowns in seconds; read only where a UPS monitor runs."""
     boot_files: Observed[tuple[BootFile, ...]] = _NOT_RECORDED
     """Kernel images and initrds, and whether each is intact."""
     grub_images: Observed[tuple[GrubImage, ...]] = _NOT_RECORDED
@@ -443,7 +451,7 @@ class HostBootFacts(Record):
     changed_services: Observed[tuple[ChangedService, ...]] = _NOT_RECORDED
     """Running services whose configuration or program changed after they started."""
     unchecked: Observed[dict[str, str]] = _NOT_RECORDED
-    """Services whose configuration checker could not do its work, and why."""
+    """Services whose configuration checker could not run, and why."""
     unmet_needs: Observed[tuple[UnmetNeed, ...]] = _NOT_RECORDED
     """Users, programs, libraries and files that active services need and lack."""
     rejected_units: Observed[tuple[RejectedUnit, ...]] = _NOT_RECORDED

@@ -1,4 +1,4 @@
-"""What was done by hand on a running host, beside what is written for its boot."""
+"""State that was set up manually on a running host, and that a reboot may lose."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from blackstart.model.observed import Record
 Routing = Literal["off", "written", "by hand"]
 
 SETTINGS = ("sysctl", "address", "route", "nat", "card", "rule", "selinux")
-"""Kinds of ``Unwritten``."""
+"""The possible values of ``Unwritten.kind``."""
 
 
 class IscsiSession(Record):
-    """One session with a target (iscsiadm(8)).
+    """A session with an iSCSI target (iscsiadm(8)).
 
-    ``startup`` is ``node.startup`` of its record: ``manual`` is not logged in at boot. ``disks``
-    are its block devices and what is built on them, as /dev/sdb, /dev/mapper/san-data.
+    ``startup`` is its ``node.startup`` setting; with ``manual``, a boot does not log in. ``disks``
+    are its block devices and those built on them, such as /dev/sdb and /dev/mapper/san-data.
     """
 
     target: str
@@ -25,9 +25,9 @@ class IscsiSession(Record):
 
 
 class LeftRunning(Record):
-    """A program that a person started, and that listens: after the login, or by systemd-run(1).
+    """A listening program that was started manually, from a login or with systemd-run(1).
 
-    ``address`` is where it listens, as ``*:25565``.
+    ``address`` is where it listens, such as ``*:25565``.
     """
 
     name: str
@@ -35,9 +35,9 @@ class LeftRunning(Record):
 
 
 class ByHand(Record):
-    """``left`` are programs that a person left running.
+    """The programs that were started manually and ``left`` running on a host.
 
-    ``restarters`` are files that may start some at boot (cron(8), ``@reboot``).
+    ``restarters`` are files that may start some of them at boot (cron(8), ``@reboot``).
     """
 
     left: tuple[LeftRunning, ...] = ()
@@ -45,9 +45,9 @@ class ByHand(Record):
 
 
 class Unwritten(Record):
-    """One setting of the running host that stands in no file which a boot reads.
+    """A runtime setting of a host that is in no configuration file, so that a reboot loses it.
 
-    ``text`` is a kernel setting with its value, a route, a rule of iptables or an interface.
+    ``text`` is a kernel setting with its value, a route, an iptables rule or an interface.
     """
 
     kind: str

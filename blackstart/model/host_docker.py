@@ -10,15 +10,16 @@ from blackstart.model.observed import Record
 
 
 def inspect_format(fields: Iterable[str]) -> str:
-    """The shell word for ``docker inspect --format`` that prints these fields as a JSON array."""
+    """Return a quoted ``docker inspect --format`` template that prints the fields as a JSON array.
+    """
     return shlex.quote("[" + ",".join(f"{{{{json ({field})}}}}" for field in fields) + "]")
 
 
 def compose_question(directory: str, fields: Iterable[str]) -> str:
-    """Shell text that prints a directory's real path, then the fields of every Compose container.
+    """Return a script that prints a directory's real path and each Compose container's fields.
 
-    ``directory`` is a shell word. A stopped engine is an error and is not asked: any ``docker``
-    command would start it through its socket unit.
+    ``directory`` must be shell-quoted. If the engine is stopped, the script fails without querying
+    it, because any ``docker`` command would start it through its socket unit.
     """
     steps = (
         "systemctl is-active --quiet docker.service snap.docker.dockerd.service || "
@@ -31,20 +32,28 @@ def compose_question(directory: str, fields: Iterable[str]) -> str:
 
 
 class EngineContainer(Record):
-    """One container; fields without a label are empty.
+    """One Docker container; fields whose label is missing are empty.
 
-    ``files``: its Compose files. ``one_off``: made by ``compose run``. ``swarm``: started by an
-    orchestrator. ``paths``: host paths mounted into it, ``follows`` those below which it sees what
-    is mounted later. ``devices``: host devices passed to it. ``addresses``: host addresses that a
-    port is published at, other than all of them. ``network_of``: the container whose network
-    namespace it joins. ``healthy_first``: services that ``depends_on`` wants healthy before it
-    starts. ``made_of``: Compose's hash of its definition. ``passing``: a command that a person or a
-    job runs in it, and that ends with them. ``ports`` are those of the host, as ``80/tcp``.
-    ``places``: where each host path is mounted in it. ``lead_s``: how long before
-    its engine was ready it began, negative for one that was started later. ``read_only``: host
-    paths that it cannot write to. ``old_compose``: made by Compose 1. ``removed``: when it stops
-    (``--rm``). ``listens``: its dynamic addresses at which a server listens, each ``written`` in
-    its arguments, environment or configuration, ``resolved`` at run time, or ``unknown``.
+    Attributes:
+        files: Its Compose files.
+        one_off: Whether ``compose run`` created it.
+        swarm: Whether an orchestrator started it.
+        paths: The host paths that are mounted into it.
+        follows: Those paths below which it also sees later mounts.
+        devices: The host devices that are passed to it.
+        addresses: The specific host addresses on which it publishes a port.
+        network_of: The container whose network namespace it joins.
+        healthy_first: The services that ``depends_on`` requires to be healthy before it starts.
+        made_of: Compose's hash of its definition.
+        passing: Whether it runs a temporary command for a person or a job.
+        ports: The host ports that it publishes, such as ``80/tcp``.
+        places: Where each host path is mounted inside it.
+        lead_s: How long before its engine was ready it started; negative if it started later.
+        read_only: The host paths that it cannot write to.
+        old_compose: Whether Compose 1 created it.
+        removed: Whether it is removed when it stops (``--rm``).
+        listens: Its dynamic addresses on which a server listens. Each is ``written`` in its
+        arguments, environment or configuration, ``resolved`` at run time, or ``unknown``.
     """
 
     name: str
@@ -73,9 +82,9 @@ class EngineContainer(Record):
 
 
 class Definition(Record):
-    """What the Compose files of a project define now; ``None`` when they cannot be read.
+    """The current content of a project's Compose files; ``services`` is ``None`` if unreadable.
 
-    ``missing``: files that no longer exist. ``unset``: variables without a value. ``hashes``:
+    ``missing`` are files that no longer exist, ``unset`` variables without a value, and ``hashes``
     Compose's hash of each service's definition.
     """
 
@@ -87,13 +96,16 @@ class Definition(Record):
 
 
 class DockerFacts(Record):
-    """``absent``: not installed; ``down``: not asked, because asking would start it.
+    """The state of a host's Docker engine and its containers.
 
-    ``home``: its data directory, ``next_home`` the one that ``daemon.json`` names, if it does.
-    ``version`` is read only where containers share a network.
-    ``locked``: a swarm whose managers want a key after each start of the engine.
-    ``volatile``: what each mounted path below /run, /tmp and /dev/shm is: ``directory``,
-    ``socket``, ``file``, or ``early`` for a file that is older than the running engine.
+    Attributes:
+        engine: ``absent`` if not installed; ``down`` if not queried, since that would start it.
+        home: The data directory.
+        next_home: The data directory that ``daemon.json`` sets, if it does.
+        version: The engine's version; read only where containers share a network.
+        locked: Whether the swarm's managers need a key after each start of the engine.
+        volatile: The type of each mounted path below /run, /tmp and /dev/shm: ``directory``,
+        ``socket``, ``file``, or ``early`` for a file that is older than the running engine.
     """
 
     engine: Literal["active", "down", "absent"]
@@ -108,11 +120,11 @@ class DockerFacts(Record):
 
 
 class Starter(Record):
-    """Containers that a unit of the owner starts.
+    """A custom systemd unit that starts containers.
 
-    ``file``: the unit file. ``containers``: their names. ``projects``: directories or files of
-    Compose projects, ``names`` the names that it gives them. ``tests_mounts``: one of its commands
-    tests whether something is mounted.
+    ``file`` is the unit file and ``containers`` are their names. ``projects`` are the directories
+    or files of Compose projects, and ``names`` the project names that the unit sets.
+    ``tests_mounts`` is whether one of its commands tests that something is mounted.
     """
 
     file: str

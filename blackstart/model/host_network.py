@@ -19,16 +19,22 @@ class OwnName(Record):
 
 
 class Stanza(Located):
-    """What the program ``by`` (a unit) does at boot with one interface, and the file that says so.
+    """The boot configuration of one network interface, and the file that contains it.
 
-    ``line`` is that of its first ``iface``. ``ports`` are the members of a bridge or bond;
-    ``vlan_aware`` belongs to bridges, ``vlans`` (``2-4094``) to bridges and ports.
-    ``vlan_default`` is the untagged VLAN (0: none), ``vlan_id`` that of a VLAN interface, ``raw``
-    its parent. ``may_pass``: VLANs that a port may pass or not. ``by_mac``: the card is chosen by
-    its MAC address, whatever its name. ``late``: a boot brings it up, and nothing that waits for
-    the network waits for this one (interfaces(5), ``allow-hotplug``; systemd.network(5),
-    ``RequiredForOnline=no``). ``fate``: whether a file configures it after a boot, which empties
-    /run. ``ifupdown2``: that program reads it, in place of ifupdown.
+    Attributes:
+        line: The line of its first ``iface``.
+        by: The unit that applies the configuration.
+        ports: The members of a bridge or bond.
+        vlan_aware: Whether a bridge is VLAN-aware.
+        vlans: The VLANs of a bridge or port, such as ``2-4094``.
+        vlan_default: The untagged VLAN; 0 for none.
+        vlan_id: The id of a VLAN interface, whose parent is ``raw``.
+        may_pass: VLANs that a port may or may not carry.
+        by_mac: Whether the NIC is matched by its MAC address, whatever its name.
+        late: Whether a boot brings it up without waiting for it (``allow-hotplug`` in
+        interfaces(5), ``RequiredForOnline=no`` in systemd.network(5)).
+        fate: Whether a file still configures it after a reboot has cleared /run.
+        ifupdown2: Whether ifupdown2 reads the configuration instead of ifupdown.
     """
 
     name: str
@@ -48,17 +54,21 @@ class Stanza(Located):
 
 
 class Card(Record):
-    """One interface as the kernel has it (ip(8)).
+    """The current state of one network interface (ip(8)).
 
-    ``kind`` is empty for hardware, else ``bridge``, ``vlan``, ``veth`` ...; ``master`` is its
-    bridge or bond; ``errors`` counts those of receiving and sending since it came up.
-    ``alone``: addresses with a prefix of 32 bits, as VRRP sets them; ``leased``: those that end, as
-    DHCP gives them. ``mac`` is the permanent one.
-    ``other_names``: alternative names, which programs take as well (ip-link(8), altname).
-    ``vlan_default`` is the untagged VLAN that a bridge gives each new port, 0 for none.
-    ``by_daemon``: a daemon such as FRR, or a script, brings it up at boot with these addresses;
-    ``None`` where that is not seen. ``dhcpcd_ignores``: dhcpcd.conf excludes it. ``served``: its
-    IPv4 addresses with a TCP port that is open at no other address.
+    Attributes:
+        kind: Empty for a physical NIC, otherwise ``bridge``, ``vlan``, ``veth`` ...
+        master: The bridge or bond that it belongs to.
+        errors: The receive and transmit errors since it came up.
+        alone: Its /32 addresses, as VRRP sets them.
+        leased: Its addresses with a limited lifetime, as DHCP assigns them.
+        mac: Its permanent MAC address.
+        other_names: Its alternative names, which programs also accept (ip-link(8), altname).
+        vlan_default: The untagged VLAN that a bridge gives each new port; 0 for none.
+        by_daemon: Whether a script or a daemon such as FRR configures these addresses at boot;
+        ``None`` if unknown.
+        dhcpcd_ignores: Whether dhcpcd.conf excludes it.
+        served: Its IPv4 addresses that have a TCP port that is open on no other address.
     """
 
     name: str
@@ -80,7 +90,7 @@ class Card(Record):
 
 
 class Bridging(Record):
-    """VLANs that a bridge passes on one of its ports (bridge(8)): all, and the untagged one."""
+    """The VLANs that a bridge carries on one of its ports, and which is untagged (bridge(8))."""
 
     vlans: tuple[int, ...]
     untagged: int | None

@@ -6,12 +6,15 @@ from blackstart.model.observed import Record
 
 
 class PodmanContainer(Record):
-    """One container of the user with the number ``owner``, 0 for root.
+    """A running Podman container of the user with the id ``owner``.
 
-    ``passing``: it ends with the work that it was started for. ``by``: the unit or file that starts
-    it. ``lingers``: the owner's units start at boot. ``started_again``: restart policies whose
-    containers ``podman-restart.service`` starts, none where it is not enabled.
-    ``surviving_state``: Podman's temporary directory, if no boot empties it.
+    Attributes:
+        passing: Whether it is temporary, and ends with the job that it was started for.
+        by: The unit or file that starts it.
+        lingers: Whether the user's units start at boot.
+        started_again: The restart policies that ``podman-restart.service`` covers; empty if that is
+        not enabled.
+        surviving_state: Podman's temporary directory, if a reboot does not clear it.
     """
 
     name: str

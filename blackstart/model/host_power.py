@@ -1,4 +1,4 @@
-"""What one host does about a power failure: its UPS software, and the machines that it wakes."""
+"""How one host reacts to a power failure: its UPS software, and the machines that it wakes."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ from blackstart.model.families import family
 from blackstart.model.observed import Record
 
 Action = Literal["force", "stop", "nothing", "unknown"]
-"""What a command or a script does. ``force``: ``upsmon -c fsd``; ``stop``: it shuts this host
-down."""
+"""The effect of a shutdown command or script: ``force`` runs ``upsmon -c fsd``, and ``stop`` shuts
+this host down.
+"""
 
 HOOK_TIMEOUT_S = 90.0
 """systemd's default for how long shutdown hooks may run; distributions can compile in another."""
@@ -21,7 +22,7 @@ _SLEEP_UNITS_S = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
 
 
 def sleep_seconds(text: str) -> float | None:
-    """An argument of sleep(1) in seconds; ``None`` if it is not one."""
+    """Parse an argument of sleep(1) into seconds; return ``None`` if it is invalid."""
     match = _SLEEP.fullmatch(text)
     return float(match[1]) * _SLEEP_UNITS_S[match[2]] if match else None
 
@@ -29,9 +30,9 @@ def sleep_seconds(text: str) -> float | None:
 def machine_meant(
     names: Collection[str], on: str, known: Iterable[tuple[str, Iterable[str]]]
 ) -> str | None:
-    """The machine that the host ``on`` means by one of these names or addresses.
+    """Return the machine that one of these names or addresses refers to on the host ``on``.
 
-    ``known`` has machines with their addresses and other names; the first that fits counts.
+    ``known`` lists machines with their addresses and aliases; the first match wins.
     """
     if any(it in ("localhost", "::1") or (family(it) and it.startswith("127.")) for it in names):
         return on
@@ -39,11 +40,11 @@ def machine_meant(
 
 
 class WatchedUps(Record):
-    """A UPS for which the monitor shuts this host down.
+    """A UPS whose failure makes the UPS monitor shut this host down.
 
-    ``server`` is the machine that is asked, as written, without a port. ``values`` are those of
-    upsc(8) or apcaccess(8) that matter here, empty without an answer. ``commands`` are its
-    ``shutdown.*`` commands (``upscmd -l``), ``None`` without an answer.
+    ``server`` is the machine that the monitor queries, as written but without a port. ``values``
+    are the relevant readings of upsc(8) or apcaccess(8), and ``commands`` the UPS's ``shutdown.*``
+    commands (``upscmd -l``). Without an answer, they are empty and ``None``.
     """
 
     name: str
@@ -54,9 +55,10 @@ class WatchedUps(Record):
 
 
 class BatteryTimer(Record):
-    """What ``file`` starts when the UPS goes on battery, and what ``script`` then does.
+    """A timer in ``file`` that starts when the UPS goes on battery, and then runs ``script``.
 
-    ``after_s`` is ``None`` where it is not known. ``cancelled``: by the return of the mains.
+    ``after_s`` is ``None`` if it is unknown. ``cancelled`` is whether the return of mains power
+    cancels the timer.
     """
 
     name: str
@@ -70,10 +72,12 @@ class BatteryTimer(Record):
 class ShutdownHook(Record):
     """A script that systemd runs at the very end of a shutdown (systemd-shutdown(8)).
 
-    ``cuts``: it can order the UPS to cut its outlets. ``waits``: it obeys ``POWEROFF_WAIT``.
-    ``verbatim``: it extracts that setting from nut.conf as text, with any quotes and comment.
-    ``reads_mode``: it does nothing with ``MODE=none``, as from NUT 2.8.4 on.
-    ``reboots_after_s``: it sleeps for a time of its own, then reboots.
+    Attributes:
+        cuts: Whether it can command the UPS to cut its outlets.
+        waits: Whether it honours ``POWEROFF_WAIT``.
+        verbatim: Whether it extracts that setting from nut.conf with any quotes and comment.
+        reads_mode: Whether it does nothing with ``MODE=none``, as since NUT 2.8.4.
+        reboots_after_s: A fixed time for which it sleeps before it reboots.
     """
 
     path: str
@@ -92,25 +96,24 @@ class Defect(Record):
 
 
 class UpsSoftware(Record):
-    """NUT or apcupsd, as it is set up in ``directory``.
+    """The setup of NUT or apcupsd on a host, as configured in ``directory``.
 
-    ``running``: its monitor runs. ``settings`` are the timers and modes of nut.conf and
-    upsmon.conf, or of apcupsd.conf. ``drivers`` has the settings of each UPS that is cabled to this
-    host (ups.conf).
-
-    ``shutdown_command`` is SHUTDOWNCMD with ``?`` for each word that might be a secret, empty
-    without one. ``shutdown_action`` is what it does, after ``shutdown_delay_s`` seconds.
-
-    ``flag`` is the file that tells the hook of a power failure, empty without one; ``flag_set``: it
-    is there now. ``hooks`` is ``None`` without systemd. ``wrapped``: upsmon is Debian's wrapper,
-    which answers every question with yes while ``MODE=none``.
-
-    ``stops_when_low`` names the rule of upssched.conf that shuts down at "battery low" without
-    asking whether the UPS is on battery; empty without one. ``timer_defect`` says why a rule of
-    that file for ``ONBATT`` never takes effect.
-
-    ``supplies`` is the sum of the power values in the MONITOR lines. ``verbatim_wait`` is what a
-    ``verbatim`` hook passes to sleep. systemd kills the hooks after ``hook_timeout_s``.
+    Attributes:
+        running: Whether its monitor is running.
+        settings: The timers and modes in nut.conf and upsmon.conf, or in apcupsd.conf.
+        drivers: The settings of each UPS that is cabled to this host (ups.conf).
+        shutdown_command: SHUTDOWNCMD, if set, with ``?`` for each word that might be a secret.
+        shutdown_action: What that command does, after ``shutdown_delay_s`` seconds.
+        flag: The file that signals a power failure to the shutdown hook, if one is configured.
+        flag_set: Whether that file exists now.
+        hooks: The shutdown hooks; ``None`` without systemd.
+        wrapped: Whether upsmon is Debian's wrapper, which always succeeds while ``MODE=none``.
+        stops_when_low: A rule in upssched.conf that shuts down at "battery low" without checking
+        that the UPS is on battery.
+        timer_defect: Why an ``ONBATT`` rule in that file never takes effect.
+        supplies: The sum of the power values in the MONITOR lines.
+        verbatim_wait: What a ``verbatim`` hook passes to sleep.
+        hook_timeout_s: The time after which systemd kills the hooks.
     """
 
     program: Literal["nut", "apcupsd"]
@@ -148,12 +151,12 @@ class UpsSoftware(Record):
 
     @property
     def monitor_file(self) -> str:
-        """The configuration of its monitor."""
+        """The path of the monitor's configuration file."""
         return f"{self.directory}/{'upsmon' if self.program == 'nut' else 'apcupsd'}.conf"
 
     @property
     def cuts_without_a_flag(self) -> bool:
-        """Whether ``MODE=none`` makes the hook take every shutdown for a power failure."""
+        """Whether ``MODE=none`` makes the hook treat every shutdown as a power failure."""
         blind = any(hook.cuts and not hook.reads_mode for hook in self.hooks or ())
         return blind and self.wrapped and self.settings.get("MODE") == "none"
 
@@ -172,8 +175,8 @@ class UpsSoftware(Record):
 class Waker(Record):
     """wolnut's configuration, or a script that sends Wake-on-LAN packets after a power failure.
 
-    ``targets`` are MAC addresses, and names or addresses of hosts. ``looks_after_s``: so long
-    after the mains return, wolnut wakes those that do not answer, and is then done.
+    ``targets`` are MAC addresses, and names or addresses of hosts. ``looks_after_s`` is how long
+    after mains power returns wolnut makes its only attempt to wake the hosts that do not answer.
     """
 
     file: str
@@ -182,11 +185,11 @@ class Waker(Record):
 
 
 class Appliance(Record):
-    """Synology's DSM or OPNsense with its UPS support switched on in ``file``.
+    """A Synology DSM or OPNsense system whose UPS support is enabled in ``file``.
 
-    Both wrap NUT in scripts of their own. ``cabled``: it drives the UPS, and is no client.
-    ``cuts``: it is set to order the cut of the outlets. ``timer_s``: it stops after so long on
-    battery.
+    Both wrap NUT in their own scripts. ``cabled`` is whether it drives the UPS rather than being a
+    client, ``cuts`` whether it commands the UPS to cut its outlets, and ``timer_s`` the time on
+    battery after which it shuts down.
     """
 
     system: Literal["DSM", "OPNsense"]
@@ -197,7 +200,7 @@ class Appliance(Record):
 
 
 class WakeCard(Record):
-    """A network card, and its ``Wake-on`` letters (ethtool(8)); ``g`` is the magic packet."""
+    """A NIC and its ``Wake-on`` flags (ethtool(8)); ``g`` means the magic packet."""
 
     name: str
     mac: str
@@ -205,7 +208,7 @@ class WakeCard(Record):
 
 
 class HostPower(Record):
-    """All of it; empty on a host without UPS software. ``cards`` are read beside a monitor only."""
+    """A host's UPS software and Wake-on-LAN setup; ``cards`` are read only if a monitor runs."""
 
     software: tuple[UpsSoftware, ...] = ()
     wakers: tuple[Waker, ...] = ()
@@ -214,7 +217,7 @@ class HostPower(Record):
 
     @property
     def monitor(self) -> UpsSoftware | None:
-        """The software that runs, and shuts this host down for a UPS."""
+        """The running UPS software that would shut this host down, if there is any."""
         return next((it for it in self.software if it.running and it.watched), None)
 
     @property

@@ -1,4 +1,4 @@
-"""What a host's active services need in order to start again, and what changed since they did."""
+"""What a host's active services need in order to restart, and what changed since they started."""
 
 from __future__ import annotations
 

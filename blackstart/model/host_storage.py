@@ -1,4 +1,4 @@
-"""Disks and file systems of one host, as its kernel shows them now."""
+"""The current state of one host's disks and file systems."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ _OCTAL = re.compile(r"\\([0-7]{3})")
 
 
 def unescape(text: str) -> str:
-    """Undo the octal escapes of mount tables: ``\\040`` is a blank (getmntent(3))."""
+    r"""Decode the octal escapes of mount tables: ``\040`` is a space (getmntent(3))."""
     return _OCTAL.sub(lambda match: chr(int(match[1], 8)), text)
 
 
 class Mounted(Record):
-    """One line of ``/proc/self/mounts``, its octal escapes undone; the last one is on top."""
+    """A line of ``/proc/self/mounts``, with octal escapes decoded; later mounts hide earlier ones.
+    """
 
     source: str
     target: str
@@ -41,7 +42,7 @@ class BlockDevice(Record):
 
 
 class Room(Record):
-    """Free space of a file system: bytes, and inodes (0 where it has no fixed number)."""
+    """The size and free space of a file system, in bytes and inodes (0 if those are unlimited)."""
 
     path: str
     size: int
@@ -51,10 +52,11 @@ class Room(Record):
 
 
 class Array(Record):
-    """One array of ``/proc/mdstat`` (md(4)): ``active`` or not, and its disks where it has spare.
+    """An md RAID array from ``/proc/mdstat`` (md(4)).
 
-    ``failed``: the kernel has removed a disk. Without counts the array has no redundancy. ``level``
-    is ``raid1``, ``raid5`` ...; ``work`` is a running ``resync``, ``recovery``, ``check`` ...
+    ``disks`` and ``present`` are ``None`` for an array without redundancy. ``failed`` is whether
+    the kernel has removed a disk. ``level`` is ``raid1``, ``raid5`` ...; ``work`` is a running
+    ``resync``, ``recovery``, ``check`` ...
     """
 
     name: str
@@ -67,12 +69,12 @@ class Array(Record):
 
     @property
     def whole(self) -> bool:
-        """Whether it runs with all of its disks."""
+        """Whether the array is active with all of its disks."""
         return self.state == "active" and not self.failed and self.present == self.disks
 
     @property
     def works(self) -> bool:
-        """Whether the disks that are left hold all data, so that a boot starts it with them."""
+        """Whether the remaining disks hold all data, so that a boot can start the array."""
         if self.state != "active" or self.disks is None or self.present is None:
             return self.whole
         may_lack = {"raid1": self.disks - 1, "raid6": 2}.get(self.level, 1)
@@ -80,15 +82,14 @@ class Array(Record):
 
 
 REDUNDANT = ("raid1", "raid4", "raid5", "raid6", "raid10")
-"""Levels of md(4) that run without one of their disks, at least."""
+"""The md(4) RAID levels that survive the loss of at least one disk."""
 
 
 class Pool(Record):
-    """Storage on several disks: ``zfs`` by its name, ``btrfs`` by its UUID, ``lvm`` for a RAID
-    volume of LVM by its name for the device mapper.
+    """A multi-disk storage pool: ZFS (by name), btrfs (by UUID) or LVM RAID (by mapper name).
 
-    ``health`` is that of zpoolconcepts(7); of the others ``ONLINE``, ``DEGRADED`` (a disk is
-    missing) or, of btrfs, ``UNKNOWN``.
+    For ZFS, ``health`` is as in zpoolconcepts(7). For the others it is ``ONLINE``, ``DEGRADED`` (a
+    disk is missing) or, for btrfs, ``UNKNOWN``.
     """
 
     kind: str
@@ -97,10 +98,10 @@ class Pool(Record):
 
 
 class Dataset(Record):
-    """A ZFS dataset with its own key (zfsprops(7), ``keylocation``).
+    """A ZFS dataset with its own encryption key (zfsprops(7), ``keylocation``).
 
-    ``key_there``: the key file exists, so that no passphrase is typed. ``typed``: the key is a
-    passphrase, and no number that only a program would give.
+    ``key_there`` is whether the key file exists, so that nobody has to type it. ``typed`` is
+    whether the key is a passphrase rather than a raw or hex key.
     """
 
     name: str
@@ -110,7 +111,7 @@ class Dataset(Record):
 
 
 class Exports(Record):
-    """Directories that an NFS server exports now, and those that ``/etc/exports`` names."""
+    """The directories that an NFS server exports now, and those listed in ``/etc/exports``."""
 
     now: tuple[str, ...]
     written: tuple[str, ...]

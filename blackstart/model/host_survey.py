@@ -1,4 +1,4 @@
-"""What a host shows of itself before there is an inventory."""
+"""What ``discover`` reads from a host over ssh, before there is an inventory."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ Kind = Literal[Api, "k3s-server", "k3s-agent", "nas"]
 
 
 class DomainSeen(Record):
-    """A guest of a hypervisor that is asked over ssh. ``id`` is as the inventory has it.
+    """A guest that was discovered on a hypervisor over ssh; ``id`` is its id in the inventory.
 
-    ``outside``: its addresses by MAC, as its host knows them.
+    ``outside`` has the guest's addresses by MAC, as its host knows them.
     """
 
     name: str
@@ -34,16 +34,16 @@ Domains = Observed[tuple[DomainSeen, ...]]
 
 
 class Listener(Record):
-    """A TCP port that accepts connections; ``address`` is empty when it does on every address."""
+    """A listening TCP port; ``address`` is empty if it listens on every address."""
 
     address: str
     port: int
 
 
 class HostSurvey(Record):
-    """What a first inventory can say of a host. ``exports``: directories that it serves by NFS.
+    """The facts that ``discover`` reads from one host.
 
-    ``container`` as in ``HostBootFacts``.
+    ``exports`` are its NFS exports; ``container`` is as in ``HostBootFacts``.
     """
 
     own_name: Observed[OwnName]

@@ -1,4 +1,4 @@
-"""Units of one host's systemd, as it would start them at the next boot."""
+"""A host's systemd units, and how they would start at the next boot."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ NEEDED_UNITS = (
     *("sshd.service", "networking.service", "docker.service", "k3s.service", "k3s-agent.service"),
     *("nfs-server.service", "named.service", "libvirtd.service", "virtqemud.service"),
 )
-"""Units without which a host of their kind is useless. A mask, though, is the owner's decision."""
+"""Units that a host needs wherever they are installed, unless the user has masked them."""
 LIBVIRTS = ("virtqemud", "virtlxcd", "virtxend", "virtvzd", "virtchd", "virtbhyved", "virtvboxd")
-"""Daemons of libvirt that each have the guests of one hypervisor, in place of libvirtd. They end
-when no client is left, and wait on their sockets."""
+"""libvirt's modular daemons, one per hypervisor, which replace libvirtd. They exit when no client
+is left, and are started again by their sockets.
+"""
 _OTHER_SSH = ("dropbear.service", "dropbear.socket", "tinysshd.socket")
 INSTEAD = {
     "networking.service": (
@@ -43,40 +44,43 @@ INSTEAD = {
     "k3s.service": ("k3s-agent.service",),
     "k3s-agent.service": ("k3s.service",),
 }
-"""Units that replace a needed one, which is then masked to keep it off."""
+"""For each needed unit, the units that can replace it when it is masked."""
 ALWAYS_THERE = "systemd-journald.service"
-"""Every systemd has it: an answer without it is invalid."""
+"""A unit that every systemd has, so that a listing without it is invalid."""
 ZFS_IMPORTS = ("zfs-import-cache.service", "zfs-import-scan.service")
 ZFS_MOUNTS = "zfs-mount.service"
 ZFS_BY_MAKER = ("ix-zfs.service",)
-"""Imports and mounts all pools itself: TrueNAS."""
+"""The unit with which TrueNAS imports and mounts all pools itself."""
 ONLINE, NETWORK = "network-online.target", "network.target"
-"""The first is reached immediately where no unit before it waits for the network."""
+"""systemd's network targets; ``ONLINE`` is reached at once if no unit waits for the network."""
 AT_ONCE_S = 90
-"""A NAS whose disks wake up may take a minute; a person who repairs what a boot has left out takes
-longer."""
+"""How soon after its target a unit must be active to count as started by the boot.
+
+A NAS whose disks spin up may take a minute; a person who starts the unit by hand takes longer.
+"""
 TUNNELS = ("tun", "wireguard")
 TUNNELS_UP = ("wg-quick@{}.service", "tailscale-online.target")
 """Units that are active only once a tunnel has its address."""
 IFUPDOWN = "networking.service"
 IFUPDOWN_WAITER = "ifupdown-wait-online.service"
-"""Waits for cards with ``allow-hotplug``, too. Debian installs it disabled."""
+"""The unit that also waits for ``allow-hotplug`` NICs. Debian installs it disabled."""
 NETWORKD, NETWORK_MANAGER = "systemd-networkd.service", "NetworkManager.service"
 OWNERS = ("/etc/systemd/system/", "/usr/local/lib/systemd/system/")
-"""Where owners keep units; a package's nginx.service starts no container called nginx."""
+"""The directories of custom units, as opposed to those that packages install."""
 TRUENAS = "middlewared.service"
-"""Manages everything on TrueNAS: it starts services once the pools are there, reads the disks'
-SMART data and the controller's events, and sends alerts."""
+"""TrueNAS's management daemon. It starts services once the pools are imported, reads SMART data and
+BMC events, and sends alerts.
+"""
 STARTED_BY_TRUENAS = (
     *("avahi-daemon.service", "containerd.service", "docker.service", "incus.service"),
     *("libvirtd.service", "lldpd.service", "netdata.service", "nginx.service", "openipmi.service"),
     *("sssd.service", "virtlogd.service", "wsdd.service"),
 )
-"""Services without a switch of their own; those with one (NFS, SMB, ssh) it enables in systemd."""
+"""Services that TrueNAS starts itself; it enables the optional ones (NFS, SMB, ssh) in systemd."""
 NETWORK_BY_MAKER = "ix-netif.service"
-"""Configures TrueNAS' network and waits for it, before ``network-pre.target``."""
+"""The unit that configures TrueNAS's network and waits for it, before ``network-pre.target``."""
 REMOTE_CRYPT = "remote-cryptsetup.target"
-"""Opens encrypted volumes with ``_netdev``. Debian 12 and Ubuntu install it disabled."""
+"""The target that opens encrypted ``_netdev`` volumes. Debian 12 and Ubuntu install it disabled."""
 RIVALS: dict[int, tuple[str, ...]] = {
     53: (
         *("systemd-resolved.service", "named.service", "dnsmasq.service", "unbound.service"),
@@ -84,7 +88,7 @@ RIVALS: dict[int, tuple[str, ...]] = {
     ),
     80: ("apache2.service", "httpd.service", "nginx.service", "lighttpd.service", "caddy.service"),
 }
-"""Services by the port that each takes unless it is told otherwise."""
+"""The services that compete for a port in their default configuration, by port."""
 UNIT_FILES = (
     *(name for names in RIVALS.values() for name in names if name != "named.service"),
     *(
@@ -96,23 +100,27 @@ UNIT_FILES = (
     ),
     *(*ZFS_IMPORTS, ZFS_MOUNTS, *NEEDED_UNITS),
 )
-"""The only units whose files are read: reading the state of all takes half of the whole snapshot of
-a host."""
+"""The only units whose file state is read; reading all would take half of a host's snapshot time.
+"""
 
 
 class Unit(Record):
-    """One loaded unit (systemctl(1), show).
+    """A loaded systemd unit, as ``systemctl show`` describes it.
 
-    ``enabled`` is ``UnitFileState``. ``wanted_by`` are the units that start it when they start,
-    ``triggered_by`` those that start it on demand (sockets, timers, paths).
-    ``bus_name`` is the name under which D-Bus starts it on demand (systemd.service(5)).
-    ``file`` is empty when no file defines it, ``source`` is what that was generated from, such as
-    ``/etc/fstab``. ``where`` is a mount's path, ``stale`` whether its file has changed since
-    systemd read it. ``after`` are the units that it waits for where they start with it,
-    ``required_by`` those of ``wanted_by`` that do not start without it. ``since_s`` is when it
-    became active, in seconds after the kernel started; 0 where that is not known. ``retries``:
-    systemd starts it again after a failure until it succeeds. ``nfs_options``: the mount options of
-    an NFS mount, also while it is not mounted.
+    Attributes:
+        enabled: Its ``UnitFileState``.
+        file: Its unit file; empty if it has none.
+        source: What that file was generated from, such as ``/etc/fstab``.
+        where: The mount point of a mount unit.
+        stale: Whether its file has changed since systemd read it.
+        wanted_by: The units that start it when they start.
+        triggered_by: The sockets, timers and paths that start it on demand.
+        bus_name: The name under which D-Bus starts it on demand (systemd.service(5)).
+        after: The units that it waits for if they start with it.
+        required_by: Those units of ``wanted_by`` that do not start without it.
+        since_s: When it became active, in seconds after the kernel started; 0 if unknown.
+        retries: Whether systemd restarts it after a failure until it succeeds.
+        nfs_options: The options of an NFS mount, even while it is not mounted.
     """
 
     name: str
@@ -135,7 +143,7 @@ class Unit(Record):
 
 
 def expanded(text: str, unit: str) -> str:
-    """The text with the specifiers of systemd.unit(5) replaced."""
+    """Replace systemd's specifiers, such as ``%i``, with their values for a unit."""
     stem = unit.rpartition(".")[0]
     prefix, _, instance = stem.partition("@")
     values = {"%n": unit, "%N": stem, "%p": prefix, "%i": instance, "%I": instance}
@@ -145,7 +153,7 @@ def expanded(text: str, unit: str) -> str:
 
 
 def before(units: Iterable[Unit], name: str) -> frozenset[str]:
-    """All units that start before this one at boot, directly or indirectly (``After=``)."""
+    """Return all units that are ordered before this one, directly or indirectly (``After=``)."""
     after = {unit.name: unit.after for unit in units}
     found: set[str] = set()
     waiting = [name]
@@ -158,23 +166,23 @@ def before(units: Iterable[Unit], name: str) -> frozenset[str]:
 
 
 def came_with(unit: Unit | None, target: Unit | None) -> bool:
-    """Whether the last boot brought this unit up by itself: as soon as it reached that target."""
+    """Return whether a unit became active about when the last boot reached the target."""
     if unit is None or target is None or not (unit.since_s and target.since_s):
         return False
     return abs(unit.since_s - target.since_s) <= AT_ONCE_S
 
 
 def came_later(unit: Unit | None, target: Unit | None) -> bool:
-    """Whether the last boot is known to have reached this target without that unit."""
+    """Return whether the last boot is known to have reached the target without the unit."""
     return target is not None and target.since_s > 0 and not came_with(unit, target)
 
 
 def waits_for_network(units: Iterable[Unit], declared: Iterable[Stanza]) -> tuple[str, ...]:
-    """Services that ``network-online.target`` waits for at boot.
+    """Return the services that ``network-online.target`` waits for at boot.
 
-    These are the services that it wants, and among those ordered before it the owner's own units
-    and ifupdown's, if ifupdown configures an interface itself (``declared``). Others only start
-    before it and do not wait for an address.
+    These are the services that it wants. Among those ordered before it, custom units count too, and
+    so does ifupdown's if it configures an interface (``declared``). Others merely start earlier and
+    do not wait for an address.
     """
     known = {unit.name: unit for unit in units}
     first = {

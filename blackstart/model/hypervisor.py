@@ -1,8 +1,8 @@
-"""What the model knows of a hypervisor: its commands for guests, and how it names and starts them.
+"""The description of a hypervisor: its commands for guests, and how it names and starts them.
 
 An id may belong to another guest by now: a vmid is free again once its guest is deleted, and a
-restored guest gets another one. So a guest is recognised by the MAC of one of its cards, which
-stays the same and is in its configuration.
+restored guest gets another one. So a guest is recognised by the MAC address of one of its NICs,
+which stays the same and is in its configuration.
 """
 
 from __future__ import annotations
@@ -31,36 +31,43 @@ def _domain(text: str) -> str:
 
 
 DomainId = Annotated[str, AfterValidator(_domain)]
-"""A name or UUID that no shell expands, and that virsh(1) takes neither for an option nor for the
-number of a running domain."""
+"""A libvirt domain name or UUID that is shell-safe, and that virsh(1) cannot mistake for an option
+or for the number of a running domain.
+"""
 GuestId = Vmid | DomainId
 
 
 def domain_id(name: str, uuid: str) -> str:
-    """The name of a domain where virsh and a shell take it as it is, else its UUID."""
+    """Return a domain's name if it is safe to pass to virsh and a shell, otherwise its UUID."""
     return name if _DOMAIN.fullmatch(name) else uuid
 
 
 class Line(Protocol):
-    """Shell text about one guest: a ``str`` with ``{id}`` and ``{mac}``, or an object like it."""
+    """A shell command template for one guest, with the placeholders ``{id}`` and ``{mac}``."""
 
     def format(self, *, id: GuestId, mac: str = ...) -> str:  # noqa: A002
-        """The text for this guest."""
+        """Return the command for the given guest."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GuestTool:
-    """One tool, which controls guests of one kind.
+    """A command-line tool, such as qm or virsh, that controls one kind of guest.
 
-    Lines are shell text with ``{id}`` and ``{mac}``. ``status`` prints ``running`` or ``stopped``.
-    The others exit with 0: ``starting`` while somebody else starts the guest, ``has_card`` when the
-    guest has the card, ``card_is_known`` when any guest has it, ``knows_cards`` when the two before
-    could tell. ``setting`` is what makes a node start its guests, with its values for no and yes;
-    ``noun`` is an id in reports, ``managed_as`` the guest's name in high availability, ``agent``
-    what lets the hypervisor ask the agent inside. ``console`` opens a terminal in the guest; in a
-    virtual machine that takes a serial port. ``waking`` has the line for each state in which a
-    guest is on and stands still, so that a start is refused. ``make_persistent`` tells a person
-    how to keep a guest that would be deleted when it stops.
+    Commands are shell templates with ``{id}`` and ``{mac}``.
+
+    Attributes:
+        noun: What reports call a guest's id.
+        status: A command that prints ``running`` or ``stopped``.
+        starting: A test that succeeds while something else is starting the guest.
+        has_card: A test that succeeds if the guest has a NIC with the MAC address.
+        card_is_known: A test that succeeds if any guest has that MAC address.
+        knows_cards: A test that succeeds if the previous two were able to answer.
+        console: A command that opens the guest's console; a virtual machine needs a serial port.
+        setting: The name of the autostart setting, and its values for off and on.
+        managed_as: The guest's name in high availability.
+        agent: The setting that lets the hypervisor query the guest agent.
+        waking: The command that resumes a guest from each suspended state, in which a start fails.
+        make_persistent: How to keep a guest that would be deleted when it stops.
     """
 
     name: Tool
@@ -83,13 +90,14 @@ class GuestTool:
     make_persistent: str = ""
 
     def runs(self, guest: GuestId) -> str:
-        """Exits with 0 when a guest with this id runs, even another one."""
+        """Return a shell test that succeeds if any guest with this id is running."""
         return f"{self.status.format(id=guest)} | grep -q '{self.running}'"
 
     def only_with(self, mac: str | None, guest: GuestId, command: str) -> str:
-        """``command``, run only while the guest of this node has the card ``mac``.
+        """Wrap ``command`` so that it runs only if the guest on this node has the MAC ``mac``.
 
-        Otherwise it exits with 1 and an error message. Without ``mac`` nothing is compared.
+        Otherwise the result exits with 1 and an error message. Without ``mac``, nothing is
+        compared.
         """
         if mac is None:
             return command
@@ -100,9 +108,9 @@ class GuestTool:
         )
 
     def unless_deleted(self, mac: str | None, guest: GuestId, command: str) -> str:
-        """The same, but exits with 0 when no guest has the card any more.
+        """Wrap ``command`` as ``only_with`` does, but succeed if no guest has the MAC any more.
 
-        A guest that its owner deleted needs no undo.
+        A guest that the user has deleted needs no undo.
         """
         if mac is None:
             return command
@@ -116,7 +124,7 @@ class GuestTool:
 
 @dataclass(frozen=True, slots=True)
 class StartTurn:
-    """A guest's place in the order in which its node starts guests: the lowest ``place`` first.
+    """A guest's position in its node's start order; the lowest ``place`` starts first.
 
     ``delay_s`` delays the next guest; ``written`` is the setting, as evidence.
     """
@@ -128,13 +136,13 @@ class StartTurn:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Hypervisor:
-    """What all nodes with the same ``api:`` have in common."""
+    """The properties of a hypervisor, shared by all nodes with the same ``api:``."""
 
     api: Api
     title: str
-    """Its name in messages."""
+    """The hypervisor's name in messages."""
     tools: tuple[GuestTool, ...]
-    """One for each kind of guest; the first is that of a guest without ``kind:``."""
+    """One tool for each kind of guest; the first is the default for a guest without ``kind:``."""
     id_key: str
     """The key of a guest in the inventory that holds its id."""
     numeric_name: tuple[str, str] | None = None
@@ -142,22 +150,25 @@ class Hypervisor:
     units: tuple[str, ...]
     """The services that run on such a node."""
     running: str
-    """A script that lists the guests that run on a node, declared or not: a line ``TOOL ID``, then
-    lines of its configuration with name and network cards, and ``transient: yes`` for one that is
-    deleted when it stops."""
+    """A script that lists the running guests of a node, declared or not. For each, it prints ``TOOL
+    ID``, the configuration lines with its name and NICs, and ``transient: yes`` if it is deleted
+    when it stops.
+    """
     asked: str
-    """That script's name in reports."""
+    """The name of the ``running`` script in reports."""
     list_all: str
-    """How a person lists all guests of a node."""
+    """The command with which a user lists all guests of a node."""
     elsewhere: str
-    """What moves a guest to another node or store."""
+    """Advice on how to move a guest to another node or storage."""
     configuration: str
-    """A script that prints that of the guest ``$vmid`` and sets ``found=yes``, or does nothing."""
+    """A script that prints the configuration of the guest ``$vmid`` and sets ``found=yes``, or does
+    nothing.
+    """
     start_turn: Callable[[GuestId, Mapping[str, str]], StartTurn | None] = lambda _id, _config: None
-    """A guest's turn by its configuration; ``None`` where it starts in no known order."""
+    """Returns a guest's position in the start order; ``None`` if the order is undefined."""
     clustered: bool = False
-    """Whether nodes vote, and a guest may move between them with its id."""
+    """Whether nodes form a cluster, in which a guest keeps its id when it moves."""
     numbered: bool = False
-    """Whether an id is a vmid."""
+    """Whether guests are identified by a vmid."""
     over_ssh: bool = False
     """Whether guests are controlled by a login on the node, and not by an API."""

@@ -1,7 +1,7 @@
-"""Incus as the model knows it: its commands, the order in which it starts instances, its facts.
+"""The description of Incus: its commands, its start order for instances, and its facts.
 
-An instance's id is its name, or ``PROJECT_NAME`` outside the default project, as in Incus' own
-directories: neither part may contain an underscore.
+An instance's id is its name, or ``PROJECT_NAME`` outside the default project, as in Incus's own
+directories. Neither part may contain an underscore.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from blackstart.model.observed import Observed, Record
 
 DEFAULT_PROJECT = "default"
 INCUS_CLI = "incus --force-local"
-"""Without the option, the user's own settings could choose another server or project."""
+"""The Incus client; without the option, user settings could select another server or project."""
 DAEMON, STARTUP, SOCKET = "incus.service", "incus-startup.service", "incus.socket"
 AUTOSTART, PRIORITY, DELAY = "boot.autostart", "boot.autostart.priority", "boot.autostart.delay"
 LAST_STATE = "volatile.last_state.power"
@@ -30,12 +30,12 @@ MAY_ASK = f"""\
 systemctl is-active --quiet {DAEMON} || {{ echo "{NOT_RUNNING}" >&2; exit 1; }}
 [ -w /var/lib/incus/unix.socket ] || [ -w /run/incus/unix.socket ] || [ "$(id -u)" = 0 ] ||
     {{ echo "{NO_ACCESS}" >&2; exit 1; }}"""
-"""Ends a script whose request would change the host."""
+"""A script prefix that exits if a request to Incus would change the host."""
 _ID = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]{0,62}_)?[A-Za-z0-9][A-Za-z0-9-]{0,62}")
 
 
 def is_instance_id(text: str) -> bool:
-    """Whether a shell and the inventory take this id as it is."""
+    """Return whether text is an Incus instance id that is valid in the inventory and a shell."""
     return _ID.fullmatch(text) is not None and not text.isdigit()
 
 
@@ -49,20 +49,20 @@ InstanceId = Annotated[str, AfterValidator(_instance_id)]
 
 
 def split_id(guest: GuestId) -> tuple[str, str]:
-    """Project and name."""
+    """Split an instance id into its project and name."""
     project, _, name = str(guest).rpartition("_")
     return project or DEFAULT_PROJECT, name
 
 
 def as_arguments(guest: GuestId) -> str:
-    """An instance on the command line: ``web``, or ``web --project media``."""
+    """Format an instance id as command-line arguments: ``web``, or ``web --project media``."""
     project, name = split_id(guest)
     return name if project == DEFAULT_PROJECT else f"{name} --project {project}"
 
 
 @dataclass(frozen=True, slots=True)
 class _Line:
-    """Shell text in which ``{id}`` becomes an instance's arguments."""
+    """A shell command template in which ``{id}`` expands to an instance's name and project."""
 
     text: str
 
@@ -90,7 +90,7 @@ def _tool(kind: Kind) -> GuestTool:
         stopped="Status: STOPPED",
         has_card=_Line(_HAS_CARD),
         card_is_known=_Line(f"{_LIST} json | grep -qi 'hwaddr\":\"{{mac}}'"),
-        # Asked again: Incus may have been starting when the card was looked for.
+        # Query again: Incus may still have been starting during the search for the MAC.
         knows_cards=_Line(f'all=$({_LIST} json) && ! echo "$all" | grep -qi \'hwaddr":"{{mac}}\''),
         console=_Line("incus console {id}"),
         setting=(AUTOSTART, "false", "true"),
@@ -100,7 +100,7 @@ def _tool(kind: Kind) -> GuestTool:
 
 
 def _start_turn(guest: GuestId, config: Mapping[str, str]) -> StartTurn | None:
-    """The highest priority first, then by name."""
+    """Return an instance's position in the start order: highest priority first, then by name."""
     settings = {key: config[key] for key in (PRIORITY, DELAY) if key in config}
     if not settings:
         return None
@@ -172,10 +172,10 @@ done""",
 
 
 class Instance(Record):
-    """A container or virtual machine of Incus, with its profiles applied.
+    """An Incus container or virtual machine, with its profiles applied.
 
-    ``boot`` has its ``boot.autostart*`` keys and its last state. ``devices`` are disks, network
-    cards and host devices, by name, with the keys that say what they need of the host.
+    ``boot`` has its ``boot.autostart*`` keys and its last state. ``devices`` are its disks, NICs
+    and host devices by name, with the keys that say what they need from the host.
     """
 
     name: str
@@ -189,24 +189,24 @@ class Instance(Record):
 
     @property
     def id(self) -> str:
-        """As the inventory has it."""
+        """The instance's id in the inventory."""
         return self.name if self.project == DEFAULT_PROJECT else f"{self.project}_{self.name}"
 
     @property
     def autostarts(self) -> bool:
-        """Whether Incus starts it at the next boot; by default, if it ran before."""
+        """Whether Incus starts the instance at the next boot; by default, if it was running."""
         setting = self.boot.get(AUTOSTART, "")
         if setting in ("", "last-state"):
             return self.boot.get(LAST_STATE) == "RUNNING"
         return is_true(setting)
 
     def devices_of(self, kind: str) -> dict[str, dict[str, str]]:
-        """Its devices of one type."""
+        """Return the instance's devices of one type, by name."""
         return {name: it for name, it in self.devices.items() if it.get("type") == kind}
 
     @property
     def required_paths(self) -> dict[str, str]:
-        """The paths of the host without which it does not start, by device."""
+        """The host paths that the instance needs in order to start, by device."""
         paths = {}
         for name, device in self.devices.items():
             required = is_true(device.get("required") or "true")
@@ -221,12 +221,12 @@ class Instance(Record):
 
 
 def is_true(setting: str) -> bool:
-    """As Incus reads a switch."""
+    """Parse a boolean setting as Incus does."""
     return setting.lower() in ("true", "1", "yes", "on")
 
 
 class StoragePool(Record):
-    """A storage pool of Incus. ``directory`` is the source of one with the driver ``dir``."""
+    """An Incus storage pool; ``directory`` is its source if its driver is ``dir``."""
 
     name: str
     driver: str = "dir"
@@ -245,7 +245,7 @@ class ManagedNetwork(Record):
 
 
 class IncusUnit(Record):
-    """A unit of systemd: its ``UnitFileState``, and whether a boot starts it."""
+    """One of Incus's systemd units: its ``UnitFileState``, and whether a boot starts it."""
 
     name: str
     state: str
@@ -253,12 +253,14 @@ class IncusUnit(Record):
 
 
 class IncusFacts(Record):
-    """All instances of an Incus host, and what their start needs.
+    """The instances of an Incus host, and the resources that they need in order to start.
 
-    ``interfaces`` are the host's. ``paths`` says of each path that an instance or pool needs
-    whether it exists; ``None`` where this login may not see it. ``listens``: the daemon has
-    ``core.https_address``. ``dumped_at``: when it last wrote the copy of its database by which a
-    boot decides to start it, in seconds since the epoch; 0 for never.
+    Attributes:
+        interfaces: The host's network interfaces.
+        paths: Whether each path that an instance or pool needs exists; ``None`` if unreadable.
+        listens: Whether the daemon has ``core.https_address`` set.
+        dumped_at: The Unix time of the database copy from which a boot decides whether to start the
+        daemon; 0 if there is none.
     """
 
     instances: Observed[tuple[Instance, ...]]

@@ -1,8 +1,9 @@
-"""The inventory: what the owner declares about a site.
+"""The inventory: the user's declaration of a site.
 
-Strict (an unknown key is an error), frozen, and free of secrets: it holds references, which
-``blackstart.secrets`` resolves when they are used. Cross-references are validated in
-``blackstart.model.references``.
+The models are strict (an unknown key is an error), frozen, and free of secrets: they hold
+references, which ``blackstart.secrets`` resolves on use. Cross-references are validated in
+``blackstart.model.references``. The docstrings of the sections and their keys become the JSON
+schema's descriptions and ``docs/inventory.md``.
 """
 
 from __future__ import annotations
@@ -44,27 +45,28 @@ from blackstart.model.parts import (
 from blackstart.model.quantities import Budget, Duration, within
 from blackstart.model.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 - public here
 
-# --- Inventory parts: what assigns addresses, and the clusters that depend most on stable ones.
+# --- Address assignment, and the clusters that depend most on stable addresses.
 
 
 class Maas(Part):
-    """How the MAAS API is reached (version 3.5 to 3.7).
-
-    ``url`` is ``https://ADDRESS[:PORT]/MAAS``, ``key`` refers to ``CONSUMER:TOKEN:SECRET`` as
-    ``maas apikey`` prints it, ``guest`` is the guest or node that MAAS runs on. ``docs/maas.md``
-    lists the rights that the key needs. The certificate is verified against ``ca``, or must have
-    the SHA-256 ``fingerprint``.
+    """Access to the MAAS API (versions 3.5 to 3.7), to compare its reservations with the inventory.
     """
 
     url: str
+    """The URL of MAAS, as ``https://ADDRESS[:PORT]/MAAS``."""
     key: Reference
+    """A reference to the API key, ``CONSUMER:TOKEN:SECRET`` as ``maas apikey`` prints it.
+    ``docs/maas.md`` lists the rights that it needs."""
     ca: FileReference | None = None
+    """A reference to the CA certificate that MAAS's certificate is verified against."""
     fingerprint: Fingerprint | None = None
+    """The SHA-256 fingerprint that MAAS's certificate must have, instead of ``ca``."""
     guest: Label | None = None
+    """The guest or node that MAAS runs on. Its DHCP server's files are read over ssh."""
 
 
 def _server(text: str) -> str:
-    """An endpoint, or the name of a guest."""
+    """Validate a k3s server, given as an endpoint or as the name of a guest."""
     return endpoint(text) if ":" in text else hostname(text)
 
 
@@ -78,48 +80,51 @@ Server = Annotated[str, AfterValidator(_server)]
 
 
 class DhcpServer(Part):
-    """A DHCP server, asked as a new client would, on an interface of this machine.
-
-    ``address`` is its server identifier, always IPv4; budget in seconds. ``lease`` allows a
-    drill to take a real lease, have it renewed, and release it.
-    """
+    """A DHCP server, which blackstart probes by requesting an address as a new client would."""
 
     address: AddressV4
+    """The IPv4 address with which the server identifies itself in its offers."""
     interface: Interface
+    """The interface of the machine that runs blackstart on which requests are sent."""
     guest: str | None = None
+    """The guest that the server runs on."""
     budget: Budget = 120.0
+    """The time within which the server must answer again after a fault."""
     lease: bool = False
+    """Whether a drill may take a real lease, renew it and release it."""
 
 
 class VirtualAddress(Part):
-    """An address that moves between machines, such as one of VRRP or MetalLB.
-
-    ``held_by`` names the nodes and guests that may have it on a card, one at a time (VRRP: RFC
-    5798). Without it no card has the address (MetalLB), and it is only excluded when machines are
-    compared.
-    """
+    """An IP address that moves between machines, as with VRRP (keepalived) or MetalLB."""
 
     address: Address
+    """The virtual address."""
     held_by: tuple[Hostname, ...] = ()
+    """The nodes and guests that take turns holding the address on a NIC, as with VRRP. Omit it if
+    no NIC has the address, as with MetalLB; the address is then merely ignored when a machine's
+    addresses are compared."""
 
 
 class K3s(Part):
-    """A k3s cluster: its servers, each a guest (then port 6443) or an endpoint.
+    """A k3s cluster whose nodes must be ready again after a drill.
 
-    ``token`` refers to a bearer token that may list nodes, ``ca`` to the cluster's own CA
-    (``/var/lib/rancher/k3s/server/tls/server-ca.crt``). ``kubeconfig`` refers to a file that
-    kubectl uses and replaces both; ``context`` names one of its contexts, by default that of these
-    servers.
+    Give either ``token`` and ``ca``, or ``kubeconfig``.
     """
 
     servers: Annotated[tuple[Server, ...], AfterValidator(_any_server)]
+    """The servers, each as the name of a guest (port 6443 is used) or as ``ADDRESS:PORT``."""
     token: Reference | None = None
+    """A reference to a bearer token that may list nodes."""
     ca: FileReference | None = None
+    """A reference to a copy of the cluster's CA certificate,
+    ``/var/lib/rancher/k3s/server/tls/server-ca.crt``."""
     kubeconfig: FileReference | None = None
+    """A reference to a kubeconfig file, as kubectl uses it."""
     context: str | None = None
+    """The kubeconfig context to use; by default, the one that points to these servers."""
 
 
-# --- When drills may run on a site, and who is told how unattended ones ended.
+# --- When drills may run, and where notifications go.
 
 
 def _any_day(days: tuple[str, ...]) -> tuple[str, ...]:
@@ -152,21 +157,23 @@ DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 
 
 class Window(Part):
-    """When drills may run. ``days`` are those on which it opens, in the given time zone.
-
-    ``closes`` at or before ``opens`` is on the next day.
-    """
+    """The maintenance window: the times at which drills may run."""
 
     days: Annotated[
         tuple[Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"], ...],
         AfterValidator(_any_day),
     ]
+    """The days on which the window opens."""
     opens: TimeOfDay
+    """The time at which the window opens, in quotes, such as ``"02:00"``."""
     closes: TimeOfDay
+    """The time at which it closes; on the next day, if this is not later than ``opens``."""
     timezone: Zone
+    """The time zone of these days and times, such as ``Europe/Berlin``."""
 
     def open_for_s(self, wall: float) -> float | None:
-        """Seconds until it closes, at a wall-clock time (seconds); ``None`` while it is closed."""
+        """Return the seconds until the window closes, at a Unix time; ``None`` while it is closed.
+        """
         zone, now = ZoneInfo(self.timezone), datetime.fromtimestamp(wall, UTC)
         today = now.astimezone(zone).date()
         for day in (today - timedelta(days=1), today):
@@ -183,293 +190,341 @@ class Window(Part):
 
 
 class Notify(Part):
-    """Who is told how unattended drills ended (``--unattended``).
-
-    Each of ``to`` is a reference to an Apprise URL (mail, ntfy, Gotify, Telegram, Slack, a
-    webhook). ``alive`` is one to a URL that is asked after each such run: a monitor behind it
-    (Healthchecks, Uptime Kuma) tells when it hears nothing.
-    """
+    """Where notifications about unattended drills (``--unattended``) and the nightly watch go."""
 
     to: tuple[Reference, ...] = ()
+    """References to Apprise URLs (mail, ntfy, Gotify, Telegram, Slack, a webhook)."""
     alive: Reference | None = None
+    """A reference to a URL that is requested after each such run, so that a heartbeat monitor
+    (Healthchecks, Uptime Kuma) can alert you when the runs stop."""
 
 
-# --- The inventory: what the owner declares about a site.
+# --- Machines, services, and the inventory as a whole.
 
 
 def _kind_of_access(value: object) -> str:
     return "[none]" if isinstance(value, str) else "[access]"
 
 
-# In brackets, as pydantic marks steps of a path that are no keys (``[key]``).
+# The tags are in brackets, like pydantic's own path elements that are not keys (``[key]``).
 Ssh = Annotated[
     Annotated[SshAccess, Tag("[access]")] | Annotated[Literal["none"], Tag("[none]")],
     Discriminator(_kind_of_access),
 ]
-"""How to log in, or ``none``: no login, so that facts only a host shows stay unread."""
+"""An ssh login, or ``none`` for a host that blackstart must not log in to."""
 
 
 class ProxmoxAccess(Part):
-    """How the Proxmox VE API is reached over HTTPS. ``token`` refers to ``USER@REALM!ID=UUID``.
+    """Access to the Proxmox VE API over HTTPS.
 
-    Without this section, nodes with ``api: proxmox`` are read with pvesh(1), over ssh.
-    Certificates are verified against ``ca``, or each must have the SHA-256 ``fingerprint``; where
-    nodes differ, the fingerprint is declared at the node.
+    Without this section, nodes with ``api: proxmox`` are read by running pvesh over ssh.
     """
 
     token: Reference | None = None
+    """A reference to an API token, written as ``USER@REALM!ID=UUID``."""
     ca: FileReference | None = None
+    """A reference to the CA certificate that the nodes' certificates are verified against."""
     fingerprint: Fingerprint | None = None
+    """The SHA-256 fingerprint that every node's certificate must have, instead of ``ca``. If the
+    nodes have different certificates, set ``fingerprint`` on each node."""
     port: Port = 8006
+    """The port of the API."""
 
 
 class Consent(Part):
-    """Permission to break one target in one way, until a date (inclusive)."""
+    """Permission to inject one fault into this node or guest. ``NAME`` is the name of the fault."""
 
     until: date
+    """The last day on which the permission is valid."""
     reason: str | None = None
+    """Why you permit the fault."""
 
 
 Consents = dict[FaultName, Consent]
 
 
 class Attestation(Part):
-    """What a person has seen and no program can read, valid until a date (inclusive)."""
+    """Your statement of something that you tested yourself and blackstart cannot read."""
 
     until: date
+    """The last day on which the statement is valid."""
     seen: Annotated[str, Field(min_length=1)]
+    """What you observed, in your own words."""
 
 
 class Node(Part):
-    """A hypervisor, a storage server (``role: nas``) or another machine without guests
-    (``role: host``).
-
-    ``api`` is what controls its guests: ``proxmox`` (pvesh(1), or see ``proxmox:``), ``libvirt``
-    (virsh(1), over ssh) or ``incus`` (incus(1), over ssh); ``libvirt_uri`` is the connection that
-    virsh asks, for containers ``lxc:///system``. ``fingerprint`` is that of its API's certificate
-    and overrides the one of ``proxmox``.
-    ``power_returns``: the owner has seen that it starts by itself after a power cut; for a machine
-    whose controller does not say so, or that has none. ``ssh: none``: it has no login; with
-    ``role: nas`` it is then judged by what its clients mount. ``stop_budget``: how long it takes
-    to shut down with its guests; it counts only while no shutdown has been measured.
-    """
+    """A physical machine or standalone host: a hypervisor, a NAS or any other server."""
 
     address: Address
+    """The IP address at which blackstart reaches the node."""
     role: Literal["hypervisor", "nas", "host"] = "hypervisor"
+    """``hypervisor`` for a node with guests, ``nas`` for a storage server, ``host`` for any other.
+    """
     api: Api | None = None
+    """The hypervisor that runs the node's guests. Proxmox VE is reached as the section ``proxmox``
+    says; libvirt and Incus are reached over ssh."""
     libvirt_uri: LibvirtUri | None = None
+    """The libvirt connection to use: ``lxc:///system`` for containers, otherwise QEMU's."""
     fingerprint: Fingerprint | None = None
+    """The SHA-256 fingerprint of this node's API certificate; overrides ``proxmox.fingerprint``."""
     ssh: Ssh | None = None
+    """The ssh login for this node, instead of the site's. Write ``none`` if it has no login; a NAS
+    is then checked only through its clients' mounts."""
     out_of_band: Redfish | None = None
+    """Access to the node's BMC over Redfish."""
     ipmi: Ipmi | None = None
+    """Access to the node's BMC over IPMI."""
     power_returns: Attestation | None = None
+    """Your confirmation that the node starts by itself after a power cut. Use it if the node has no
+    BMC, or if its BMC does not report this setting."""
     may_break: Consents = {}
+    """The faults that drills may inject into this node. Any other fault is refused."""
     boot_budget: Budget = 300.0
+    """The time within which the node must be up again after a fault."""
     stop_budget: Budget | None = None
+    """How long the node takes to shut down with its guests. It is used only until a shutdown has
+    been measured."""
     stand_ins: tuple[str, ...] = ()
+    """The parts of this node that are emulated rather than real, as text for reports."""
 
     @property
     def controllers(self) -> dict[str, Redfish | Ipmi]:
-        """Its management controllers, by their key here; the preferred one first."""
+        """The node's BMC connections by their inventory key, the preferred one first."""
         declared = {"out_of_band": self.out_of_band, "ipmi": self.ipmi}
         return {key: access for key, access in declared.items() if access is not None}
 
 
 class Guest(Part):
-    """A virtual machine or container, and its recovery time objective (RTO).
-
-    On Proxmox VE it needs ``vmid`` and ``kind``. On a node with ``api: libvirt`` it is the domain
-    of its own name, unless ``domain`` has another name or a UUID. With ``api: incus`` it is the
-    instance of its own name, unless ``instance`` has another one, or ``PROJECT_NAME``.
-    ``ssh: true``: the harness may log in there with the site's ssh access. ``running: false``: the
-    guest is meant to be off. ``rpo``: its recovery point objective, how old its newest backup may
-    be; without it ``backups.guests_max_age`` counts. ``restore_budget``: how long a restore of it
-    may take until it serves; without it ``backups.restore_budget`` counts.
-    ``agent: false``: no guest agent runs in it although its hypervisor is set up for one; like
-    every guest without an agent it is then seen from its host.
-    """
+    """A virtual machine or container."""
 
     vmid: Vmid | None = None
+    """The guest's id in Proxmox VE, where it is required."""
     domain: DomainId | None = None
+    """The name or UUID of the libvirt domain, if that differs from the guest's name here."""
     kind: Kind | None = None
+    """``qemu`` for a virtual machine, ``lxc`` for a container. Required on Proxmox VE."""
     node: str
+    """The node that the guest runs on."""
     address: Address
+    """The IP address that the guest must have, also after a fault."""
     mac: Mac
+    """The MAC address of the NIC that has this address."""
     names: tuple[Fqdn, ...] = ()
+    """The guest's fully qualified DNS names. If there is a ``dns`` section, list them there too."""
     budget: Budget = 300.0
+    """The recovery time objective: the time within which the guest must be up again after a fault.
+    """
     rpo: Duration | None = None
+    """The recovery point objective: the maximum age of the guest's newest backup. The default is
+    ``backups.guests_max_age``."""
     restore_budget: Budget | None = None
+    """The time within which a restored copy of the guest must be serving. The default is
+    ``backups.restore_budget``."""
     ssh: bool = False
+    """Whether blackstart may log in to the guest with the site's ssh settings."""
     running: bool = True
+    """Set this to ``false`` for a guest that is meant to be off."""
     agent: bool = True
+    """Set this to ``false`` if the hypervisor expects a guest agent but none is installed. The
+    guest is then observed from its host, like any guest without an agent."""
     instance: InstanceId | None = None
+    """The name of the Incus instance, if that differs from the guest's name here. Outside the
+    default project, write ``PROJECT_NAME``."""
     may_break: Consents = {}
+    """The faults that drills may inject into this guest. Any other fault is refused."""
     stand_ins: tuple[str, ...] = ()
+    """The parts of this guest that are emulated rather than real, as text for reports."""
 
 
 class NameServer(Part):
-    """A DNS server that must answer every declared name."""
+    """A DNS server that must resolve every name in ``dns.names``."""
 
     address: Address
+    """The IP address of the server."""
     guest: str | None = None
+    """The guest that the server runs on."""
     budget: Budget = 120.0
+    """The time within which the server must answer again after a fault."""
 
 
 class Name(Part):
-    """One name every server must resolve to exactly these addresses.
-
-    Servers are asked for the families that are declared: for A, for AAAA, or for both.
-    """
+    """A fully qualified DNS name that every server in ``dns.servers`` must resolve."""
 
     addresses: Annotated[tuple[AnyAddress, ...], Field(min_length=1)]
+    """The exact addresses that the name must resolve to. A records are queried if you list IPv4
+    addresses, and AAAA records if you list IPv6 addresses."""
 
 
 class Dns(Part):
-    """The site's resolvers and the names that they must know."""
+    """The site's DNS servers and the names that they must resolve."""
 
     servers: dict[Label, NameServer]
+    """The DNS servers."""
     names: dict[Fqdn, Name]
+    """The names that every server must resolve."""
 
 
 class ComposeProject(Part):
-    """A Docker Compose project: its guest (or node), its services and its data.
-
-    ``sentinel`` is a file inside a bind-mounted volume; its content must survive.
-    """
+    """A Docker Compose project whose containers and data must survive a drill."""
 
     guest: str
+    """The guest (with ``ssh: true``) or node that the project runs on."""
     directory: str
+    """The absolute path of the project's directory."""
     services: Annotated[tuple[str, ...], Field(min_length=1)]
+    """The Compose services that must be running."""
     sentinel: str
+    """A file that never changes, in a bind-mounted volume below ``directory``. If its content
+    differs after a drill, data was lost."""
 
 
 class Service(Part):
-    """Something whose failure a user would notice; probed, with a budget (RTO)."""
+    """A network service that is probed during drills. Give either ``http`` or ``tcp``."""
 
     http: str | None = None
+    """A URL to request."""
     tcp: Endpoint | None = None
+    """An ``ADDRESS:PORT`` to connect to."""
     expect_status: Annotated[int, Field(ge=100, le=599)] = 200
+    """The HTTP status code that the URL must return."""
     ca: FileReference | None = None
+    """A reference to the CA certificate that an https URL is verified against."""
     guest: str | None = None
+    """The guest that the service runs on."""
     budget: Budget = 300.0
+    """The time within which the service must answer again after a fault."""
 
 
 class NfsMount(Part):
-    """An NFS or SMB mount and its budget (RTO).
-
-    ``server`` is the node that exports ``export``, named as the client mounts it
-    (``SERVER:EXPORT``); ``host`` the node or guest that mounts it. The SMB share ``//SERVER/media``
-    is ``export: /media`` with ``protocol: smb``.
-    """
+    """An NFS or SMB mount that is probed during drills."""
 
     host: str
+    """The node or guest (with ``ssh: true``) that mounts the share."""
     path: Path
+    """The mount point on that host."""
     server: str
+    """The node that exports the share."""
     export: Path
+    """The path of the share as the client mounts it: ``EXPORT`` in ``SERVER:EXPORT``. For the SMB
+    share ``//SERVER/media``, write ``/media``."""
     protocol: Literal["nfs", "smb"] = "nfs"
+    """The protocol of the share."""
     budget: Budget = 120.0
+    """The time within which the mount must answer again after a fault."""
 
 
 class NeverDown(Part):
-    """What must never go down in any drill: at least one of these always answers.
-
-    Names as in reports (``dns/maas``, ``service/web``). After ``grace`` without any of them
-    a drill ends at once and rolls back.
-    """
+    """A redundant group of which at least one member must keep answering during every drill."""
 
     any_of: Annotated[tuple[str, ...], Field(min_length=1)]
+    """The members, named as in reports, such as ``dns/maas`` or ``service/web``."""
     grace: Annotated[float, within("0s", "1h")] = 5.0
+    """How long all members may be down before the drill stops and reverts its fault."""
 
 
 class Backup(Part):
-    """Backups below ``path`` on ``host``; the newest is at most ``max_age`` old (RPO)."""
+    """A directory that must contain a recent backup."""
 
     host: str
+    """The node or guest (with ``ssh: true``) that has the directory."""
     path: Path
+    """The directory. The newest file below it counts as the backup."""
     max_age: Duration = 8 * 86400.0
+    """The maximum age of that file (the recovery point objective)."""
 
 
 class Backups(Part):
-    """Backups that every drill requires. ``etc_pve``: the cluster's own configuration.
-
-    ``guests_max_age``: the recovery point objective (RPO) of every guest that declares
-    none of its own (``rpo``). ``restore_budget``: the same for the time that a restore may take;
-    it is measured, and not judged, where none is declared.
-    """
+    """The backups that must exist before a drill may run."""
 
     etc_pve: Backup | None = None
+    """Where you keep copies of ``/etc/pve``, the configuration of a Proxmox VE cluster."""
     guests_max_age: Duration = 8 * 86400.0
+    """The maximum age of a guest's newest backup, unless the guest sets ``rpo``."""
     restore_budget: Budget | None = None
+    """The time within which a restored guest must be serving, unless the guest sets its own.
+    Without either, the time is measured but cannot fail."""
 
 
 class Rehearse(Part):
-    """What copies of guests may take of the hosts that they are restored on.
-
-    ``share``: how much of a host's memory and of a store may be in use at most while copies run,
-    the running guests included. ``stores``: where their disks may lie; any store with room, if none
-    is named. The copies get the first free ids from ``ids_from`` on. After ``boot_budget`` a copy
-    that does not serve yet has failed; those of a turn start at once. With ``--upgrade``, a
-    copy's packages may take ``upgrade_budget`` to install, and so may its images.
+    """Limits for ``blackstart rehearse``, which restores copies of guests beside the running ones.
     """
 
     share: Annotated[float, Field(ge=0.1, le=0.95)] = 0.8
+    """The largest fraction of a host's memory, and of a storage, that may be in use while copies
+    run. The running guests count towards it."""
     stores: tuple[str, ...] = ()
+    """The storages that may hold the copies' disks; by default, any with enough free space."""
     ids_from: Vmid = 9000
+    """The lowest vmid for copies; each gets the first free id from here on."""
     boot_budget: Budget = 600.0
+    """The time within which a copy must be serving. The copies of one batch start together."""
     upgrade_budget: Budget = 1800.0
+    """With ``--upgrade``, the time allowed for installing a copy's packages, and again for its
+    images."""
 
 
 class Ups(Part):
-    """An uninterruptible power supply, by its name on the host of NUT (upsc(8)) or apcupsd."""
+    """The site's UPS, if there is only one. For several, or for a power forecast, use ``power``."""
 
     host: str
+    """The node or guest (with ``ssh: true``) on which NUT or apcupsd manages the UPS."""
     name: Label
+    """The name of the UPS on that host, as ``upsc -l`` lists it."""
 
 
 class PowerSupply(Part):
-    """A UPS, and what hangs on it.
-
-    ``host`` is its primary, with the cable, the driver and the server: a node, a guest, a device of
-    ``network``, or the address of another machine. ``name`` is its name in NUT (any name for
-    apcupsd). ``feeds`` are the nodes and devices on its outlets, ``secondaries`` the machines that
-    its server tells to shut down. ``cycles_on_mains``: the owner has seen whether it still switches
-    its outlets off and on when the mains are back before it gets the order. ``low_battery_lasts``:
-    the measured time from "battery low" until the outlets go dark; it replaces the UPS's estimate.
-    """
+    """A UPS and the machines that depend on it."""
 
     host: Annotated[str, Field(pattern=r"^[A-Za-z0-9:][A-Za-z0-9.:-]*$")]
+    """The machine that has the UPS's data cable and runs its server (NUT's primary): a node, a
+    guest, a device in ``power.network``, or the address of another machine."""
     name: Label
+    """The name of the UPS in NUT; any name for apcupsd."""
     feeds: Annotated[tuple[Hostname, ...], Field(min_length=1)]
+    """The nodes and network devices that are plugged into the UPS."""
     secondaries: tuple[Hostname, ...] = ()
+    """The machines that shut down when the UPS's server tells them to."""
     cycles_on_mains: bool | None = None
+    """Whether the UPS still switches its outlets off and on when mains power has returned before it
+    gets the command to do so. Find out by testing it."""
     low_battery_lasts: Budget | None = None
+    """The time that you measured from "battery low" until the outlets switch off. It replaces the
+    UPS's own estimate."""
 
 
 class Power(Part):
-    """Who hangs on which power.
+    """Which machines are plugged into which UPS, so that blackstart can forecast a power failure.
 
-    ``network`` names the switches and routers between the machines. A node or device that no supply
-    feeds hangs on the mains.
+    A node or device that no UPS feeds is assumed to be plugged directly into mains power.
     """
 
     supplies: Annotated[dict[Label, PowerSupply], Field(min_length=1)]
+    """The UPS units."""
     network: tuple[Hostname, ...] = ()
+    """The names of the switches and routers that connect the machines."""
 
 
 class Certificate(Part):
-    """A TLS endpoint whose certificate must contain the address it is reached by."""
+    """A TLS endpoint whose certificate must contain the IP address of its guest."""
 
     guest: str
+    """The guest that serves the certificate."""
     port: Port
+    """The TLS port."""
     ca: FileReference
+    """A reference to the CA certificate that the certificate is verified against."""
 
 
 class Tolerance(Part):
-    """A difference that the owner accepts until a date (inclusive)."""
+    """A difference between the site before and after a drill that must not fail the drill."""
 
     path: str
+    """The fact that may differ, such as ``hosts/nas/failed_units``. Wildcards (``*``) are allowed.
+    """
     reason: str
+    """Why you tolerate the difference."""
     until: date
+    """The last day on which it is tolerated."""
 
 
 def _in_words(text: str) -> str:
@@ -479,88 +534,123 @@ def _in_words(text: str) -> str:
 
 
 class Acceptance(Part):
-    """A finding of ``blackstart verify`` that the owner accepts until a date (inclusive).
-
-    ``check`` and ``target`` as the finding names them.
-    """
+    """A finding of ``blackstart verify`` that you accept for now, so that it does not block."""
 
     check: Annotated[str, Field(pattern=r"^[a-z0-9_]+$")]
+    """The name of the check, as the finding shows it."""
     target: str
+    """The target, as the finding shows it."""
     reason: Annotated[str, AfterValidator(_in_words)]
+    """Why you accept the finding."""
     until: date
+    """The last day on which it is accepted."""
 
 
 class NotApplicable(Part):
-    """A check of ``blackstart verify`` that does not apply to these targets, and why.
+    """A check of ``blackstart verify`` that does not apply to some targets.
 
-    It has no date: a problem that is accepted for a while belongs into ``accept``.
+    This entry never expires. For a real problem that you accept for a while, use ``accept``.
     """
 
     check: Annotated[str, Field(pattern=r"^[a-z0-9_]+$")]
+    """The name of the check."""
     targets: Annotated[tuple[str, ...], Field(min_length=1)]
+    """The targets to which it does not apply."""
     reason: Annotated[str, Field(min_length=1)]
+    """Why it does not apply."""
 
 
 class Probing(Part):
-    """How often probes ask, in Hz; at most 5 DNS queries a second go to one server.
-
-    ``looks_at_once`` is how many of the three snapshots of ``verify`` and ``graph`` (the site, its
-    hosts' boots, its APIs) run in parallel: fewer where hosts have little processor to spare.
-    """
+    """How much load blackstart's probes and queries put on the site."""
 
     rate_hz: Annotated[float, Field(ge=0.1, le=20)] = 1.0
+    """Probes per second for each target. A DNS server gets at most 5 queries per second."""
     timeout: Annotated[float, within("100ms", "30s")] = 2.0
+    """How long a probe waits for an answer."""
     looks_at_once: Annotated[int, Field(ge=1, le=3)] = 3
+    """How many of the three snapshots that ``verify`` and ``graph`` take (site state, boot
+    configuration, APIs) are read in parallel. Lower it for hosts with little spare CPU."""
 
 
 class Inventory(Part):
-    """What a drill may touch, and all that must work again after it.
-
-    ``domain`` is that of the machines' names. ``dead_man`` is how long a target waits for the
-    harness before it undoes a fault by itself, ``settle`` how long after a recovery facts may still
-    change, ``hold`` for how long everything must then answer without a gap. ``real`` and
-    ``stand_ins`` are told in reports: which systems are genuine. ``rack`` marks the inventory of
-    the embedded lab. After each drill and ``verify``, monitoring is told: ``metrics`` is a file for
-    the textfile collector of Prometheus, ``mqtt`` a reference to the URL of a broker that Home
-    Assistant listens to (``mqtts://USER:PASSWORD@HOST``).
-    """
+    """A site: its machines and services, their recovery objectives, and the faults you permit."""
 
     site: Hostname
+    """The name of the site. A drill changes nothing unless you pass this name to ``--arm``."""
     rack: Literal["pve", "libvirt"] | None = None
+    """Marks the inventory of the built-in practice rack. Leave it out for your own site."""
     domain: Domain
+    """The DNS domain of the machines, such as ``home.arpa``."""
     ssh: Ssh = SshAccess.model_construct()
+    """The default ssh login for all hosts, or ``none`` if blackstart must not log in anywhere."""
     proxmox: ProxmoxAccess | None = None
+    """Access to the Proxmox VE API."""
     nodes: Annotated[dict[Hostname, Node], Field(min_length=1)]
+    """The physical machines and standalone hosts."""
     guests: dict[Hostname, Guest] = {}
+    """The virtual machines and containers."""
     dns: Dns | None = None
+    """The DNS servers and the names that they must resolve."""
     compose: dict[Label, ComposeProject] = {}
+    """The Docker Compose projects."""
     services: dict[Label, Service] = {}
+    """The HTTP and TCP services to probe."""
     certificates: dict[Label, Certificate] = {}
+    """The TLS endpoints whose certificates are tied to an IP address."""
     mounts: dict[Label, NfsMount] = {}
+    """The NFS and SMB mounts to probe."""
     maas: Maas | None = None
+    """Access to the MAAS API."""
     dhcp: dict[Label, DhcpServer] = {}
+    """The DHCP servers."""
     k3s: K3s | None = None
+    """The k3s cluster."""
     virtual_addresses: dict[Label, VirtualAddress] = {}
+    """The IP addresses that move between machines."""
     never_down: dict[Label, NeverDown] = {}
+    """The redundant groups that no drill may take down completely."""
     dead_man: Annotated[float, within("10s", "1h")] = 60.0
+    """The dead-man timer: how long a target waits without contact from blackstart before it reverts
+    a fault by itself."""
     backups: Backups = Backups.model_construct()
+    """The backups that must exist before a drill."""
     rehearse: Rehearse = Rehearse.model_construct()
+    """Limits for restore rehearsals."""
     restores: dict[Label, OwnRestore] = {}
+    """The backups that a command of yours restores in a rehearsal."""
     ups: Ups | None = None
+    """The UPS, in short form."""
     power: Power | None = None
+    """The UPS units and what is plugged into them."""
     window: Window | None = None
+    """The times at which drills may run."""
     notify: Notify | None = None
+    """Where notifications are sent."""
     metrics: MetricsFile | None = None
+    """A ``.prom`` file for Prometheus's textfile collector, written after each drill and
+    ``verify``."""
     page: PageFile | None = None
+    """An ``.html`` file for the status page, written after each drill and ``verify``."""
     mqtt: Reference | None = None
+    """A reference to the URL of an MQTT broker (``mqtts://USER:PASSWORD@HOST``). Results are
+    published there for Home Assistant after each drill and ``verify``."""
     tolerate: tuple[Tolerance, ...] = ()
+    """The differences after a drill that you tolerate."""
     accept: tuple[Acceptance, ...] = ()
+    """The findings that you accept until a date."""
     not_applicable: tuple[NotApplicable, ...] = ()
+    """The checks that do not apply to some targets."""
     probing: Probing = Probing.model_construct()
+    """The rate and timeout of probes."""
     hold: Annotated[float, within("1s", "1h")] = 60.0
+    """The hold time: how long everything must answer without interruption to count as recovered."""
     settle: Annotated[float, within("0s", "1h")] = 30.0
+    """How long after a recovery the site may take to return to its earlier state, for example while
+    DNS caches expire."""
     real: tuple[str, ...] = ()
+    """The systems of the site that are the real product, as text for reports."""
     stand_ins: tuple[str, ...] = ()
+    """The systems of the site that are emulated, as text for reports."""
 
     @model_validator(mode="after")
     def _default_to_pvesh(self) -> Inventory:
@@ -571,8 +661,9 @@ class Inventory(Part):
 
     @property
     def supplies(self) -> dict[str, PowerSupply]:
-        """Every declared UPS by its label. That of ``ups`` is its name, and its ``feeds`` are
-        empty: they are not declared."""
+        """Every declared UPS by its label. The one in ``ups`` has its name as label, and no
+        ``feeds``.
+        """
         supplies = dict(self.power.supplies) if self.power is not None else {}
         ups = self.ups
         if ups and not any((it.host, it.name) == (ups.host, ups.name) for it in supplies.values()):
@@ -580,22 +671,22 @@ class Inventory(Part):
         return supplies
 
     def may_break(self, target: str) -> Consents:
-        """The faults that a node or guest has opted in to; none for an undeclared one."""
+        """Return the faults that a node or guest consents to; none for an undeclared target."""
         declared = self.nodes.get(target) or self.guests.get(target)
         return declared.may_break if declared is not None else {}
 
     def rpo_of(self, guest: str) -> float:
-        """How old the newest backup of a declared guest may be, in seconds."""
+        """Return the maximum age of a guest's newest backup, in seconds."""
         own = self.guests[guest].rpo
         return self.backups.guests_max_age if own is None else own
 
     def restore_budget_of(self, guest: str) -> float | None:
-        """Seconds from a restore of a declared guest until it serves; ``None``: not declared."""
+        """Return the seconds within which a restored guest must be serving; ``None`` if not set."""
         own = self.guests[guest].restore_budget
         return self.backups.restore_budget if own is None else own
 
     def ssh_of(self, host: str) -> SshAccess | None:
-        """The ssh access for a node or guest; ``None`` without a login."""
+        """Return the ssh settings of a node or guest; ``None`` if it has no login."""
         node, guest = self.nodes.get(host), self.guests.get(host)
         if node is None and (guest is None or not guest.ssh):
             return None
@@ -603,5 +694,5 @@ class Inventory(Part):
         return None if access == "none" else access
 
     def guests_of(self, node: str) -> dict[str, Guest]:
-        """Guests declared to live on a node, by name."""
+        """Return the guests that are declared on a node, by name."""
         return {name: guest for name, guest in self.guests.items() if guest.node == node}

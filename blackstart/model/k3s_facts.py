@@ -6,14 +6,16 @@ from blackstart.model.observed import Observed, Record
 
 
 class K3sNode(Record):
-    """One node, as the control plane knows it.
+    """A Kubernetes node, as the control plane reports it.
 
-    ``ready`` is its condition ``Ready``; ``why`` the message of the kubelet, or of the node
-    controller when the kubelet has gone silent. ``addresses`` are those of type ``InternalIP``:
-    under k3s the ones that the node had when its k3s last started (k3s-io/k3s issue 2827), at which
-    its peers reach it. ``cordoned``: no new pod is put there (``kubectl cordon``); ``full``: it is
-    short of disk space and evicts pods (condition ``DiskPressure``). ``roles`` are those that
-    kubectl shows, such as ``control-plane`` and ``etcd``.
+    Attributes:
+        ready: Its condition ``Ready``.
+        why: The kubelet's message, or the node controller's if the kubelet is silent.
+        addresses: Its ``InternalIP`` addresses, at which its peers reach it. Under k3s, these are
+        the ones that it had when k3s last started (k3s-io/k3s issue 2827).
+        cordoned: Whether it accepts no new pods (``kubectl cordon``).
+        full: Whether it is short of disk space and evicts pods (``DiskPressure``).
+        roles: The roles that kubectl shows, such as ``control-plane`` and ``etcd``.
     """
 
     name: str
@@ -26,11 +28,10 @@ class K3sNode(Record):
 
 
 class K3sServer(Record):
-    """One server of the cluster. ``address`` is where it was asked.
+    """The state of one k3s server, queried at ``address``.
 
-    ``failing`` are the failed checks at ``/readyz``, none when it is ready; ``carried`` the
-    addresses in the certificate of its API, ``verified`` whether that is valid for the declared CA
-    and ``address``.
+    ``failing`` lists the failed checks of ``/readyz``. ``carried`` are the addresses in its API
+    certificate, and ``verified`` is whether that is valid for the declared CA and ``address``.
     """
 
     address: str
@@ -40,11 +41,11 @@ class K3sServer(Record):
 
 
 class K3sFacts(Record):
-    """The k3s cluster, as its API says."""
+    """The state of the k3s cluster, read from its API."""
 
     version: Observed[str]
     """The version of Kubernetes."""
     nodes: Observed[tuple[K3sNode, ...]]
-    """Its nodes."""
+    """The cluster's nodes."""
     servers: dict[str, K3sServer]
-    """Its servers, by their names in the inventory."""
+    """The cluster's servers, by their names in the inventory."""

@@ -1,4 +1,4 @@
-"""libvirt as the model knows it: a connection for each of its drivers, and virsh(1) on each."""
+"""The description of libvirt: a connection for each of its drivers, and the virsh(1) commands."""
 
 from __future__ import annotations
 
@@ -24,27 +24,33 @@ trees() {
         esac
     done
 }"""
-"""Defines ``trees`` for scripts: rows as of ``domblklist`` from ``dumpxml``. A container has
-directories (or images) in place of disks, and virsh has no table of them."""
+"""Defines the shell function ``trees``, which turns ``dumpxml`` into rows like ``domblklist``'s.
+
+A container has directories or images instead of disks, and virsh has no command to list them.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Connection:
-    """One driver of libvirt: ``driver`` is its name in paths and in the name of its own daemon."""
+    """A connection to one libvirt driver; ``driver`` is its name in paths and daemon names."""
 
     uri: LibvirtUri
     driver: Literal["qemu", "lxc"]
 
     @property
     def virsh(self) -> str:
-        """virsh(1) for scripts. Without ``--connect`` a user other than root would ask a libvirt of
-        their own."""
+        """The virsh command for scripts; ``--connect`` keeps non-root users off their session
+        daemon.
+        """
         return f"virsh --connect {self.uri}"
 
     @property
     def info(self) -> str:
-        """Defines ``info DOMAIN`` for scripts: ``dominfo``, also of a container that has just
-        started. Of that one virsh prints everything but the security label, and fails."""
+        """The definition of the shell function ``info DOMAIN``, a tolerant ``virsh dominfo``.
+
+        For a container that has just started, virsh prints everything but the security label, and
+        fails.
+        """
         return f"""\
 info() {{
     said=$(LC_ALL=C {self.virsh} dominfo "$1") || case $said in *State:*) ;; *) return 1 ;; esac
@@ -53,15 +59,15 @@ info() {{
 
     @property
     def by_hand(self) -> str:
-        """virsh for a person, who is root there."""
+        """The virsh command to show to a user, who is assumed to be root on the host."""
         return "virsh" if self == QEMU else f"virsh -c {self.uri}"
 
     @property
     def has_started(self) -> str:
-        """Ends a script that would wake libvirt.
+        """A script prefix that exits if a query would start libvirt.
 
-        By its socket the first question after a boot starts it, and it then starts its guests: they
-        would not have come back by themselves.
+        The first query after a boot would start libvirt through its socket, and with it the guests,
+        hiding that they did not come back by themselves.
         """
         return f"""\
 systemctl is-active --quiet libvirtd.service virt{self.driver}d.service ||
@@ -93,7 +99,7 @@ def _virsh(connection: Connection, name: Literal["virsh", "virsh-lxc"], agent: s
         card_is_known=(
             f"for domain in {domains}; do {virsh} domiflist \"$domain\"; done | grep -qi '{{mac}}'"
         ),
-        # Asked again: libvirt may have been starting when the card was looked for.
+        # Query again: libvirt may still have been starting during the search for the MAC.
         knows_cards=(
             f"{virsh} list --all >/dev/null && "
             f"! {virsh} domiflist {{id}} 2>/dev/null | grep -qi '{{mac}}'"

@@ -13,11 +13,11 @@ class Located(Record):
 
     @property
     def where(self) -> str:
-        """``/etc/fstab:7``, as evidence cites it."""
+        """The file and line as evidence cites them, such as ``/etc/fstab:7``."""
         return f"{self.file}:{self.line}"
 
 
 class Line(Located):
-    """A line, or the relevant part of it."""
+    """The text of a line in a host's file, or the relevant part of it."""
 
     text: str

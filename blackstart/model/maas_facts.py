@@ -1,7 +1,7 @@
-"""What MAAS says of addresses, names and its own services.
+"""Records for MAAS's addresses, DNS names and services.
 
 Terms are those of the MAAS API 2.0 (https://maas.io/docs/api). A list counts as read only with a
-key that may see all of it: MAAS leaves out what a key may not see and answers 200.
+key that may see all of it, because MAAS silently omits what a key may not see.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class Reservation(Record):
 
     @property
     def fixes(self) -> bool:
-        """Whether the interface gets this address from DHCP at every start.
+        """Whether DHCP gives the interface this address at every start.
 
         MAAS writes a ``host`` block for an address with an interface (``make_hosts_for_subnets``,
         maasserver/dhcp.py); without one it only keeps the address from other clients. Of several
@@ -60,7 +60,7 @@ class Link(Record):
 
 
 class Interface(Record):
-    """A network card that MAAS knows; ``mac`` in lower case, ``None`` where it has none."""
+    """A network interface in MAAS; ``mac`` is in lower case, or ``None`` if it has none."""
 
     name: str
     mac: str | None
@@ -68,10 +68,10 @@ class Interface(Record):
 
 
 class MaasNode(Record):
-    """A machine (installed by MAAS) or a device (only addressed by MAAS).
+    """A MAAS machine (which MAAS installs) or device (to which it only assigns an address).
 
-    ``power``: how MAAS switches a machine on (``ipmi``, ``virsh``, ``lxd``, ...); ``pod``: the VM
-    host that it was made on.
+    ``power`` is the machine's power type (``ipmi``, ``virsh``, ``lxd`` ...), and ``pod`` the VM
+    host that it was created on.
     """
 
     system_id: str
@@ -84,9 +84,10 @@ class MaasNode(Record):
 
 
 class Subnet(Record):
-    """A subnet: whether MAAS serves DHCP on it and from which rack controllers (system ids).
+    """A subnet in MAAS; ``racks`` are the system ids of the rack controllers that serve its DHCP.
 
-    More than one rack is DHCP failover. ``managed``: MAAS assigns its addresses.
+    More than one rack means DHCP failover. ``managed`` is whether MAAS assigns the subnet's
+    addresses.
     """
 
     id: int
@@ -100,7 +101,7 @@ class Subnet(Record):
 
 
 class DynamicRange(Record):
-    """A dynamic range, first and last address included."""
+    """A dynamic DHCP range in MAAS, including both ends."""
 
     subnet: int
     first: str
@@ -131,7 +132,7 @@ class RackService(Record):
 
     @property
     def left_to_the_region(self) -> bool:
-        """Whether the region controller on the same machine runs it, under a name of its own.
+        """Whether the region controller on the same machine runs this service under another name.
 
         MAAS never reports a state for ``ntp_rack``, ``dns_rack``, ``proxy_rack`` and
         ``syslog_rack`` there, as ``ntp_region``, ``bind9``, ``proxy`` and ``syslog_region`` do
@@ -141,10 +142,10 @@ class RackService(Record):
 
     @property
     def unheard(self) -> bool:
-        """Whether MAAS has no report of it.
+        """Whether MAAS has received no status report for this service.
 
-        Without a connection to ``rackd`` MAAS calls its services dead and gives no reason. One
-        that was found dead always has a reason.
+        Without a connection to ``rackd``, MAAS marks its services dead and gives no reason. A
+        service that was actually found dead always has a reason.
         """
         return not self.info and self.status in ("dead", "unknown")
 
@@ -158,16 +159,16 @@ class RackController(Record):
 
     @property
     def just_started(self) -> bool:
-        """Whether the region controller on the same machine has not yet looked at its services."""
+        """Whether the region controller on the same machine has not yet checked its services."""
         own = [self.services[name] for name in _OF_THE_REGION if name in self.services]
         return bool(own) and all(service.unheard for service in own)
 
 
 class BootImage(Record):
-    """A boot image; ``complete``: its newest version is fully downloaded.
+    """A MAAS boot image; ``complete`` is whether its newest version is fully downloaded.
 
-    Only that proves an import: the call that starts one answers 200 even when it then fails.
-    ``size`` in bytes.
+    Only that proves an import, because the call that starts one returns 200 even if it then fails.
+    ``size`` is in bytes.
     """
 
     id: int
@@ -190,31 +191,30 @@ class MaasEvent(Record):
 
 
 class MaasFacts(Record):
-    """What MAAS says of addresses, names, images and its own services."""
+    """The addresses, DNS names, images and service states that MAAS reports."""
 
     version: Observed[MaasVersion]
-    """Its version."""
+    """The version of MAAS."""
     administrator: Observed[bool]
     """Whether the key belongs to an administrator, who alone sees everything."""
     reservations: Observed[tuple[Reservation, ...]]
     """Every reserved address, of whatever kind; unknown when one of the lists could not be read.
     Without ``nodes`` the host names are missing."""
     nodes: Observed[tuple[MaasNode, ...]]
-    """Its machines and devices."""
+    """The machines and devices in MAAS."""
     subnets: Observed[tuple[Subnet, ...]]
-    """Its subnets."""
+    """The subnets in MAAS."""
     dynamic_ranges: Observed[tuple[DynamicRange, ...]]
-    """The ranges from which it gives addresses to anybody."""
+    """The dynamic ranges, from which any client can get an address."""
     dns_records: Observed[tuple[DnsRecord, ...]]
-    """The DNS records that it serves."""
+    """The DNS records that MAAS serves."""
     racks: Observed[tuple[RackController, ...]]
-    """Its rack controllers."""
+    """The rack controllers."""
     images: Observed[tuple[BootImage, ...]]
-    """Its boot images."""
+    """The boot images."""
     importing: Observed[bool]
-    """Whether it imports images now; false proves nothing, as this is a lock that is rarely
-    seen."""
+    """Whether MAAS is importing images. False proves nothing: this lock is rarely visible."""
     syncs_by_itself: Observed[bool]
-    """Whether it imports images by itself, every hour."""
+    """Whether MAAS imports images automatically, every hour."""
     events: Observed[tuple[MaasEvent, ...]]
-    """Its newest events, the newest first."""
+    """The latest events, newest first."""

@@ -1,11 +1,11 @@
-"""One bounded test of a network mount, and what its result means.
+"""The shell command that probes a network mount with a timeout, and the parser of its result.
 
-``stat -f`` asks the server every time; a directory is served from the client's cache (nfs(5):
-``acdirmax``). But a server that has just started answers ``stat`` while files cannot be opened: for
-up to 90 s it waits for clients to reclaim their open files (the grace period of NFSv4). So the test
-also opens a file that does not exist: the server reports it missing only after the grace period,
-and none of the owner's files is read. Only SIGKILL ends a process that waits for a dead server
-(nfs(5) on ``intr``), so the test is bounded by that.
+``stat -f`` queries the server every time, whereas a directory listing comes from the client's cache
+(nfs(5): ``acdirmax``). But a server that has just started answers ``stat`` while files cannot be
+opened: for up to 90 s it waits for clients to reclaim their open files (the NFSv4 grace period). So
+the probe also opens a file that does not exist: the server reports it missing only after the grace
+period, and none of the user's files is read. Only SIGKILL ends a process that waits for a dead
+server (nfs(5) on ``intr``), so the timeout uses that.
 """
 
 from __future__ import annotations
@@ -20,14 +20,15 @@ PORTS = {"nfs": 2049, "smb": 445}
 KILLED = 137
 """Exit code of timeout(1) when it had to kill: 128 + SIGKILL."""
 MISSING = ".blackstart-$$"
-"""A new file name for each test: the client remembers which names do not exist."""
+"""A new file name for each probe, because the client caches which names do not exist."""
 NOT_ASKED = frozenset({125, 126, 127})
 """Exit codes of timeout(1) and sh(1) for a test that could not run."""
 _STALE = ("Stale file handle", "Permission denied")
 
 
 class MountState(StrEnum):
-    """Result of one test. ``FAILS`` is an error, such as a ``soft`` mount gives."""
+    """The result of probing a mount. ``FAILS`` is an I/O error, such as a ``soft`` mount returns.
+    """
 
     ANSWERS = "answers"
     HANGS = "hangs"
@@ -38,14 +39,14 @@ class MountState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class MountAnswer:
-    """The state of a mount; ``detail`` for a person."""
+    """The state of a probed mount, with a ``detail`` for the user."""
 
     state: MountState
     detail: str = ""
 
 
 def question(path: str, bound_s: int) -> str:
-    """The shell line that tests the mount at ``path``, within ``bound_s`` seconds.
+    """Return the shell command that probes the mount at ``path``, with a timeout of ``bound_s``.
 
     timeout(1) kills itself as well, which ``exit $?`` turns into an exit status.
     """
@@ -55,14 +56,15 @@ def question(path: str, bound_s: int) -> str:
 
 
 def open_in(directory: str) -> str:
-    """Shell text that waits until files in a directory can be opened; it always succeeds."""
+    """Return a shell command that blocks until files in a directory can be opened, then succeeds.
+    """
     return f'{{ true <"{directory}/{MISSING}"; }} 2>/dev/null || true'
 
 
 def understand(
     path: str, bound_s: int, exit_code: int, stdout: str, stderr: str
 ) -> MountAnswer | None:
-    """What the line printed means; ``None`` when the host could not even ask."""
+    """Parse the result of a mount probe; return ``None`` if the host could not run the probe."""
     if exit_code in NOT_ASKED:
         return None
     if exit_code == KILLED:

@@ -1,6 +1,6 @@
-"""What an entry of fstab means: whether it is required, its servers, its device.
+"""Interprets fstab entries and mounts: whether a boot needs them, their servers and devices.
 
-Types and options are those of mount(8), systemd.mount(5), nfs(5), mount.cifs(8), mount.ceph(8).
+Types and options are those of mount(8), systemd.mount(5), nfs(5), mount.cifs(8) and mount.ceph(8).
 """
 
 from __future__ import annotations
@@ -99,17 +99,17 @@ _SAME = {
 
 
 def is_network(fstype: str) -> bool:
-    """Whether a file system of this type has a server."""
+    """Return whether a file system type is a network file system."""
     return fstype in NETWORK
 
 
 def waits_by_itself(line: FstabLine) -> bool:
-    """Whether systemd knows by the type that it comes from the network; others want ``_netdev``."""
+    """Return whether systemd recognises an entry's type as a network one, without ``_netdev``."""
     return line.fstype.removeprefix("fuse.") in _KNOWN_TO_SYSTEMD
 
 
 def is_from_network(line: FstabLine) -> bool:
-    """The same for an entry; ``sshfs#USER@HOST:`` of type ``fuse`` names its program first."""
+    """Return whether an fstab entry is a network mount, also in the form ``sshfs#USER@HOST:``."""
     return is_network(_real_type(line))
 
 
@@ -146,46 +146,48 @@ def _is_typo(word: str, meant: str) -> bool:
 
 
 def is_remote(line: FstabLine) -> bool:
-    """Whether it belongs to ``remote-fs.target``, whose failure does not stop a boot."""
+    """Return whether an entry belongs to ``remote-fs.target``, whose failure does not stop a boot.
+    """
     return is_from_network(line) or "_netdev" in line.options
 
 
 def origin(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
-    """The entry that has the data of this one: itself, or for a directory or file that is mounted
-    at a second place the entry below which that is, which systemd mounts first."""
+    """Follow a bind mount to the fstab entry that holds its data; return other entries unchanged.
+    """
     others = [item for item in lines if item.path != line.path]
     found = None if line.spec.startswith("/dev/") else below(line.spec, others)
     return line if found is None else origin(found, others)
 
 
 def below(path: str, lines: Iterable[FstabLine]) -> FstabLine | None:
-    """The entry on whose file system a path is; ``None`` for the root's."""
+    """Return the fstab entry whose file system contains a path; ``None`` for the root file system.
+    """
     found = (it for it in lines if it.path != "/" and f"{path}/".startswith(f"{it.path}/"))
     return max(found, key=lambda item: len(item.path), default=None)
 
 
 def is_swap(line: FstabLine) -> bool:
-    """Whether it is swap space and no file system."""
+    """Return whether an fstab entry is swap space."""
     return line.fstype == "swap"
 
 
 def at_boot(line: FstabLine) -> bool:
-    """Whether it is mounted at boot or at the first access."""
+    """Return whether an fstab entry is mounted automatically, at boot or on first access."""
     return "noauto" not in line.options or on_demand(line)
 
 
 def on_demand(line: FstabLine) -> bool:
-    """Whether it is mounted at the first access (``x-systemd.automount``)."""
+    """Return whether an fstab entry is mounted on first access (``x-systemd.automount``)."""
     return "x-systemd.automount" in line.options
 
 
 def mounted_with(line: FstabLine) -> tuple[str, ...]:
-    """The units that mount it when they start, in place of every boot (systemd.mount(5))."""
+    """Return the units that pull in an fstab entry when they start, instead of every boot."""
     return tuple(it.partition("=")[2] for it in line.options if it.startswith(_WITH))
 
 
 def is_required(line: FstabLine) -> bool:
-    """Whether the boot fails, or stops in the emergency shell, without it."""
+    """Return whether a boot fails, or stops in the emergency shell, without this fstab entry."""
     if not at_boot(line) or on_demand(line):
         return False
     return any(f"{_WITH[1]}{it}" in line.options for it in ALL_OF_FSTAB) or not (
@@ -194,7 +196,7 @@ def is_required(line: FstabLine) -> bool:
 
 
 def is_optional(line: FstabLine) -> bool:
-    """Return whether it has ``nofail``, which systemd also adds to NFS's ``bg``."""
+    """Return whether an entry has ``nofail``, which systemd also implies for NFS's ``bg``."""
     return "nofail" in line.options or _in_background(line)
 
 
@@ -203,10 +205,10 @@ def _in_background(line: FstabLine) -> bool:
 
 
 def remedy(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
-    """How a mount from the network neither delays a boot nor gives up before its server is up.
+    """Return the fix that keeps network mounts from delaying a boot or giving up too early.
 
-    The same words for every check of these, so that following one never turns another red. A
-    container has no automount (/dev/autofs), so NFS is tried in the background there.
+    All related checks use this same fix, so that following one never makes another fail. A
+    container has no automount (/dev/autofs), so there NFS is retried in the background.
     """
     wanted, besides = "x-systemd.automount", ""
     if facts.container.value:
@@ -225,10 +227,10 @@ def remedy(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
 
 
 def is_bounded(line: FstabLine) -> bool:
-    """Whether a server that is down delays the boot no longer than the owner has said.
+    """Return whether an entry limits how long an unreachable server can delay the boot.
 
-    ``x-systemd.device-timeout`` applies only to devices: systemd ignores it here. A timeout of 0 or
-    ``infinity`` has no end.
+    ``x-systemd.device-timeout`` applies only to devices, so systemd ignores it here. A timeout of 0
+    or ``infinity`` is no limit.
     """
     return (
         on_demand(line)
@@ -238,10 +240,10 @@ def is_bounded(line: FstabLine) -> bool:
 
 
 def tries_s(line: FstabLine) -> float:
-    """For how many seconds a boot tries to mount this from the network; 0 for a single attempt.
+    """Return for how many seconds a boot retries a network mount; 0 for a single attempt.
 
-    systemd stops a mount after 90 s by default, mount.nfs after ``retry`` minutes, 2 by default.
-    With ``bg`` neither does (systemd.mount(5), nfs(5)). Other types are tried once.
+    systemd stops a mount after 90 s by default, and mount.nfs after ``retry`` minutes, 2 by
+    default. With ``bg`` neither does (systemd.mount(5), nfs(5)). Other types are tried once.
     """
     if on_demand(line):
         return inf
@@ -254,7 +256,7 @@ def tries_s(line: FstabLine) -> float:
 
 
 def _span_s(text: str) -> float:
-    """Seconds of a time span such as ``90`` or ``1min 30s`` (systemd.time(7)); else infinity."""
+    """Parse a systemd time span such as ``1min 30s`` into seconds; infinity if 0 or invalid."""
     parts = _SPAN.findall(text)
     if "".join("".join(part) for part in parts) != text.replace(" ", "") or not parts:
         return inf
@@ -262,9 +264,9 @@ def _span_s(text: str) -> float:
 
 
 def servers(line: FstabLine) -> tuple[str, ...]:
-    """Addresses or names of a network mount's servers; empty when they are unknown."""
+    """Return the addresses or names of a network mount's servers; empty if they are unknown."""
     given = dict(option.partition("=")[::2] for option in line.options)
-    # It needs no name then (mount.cifs(8)).
+    # With this option, mount.cifs(8) does not resolve the name.
     if line.fstype in ("cifs", "smb3") and (address := given.get("ip") or given.get("addr")):
         return (address,)
     if line.fstype in ("ceph", "fuse.ceph") and (monitors := given.get("mon_addr")):
@@ -284,7 +286,7 @@ def _servers(source: str, fstype: str) -> tuple[str, ...]:
 
 
 def server_in(source: str, fstype: str) -> str:
-    """Address or name of the first server of what is mounted; empty for a local file system."""
+    """Return the first server in a mount's source; empty for a local file system."""
     if fstype == "fuse" and _URL.match(source):  # davfs2, once it is mounted
         fstype = "davfs"
     return next(iter(_servers(source, fstype)), "") if is_network(fstype) else ""
@@ -306,7 +308,7 @@ def _without_port(text: str) -> str:
 
 
 def is_address(text: str) -> bool:
-    """Whether no resolver is needed for it."""
+    """Return whether text is an IP address rather than a name that needs resolving."""
     try:
         ip_address(text.partition("%")[0])
     except ValueError:
@@ -315,20 +317,23 @@ def is_address(text: str) -> bool:
 
 
 def is_kernel_name(spec: str) -> bool:
-    """Whether it names a disk by the order in which the kernel found it (/dev/sdb1)."""
+    """Return whether a device name depends on the kernel's detection order, like /dev/sdb1."""
     return _KERNEL_NAME.match(spec) is not None
 
 
 def is_alone(spec: str, devices: Iterable[BlockDevice]) -> bool:
-    """Whether it is on the only disk of its kind (/dev/vda1), which no other takes the name of."""
+    """Return whether a device is on the only disk of its kind (/dev/vda1), so its name is stable.
+    """
     kind = _LASTS_ALONE.match(spec)
     found = {it.path.replace("/mapper/", "/dm-") for it in devices if it.kind != "part"}
     return kind is not None and sum(path.startswith(kind[0]) for path in found) == 1
 
 
 def disks(line: FstabLine) -> tuple[str, ...]:
-    """Every disk that an entry names: bcachefs has several in one word, others name further ones
-    in options (btrfs(5), xfs(5), ext4(5))."""
+    """Return every device that an fstab entry refers to.
+
+    bcachefs lists several in its source; btrfs, XFS and ext4 name further ones in their options.
+    """
     given = (option.partition("=") for option in line.options)
     more = tuple(value for key, _, value in given if key in _MORE_DISKS)
     first = line.spec.split(":") if line.fstype == "bcachefs" else [line.spec]
@@ -336,26 +341,27 @@ def disks(line: FstabLine) -> tuple[str, ...]:
 
 
 def is_numbered_device(path: str) -> bool:
-    """The same of any device, such as /dev/ttyUSB0 and /dev/dri/card1."""
+    """Return whether a device's number depends on detection order, like /dev/ttyUSB0."""
     return _DEVICE.match(path) is not None
 
 
 def is_numbered_array(spec: str) -> bool:
-    """Whether it names an array by a number, which only ``mdadm.conf`` keeps (/dev/md0)."""
+    """Return whether a source names a RAID array by number (/dev/md0), which needs ``mdadm.conf``.
+    """
     return _ARRAY_NUMBER.match(spec) is not None
 
 
 def names_a_device(line: FstabLine) -> bool:
-    """Whether its source is a block device."""
+    """Return whether the source of an fstab entry is a block device."""
     if "bind" in line.options or "rbind" in line.options or is_from_network(line):
         return False
     return line.spec.startswith("/dev/") or line.spec.partition("=")[0] in _TAGS
 
 
 def device(spec: str, facts: HostBootFacts) -> BlockDevice | None:
-    """The block device that a source names now; ``None`` when there is none.
+    """Return the block device that an fstab source currently refers to; ``None`` if there is none.
 
-    Call it only where ``devices`` and ``links`` are known.
+    Call this only if ``facts.devices`` and ``facts.links`` are known.
     """
     devices = facts.devices.value or ()
     tag, _, wanted = spec.partition("=")
@@ -373,14 +379,15 @@ def _tag(item: BlockDevice, tag: str) -> str:
 
 
 def same_type(declared: str, real: str) -> bool:
-    """Whether a file system of the ``real`` type mounts when declared as the other."""
+    """Return whether a file system of type ``real`` mounts when fstab declares it as ``declared``.
+    """
     return any(
         kind in ("auto", real) or real in _SAME.get(kind, ()) for kind in declared.split(",")
     )
 
 
 def on_top(mounted: Iterable[Mounted], path: str) -> Mounted | None:
-    """The mount that is visible at a path: of several there, the last."""
+    """Return the mount that is visible at a mount point: the last one, if there are several."""
     for link, target in _LINKED.items():
         if f"{path}/".startswith(f"{link}/"):
             path = target + path.removeprefix(link)
@@ -388,21 +395,23 @@ def on_top(mounted: Iterable[Mounted], path: str) -> Mounted | None:
 
 
 def holder(mounted: Iterable[Mounted], path: str) -> Mounted | None:
-    """The mounted file system that holds a path; ``None`` for the root file system."""
+    """Return the mounted file system that contains a path; ``None`` for the root file system."""
     holding = [item for item in mounted if f"{path}/".startswith(f"{item.target.rstrip('/')}/")]
     deepest = max((item.target for item in holding), key=len, default="/")
     return None if deepest == "/" else on_top(holding, deepest)
 
 
 def holding(mounts: Iterable[Mount], path: str) -> Mount | None:
-    """The mount that holds a path: the longest, and of two at one place the later (mount(8))."""
+    """Return the innermost mount that contains a path; of two at one mount point, the later."""
     found = [item for item in mounts if PurePosixPath(path).is_relative_to(item.target)]
     return max(reversed(found), key=lambda item: len(item.target), default=None)
 
 
 def _mounted_with_the_root(item: Mounted, mounted: Iterable[Mounted]) -> bool:
-    """Whether the initrd mounts it, or the first program of the system: /usr, the parts of an
-    overlay, the disk behind a root of images (ostree), the store of NixOS."""
+    """Return whether the initrd or init mounts this together with the root file system.
+
+    That covers /usr, the layers of an overlay, the disk behind an ostree root, and the NixOS store.
+    """
     root = on_top(mounted, "/")
     disk = on_top(mounted, "/sysroot")
     options = root.options if root is not None and root.fstype == "overlay" else ()
@@ -420,8 +429,7 @@ def _mounted_with_the_root(item: Mounted, mounted: Iterable[Mounted]) -> bool:
 
 
 def mounted_by_others(item: Mounted, mounted: Iterable[Mounted]) -> bool:
-    """Whether another program mounts it again: the initrd, autofs(5), a container engine, or a
-    login."""
+    """Return whether the initrd, autofs, a container engine or a login recreates this mount."""
     if _mounted_with_the_root(item, mounted):
         return True
     if item.source.startswith(_HOMES) and item.target.startswith("/home/"):
@@ -441,10 +449,10 @@ def mounted_by_others(item: Mounted, mounted: Iterable[Mounted]) -> bool:
 
 
 def holds_anothers_data(item: Mounted, mounted: Iterable[Mounted]) -> bool:
-    """Whether a disk of its own is where another program keeps all of its data, or a store of
-    Proxmox VE, which mounts only those of servers itself.
+    """Return whether a dedicated disk holds a container engine's data or a Proxmox VE storage.
 
-    Docker and kubelet may bind such a directory to itself: then the source is mounted twice.
+    Those programs do not mount such a disk themselves. Docker and kubelet may bind such a directory
+    to itself; the source is then mounted twice, and does not count.
     """
     whole = item.target in ("/var/lib/docker", *_ENGINES) or item.target.startswith(PVE_STORES)
     alone = sum(other.source == item.source for other in mounted) == 1
@@ -452,12 +460,12 @@ def holds_anothers_data(item: Mounted, mounted: Iterable[Mounted]) -> bool:
 
 
 def is_in_memory(item: Mounted) -> bool:
-    """Whether a boot empties it: also a file system on a disk in memory (zram), as Armbian has."""
+    """Return whether a mount is in memory (tmpfs, ramfs or zram), so that a reboot empties it."""
     return item.fstype in ("tmpfs", "ramfs") or _IN_MEMORY.match(item.source) is not None
 
 
 def is_lasting(item: Mounted) -> bool:
-    """Whether it is a disk's or a server's file system that only fstab or a unit mounts at boot."""
+    """Return whether this is a disk or network mount that needs an fstab entry or a mount unit."""
     owned = (*COMES_AND_GOES, *_ENGINES, *_LOGS_ON_DISK)
     theirs = any(f"{item.target}/".startswith(f"{directory}/") for directory in owned)
     lasts = item.fstype in DISK or is_network(item.fstype)

@@ -1,8 +1,8 @@
-"""Decides whether a user's line of shell, or stopping a unit, changes the network of a host.
+"""Decides whether a user's shell command, or stopping a unit, changes a host's network.
 
-Such a change may cut every way in but the management controller. Queries (``ip addr show``) and
-packet filters do not count: the dead-man undoes the latter on the host itself. No pattern can see
-into a script, so an own fault can also declare ``cuts_network=True``.
+Such a change may cut off every way in except the BMC. Queries (``ip addr show``) and packet filters
+do not count: the dead-man timer undoes the latter on the host itself. No pattern can see into a
+script, so a custom fault can also declare ``cuts_network=True``.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ _COMMANDS = (
 )
 _SYSFS_WRITE = rf"(>\s?|\btee\s{_OPTIONS}) /sys/(class/net/|bus/\w+/drivers/{_DRIVERS}/unbind)"
 _CHANGES = rf"(?x) \b({'|'.join(_COMMANDS)})(?![\w-]) | {_SYSFS_WRITE}"
-"""``re`` compiles it at its first use: every inventory imports this module."""
+"""Matches commands that change the network. Not precompiled: every inventory imports this."""
 
 
 def changes_network(line: str) -> bool:

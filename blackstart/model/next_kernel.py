@@ -1,4 +1,4 @@
-"""Which of a host's kernels boots next."""
+"""Determines which of a host's kernels boots next."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ _BOARD = re.compile(r"\+rpt-rpi-\w+$")
 
 
 def next_kernel(kernels: Kernels) -> str | None:
-    """The pinned release if it is there, else the newest one on disk (grub-mkconfig(8)); ``None``
-    for none.
+    """Return the kernel release that boots next: the pinned one if installed, else the newest.
 
-    On a board whose firmware chooses among kinds of kernels: the newest one of the running kind.
+    On a board whose firmware chooses among kernel flavours, only the running flavour counts.
+    Returns ``None`` if no kernel is installed.
     """
     if kernels.pinned in kernels.images:
         return kernels.pinned

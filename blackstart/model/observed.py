@@ -1,4 +1,4 @@
-"""One fact: a value and its source, or why it could not be read.
+"""``Observed``, the wrapper of every fact: a value with its source, or why it could not be read.
 
 Nothing may be concluded from a fact without a value.
 """
@@ -18,8 +18,10 @@ from blackstart.model.cause import Cause
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 DEFERRED = tuple(map(int, re.findall(r"\d+", VERSION)[:3])) >= (2, 14, 4)
-"""Whether a record's schema is built at its first use, which saves a quarter of a second. Older
-releases of pydantic do that without a lock, and cannot write a record that is not built yet."""
+"""Whether records build their schema on first use, which saves a quarter of a second.
+
+Older pydantic releases do that without a lock, and cannot serialise a record that is not built yet.
+"""
 
 
 class Record(BaseModel):
@@ -29,9 +31,9 @@ class Record(BaseModel):
 
 
 class Observed(Record, Generic[T]):
-    """A value, its source (``ssh pve1: cat /proc/...``, ``api GET ...``), or the error.
+    """A fact: a value or the error from reading it, with its source (``ssh pve1: cat ...``).
 
-    ``because`` names the endpoint that does not answer, when that is the reason. It is not saved.
+    ``because`` names the unreachable endpoint, if that caused the error. It is not saved.
     """
 
     value: T | None = None
@@ -41,7 +43,7 @@ class Observed(Record, Generic[T]):
 
     @property
     def known(self) -> bool:
-        """Whether the value was really read."""
+        """Whether the value was read successfully."""
         return self.error is None and self.value is not None
 
 
@@ -49,24 +51,25 @@ R = TypeVar("R", bound=Record)
 
 
 def lost(source: str, why: str | Exception) -> Observed[Any]:
-    """A fact that could not be read: the reason, and the cause that an error of a driver names."""
+    """Return a fact that could not be read, keeping the ``because`` of a driver's exception."""
     return Observed[Any](source=source, error=str(why), because=getattr(why, "because", None))
 
 
 def missing_because(seen: Observed[Any]) -> Observed[Any]:
-    """What would follow from a fact that could not be read: not known for the same reason."""
+    """Return an unknown fact that has the same source and error as the one it is derived from."""
     return Observed[Any](source=seen.source, error=seen.error, because=seen.because)
 
 
 def unread(kind: type[R], source: str, why: str | Exception) -> R:
-    """A record of which no fact could be read, each with source and reason."""
+    """Return a record of the given type in which every fact is unknown, with this source and error.
+    """
     return kind(**dict.fromkeys(kind.model_fields, lost(source, why)))
 
 
 def remembered(function: Callable[[*Ts], T]) -> Callable[[*Ts], T]:
-    """Keep the last result while the very same records are given: each guest's check needs it.
+    """Cache a function's last result for as long as it is called with the identical records.
 
-    Records do not change, but cannot be hashed.
+    Records are immutable but not hashable, so ``functools.cache`` does not work for them.
     """
     last: tuple[tuple[*Ts], T] | None = None
 

@@ -1,4 +1,4 @@
-"""The kernel's log line about an OOM kill (mm/oom_kill.c)."""
+"""Parses the kernel's log line about an OOM kill (mm/oom_kill.c)."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import re
 from blackstart.model.guest_tools import GuestId
 
 OOM_KILL = "oom-kill:"
-"""How the line that names the control group begins (from Linux 4.19 on)."""
+"""The prefix of the log line that names the control group (since Linux 4.19)."""
 # A QEMU guest is one process in its scope, a container a tree of groups (Proxmox VE 8 and 9);
 # pve-container@ holds the container's monitor. libvirt's scopes have the domain's name, in which
 # systemd writes "-" as "\x2d", and /dev/kmsg that as "\x5cx2d".
@@ -22,7 +22,7 @@ _GROUP = re.compile(r"oom-kill:\S*,task_memcg=(\S+?),task=")
 
 
 def killed_guest(line: str) -> GuestId | None:
-    """The id of the guest whose process was killed; ``None`` for any other process."""
+    """Return the id of the guest that an OOM log line is about; ``None`` for any other process."""
     group = _GROUP.search(line)
     guest = _GUEST.search(group[1]) if group is not None else None
     if guest is None:

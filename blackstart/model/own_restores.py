@@ -1,4 +1,4 @@
-"""The inventory entry for a backup that an owner's own command restores."""
+"""The inventory entry for a backup that the user's own command restores."""
 
 # Annotations are not postponed: pydantic would compile each of them again on import.
 import re
@@ -20,25 +20,30 @@ File = Annotated[str, AfterValidator(_file)]
 
 
 class OwnRestore(Part):
-    """A backup that a command of the owner's restores: restic, borg, a dump, a disk image.
+    """A backup that your own command restores in a rehearsal: restic, borg, a dump or an image.
 
-    ``command`` is a line of shell on ``host``, a node or a guest with ``ssh: true``. It restores
-    below the directory ``$INTO``, in which it begins; the file system of ``into`` needs room for
-    that. All else is read-only to it, but for the directories in ``writes``. What it restored is
-    proven by ``sentinel``, a file that must be in it as it is on the host now, or by ``proof``, a
-    line that exits with 0 there. ``written`` is a file that is written all the time: its restored
-    copy tells how old the backup is, which may be ``max_age``. ``budget`` is for the whole restore.
+    Give ``sentinel``, ``proof`` or both, so that the restored data can be verified.
     """
 
     host: Hostname
+    """The node or guest (with ``ssh: true``) on which the command runs."""
     command: ShellLine
+    """A shell command that restores the backup into the directory ``$INTO``, where it also starts.
+    Everything else is read-only to it, except the directories in ``writes``."""
     into: Path = "/var/tmp"  # noqa: S108 - a directory of our own is made there
+    """The directory below which ``$INTO`` is created. It needs room for the restored data."""
     writes: tuple[Path, ...] = ()
+    """Other directories that the command may write to."""
     sentinel: File | None = None
+    """A file whose restored copy must be identical to the file on the host now."""
     proof: ShellLine | None = None
+    """A shell command that runs in ``$INTO`` and exits with 0 if the restored data is good."""
     written: File | None = None
+    """A file that changes all the time. Its restored copy shows how old the backup is."""
     max_age: Duration = 8 * 86400.0
+    """The maximum age of the backup, as ``written`` shows it."""
     budget: Budget = 3600.0
+    """The time allowed for the whole restore."""
 
     @model_validator(mode="after")
     def _proves_something(self) -> "OwnRestore":

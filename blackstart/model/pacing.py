@@ -8,14 +8,14 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.parts import Part
 
 WAITED = ("budget", "boot_budget", "dead_man", "grace", "restore_budget", "settle", "timeout")
-"""Keys, in seconds, that bound a wait."""
+"""The inventory keys that are timeouts, in seconds."""
 T = TypeVar("T")
 
 
 def at_pace(inventory: Inventory, slowness: float) -> Inventory:
-    """The same site with every budget ``slowness`` times as long and slower probes.
+    """Return the inventory with its timeouts multiplied and its probe rate divided by ``slowness``.
 
-    ``hold``, for which a recovered target must stay up, is no wait and is not changed.
+    ``hold``, for which a recovered target must stay up, is not a timeout and is not changed.
     """
     return inventory if slowness == 1.0 else _slower(inventory, slowness)
 

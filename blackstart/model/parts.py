@@ -1,6 +1,6 @@
-"""Building blocks of an inventory: the base class of its parts, and how values are written.
+"""The base class of the inventory's sections, and validated types for their values.
 
-Every refusal names the value (unless it may be a secret) and shows the right form.
+Every error quotes the value (unless it may be a secret) and shows the correct form.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ def _reference(text: str) -> str:
 
 
 def _misspelt(text: str) -> str:
-    """What is wrong with a reference of a known kind. Never quoted: it may contain a secret."""
+    """Explain what is wrong with a ``file:`` or ``env:`` reference, without quoting a secret."""
     if text.startswith("file:"):
         return "file: needs an absolute path; write file:/path or file:~/path"
     if text.startswith("env:"):
@@ -72,7 +72,7 @@ def _file_reference(text: str) -> str:
 
 
 def hostname(text: str) -> str:
-    """A host name of RFC 1123, in lower case. Raises ``ValueError``."""
+    """Validate a lower-case host name (RFC 1123). Raises ``ValueError``."""
     if not _HOSTNAME.fullmatch(text):
         raise ValueError(
             f"{text!r} is not a valid host name; use lower-case letters, digits and hyphens"
@@ -87,7 +87,7 @@ def _path(text: str) -> str:
 
 
 def _path_problem(text: str) -> str:
-    """Name the reason why a path is refused, and the remedy."""
+    """Explain why a path is invalid, and how to correct it."""
     if not text.startswith("/"):
         return "is not an absolute path; write it as /mnt/nas, without spaces"
     if odd := re.search(r"[^A-Za-z0-9._/-]", text):
@@ -113,7 +113,7 @@ def _fqdn(text: str) -> str:
 
 
 def _domain(text: str) -> str:
-    """A domain may be one word: many routers call theirs ``lan``."""
+    """Validate a DNS domain. A single label is allowed, because many routers use ``lan``."""
     plain = text.rstrip(".").lower()
     return plain if _HOSTNAME.fullmatch(plain) else _fqdn(text)
 
@@ -127,10 +127,10 @@ def _label(text: str) -> str:
 
 
 def endpoint(text: str) -> str:
-    """An address and a port, as ``192.0.2.10:6443``; IPv6 in brackets. Raises ``ValueError``."""
+    """Validate an ``ADDRESS:PORT`` endpoint, with IPv6 in brackets. Raises ``ValueError``."""
     try:
         host, port = endpoint_parts(text if _ENDPOINT.fullmatch(text) else "")
-        # Not judged by its octets alone: to the C library those with a leading zero are octal.
+        # Checking the octets' range is not enough: the C library reads a leading zero as octal.
         address = _of_one_machine(ip_address(host))
     except ValueError:
         port = 0
@@ -140,7 +140,7 @@ def endpoint(text: str) -> str:
 
 
 class NoAddress(ValueError):
-    """The text is neither an IPv4 nor an IPv6 address."""
+    """Raised for text that is neither an IPv4 nor an IPv6 address."""
 
 
 def _ip(value: object) -> Ip:
@@ -151,9 +151,9 @@ def _ip(value: object) -> Ip:
 
 
 def _of_one_machine(address: Ip) -> Ip:
-    """Refuses 0.0.0.0 and :: (this machine itself), multicast groups and reserved networks.
+    """Reject addresses that cannot identify one host: unspecified, multicast or reserved ones.
 
-    Also link-local IPv6 addresses, which stand for another machine on each link.
+    Link-local IPv6 addresses are rejected too, because they mean another machine on each link.
     """
     unusable = address.is_unspecified or address.is_multicast
     unusable = unusable or (address.is_reserved and not address.is_loopback)
@@ -192,7 +192,7 @@ def _zone(text: str) -> str:
 
 
 def fingerprint(text: str) -> str:
-    """A certificate's SHA-256 in lower-case hexadecimal.
+    """Normalise a certificate's SHA-256 fingerprint to lower-case hexadecimal.
 
     Accepts what ``openssl x509 -fingerprint -sha256`` prints, with or without colons. Raises
     ``ValueError``.
@@ -243,7 +243,7 @@ class Part(BaseModel):
 
 
 def with_colons(fingerprint: str) -> str:
-    """A fingerprint as openssl(1) prints it, so that a person can compare the two."""
+    """Format a fingerprint as openssl(1) prints it, so that a user can compare the two."""
     digits = fingerprint.replace(":", "").upper()
     return ":".join(digits[at : at + 2] for at in range(0, len(digits), 2))
 

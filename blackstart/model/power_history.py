@@ -1,4 +1,4 @@
-"""A power history: what the mains and the battery do, step by step, and what comes of it."""
+"""A power history: a sequence of mains power and battery events, and its outcome."""
 
 from __future__ import annotations
 
@@ -20,8 +20,11 @@ _WORDS: Mapping[Happening, str] = {
 
 
 class PowerStep(Record):
-    """One step. It happens ``after_s`` seconds after the one before, or after what it waits for:
-    the machine ``while_stopping`` has begun to stop, or the outlets are off (``once_dark``)."""
+    """One event of a power history, ``after_s`` seconds after the previous one.
+
+    It can instead count from when the machine ``while_stopping`` begins to shut down, or from when
+    the UPS outlets go off (``once_dark``).
+    """
 
     what: Happening
     after_s: Annotated[float, Field(ge=0, le=LONGEST_WAIT_S)] = 0.0
@@ -35,7 +38,7 @@ class PowerStep(Record):
         return self
 
     def __str__(self) -> str:
-        """As one reads it aloud: ``mains return while pve1 stops``."""
+        """Describe the step, as in ``mains return while pve1 stops``."""
         what, later = _WORDS[self.what], whole_duration(self.after_s)
         if self.while_stopping is not None:
             if self.after_s:
@@ -49,33 +52,33 @@ class PowerStep(Record):
 def mains_fail(
     *, after_s: float = 0.0, while_stopping: str | None = None, once_dark: bool = False
 ) -> PowerStep:
-    """The mains fail, and every UPS goes on battery."""
+    """Return a step in which mains power fails and every UPS goes on battery."""
     return PowerStep(
         what="mains-fail", after_s=after_s, while_stopping=while_stopping, once_dark=once_dark
     )
 
 
 def battery_low(*, after_s: float = 0.0, while_stopping: str | None = None) -> PowerStep:
-    """The battery is low now, earlier than its runtime promised."""
+    """Return a step in which the battery becomes low, earlier than its runtime predicted."""
     return PowerStep(what="battery-low", after_s=after_s, while_stopping=while_stopping)
 
 
 def mains_return(
     *, after_s: float = 0.0, while_stopping: str | None = None, once_dark: bool = False
 ) -> PowerStep:
-    """The mains return."""
+    """Return a step in which mains power returns."""
     return PowerStep(
         what="mains-return", after_s=after_s, while_stopping=while_stopping, once_dark=once_dark
     )
 
 
 def in_words(history: Iterable[PowerStep]) -> str:
-    """``mains fail, battery low 10s later, mains return while pve1 stops``."""
+    """Describe a history, as in ``mains fail, battery low 10s later, mains return``."""
     return ", ".join(map(str, history))
 
 
 def check_history(history: tuple[PowerStep, ...]) -> None:
-    """Raise ``ValueError`` for steps that cannot follow each other."""
+    """Raise ``ValueError`` if the steps of a power history are in an impossible order."""
     mains = True
     for number, step in enumerate(history, start=1):
         if mains != (step.what == "mains-fail"):
@@ -87,23 +90,27 @@ def check_history(history: tuple[PowerStep, ...]) -> None:
 
 
 State = Literal["running", "stopping", "waiting", "off", "dark", "booting"]
-"""Of a machine. ``waiting``: stopped, and sleeping until it reboots (``POWEROFF_WAIT``); ``off``:
-it has power and is switched off; ``dark``: it has no power."""
+"""A machine's power state. ``waiting``: shut down, and sleeping until it reboots
+(``POWEROFF_WAIT``); ``off``: it has power but is switched off; ``dark``: it has no power.
+"""
 
 
 class Change(Record):
-    """Seconds after the first step at which a machine, a UPS or the mains took a new state."""
+    """A state change of a machine, a UPS or mains power, ``at_s`` seconds after the first step."""
 
     at_s: float
     who: str
     state: str
-    """A ``State``; of ``mains``: ``on``, ``off``; of ``ups/NAME``: ``battery``, ``low``, ``mains``,
-    ``forced`` (FSD), ``ordered`` (to cut its outlets), ``dark``, ``lit``. ``unknown``, of a machine
-    or a UPS: from here on its course depends on something that is not known."""
+    """The new state. For a machine, a ``State``; for ``mains``, ``on`` or ``off``; for
+    ``ups/NAME``, ``battery``, ``low``, ``mains``, ``forced`` (FSD), ``ordered`` (to cut its
+    outlets), ``dark`` or ``lit``. ``unknown`` means that what follows depends on an unknown
+    setting.
+    """
 
 
 class Edit(Record):
-    """One part of a fix, as a change to the setup. ``blackstart.power.remedies`` applies it."""
+    """One setting that a fix changes in the power setup; ``blackstart.power.remedies`` applies it.
+    """
 
     part: Literal["supply", "machine", "monitor", "network"]
     name: str
@@ -112,27 +119,27 @@ class Edit(Record):
 
 
 class Loss(Record):
-    """Why a machine stays off, or loses its power while it runs, and what prevents that."""
+    """Why a machine stays off or loses power while running, and how to prevent that."""
 
     cause: str
-    """A short fixed name, such as ``ignores-cut-on-mains``."""
+    """A reason code, such as ``ignores-cut-on-mains``."""
     why: str
     fix: str
     edits: tuple[Edit, ...] = Field(default=(), exclude=True)
-    """What ``fix`` says, as data. It is not saved."""
+    """The fix as a list of changed settings. It is not saved."""
 
     @property
     def expected(self) -> bool:
-        """Whether nothing was set up to prevent it: the machine has no UPS, or no monitor."""
+        """Whether the loss is unsurprising, because the machine has no UPS or no UPS monitor."""
         return self.cause in {"no-ups", "no-monitor"}
 
 
 class Outcome(Record):
-    """How a history ends.
+    """The outcome of a power history for each machine.
 
-    ``lost``: machines that stay off until they are switched on by hand. ``hard_cut``: machines that
-    lose their power before they have stopped. ``unproven``: machines whose end depends on something
-    that is not known, and what that is; they are in neither of the others.
+    ``lost`` machines stay off until they are switched on by hand. ``hard_cut`` machines lose power
+    before they have shut down. For ``unproven`` machines the outcome depends on something unknown,
+    which is named; they are in neither of the other groups.
     """
 
     changes: tuple[Change, ...] = ()

@@ -1,4 +1,4 @@
-"""What the harness and the rack's UPS say to each other."""
+"""The messages that blackstart exchanges with the practice rack's emulated UPS."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from blackstart.model.observed import Record
 from blackstart.model.power_history import LONGEST_WAIT_S, Change, PowerStep
 
 PATH = "/redfish/v1/Oem/Blackstart/Ups"
-"""At the management controller of the UPS's host; its actions are ``/Play`` and ``/Restore``."""
+"""The UPS's URL path on its host's BMC; the actions are ``/Play`` and ``/Restore``."""
 
 Seconds = Annotated[float, Field(ge=0, le=LONGEST_WAIT_S)]
 
 
 class Traits(Record):
-    """What kind of UPS it is; see ``power_setup.Supply``."""
+    """The timing and behaviour of the emulated UPS; see ``Supply`` in ``blackstart.power``."""
 
     runtime_s: Seconds = 600.0
     low_s: Seconds = 300.0
@@ -27,10 +27,11 @@ class Traits(Record):
 
 
 class Order(Record):
-    """A whole history, which the UPS plays to its end without the harness.
+    """A request to the emulated UPS to play a whole power history by itself.
 
-    It is over once nothing has changed for ``quiet_s`` after its last step, or ``bound_s`` after
-    its first. ``restore_after_s`` later the UPS restores the site, unless it was asked to before.
+    The history ends once nothing has changed for ``quiet_s`` after its last step, or ``bound_s``
+    after its first. ``restore_after_s`` later, the UPS restores the site unless it was asked to
+    earlier.
     """
 
     history: Annotated[tuple[PowerStep, ...], Field(min_length=2)]
@@ -41,10 +42,10 @@ class Order(Record):
 
 
 class Course(Record):
-    """How the last history went, or goes.
+    """The progress of the latest power history that the emulated UPS played.
 
-    ``ended`` has the state of each machine when it was over, ``unplayed`` the steps that never had
-    their moment, ``switched_on`` the machines that had to be switched on afterwards.
+    ``ended`` has each machine's state at the end, ``unplayed`` the steps whose condition never
+    occurred, and ``switched_on`` the machines that had to be switched on afterwards.
     """
 
     phase: Literal["idle", "playing", "over", "restoring"] = "idle"
@@ -56,12 +57,12 @@ class Course(Record):
 
     @property
     def lost(self) -> tuple[str, ...]:
-        """The machines that did not run when it was over."""
+        """The machines that were not running when the history ended."""
         return tuple(name for name, state in self.ended.items() if state != "running")
 
     @property
     def hard_cut(self) -> tuple[str, ...]:
-        """The machines that lost their power before they were off."""
+        """The machines that lost power before they had shut down."""
         states, cut = dict.fromkeys(self.ended, "running"), []
         for change in (it for it in self.changes if it.who in states):
             if change.state == "dark" and states[change.who] not in {"off", "waiting"}:
@@ -71,6 +72,6 @@ class Course(Record):
 
     @property
     def unwarned(self) -> tuple[str, ...]:
-        """Those of them that never began a shutdown."""
+        """The machines that lost power without ever beginning to shut down."""
         stopped = {it.who for it in self.changes if it.state == "stopping"}
         return tuple(name for name in self.hard_cut if name not in stopped)

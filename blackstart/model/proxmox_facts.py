@@ -1,7 +1,7 @@
-"""What the Proxmox VE API says about a cluster's next boot.
+"""Facts from the Proxmox VE API that decide a cluster's next boot.
 
-Only checks read these facts; drills do not compare them. Sizes in bytes, times in seconds since the
-epoch.
+Only checks read these facts; drills do not compare them. Sizes are in bytes, and times in seconds
+since the epoch.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ _OPENED = frozenset({"images", "rootdir", "iso", "snippets"})
 
 
 class StoreDefinition(Record):
-    """A section of ``storage.cfg``. ``nodes`` empty: every node.
+    """A storage as ``storage.cfg`` defines it; empty ``nodes`` means every node.
 
-    ``mountpoint`` is the directory that must be a mount before the store is used
-    (``is_mountpoint``), ``key``: it encrypts with a key of the cluster's. ``grows``: an image takes
-    room only as it is written, and not all at once when it is made.
+    ``mountpoint`` is the directory that must be mounted before the storage is used
+    (``is_mountpoint``). ``key`` is whether it encrypts with a key that the cluster holds, and
+    ``grows`` whether its images are thin-provisioned.
     """
 
     name: str
@@ -37,15 +37,16 @@ class StoreDefinition(Record):
 
     @property
     def is_opened_by_starts(self) -> bool:
-        """Whether it may hold what a guest's start opens, and not backups and templates alone."""
+        """Whether the storage can hold what a guest needs to start, not only backups and templates.
+        """
         return not self.content or not _OPENED.isdisjoint(self.content)
 
 
 class StoreState(Record):
-    """A store as one node can use it now; all sizes are 0 where it cannot.
+    """The current state of a storage on one node; all sizes are 0 if the node cannot use it.
 
-    ``active`` is ``None`` when it is not known: the node did not answer, and the server of this
-    network store may have died since the cluster last heard of it.
+    ``active`` is ``None`` if it is unknown: the node did not answer, and the server of this network
+    storage may have died since the cluster last heard from it.
     """
 
     name: str
@@ -59,14 +60,14 @@ class StoreState(Record):
 
     @property
     def share_used(self) -> float:
-        """Between 0 and 1; 0 for a store that reports no size."""
+        """The used fraction, from 0 to 1; 0 for a storage that reports no size."""
         return self.used / self.total if self.total else 0.0
 
 
 class Volume(Record):
-    """An item in a store. ``verified`` is the backup server's result: ok, failed.
+    """A volume in a storage; ``verified`` is the backup server's result, ``ok`` or ``failed``.
 
-    ``size`` in bytes, as the store lists it.
+    ``size`` is in bytes, as the storage lists it.
     """
 
     volid: str
@@ -78,7 +79,8 @@ class Volume(Record):
 
 
 class NodeMemory(Record):
-    """A node's memory; ``merged`` is what KSM saves now and must find again after a boot."""
+    """A node's memory; ``merged`` is what KSM saves now, which a boot needs until it merges again.
+    """
 
     total: int
     used: int
@@ -93,7 +95,9 @@ class NodeCertificate(Record):
 
 
 class NodeService(Record):
-    """A systemd unit: ``enabled`` for the next boot, ``active`` now, in systemd's words."""
+    """A systemd unit of a node: ``enabled`` is its state for the next boot, ``active`` its state
+    now.
+    """
 
     name: str
     enabled: str
@@ -108,7 +112,7 @@ class Pool(Record):
 
 
 class ThinPool(Record):
-    """An LVM thin pool; shares between 0 and 1."""
+    """An LVM thin pool, with the used fractions of its data and metadata."""
 
     name: str
     used: float
@@ -126,7 +130,10 @@ class Replication(Record):
 
 
 class Mapping(Record):
-    """A mapped device on one node; ``problems`` in the vendor's words. ``nodes`` have it, too."""
+    """A resource mapping on one node, with the ``problems`` that Proxmox VE reports for it.
+
+    ``nodes`` are the other nodes that have the mapping.
+    """
 
     id: str
     problems: tuple[str, ...]
@@ -134,34 +141,34 @@ class Mapping(Record):
 
 
 class HypervisorFacts(Record):
-    """One node of the cluster, as its API says."""
+    """The facts about one Proxmox VE node, read from the API."""
 
     stores: Observed[tuple[StoreState, ...]]
-    """The stores as this node can use them now."""
+    """The state of each storage on this node."""
     memory: Observed[NodeMemory]
-    """Its memory."""
+    """The node's memory."""
     certificates: Observed[tuple[NodeCertificate, ...]]
-    """Its certificate files."""
+    """The node's certificate files."""
     clock_ahead_s: Observed[float]
-    """Seconds by which its clock is ahead of this machine's."""
+    """Seconds by which the node's clock is ahead of the local one."""
     services: Observed[tuple[NodeService, ...]]
-    """Its systemd units."""
+    """The node's systemd units."""
     pools: Observed[tuple[Pool, ...]]
-    """Its ZFS pools."""
+    """The node's ZFS pools."""
     thin_pools: Observed[tuple[ThinPool, ...]]
-    """Its thin pools of LVM."""
+    """The node's LVM thin pools."""
     replication: Observed[tuple[Replication, ...]]
-    """Replication jobs of which it is the source."""
+    """The replication jobs of which this node is the source."""
     mappings: Observed[dict[str, tuple[Mapping, ...]]]
     """Mapped devices by kind (``pci``, ``usb``, ``dir``); only kinds that a guest uses."""
     host_names: Observed[tuple[str, ...]]
-    """Names in its ``/etc/hosts``; read only where a store names its server by name."""
+    """The names in the node's ``/etc/hosts``; read only if a storage gives its server by name."""
     machines: Observed[tuple[str, ...]]
-    """Machine versions that its QEMU knows; read only where a guest requires one."""
+    """The machine versions that the node's QEMU supports; read only if a guest pins one."""
 
 
 class GuestRow(Record):
-    """A guest of the cluster, declared or not. ``used``: memory in bytes, where it is told."""
+    """A guest of the cluster, declared or not; ``used`` is its memory in bytes, if reported."""
 
     kind: str
     vmid: int
@@ -173,12 +180,12 @@ class GuestRow(Record):
 
     @property
     def path(self) -> str:
-        """``qemu/100``, as the API writes it below its node."""
+        """The guest's API path below its node, such as ``qemu/100``."""
         return f"{self.kind}/{self.vmid}"
 
     @property
     def sid(self) -> str:
-        """``vm:100``, as high availability writes it."""
+        """The guest's high-availability id, such as ``vm:100``."""
         return f"{'vm' if self.kind == 'qemu' else 'ct'}:{self.vmid}"
 
 
@@ -198,9 +205,9 @@ class GuestPlan(Record):
 
 
 class QuorumDevice(Record):
-    """The quorum device; ``state`` and ``algorithm`` in its own words.
+    """The cluster's quorum device, with the ``state`` and ``algorithm`` that it reports.
 
-    ``host`` is where its daemon runs, an address or a name, empty where it is not shown.
+    ``host`` is the address or name of the machine that runs its daemon; empty if not reported.
     """
 
     state: str
@@ -233,7 +240,7 @@ class BackupJob(Record):
     repeats_missed: bool = False
 
     def covers(self, guest: GuestRow) -> bool:
-        """Whether the job, enabled or not, backs this guest up."""
+        """Return whether the job includes a guest, regardless of whether the job is enabled."""
         if self.node and self.node != guest.node:
             return False
         if self.pool:
@@ -244,12 +251,12 @@ class BackupJob(Record):
 
 
 class ProxmoxFacts(Record):
-    """The Proxmox VE cluster, as its API says."""
+    """The facts about the Proxmox VE cluster, read from its API."""
 
     who: str
     """The API token that was used (``USER@REALM!ID``)."""
     taken_at: float
-    """When it was read, in seconds since the epoch."""
+    """When the facts were read, in seconds since the epoch."""
     hypervisors: dict[str, HypervisorFacts]
     """Every node, by its name."""
     guests: Observed[tuple[GuestRow, ...]]
@@ -257,17 +264,17 @@ class ProxmoxFacts(Record):
     plans: dict[str, GuestPlan]
     """The configuration of each guest's next start, by ``GuestRow.path`` (``qemu/100``)."""
     stores: Observed[tuple[StoreDefinition, ...]]
-    """The stores, as ``storage.cfg`` defines them."""
+    """The storages, as ``storage.cfg`` defines them."""
     content: dict[str, Observed[tuple[Volume, ...]]]
-    """What is in each store, by ``NODE/STORE``; only stores that are active there."""
+    """The volumes in each active storage, by ``NODE/STORAGE``."""
     online: Observed[dict[str, bool]]
     """Whether each node is up."""
     votes: Observed[Votes]
     """The votes of each node, and the quorum device."""
     high_availability: Observed[HighAvailability]
-    """What high availability manages."""
+    """The state of high availability, and the guests that it manages."""
     shutdown_policy: Observed[str]
-    """What it does with guests when their node shuts down (``migrate``, ``freeze`` ...)."""
+    """What high availability does with guests when their node shuts down (``migrate`` ...)."""
     jobs: Observed[tuple[BackupJob, ...]]
     """The backup jobs."""
     uncovered: Observed[tuple[int, ...]]
@@ -275,10 +282,11 @@ class ProxmoxFacts(Record):
     disabled_replication: Observed[tuple[str, ...]]
     """Replication jobs that are switched off."""
     hidden: Observed[dict[str, str]]
-    """Paths that the token may not see although it sees those beside them, each with the command
-    that allows it."""
+    """The paths that are hidden from the token although their siblings are not, each with the
+    command that grants access.
+    """
     rights: dict[str, Observed[tuple[str, ...]]]
-    """The token's privileges by path; read where a shortened list could hide something."""
+    """The token's privileges by path; read where a filtered list could hide something."""
     grant: str = ""
     """The one command that gives the token all it needs, where ``rights`` lack something."""
 
@@ -289,7 +297,7 @@ _KEYED = ("hypervisors", "plans", "content", "rights")
 def nothing_of(
     who: str, taken_at: float, source: str, error: str, because: Cause | None = None
 ) -> ProxmoxFacts:
-    """A cluster of which nothing could be read, each fact with source and reason."""
+    """Return the facts of a cluster that could not be read, each with this source and error."""
     facts: dict[str, Any] = {
         name: Observed[Any](source=source, error=error, because=because)
         for name in ProxmoxFacts.model_fields
@@ -300,6 +308,6 @@ def nothing_of(
 
 
 def silent_hypervisor(source: str, node: str) -> HypervisorFacts:
-    """A node that is offline: nothing of it can be read."""
+    """Return the facts of an offline node, all of which are unknown."""
     nothing = Observed[Any](source=source, error=f"{node} is offline", because=offline(node))
     return HypervisorFacts(**dict.fromkeys(HypervisorFacts.model_fields, nothing))

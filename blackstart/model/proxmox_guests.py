@@ -1,4 +1,4 @@
-"""Proxmox VE as the model knows it: qm(1), pct(1), and the order in which a node starts guests."""
+"""The description of Proxmox VE: the qm(1) and pct(1) commands, and the guests' start order."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from typing import Literal
 from blackstart.model.hypervisor import GuestId, GuestTool, Hypervisor, Kind, StartTurn
 
 LAST = 1 << 31
-"""Guests without an order start after all others (qm(1), "Automatic Start")."""
+"""The start order of guests without one: after all others (qm(1), "Automatic Start")."""
 _PVE = "/etc/pve"
 _NODES = f"{_PVE}/nodes"
-"""Holds the configuration of every guest of the cluster; empty while pmxcfs is down."""
+"""The directory with every guest's configuration; it is empty while pmxcfs is down."""
 
 
 def _tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestTool:
@@ -25,7 +25,7 @@ def _tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestTool:
         running="status: running",
         stopped="status: stopped",
         console="qm terminal {id}" if kind == "qemu" else "pct console {id}",
-        # A task of Proxmox VE is a process with the name of the task.
+        # A Proxmox VE task runs as a process that is named after the task.
         starting="pgrep -f '^task UPID(:[^:]+){{4}}:(qm|vz)start:{id}:' >/dev/null",
         has_card=f"grep -qi '^net[0-9]*:.*{{mac}}' {_PVE}/{directory}/{{id}}.conf",
         card_is_known=f"grep -rqi '^net[0-9]*:.*{{mac}}' {_NODES}",
@@ -37,7 +37,8 @@ def _tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestTool:
 
 
 def _start_turn(vmid: GuestId, config: Mapping[str, str]) -> StartTurn:
-    """By order, then by vmid; from ``startup: order=1,up=30,down=60`` or ``startup: 1``."""
+    """Parse ``startup: order=1,up=30`` or ``startup: 1`` into a start position; vmid breaks ties.
+    """
     setting, order, delay_s = config.get("startup", ""), LAST, 0.0
     for word in setting.split(","):
         key, equals, given = word.strip().partition("=")

@@ -18,20 +18,23 @@ PRIVILEGES = frozenset(
         "VM.PowerMgmt",
     }
 )
-"""Those of every release. Each has one more for guests' agents, and refuses that of the other."""
+"""The privileges common to all releases. The one for guest agents differs between releases, and
+each rejects the other's.
+"""
 NO_ACCESS = "NoAccess"
 
 
 def grant(who: str, path: str, *more: str) -> str:
-    """The command that makes the role, with ``more`` privileges, and gives it on a path.
+    """Return the command that creates the role and grants it to ``who`` on a path.
 
-    A role that exists is extended. A token never has more privileges than its user, so both get it.
+    ``more`` are extra privileges; an existing role is extended. A token never has more privileges
+    than its user, so both get the role.
     """
     return f"{define(*more)} && {assign(path, with_user(who))}"
 
 
 def define(*more: str) -> str:
-    """The command after which the role exists, with its privileges and ``more``."""
+    """Return the command that creates or extends the role, with the extra privileges ``more``."""
     privileges = ",".join(sorted({*PRIVILEGES, *more}))
     return (
         f"pveum role add {ROLE} 2>/dev/null; "
@@ -40,17 +43,17 @@ def define(*more: str) -> str:
 
 
 def assign(path: str, holders: Iterable[str]) -> str:
-    """The command that adds the role to those of a user, a token or both on a path."""
+    """Return the command that grants the role on a path to the given users and tokens."""
     return f"pveum acl modify {shlex.quote(path)} {_to(holders)} --roles {ROLE}"
 
 
 def unbar(path: str, holders: Iterable[str]) -> str:
-    """The command that takes ``NoAccess`` away, which cancels every role beside it."""
+    """Return the command that removes the role ``NoAccess``, which overrides all other roles."""
     return f"pveum acl delete {shlex.quote(path)} {_to(holders)} --roles {NO_ACCESS}"
 
 
 def with_user(who: str) -> tuple[str, ...]:
-    """A token after its user, or a user."""
+    """Return a token's user followed by the token; for a user, return only that user."""
     user, _, realm = who.rpartition("@")
     return tuple(dict.fromkeys((f"{user}@{realm.partition('!')[0]}", who)))
 

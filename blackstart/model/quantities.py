@@ -1,4 +1,4 @@
-"""Quantities as people write them: ``90s``, ``5m``, ``2h``."""
+"""Parses and formats durations such as ``90s``, ``5m`` and ``2h``."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ Written = Annotated[str, Field(pattern=PATTERN, examples=["90s", "5m", "2h"])]
 
 
 def parse_duration(text: object) -> float:
-    """Seconds from ``90s``, ``5m``, ``1.5h``, ``2d``, ``200ms``; bare numbers are refused.
+    """Parse ``90s``, ``5m``, ``1.5h``, ``2d`` or ``200ms`` into seconds.
 
-    Raises ``ValueError`` when the unit is missing.
+    Raises ``ValueError`` if the unit is missing or the duration exceeds a year.
     """
     match = _DURATION.fullmatch(text.strip()) if isinstance(text, str) else None
     if match is None:
@@ -33,7 +33,7 @@ def parse_duration(text: object) -> float:
 
 
 def format_duration(seconds: float) -> str:
-    """A duration for people: ``0.4s``, ``41s``, ``2m05s``, ``3h10m``."""
+    """Format seconds for display: ``0.4s``, ``41s``, ``2m05s``, ``3h10m``."""
     if seconds < 10:
         return f"{seconds:.1f}s"
     whole = round(seconds)
@@ -45,14 +45,12 @@ def format_duration(seconds: float) -> str:
 
 
 def whole_duration(seconds: float) -> str:
-    """The same without a needless decimal: ``5s`` for ``5.0s``."""
+    """Format seconds like ``format_duration``, but ``5s`` instead of ``5.0s``."""
     return format_duration(seconds).replace(".0s", "s")
 
 
 def within(least: str, most: str) -> BeforeValidator:
-    """Reads a duration from ``least`` to ``most``, both included.
-
-    Values outside could not be obeyed, such as a lease of no time.
+    """Return a validator that parses a duration and requires it to be from ``least`` to ``most``.
     """
     shortest_s, longest_s = parse_duration(least), parse_duration(most)
 

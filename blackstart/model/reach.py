@@ -1,4 +1,4 @@
-"""Whether a host or API of the inventory is reachable, and what is missing where it is not."""
+"""Whether a host or API of the inventory is reachable, and how to fix it if not."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from blackstart.model.verdict import Verdict, worst
 
 
 class State(StrEnum):
-    """``wrong`` answers, and refuses or shows too little; ``away`` does not answer; ``closed`` has
-    ``ssh: none``, which is no fault.
+    """The result of contacting a host or API.
+
+    ``wrong``: it answers, but refuses the login or shows too little. ``away``: it does not answer.
+    ``closed``: it has ``ssh: none``, which is not an error.
     """
 
     REACHED = "reached"
@@ -21,7 +23,7 @@ class State(StrEnum):
 
 
 class Reach(Record):
-    """One host or API. ``fix`` is a command or an instruction."""
+    """The result of contacting one host or API; ``fix`` is a command or an instruction."""
 
     thing: str
     state: State
@@ -37,5 +39,6 @@ _VERDICTS = {
 
 
 def verdict_of(things: Iterable[Reach]) -> Verdict:
-    """Fail when anything is wrong, unproven when anything is away or nothing was asked."""
+    """Return fail if any login is wrong; unproven if anything is unreachable or nothing was tried.
+    """
     return worst(_VERDICTS[item.state] for item in things if item.state in _VERDICTS)

@@ -1,4 +1,4 @@
-"""Facts for checks only, not compared by drills: the API, controllers, configuration copies."""
+"""Facts that only checks read, and drills do not compare: APIs, BMCs and configuration backups."""
 
 from __future__ import annotations
 
@@ -11,21 +11,20 @@ from blackstart.model.proxmox_facts import ProxmoxFacts
 
 
 class ControllerFacts(Record):
-    """A machine's management controller."""
+    """The facts about a machine's BMC."""
 
     answers: Observed[bool]
-    """Whether it answers with the declared login; false, with its message in the source, when it
-    refuses."""
+    """Whether the BMC accepts the declared login; if it refuses, its message is in the source."""
     restore_policy: Observed[str]
     """What the machine does when mains power returns (Redfish, ``PowerRestorePolicy``)."""
 
 
 class ConfigurationCopy(Record):
-    """The newest archive of ``/etc/pve`` below the declared directory, read completely.
+    """The newest archive of ``/etc/pve`` in the declared backup directory.
 
-    ``age_s`` by that host's clock, ``files`` its regular files as named below ``/etc/pve``.
-    ``parsed`` has, by file, the keys of a guest's configuration or the store names in
-    ``storage.cfg``; secret files are left out. Without an archive ``path`` is empty.
+    ``age_s`` is by its host's clock, and ``files`` are its regular files, relative to ``/etc/pve``.
+    ``parsed`` has the keys of each guest configuration and the storage names in ``storage.cfg``;
+    secret files are left out. ``path`` is empty if there is no archive.
     """
 
     path: str
@@ -35,24 +34,25 @@ class ConfigurationCopy(Record):
 
     @classmethod
     def none(cls) -> ConfigurationCopy:
-        """The directory was read, and no archive is in it."""
+        """Return the value for a backup directory that was read and contains no archive."""
         return cls(path="", age_s=0.0, files=(), parsed={})
 
 
 class HostFiles(Record):
-    """Paths on a host and whether they exist, and the size to which ZFS' cache shrinks (bytes)."""
+    """Whether each of some paths exists on a host, and the minimum size of its ZFS cache in bytes.
+    """
 
     there: dict[str, bool]
     arc_least: int
 
     @property
     def arc_max(self) -> int:
-        """The name of ``arc_least`` in checks of 5f579ac."""
+        """An alias of ``arc_least``, for checks that were written for version 5f579ac."""
         return self.arc_least
 
 
 class Domain(Record):
-    """A domain of libvirt. ``persistent``: it is defined, and not only running."""
+    """A libvirt domain; ``persistent`` is false if it is deleted when it stops."""
 
     name: str
     uuid: str
@@ -62,11 +62,11 @@ class Domain(Record):
 
 
 class Disk(Record):
-    """A disk of the domain with the UUID ``domain``, links in ``path`` resolved.
+    """A disk of the libvirt domain with the UUID ``domain``; links in ``path`` are resolved.
 
-    ``kind`` is where ``path`` is: ``file``, ``block``, ``dir`` on the host, else ``network`` or
-    ``volume`` (of a storage pool that is not known). ``device`` is ``disk``, ``cdrom`` or another
-    drive. ``there`` is false where the host has no such file, and none where it cannot be seen.
+    ``kind`` is ``file``, ``block`` or ``dir`` for a path on the host, otherwise ``network`` or
+    ``volume`` (of an unknown storage pool). ``device`` is ``disk``, ``cdrom`` or another drive
+    type. ``there`` is whether the file exists, or ``None`` if that could not be read.
     """
 
     domain: str
@@ -78,9 +78,10 @@ class Disk(Record):
 
 
 class Needed(Record):
-    """A network or a storage pool of libvirt, and the UUIDs of the domains that name it.
+    """A libvirt network or storage pool, and the UUIDs of the domains that use it.
 
-    A start of them is refused while it is not ``active``. ``defined``: it is there after a boot.
+    Those domains cannot start while it is not ``active``. ``defined`` is whether it survives a
+    reboot.
     """
 
     kind: Literal["network", "pool"]
@@ -92,10 +93,10 @@ class Needed(Record):
 
 
 class Hook(Record):
-    """A script that libvirt runs at each start of a guest (hooks(5)), or would if it could.
+    """A hook script that libvirt runs, or tries to run, at each start of a guest (hooks(5)).
 
-    ``state``: ``runs``; ``skipped``, as it is not executable; ``missing``, a link to nothing;
-    ``broken``, as its interpreter, ``interpreter``, is not there or not named.
+    ``state`` is ``runs``; ``skipped`` if it is not executable; ``missing`` for a dangling link; or
+    ``broken`` if its ``interpreter`` is missing or not specified.
     """
 
     path: str
@@ -104,11 +105,11 @@ class Hook(Record):
 
 
 class GuestCard(Record):
-    """A network card of a domain as its next start makes it, by its MAC.
+    """A NIC of a libvirt domain, as the domain's next start would create it.
 
-    ``vlans`` are those that libvirt sets on its port of a bridge, none where it sets nothing;
-    ``untagged`` is one of them. ``network`` of libvirt, if it names one, may set them instead.
-    ``port`` is that of a running container; that of a virtual machine is known by its MAC.
+    ``vlans`` are those that libvirt sets on the NIC's bridge port, if any, and ``untagged`` is one
+    of them. A libvirt ``network`` may set them instead. ``port`` is the bridge port of a running
+    container; a virtual machine's is identified by its MAC.
     """
 
     domain: str
@@ -120,10 +121,10 @@ class GuestCard(Record):
 
 
 class GuestEnd(Record):
-    """The last start or end in the log of a domain: ``line``, at a time in seconds (UTC).
+    """The last start or stop in a libvirt domain's log: its ``line`` and its Unix time.
 
-    ``reason`` of an end is libvirt's word (shutdown, destroyed, crashed, failed ...); empty for a
-    start, after which the log says nothing more.
+    ``reason`` is libvirt's reason for a stop (shutdown, destroyed, crashed, failed ...). It is
+    empty if the log ends with a start.
     """
 
     at: float
@@ -132,9 +133,9 @@ class GuestEnd(Record):
 
 
 class GuestEnds(Record):
-    """The last start or end of each guest of a host, by its name.
+    """The last logged start or stop of each libvirt guest on a host, by name.
 
-    ``booted_at`` is this boot of the host; ``before`` the end of the last one.
+    ``booted_at`` is when the host last booted, and ``before`` when its previous boot ended.
     """
 
     booted_at: float
@@ -143,9 +144,10 @@ class GuestEnds(Record):
 
 
 class DomainFacts(Record):
-    """All domains of a libvirt host, their disks at the next start, and what that needs.
+    """The domains of a libvirt host, and the disks and other resources that their next start needs.
 
-    ``vlan_scripts`` are files by which something else than libvirt may set VLANs of its ports.
+    ``vlan_scripts`` are files through which something other than libvirt may set VLANs on their
+    ports.
     """
 
     domains: Observed[tuple[Domain, ...]]
@@ -160,17 +162,18 @@ class DomainFacts(Record):
 
 
 class Readiness(Record):
-    """What only checks read: APIs, controllers and copies. Keys are names of the inventory."""
+    """The facts that only checks read, from APIs, BMCs and backups. Keys are inventory names."""
 
     proxmox: ProxmoxFacts | None = None
-    """What the Proxmox VE API says; ``None`` where none is declared. The fixture ``proxmox`` has
-    it, too."""
+    """The facts from the Proxmox VE API, also available as the fixture ``proxmox``; ``None`` if the
+    site has no Proxmox VE.
+    """
     controllers: dict[str, ControllerFacts] = {}
-    """The management controller of each node that declares one."""
+    """The BMC of each node that declares one."""
     configuration_copy: Observed[ConfigurationCopy] | None = None
     """The newest copy of ``/etc/pve``; ``None`` where none is declared."""
     files: dict[str, Observed[HostFiles]] = {}
-    """Whether paths exist on each hypervisor that the guests' configurations name."""
+    """Whether the host paths in guests' configurations exist, by hypervisor."""
     domains: dict[str, DomainFacts] = {}
     """The guests of each libvirt host."""
     incus: dict[str, IncusFacts] = {}

@@ -1,6 +1,6 @@
-"""Why a drill does not pass, other than by one of its invariants.
+"""The reasons why a drill can fail or be unproven, other than its invariants.
 
-The values are names of judgements in journals and reports. ``docs/faults.md`` lists them.
+The values are the names of judgements in journals and reports. ``docs/faults.md`` lists them.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from enum import StrEnum
 
 
 class Reason(StrEnum):
-    """The name of a judgement that the drill makes itself, its verdict, and what it means."""
+    """A judgement that the drill engine makes itself: its name, its verdict and its meaning."""
 
     verdict: str
     meaning: str

@@ -18,9 +18,9 @@ class Group(Record):
 
 
 def etcd_members(k3s: K3sFacts | None) -> Observed[tuple[str, ...]] | None:
-    """The declared servers of k3s that run embedded etcd: none with an external database.
+    """Return the declared k3s servers that run embedded etcd; none with an external database.
 
-    ``None`` where the facts do not have the roles of each server.
+    Returns ``None`` if the facts do not have every server's roles.
     """
     if k3s is None:
         return None
@@ -39,12 +39,12 @@ def etcd_members(k3s: K3sFacts | None) -> Observed[tuple[str, ...]] | None:
 
 
 def groups(inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None) -> dict[str, Group]:
-    """Every declared group of two guests or more, by name.
+    """Return every redundant group of two or more guests, by name.
 
-    Name servers, DHCP servers and a ``never_down`` entry need one. A group with a member that is no
-    guest is left out: that one survives the loss of any hypervisor, so the group cannot fail as a
-    whole. k3s needs a majority of the servers in ``etcd`` (of all, where that is unknown), and any
-    one server with an external database.
+    DNS servers, DHCP servers and a ``never_down`` entry need one member. A group with a member that
+    is not a guest is left out: that member survives the loss of any hypervisor, so the group cannot
+    fail as a whole. k3s needs a majority of the servers in ``etcd`` (of all servers, if that is
+    unknown), or any one server with an external database.
     """
     servers = inventory.dns.servers.values() if inventory.dns else ()
     alike: dict[str, list[str | None]] = {
@@ -68,7 +68,7 @@ def _guests(names: Iterable[str | None]) -> tuple[str, ...]:
 
 
 def critical_guests(inventory: Inventory) -> dict[str, str]:
-    """Guests on which others depend, and what each of them serves."""
+    """Map each guest that others depend on to the service that it provides."""
     found: dict[str, str] = {}
     if inventory.maas is not None and inventory.maas.guest is not None:
         found[inventory.maas.guest] = "MAAS"

@@ -1,7 +1,7 @@
-"""References and duplicates in an inventory: rules that span its parts.
+"""Inventory rules that find dangling references and duplicates.
 
-Pure functions over the document as written. Values of the wrong type are skipped; the model reports
-them.
+The rules are pure functions over the raw document. They skip values of the wrong type, which the
+model reports.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def _dangling_guests(document: Document) -> Iterator[Problem]:
 def _taken(
     places: Iterator[tuple[Path, str, object]], noun: str, *, quoted: bool = True
 ) -> Iterator[Problem]:
-    """Values that occur twice among (path, owner, value); ``quoted`` ones are named."""
+    """Report values that occur twice among (path, owner, value); ``quoted`` shows the value."""
     first: dict[object, tuple[Path, str]] = {}
     for path, owner, value in places:
         if value is None:
@@ -97,7 +97,7 @@ def _hypervisor(document: Document, node: str) -> Hypervisor:
 
 
 def _duplicate_ids(document: Document) -> Iterator[Problem]:
-    """An id that is a name is unique on its node."""
+    """Report libvirt domains and Incus instances that have the same name on one node."""
 
     def places(id_key: str) -> Iterator[tuple[Path, str, object]]:
         for name, guest in entries(document, "guests"):
@@ -111,7 +111,7 @@ def _duplicate_ids(document: Document) -> Iterator[Problem]:
 
 
 def _ids(document: Document) -> Iterator[Problem]:
-    """A guest must be named as its hypervisor names it."""
+    """Report guests that lack the id or kind that their hypervisor needs, or have another's."""
     for name, guest in entries(document, "guests"):
         node, path = text(guest, "node") or "", ("guests", name)
         row = _hypervisor(document, node)
@@ -135,7 +135,7 @@ def _ids(document: Document) -> Iterator[Problem]:
 
 
 def _ids_of_others(path: Path, guest: Document, node: str, row: Hypervisor) -> Iterator[Problem]:
-    """Keys with which other hypervisors name a guest."""
+    """Report id keys of a guest that belong to a different hypervisor than its node's."""
     for other in HYPERVISORS.values():
         if other.id_key == row.id_key or other.id_key not in guest:
             continue
@@ -170,7 +170,7 @@ def _duplicate_addresses(document: Document) -> Iterator[Problem]:
 
 
 def _shared_names(document: Document) -> Iterator[Problem]:
-    """Faults, consents and logins look a target up by its bare name."""
+    """Report a guest with the same name as a node: faults and logins look targets up by name."""
     for name in section(document, "guests"):
         if name in section(document, "nodes"):
             what = f"guest '{name}' has the same name as a node"
@@ -188,7 +188,7 @@ def _duplicate_mounts(document: Document) -> Iterator[Problem]:
 
 
 def _duplicate_controllers(document: Document) -> Iterator[Problem]:
-    """Two nodes with one management controller: a fault would cut the wrong machine's power."""
+    """Report two nodes with the same BMC: a fault would cut the wrong machine's power."""
 
     def places() -> Iterator[tuple[Path, str, object]]:
         for name, node in entries(document, "nodes"):
@@ -213,7 +213,7 @@ def _duplicate_names(document: Document) -> Iterator[Problem]:
 
 
 def _names_of_guests(document: Document) -> Iterator[Problem]:
-    """A guest's names must be in ``dns.names`` with its address, or they are never tested."""
+    """Report guest names that ``dns.names`` lacks or gives another address; they go untested."""
     if "dns" not in document:
         return
     declared = {name.rstrip(".").lower(): body for name, body in entries(document, "dns", "names")}
@@ -241,7 +241,7 @@ def _names_of_guests(document: Document) -> Iterator[Problem]:
 
 
 def _dangling_mounts(document: Document) -> Iterator[Problem]:
-    """Mounts name their server (a node) and their host: a node, or a guest with ``ssh``."""
+    """Report mounts whose server is not a node, or whose host is not a node or a guest with ssh."""
     nodes, guests = set(section(document, "nodes")), set(section(document, "guests"))
     closed = {name for name, guest in entries(document, "guests") if guest.get("ssh") is not True}
     for name, mount in entries(document, "mounts"):
@@ -259,7 +259,7 @@ def _dangling_mounts(document: Document) -> Iterator[Problem]:
 
 
 def _dangling_hosts(document: Document) -> Iterator[Problem]:
-    """Facts read by ssh need a node, or a guest into which the harness may log in."""
+    """Report backups, restores and a UPS whose host is not a node or a guest with ssh."""
     nodes = set(section(document, "nodes"))
     guests = {name for name, body in entries(document, "guests") if body.get("ssh") is True}
     restores = (("restores", name) for name in section(document, "restores"))
@@ -271,7 +271,7 @@ def _dangling_hosts(document: Document) -> Iterator[Problem]:
 
 
 def _dangling_servers(document: Document) -> Iterator[Problem]:
-    """A k3s server without a port is a guest."""
+    """Report k3s servers that are given by name but are not declared guests."""
     guests, servers = section(document, "guests"), section(document, "k3s").get("servers")
     for index, server in enumerate(servers if isinstance(servers, list) else []):
         named = isinstance(server, str) and not {".", ":"} & set(server)
@@ -281,7 +281,7 @@ def _dangling_servers(document: Document) -> Iterator[Problem]:
 
 
 def _login_of_k3s(document: Document) -> Iterator[Problem]:
-    """A token with a CA, or a kubeconfig, which has both."""
+    """Report a ``k3s`` section that does not have either a token with a CA, or a kubeconfig."""
     k3s = document.get("k3s")
     if not isinstance(k3s, Mapping):
         return
@@ -297,7 +297,7 @@ def _login_of_k3s(document: Document) -> Iterator[Problem]:
 
 
 def _dangling_holders(document: Document) -> Iterator[Problem]:
-    """A virtual address is searched on the cards of its declared holders."""
+    """Report holders of a virtual address that are not declared nodes or guests."""
     known = [*section(document, "nodes"), *section(document, "guests")]
     for name, body in entries(document, "virtual_addresses"):
         holders = body.get("held_by")
@@ -309,7 +309,7 @@ def _dangling_holders(document: Document) -> Iterator[Problem]:
 
 
 def _unwatched(document: Document) -> Iterator[Problem]:
-    """What must never go down must be probed."""
+    """Report members of a ``never_down`` group that nothing probes."""
     watched = {f"node/{name}" for name in section(document, "nodes")}
     watched |= {f"guest/{name}" for name in section(document, "guests")}
     watched |= {f"dns/{name}" for name in section(document, "dns", "servers")}
@@ -328,7 +328,7 @@ def _unwatched(document: Document) -> Iterator[Problem]:
 
 
 def _dangling_power(document: Document) -> Iterator[Problem]:
-    """A UPS feeds nodes and devices; its server may also be any machine with an address."""
+    """Report undeclared machines in a UPS's ``host``, ``feeds`` and ``secondaries``."""
     nodes, guests = [*section(document, "nodes")], [*section(document, "guests")]
     devices = [name for _, name in texts(section(document, "power"), "network")]
     for label, supply in entries(document, "power", "supplies"):

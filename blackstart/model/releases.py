@@ -11,16 +11,17 @@ _NUMBERS = {
     **{"forky": "14", "duke": "15"},
     **{"xenial": "16.04", "bionic": "18.04", "focal": "20.04", "jammy": "22.04", "noble": "24.04"},
 }
-"""Debian's testing, Proxmox and derivatives such as Mint do not publish these numbers."""
+"""Release numbers by code name; Debian testing, Proxmox and Mint do not publish them."""
 _FEDORA_FROM = 22
 """The first Fedora with dnf; Enterprise Linux has lower numbers."""
 
 
 def skipped_release(own: str, target: str, numbers: Mapping[str, str]) -> str:
-    """Return the number of a release that must be installed between these two; empty for none.
+    """Return the number of a release that an upgrade from ``own`` to ``target`` must not skip.
 
-    Debian and Enterprise Linux support an upgrade to the next release only, Fedora to the next two,
-    and Ubuntu up to the next LTS. ``numbers`` has the numbers of code names.
+    The result is empty if there is none. Debian and Enterprise Linux support an upgrade to the next
+    release only, Fedora to the next two, and Ubuntu up to the next LTS. ``numbers`` maps code names
+    to numbers.
     """
     old, new = (series(_NUMBERS.get(it) or numbers.get(it, it), 2) for it in (own, target))
     if not old or not new:

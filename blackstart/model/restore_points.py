@@ -1,4 +1,4 @@
-"""Backups as points to restore: which of them are whole, as far as their store tells."""
+"""Decides which backups can be restored, as far as their storage reports."""
 
 from __future__ import annotations
 
@@ -8,24 +8,25 @@ from blackstart.model.observed import Record
 from blackstart.model.proxmox_facts import Volume
 
 LONGEST_BACKUP_S = 12 * 3600.0
-"""An unfinished backup that began later than this may still be running."""
+"""How long an unfinished backup is assumed to be still running."""
 KNOWN = "backups.known"
-"""The step of a drill's journal that has the ``KnownBackup`` of each guest."""
+"""The name of the journal step that records each guest's ``KnownBackup``."""
 UPGRADE_JUDGEMENT = "copies-upgraded"
 """The invariant in a drill's journal whose evidence describes a rehearsed upgrade."""
 SERVING_AFTER = "serving after at most"
 """Precedes a restored copy's recovery time in the judgement ``copies-well``. Forecasts read that
 time from stored journals, so these words are part of the journal format."""
 _NOTHING = 1
-"""Bytes: what Proxmox VE lists for a snapshot whose server knows no size (PVE::Storage::PBSPlugin),
-as it has no manifest: it was never finished."""
+"""The size in bytes that Proxmox VE lists for a snapshot that was never finished, and so has no
+manifest (PVE::Storage::PBSPlugin).
+"""
 
 
 class KnownBackup(Record):
-    """The newest backup of a guest, or of ``/etc/pve``, as it was known before a drill.
+    """The newest backup of a guest, or of ``/etc/pve``, as recorded before a drill.
 
-    ``name`` is empty where none was seen; ``note`` says why, or what is wrong with it. ``age_s``
-    may be at most ``rpo_s`` (the recovery point objective, RPO).
+    ``name`` is empty if none was found; ``note`` says why, or what is wrong with the backup.
+    ``age_s`` must not exceed ``rpo_s``, the recovery point objective.
     """
 
     of: str
@@ -36,32 +37,32 @@ class KnownBackup(Record):
 
 
 def is_unfinished(volume: Volume) -> bool:
-    """Whether it is an empty file, or a snapshot that was never finished."""
+    """Return whether a backup is an empty file or a snapshot that was never finished."""
     return volume.size is not None and volume.size <= _NOTHING
 
 
 def damage(volume: Volume) -> str | None:
-    """Why a backup cannot be restored, in words; ``None`` when its store knows of no reason."""
+    """Return why a backup cannot be restored; ``None`` if its storage reports no problem."""
     if is_unfinished(volume):
         return "is empty or was never finished"
     return "failed its verification" if volume.verified == "failed" else None
 
 
 def restorable(volumes: Iterable[Volume]) -> tuple[Volume, ...]:
-    """Those without a known damage, in the same order."""
+    """Return the backups that have no known damage, in the same order."""
     return tuple(volume for volume in volumes if damage(volume) is None)
 
 
 def may_be_running(volume: Volume, now: float) -> bool:
-    """Whether an unfinished backup may still be written; ``now`` in seconds since the epoch."""
+    """Return whether an unfinished backup is recent enough to be still running at ``now``."""
     return now - (volume.made_at or 0.0) < LONGEST_BACKUP_S
 
 
 class ArchivedConfig(Record):
-    """The configuration that is kept in a backup.
+    """The guest configuration that is stored in a backup.
 
-    ``drives``: the disks of a virtual machine that the backup has; a container's configuration says
-    it by itself.
+    ``drives`` are the virtual machine's disks that the backup includes; for a container, the
+    configuration itself says so.
     """
 
     config: dict[str, str]

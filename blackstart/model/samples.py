@@ -1,9 +1,9 @@
-"""Samples of the probes, and the outages that follow from them.
+"""Probe samples, and the outages that are derived from them.
 
-An outage is an interval, so that its resolution shows: the lower bound covers consecutive failed
-samples, the upper bound runs from the last good sample before to the first good one after. A
-silence between two failed samples counts only for the upper bound: while nothing was asked, nothing
-was seen down.
+An outage's length is an interval, which shows the sampling resolution. The lower bound covers
+consecutive failed samples; the upper bound runs from the last good sample before to the first good
+one after. A pause between two failed samples counts only for the upper bound, since nothing was
+observed during it.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from itertools import pairwise
 from pydantic import BaseModel, ConfigDict
 
 MIN_COVERAGE = 0.5
-"""Below this share of the expected samples, a series proves nothing."""
+"""The fraction of its expected samples that a series needs in order to count as evidence."""
 
 
 FROM_CACHE = "only from its cache"
-"""First words of the detail when a name server would give the good answer only from its cache: it
-forwards, and does not answer what is not cached."""
+"""The prefix of a DNS sample's detail if a forwarding server answers only from its cache."""
 
 
 class Sample(BaseModel):
-    """One answer. ``at`` and ``latency_s`` in seconds on the drill's monotonic clock."""
+    """One result of a probe. ``at`` and ``latency_s`` are seconds on the drill's monotonic clock.
+    """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -34,11 +34,12 @@ class Sample(BaseModel):
 
 
 class Series(BaseModel):
-    """All answers of one probe. ``period_s`` is the sampling period in seconds.
+    """All samples of one probe, taken every ``period_s`` seconds.
 
     ``subject`` is the guest, host, server or service whose recovery it measures. ``broken`` says
-    why the probe itself could not ask, which says nothing about its target; ``skipped`` counts the
-    questions that were due and not asked, ``asked`` the others, so that lost answers are noticed.
+    why the probe itself could not run, which says nothing about its target. ``skipped`` counts the
+    requests that were due but not sent, and ``asked`` those that were sent, so that lost samples
+    are noticed.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -54,10 +55,9 @@ class Series(BaseModel):
 
 
 class Outage(BaseModel):
-    """Seconds of one outage as bounds. ``ended_at`` is ``None`` while it has not ended.
+    """One outage, with lower and upper bounds on its length; ``ended_at`` is ``None`` if ongoing.
 
-    ``upper_s`` is also ``None`` when the outage was there at the first sample: it has no upper
-    bound.
+    ``upper_s`` is also ``None`` if the target was already down at the first sample.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -69,7 +69,7 @@ class Outage(BaseModel):
 
 
 class Gap(BaseModel):
-    """A period (seconds on the drill's clock) in which nothing was asked."""
+    """A period on the drill's clock in which a probe took no samples."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -78,9 +78,9 @@ class Gap(BaseModel):
 
 
 def outages(samples: Sequence[Sample], max_gap_s: float) -> tuple[Outage, ...]:
-    """Every run of failed samples, in order; ``samples`` must be sorted by time.
+    """Return an outage for each run of failed samples; ``samples`` must be sorted by time.
 
-    ``max_gap_s``: the most seconds between consecutive samples; more is a silence.
+    A pause of more than ``max_gap_s`` between samples does not count towards the lower bound.
     """
     found: list[Outage] = []
     last_good: float | None = None
@@ -102,9 +102,8 @@ def _outage(
     last_good: float | None, failed: Sequence[Sample], good: Sample | None, max_gap_s: float
 ) -> Outage:
     began = failed[0].at if last_good is None else last_good
-    # Up is known from when the answer came: the kernel repeats a SYN, so that a connection begun
-    # while
-    # the target was down can still succeed a second later.
+    # The target is known to be up only from when the answer arrived: the kernel repeats a SYN, so a
+    # connection begun while the target was down can still succeed a second later.
     ended = None if good is None else good.at + good.latency_s
     return Outage(
         began_at=began,
@@ -115,9 +114,9 @@ def _outage(
 
 
 def surely_down(samples: Sequence[Sample], max_gap_s: float) -> tuple[tuple[float, float], ...]:
-    """The times of consecutive failed samples (drill's clock, s).
+    """Return the start and end of each period in which consecutive samples failed.
 
-    A good sample ends such a period, and so does a silence of more than ``max_gap_s``.
+    A good sample ends such a period, and so does a pause of more than ``max_gap_s``.
     """
     runs: list[list[Sample]] = []
     going_on = False
@@ -133,19 +132,19 @@ def surely_down(samples: Sequence[Sample], max_gap_s: float) -> tuple[tuple[floa
 
 
 def _down_since(failed: Sequence[Sample]) -> float:
-    """When the first one had failed, or when the second one was asked.
+    """Return when the first failed sample completed or the second began, whichever is earlier.
 
-    Not when the first one was asked: on a busy machine it may have been sent much later, and the
-    target was up until then.
+    The first sample's start is not used: on a busy machine its request may have been sent much
+    later, and the target was up until then.
     """
     first, second = failed[0], failed[min(1, len(failed) - 1)]
     return min(first.at + first.latency_s, second.at)
 
 
 def held_since(samples: Sequence[Sample], max_gap_s: float | None = None) -> float | None:
-    """When the present unbroken run of good samples began; ``None`` when the last one failed.
+    """Return when the current run of good samples began; ``None`` if the last sample failed.
 
-    With ``max_gap_s`` (seconds), a longer silence between two samples breaks the run too.
+    With ``max_gap_s``, a longer pause between two samples also ends a run.
     """
     since: float | None = None
     later: float | None = None
@@ -159,16 +158,16 @@ def held_since(samples: Sequence[Sample], max_gap_s: float | None = None) -> flo
 
 
 def longest_silence_s(period_s: float) -> float:
-    """The most seconds between two samples that still count as regular.
+    """Return the longest pause between two samples that still counts as regular sampling.
 
-    Three periods, and at least one period and a second: at 10 Hz a busy machine is late by a few
-    periods without having missed anything.
+    That is three periods, but at least one period plus a second: at 10 Hz, a busy machine can be a
+    few periods late without missing anything.
     """
     return max(3 * period_s, period_s + 1.0)
 
 
 def gaps(series: Series, began_at: float, ended_at: float) -> tuple[Gap, ...]:
-    """Periods between two instants in which the probe did not ask: its machine was paused."""
+    """Return the periods between two times in which a probe took no samples."""
     seen = [sample.at for sample in series.samples if began_at <= sample.at <= ended_at]
     edges = [began_at, *seen, ended_at]
     limit = longest_silence_s(series.period_s)
@@ -178,16 +177,17 @@ def gaps(series: Series, began_at: float, ended_at: float) -> tuple[Gap, ...]:
 
 
 def coverage(series: Series, began_at: float, ended_at: float) -> float:
-    """The share (0 to 1) of the expected samples between two instants that exists."""
+    """Return the fraction of the expected samples that a probe took between two times."""
     promised = max(1.0, (ended_at - began_at) / series.period_s)
     seen = sum(1 for sample in series.samples if began_at <= sample.at <= ended_at)
     return min(1.0, seen / promised)
 
 
 def distrust(series: Series, began_at: float, ended_at: float) -> str | None:
-    """Why a series proves nothing between two instants; ``None`` when it does.
+    """Return why a probe's samples between two times are unreliable; ``None`` if they are fine.
 
-    Reasons: a broken probe, lost answers, no samples, or less than ``MIN_COVERAGE`` of them.
+    The reasons are a broken probe, lost samples, or less than ``MIN_COVERAGE`` of the expected
+    samples.
     """
     if series.broken is not None:
         return f"probe {series.probe} could not run: {series.broken}"

@@ -1,4 +1,4 @@
-"""Text as people save it: encodings of Windows, and what comes along from a web page or a chat."""
+"""Handles Windows encodings, and the stray characters that come with text pasted from the web."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import unicodedata
 from collections.abc import Iterator
 
 ODD_SPACE = "[\u00a0\u2000-\u200a\u202f\u205f\u3000]"
-"""Pattern of characters that look like a space and separate nothing."""
+"""Matches Unicode characters that look like a space but do not separate words in YAML."""
 INVISIBLE = "[\u00ad\u200b-\u200f\u202a-\u202e\u2060\ufeff]"
 STRAY = re.compile(f"(?:{ODD_SPACE}|{INVISIBLE})")
 
@@ -22,22 +22,22 @@ _FREE_TEXT = re.compile(r""""[^"]*"|'[^']*'|(^|[ \t])#.*""")
 
 
 def encoding_of(content: bytes) -> str:
-    """The encoding that a byte-order mark names; UTF-8 without one."""
+    """Return the encoding that a file's byte-order mark indicates; UTF-8 if it has none."""
     return next((name for name, marks in _MARKS.items() if content.startswith(marks)), "utf-8")
 
 
 def decode(content: bytes, errors: str = "strict") -> str:
-    """The text of a file, without its byte-order mark. Raises ``UnicodeDecodeError``."""
+    """Decode a file's content and strip its byte-order mark. Raises ``UnicodeDecodeError``."""
     return content.decode(encoding_of(content), errors).removeprefix("\ufeff")
 
 
 def stray_name(character: str) -> str:
-    """Code point and name of a character of ``STRAY``."""
+    """Return the code point and Unicode name of an invisible or space-like character."""
     return f"U+{ord(character):04X} ({unicodedata.name(character).lower()})"
 
 
 def stray_problem(character: str) -> str:
-    """``what is wrong; remedy`` for a character of ``STRAY``."""
+    """Describe an invisible or space-like character as ``what is wrong; remedy``."""
     name = stray_name(character)
     if re.match(ODD_SPACE, character):
         return f"the character {name} only looks like a space; replace it with a plain one"
@@ -45,14 +45,14 @@ def stray_problem(character: str) -> str:
 
 
 def fences(text: str) -> Iterator[tuple[int, str]]:
-    """Line number and ``what is wrong; remedy`` of each code fence of Markdown."""
+    """Yield the line number and an error message for each Markdown code fence in a text."""
     for number, line in enumerate(text.split("\n"), 1):
         if fence := _FENCE.fullmatch(line):
             yield number, f"{fence[1][:3]} is a Markdown code fence; remove the lines that have one"
 
 
 def strays(text: str) -> Iterator[tuple[int, str]]:
-    """As ``fences``, for lines with a stray character outside of quotes and comments."""
+    """Yield the line number and a message for each stray character outside quotes and comments."""
     for number, line in enumerate(text.split("\n"), 1):
         if stray := STRAY.search(_FREE_TEXT.sub("", line)):
             yield number, stray_problem(stray[0])

@@ -22,40 +22,42 @@ def _host(text: str) -> str:
 
 
 class SshLogin(Part):
-    """The settings that hosts and jump hosts have in common."""
+    """The ssh settings that hosts and jump hosts have in common."""
 
     user: str = "root"
+    """The user to log in as."""
     port: Port = 22
+    """The ssh port."""
     key: FileReference | None = None
+    """A reference to the private key. Without one, the ssh agent's keys are used."""
     known_hosts: FileReference = "file:~/.ssh/known_hosts"
+    """A reference to the file that host keys are verified against."""
     host_key_alias: str | None = None
+    """A name under which to look up the host key, besides the host's address and name."""
     more_keys: tuple[FileReference, ...] = ()
+    """References to further private keys, which are offered after ``key``."""
     agent_keys: bool = False
+    """Whether the ssh agent's keys are offered even though ``key`` is set."""
     agent_socket: FileReference | None = None
+    """A reference to the ssh agent's socket, instead of ``SSH_AUTH_SOCK``."""
 
 
 class JumpHost(SshLogin):
-    """A host through which ssh connects (ssh_config(5), ProxyJump).
-
-    ``address`` may be a name. The other keys mean the same as in ``ssh:``.
-    """
+    """A jump host through which ssh connects, like OpenSSH's ``ProxyJump``."""
 
     address: Annotated[str, AfterValidator(_host)]
+    """The IP address or name of the jump host."""
 
 
 class SshAccess(SshLogin):
-    """How hosts are reached by ssh. Host keys are verified against ``known_hosts``.
-
-    A host key is looked up by the host's address, its name, or ``host_key_alias``. ``key`` and
-    ``more_keys`` are offered first, then the agent's keys if there is no ``key`` or ``agent_keys``
-    is true. ``agent_socket`` replaces ``SSH_AUTH_SOCK``. ``jump`` lists jump hosts, the nearest
-    first. A ``user`` other than root runs commands through sudo, unless ``sudo`` is false;
-    ``sudo_password`` refers to the password for that.
-    """
+    """How blackstart logs in to hosts over ssh. Host keys are always verified."""
 
     jump: tuple[JumpHost, ...] = ()
+    """The jump hosts to connect through, the nearest first."""
     sudo: bool = True
+    """Whether a user other than root runs commands through sudo."""
     sudo_password: Reference | None = None
+    """A reference to the user's password for sudo."""
 
 
 def ssh_command(access: SshAccess, address: str, *program: str) -> str:
@@ -64,7 +66,7 @@ def ssh_command(access: SshAccess, address: str, *program: str) -> str:
 
 
 def _options(login: SshLogin, jumps: Sequence[JumpHost]) -> Iterator[str]:
-    """Yield the options of ssh(1) for all that differs from its defaults."""
+    """Yield the ssh(1) options for the login settings that differ from OpenSSH's defaults."""
     usual = SshLogin()
     if login.port != usual.port:
         yield from ("-p", str(login.port))
@@ -94,5 +96,6 @@ def _file(reference: str) -> str:
 
 
 def _fits_dash_j(hop: JumpHost) -> bool:
-    """Whether user, address and port say it all: ``ssh -J`` takes nothing else."""
+    """Return whether a jump host has only a user, address and port, which is all ``ssh -J`` takes.
+    """
     return set(hop.model_dump(exclude_defaults=True)) <= {"user", "address", "port"}

@@ -1,7 +1,7 @@
-"""The base classes of changes to a host and of their undo, both of which are data.
+"""The base classes of changes to a host and of their undo actions; both are plain data.
 
-A step has its shell lines, and says what it does to a host of a simulated site. By default a
-simulated host remembers a change until its undo has run, which is all that most faults need.
+A step provides its shell commands, and its effect on a simulated host. By default, a simulated host
+remembers a change until its undo has run, which is all that most faults need.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
 
 PATIENCE_S = 20
-"""Seconds for which an undo waits for what it started; the start goes on afterwards."""
+"""The seconds that an undo waits for something it started; the start continues afterwards."""
 
 
 class Step(BaseModel):
-    """Base of every undo and change: strict, immutable, and safe in a shell line."""
+    """Base of every change and undo action: strict, immutable, and safe in a shell command."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     kind: str
-    """Its name in journals."""
+    """The step's name in journals."""
 
 
 class Undo(Step, ABC):
@@ -33,30 +33,31 @@ class Undo(Step, ABC):
 
     @abstractmethod
     def command(self) -> str:
-        """The undo, safe to repeat."""
+        """Return the shell command that performs the undo; it is safe to repeat."""
 
     @abstractmethod
     def proof(self) -> str:
-        """Exits with 0 when the undo is complete."""
+        """Return a shell test that succeeds once the undo is complete."""
 
     def on(self, host: str) -> str:
-        """The host on which it runs; by default the fault's own."""
+        """Return the host on which the undo runs; by default, the fault's target ``host``."""
         return host
 
     def under_way(self) -> str | None:
-        """Exits with 0 while a started undo is still running; ``None`` for one that is quick."""
+        """Return a shell test that succeeds while the undo is in progress; ``None`` if it is quick.
+        """
         return None
 
     def by_hand(self) -> str:
-        """The undo for a person, who waits until it is complete."""
+        """Return the undo command for a user to run manually, which waits until it is complete."""
         return self.command()
 
     def simulate(self, host: Simulated) -> None:
-        """What ``command`` does to a simulated host."""
+        """Apply the undo to a simulated host."""
         host.pending.pop(self, None)
 
     def simulate_proof(self, host: Simulated) -> bool:
-        """Whether ``proof`` succeeds on a simulated host."""
+        """Return whether the undo is complete on a simulated host."""
         return self not in host.pending
 
 
@@ -64,30 +65,32 @@ class Change(Step, ABC):
     """Base of every change that a fault makes on a host."""
 
     survives_boot: ClassVar[bool] = False
-    """Whether a simulated host still has it after a reboot."""
+    """Whether the change persists on a simulated host after a reboot."""
 
     @abstractmethod
     def cuts_network(self) -> bool:
-        """Whether it may leave the management controller as the only way into its host."""
+        """Return whether the change may leave the BMC as the only way to reach its host."""
 
     @abstractmethod
     def possible(self) -> str:
-        """Exits with 0 when the undo would restore the present state; otherwise no drill runs."""
+        """Return a shell test that the undo would restore the current state; if not, no drill runs.
+        """
 
     @abstractmethod
     def command(self) -> str:
-        """The change."""
+        """Return the shell command that makes the change."""
 
     @abstractmethod
     def undo(self) -> tuple[Undo, ...]:
-        """The actions that undo it, in this order."""
+        """Return the actions that undo the change, in the order in which they run."""
 
     def simulate(self, host: Simulated) -> None:
-        """What ``command`` does to a simulated host."""
+        """Apply the change to a simulated host."""
         host.pending.update(dict.fromkeys(self.undo(), self))
 
     def drops(self, peer: str | None, port: int) -> bool:  # noqa: ARG002 - for subclasses
-        """Whether its simulated host loses packets for a port of ``peer`` (``None``: its own)."""
+        """Return whether the simulated host drops packets to a port of ``peer`` (``None``: itself).
+        """
         return False
 
 
@@ -97,33 +100,33 @@ Export = tuple[str, str, str]
 
 
 class Simulated(Protocol):
-    """A host of a simulated site, as far as a fault's own file can read and change it."""
+    """The interface of a simulated host that faults may read and change."""
 
     name: str
     memory_mib: int
     exported: set[Export]
     declared_exports: frozenset[Export]
     pending: dict[Undo, Change]
-    """Each undo that has yet to run, with its change."""
+    """Each undo action that has yet to run, with its change."""
 
     @property
     def inventory(self) -> Inventory:
-        """What is declared of its site."""
+        """The inventory of the host's site."""
 
     def in_effect(self, kind: type[C]) -> tuple[C, ...]:
-        """The changes of this class that are not undone yet."""
+        """Return the changes of this class that have not been undone yet."""
 
     def active(self, *names: str) -> bool:
-        """Whether one of these units runs."""
+        """Return whether any of these units is running."""
 
     def restart(self, name: str) -> None:
-        """A unit stops, and comes back unless the site says that it ``stays_down``."""
+        """Restart a unit; it stays down if the simulated site lists it in ``stays_down``."""
 
     def run_out_of_memory(self) -> None:
-        """Its kernel kills a guest."""
+        """Simulate the OOM killer ending a guest."""
 
 
 Answers = Mapping[str, Callable[[Simulated], str]]
-"""What a simulated host prints for each question of a fault."""
+"""The output of a simulated host for each shell command that a fault runs."""
 ANY = "ANY-WORD"
-"""Stands for an argument in such a question."""
+"""A wildcard for one argument in the commands of ``Answers``."""

@@ -1,4 +1,4 @@
-"""Recognises on a serial console that a boot has stopped and waits for a person."""
+"""Recognises from serial console output that a boot has stopped and needs manual action."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _WAITS = re.compile(
 
 
 def waits_at(console: str) -> str:
-    """The last line in which the kernel or systemd tells what it waits for; empty for none."""
+    """Return the last console line that says what the kernel or systemd is waiting for, if any."""
     found = ""
     for line in console.splitlines():
         if _GOES_ON.search(line):
@@ -42,9 +42,9 @@ def waits_at(console: str) -> str:
 
 
 def stopped_at(console: str) -> str:
-    """The line at which the last boot on this console has stopped; empty when it goes on.
+    """Return the console line at which the last boot stopped; empty if it did not stop.
 
-    A later boot, a login prompt, or a panic that ends in a reboot counts as going on.
+    A later boot, a login prompt, or a panic that ends in a reboot means that it went on.
     """
     found = ""
     for line in console.splitlines():
@@ -56,6 +56,6 @@ def stopped_at(console: str) -> str:
 
 
 def waits_for_login(console: str) -> bool:
-    """Whether the last line on this console asks for a user's name."""
+    """Return whether the console's last line is a login prompt."""
     lines = [line for line in console.splitlines() if line.strip()]
     return bool(lines) and _PROMPT.search(lines[-1]) is not None

@@ -1,4 +1,5 @@
-"""Names of what is probed: ``node/pve1``, ``guest/maas``, ``dns/dns2``, ``mount/media``."""
+"""Subjects, the things that are probed, named like ``node/pve1``, ``guest/maas`` or ``dns/dns2``.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +13,12 @@ SubjectKind = Literal["node", "guest", "dns", "dhcp", "service", "mount"]
 
 
 def subject(kind: SubjectKind, name: str) -> str:
-    """The subject's full name, the same in probes, samples, invariants and reports."""
+    """Return a subject's full name, as probes, samples, invariants and reports use it."""
     return f"{kind}/{name}"
 
 
 def guest_behind(inventory: Inventory, full_name: str) -> str | None:
-    """The guest on which a subject depends; ``None`` for hosts and outsiders."""
+    """Return the guest that a subject runs on; ``None`` for a node or an external subject."""
     kind, _, name = full_name.partition("/")
     if kind == "guest":
         return name
@@ -33,36 +34,36 @@ def guest_behind(inventory: Inventory, full_name: str) -> str | None:
 
 
 def hosts_asked(inventory: Inventory) -> tuple[str, ...]:
-    """Hosts that are read by ssh: every node, and the running guests with ``ssh: true``."""
+    """Return the hosts to read over ssh: every node, and running guests with ``ssh: true``."""
     guests = (name for name, guest in inventory.guests.items() if guest.ssh and guest.running)
     return (*inventory.nodes, *guests)
 
 
 def hosts_with_login(inventory: Inventory) -> tuple[str, ...]:
-    """The hosts that are asked, without those that are declared with ``ssh: none``."""
+    """Return the hosts to read over ssh, except those that are declared with ``ssh: none``."""
     return tuple(host for host in hosts_asked(inventory) if inventory.ssh_of(host) is not None)
 
 
 AT_ONCE = 32
-"""Hosts that are read at the same time."""
+"""The number of hosts that are read in parallel."""
 
 
 def times_as_long(inventory: Inventory) -> int:
-    """How many times as long a site may take as the hosts that are read at once."""
+    """Return the number of parallel batches needed to read all hosts, to scale timeouts by."""
     return max(1, -(-len(hosts_asked(inventory)) // AT_ONCE))
 
 
 def mounts_asked(inventory: Inventory) -> dict[str, NfsMount]:
-    """The declared mounts, by name, without those on guests that are meant to be off."""
+    """Return the declared mounts by name, except those on guests that are meant to be off."""
     off = {name for name, guest in inventory.guests.items() if not guest.running}
     return {name: mount for name, mount in inventory.mounts.items() if mount.host not in off}
 
 
 class Subject(BaseModel):
-    """A subject, by its full name, in the tree of what runs on what.
+    """A probed subject in the tree of what runs on what.
 
-    ``under`` is the full name of its parent; ``budget_s`` its recovery time objective, in seconds
-    from injection.
+    ``under`` is the full name of its parent, and ``budget_s`` its recovery time objective in
+    seconds.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -73,7 +74,7 @@ class Subject(BaseModel):
 
 
 def subjects_of(inventory: Inventory) -> tuple[Subject, ...]:
-    """Everything that is probed, hosts first, without guests that are meant to be off."""
+    """Return every subject to probe, nodes first, except guests that are meant to be off."""
 
     def behind(full_name: str) -> str | None:
         guest = guest_behind(inventory, full_name)

@@ -1,4 +1,4 @@
-"""What the APIs alone show of a site, before there is an inventory."""
+"""What ``discover`` reads from the Proxmox VE API, before there is an inventory."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from blackstart.model.observed import Observed, Record
 
 
 class NodeSeen(Record):
-    """A member of the cluster. ``address`` is the one that the cluster itself uses.
+    """A discovered cluster node; ``address`` is the one that the cluster itself uses.
 
-    ``fingerprint`` (SHA-256, as the API writes it) is that of its API's certificate; ``local``
-    marks the node that answered.
+    ``fingerprint`` is the SHA-256 of its API certificate, as the API writes it. ``local`` marks the
+    node that answered.
     """
 
     name: str
@@ -23,7 +23,7 @@ class NodeSeen(Record):
 
 
 class GuestSeen(Record):
-    """A guest as the cluster lists it, with the facts of its node."""
+    """A discovered guest, with the facts that its node reports about it."""
 
     vmid: int
     kind: Literal["qemu", "lxc"]
@@ -33,7 +33,7 @@ class GuestSeen(Record):
 
 
 class StoreSeen(Record):
-    """A store's definition: its kind, where its content is, and its nodes."""
+    """A discovered storage: its type, its location, and the nodes that may use it."""
 
     name: str
     kind: str
@@ -43,7 +43,8 @@ class StoreSeen(Record):
 
 
 class BackupJob(Record):
-    """A backup job: what it covers, when and where to. ``guests`` are their vmids."""
+    """A discovered backup job: what it covers, its schedule and its storage; ``guests`` are vmids.
+    """
 
     name: str
     covers: str
@@ -54,11 +55,11 @@ class BackupJob(Record):
 
 
 class Survey(Record):
-    """All of it. ``name`` is the cluster's, or that of a node without one.
+    """Everything discovered about a Proxmox VE cluster, or a standalone node, called ``name``.
 
-    ``managed`` maps guests of high availability (``vm:100``) to their requested state,
-    ``uncovered`` are the vmids that no backup job covers, ``templates`` those of templates,
-    ``hidden`` paths that the token may not see, each with the command that shows it.
+    ``managed`` maps high-availability guests (``vm:100``) to their requested state. ``uncovered``
+    are the vmids that no backup job covers, and ``templates`` those of templates. ``hidden`` are
+    the paths that the token may not see, each with the command that grants access.
     """
 
     name: str

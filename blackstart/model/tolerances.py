@@ -1,6 +1,6 @@
-"""Tolerances that can never cover anything: rules over the document as written.
+"""An inventory rule that rejects ``tolerate`` entries that can never match a fact.
 
-Without them a misspelt one shows only when a drill fails for what it should have covered.
+Without it, a misspelt path would be noticed only when a drill fails because of it.
 """
 
 from __future__ import annotations
@@ -20,15 +20,17 @@ _NAMED_IN: Mapping[str, tuple[str, ...]] = {
     "certificates": ("certificates",),
     "mounts": ("mounts",),
 }
-"""Sections with named facts, and where the inventory declares the names."""
+"""The sections of facts that are keyed by name, and where the inventory declares those names."""
 
 _WILD = "*?["
-"""What begins a pattern (fnmatch); an asterisk matches slashes too."""
+"""The wildcard characters of fnmatch; an asterisk matches slashes too."""
 
 
 def fact_sections() -> tuple[str, ...]:
-    """The sections of facts that a drill compares. Imported only for tolerances: the import doubles
-    the time to check an inventory."""
+    """Return the top-level sections of the facts that a drill compares.
+
+    The import is deferred because it doubles the time that it takes to check an inventory.
+    """
     from blackstart.model.facts import SiteFacts  # noqa: PLC0415 - see above
 
     # Every field `undeclared_*` is compared below `undeclared`.
@@ -61,7 +63,7 @@ def _declared(document: Document, part: str) -> Document:
 
 
 def _known(below: str, names: Document) -> bool:
-    """Whether the first name of a path may be one of these; for a pattern, its literal start."""
+    """Return whether a path's first part, which may be a wildcard pattern, can match any name."""
     name = below.partition("/")[0]
     plain = next((name[:at] for at, letter in enumerate(name) if letter in _WILD), None)
     return name in names if plain is None else any(other.startswith(plain) for other in names)

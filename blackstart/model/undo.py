@@ -1,7 +1,7 @@
-"""Undo actions that several faults share; the others stand in the file of their fault.
+"""Undo actions that several faults share; the others are defined next to their fault.
 
-The journal keeps them, the dead-man on the target runs them, and ``recover`` runs them again. Every
-command is idempotent and undoes only our own change.
+They are stored in the journal, and run by the dead-man timer on the target and by ``recover``.
+Every command is idempotent, and undoes only blackstart's own change.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ OwnUnit = Annotated[str, Field(pattern=r"^blackstart-[a-z0-9-]{1,60}\.service$")
 OwnTable = Annotated[str, Field(pattern=r"^blackstart_[a-z0-9_]{1,40}$")]
 HostName = Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9-]{0,62}$")]
 SERVICE_NAME = r"^[A-Za-z0-9._][A-Za-z0-9._-]{0,254}$"
-"""What Compose accepts, without a leading hyphen, which a command would take for an option."""
+"""A Compose service name, without a leading hyphen, which would be taken for an option."""
 ServiceName = Annotated[str, Field(pattern=SERVICE_NAME)]
 ProjectName = Annotated[str, Field(pattern=r"^[a-z0-9][a-z0-9_-]{0,100}$")]
 COMPOSE_PATH = r"^/[^\x00-\x1f\x7f]{0,400}$"
@@ -32,26 +32,27 @@ ComposePath = Annotated[str, Field(pattern=COMPOSE_PATH)]
 COMPOSE = "label=com.docker.compose"
 """Prefix of the labels that Compose sets on its containers; for ``--filter`` of docker-ps(1)."""
 START_BOUND_S = 2400
-"""Proxmox VE allows a virtual machine a second for each GiB of its memory, and four times that with
-devices passed through (qemu-server, ``config_aware_timeout``): 512 GiB take 34 minutes."""
+"""The timeout for starting a guest. Proxmox VE allows a second per GiB of memory, and four with
+passthrough devices (qemu-server, ``config_aware_timeout``): 34 minutes for 512 GiB.
+"""
 ENGINE_RUNS = "systemctl is-active --quiet docker.service snap.docker.dockerd.service"
 
 
 class StartUnit(Undo):
-    """Start a unit that we stopped (systemctl(1))."""
+    """Start a systemd unit that a fault stopped."""
 
     kind: Literal["start-unit"] = "start-unit"
     unit: Unit
 
     def command(self) -> str:
-        """The undo; a unit that starts slowly is left to systemd."""
+        """Return the command that starts the unit; a slow start continues in the background."""
         return f"timeout --foreground {PATIENCE_S} {self.by_hand()} || {self.under_way()}"
 
     def by_hand(self) -> str:
         return f"systemctl start '{self.unit}'"
 
     def under_way(self) -> str:
-        """Exits with 0 while systemd has a job for the unit."""
+        """Return a shell test that succeeds while systemd has a job for the unit."""
         return f"systemctl list-jobs --no-legend '{self.unit}' | grep -q ."
 
     def proof(self) -> str:
@@ -59,40 +60,40 @@ class StartUnit(Undo):
 
 
 class EndOwnUnit(Undo):
-    """Stop a transient unit that we started (systemd-run(1)); the name shows that it is ours."""
+    """Stop a transient unit that a fault started; its name must begin with ``blackstart-``."""
 
     kind: Literal["end-own-unit"] = "end-own-unit"
     unit: OwnUnit
 
     def command(self) -> str:
-        """The undo; succeeds when the unit is already gone."""
+        """Return the command that stops the unit; it succeeds if the unit is already gone."""
         return f"systemctl --quiet stop {self.unit} 2>/dev/null || true"
 
     def proof(self) -> str:
-        """Exits with 0 when systemd answers and the unit does not run."""
+        """Return a shell test that succeeds if systemd reports the unit as inactive."""
         return f'[ "$(systemctl show --property=ActiveState --value {self.unit})" = inactive ]'
 
 
 class DropTable(Undo):
-    """Delete the nftables table that we added (nft(8)); the name shows that it is ours."""
+    """Delete an nftables table that a fault added; its name must begin with ``blackstart_``."""
 
     kind: Literal["drop-nft-table"] = "drop-nft-table"
     table: OwnTable
 
     def command(self) -> str:
-        """The undo; succeeds when the table is already gone."""
+        """Return the command that deletes the table; it succeeds if the table is already gone."""
         return f"nft delete table inet {self.table} 2>/dev/null || true"
 
     def proof(self) -> str:
-        """Exits with 0 when nft works and the table cannot be listed."""
+        """Return a shell test that succeeds if nft works and the table no longer exists."""
         return f"nft list tables >/dev/null && ! nft list table inet {self.table} >/dev/null 2>&1"
 
 
 class StartGuest(Undo):
-    """Start a guest that our fault stopped.
+    """Start a guest that a fault stopped.
 
-    ``vmid`` is its id at its hypervisor, whichever that is: journals have it by this name. ``mac``
-    is one of its cards: an id that another guest has by now is never started.
+    ``vmid`` is the guest's id on any hypervisor; stored journals use this field name. ``mac``
+    belongs to one of its NICs, so that another guest that has taken the id is never started.
     """
 
     kind: Literal["start-guest"] = "start-guest"
@@ -101,7 +102,7 @@ class StartGuest(Undo):
     mac: Mac | None = None
 
     def command(self) -> str:
-        """The undo; a guest that runs or is starting is left alone.
+        """Return the command that starts the guest, unless it is already running or starting.
 
         systemd runs the start, so that the guest neither dies with the caller nor inherits its
         protection from the OOM killer.
@@ -122,11 +123,11 @@ class StartGuest(Undo):
         return self._tool.only_with(self.mac, self.vmid, self._start)
 
     def proof(self) -> str:
-        """Exits with 0 when the guest runs or was deleted."""
+        """Return a shell test that succeeds if the guest is running or has been deleted."""
         return self._tool.unless_deleted(self.mac, self.vmid, self._tool.runs(self.vmid))
 
     def under_way(self) -> str:
-        """Exits with 0 while any start of the guest is running."""
+        """Return a shell test that succeeds while anything is starting the guest."""
         others = f" || {self._tool.starting.format(id=self.vmid)}" if self._tool.starting else ""
         return f"{{ systemctl is-active --quiet {self._starter}{others}; }}"
 
@@ -144,10 +145,10 @@ class StartGuest(Undo):
 
 
 class Redeploy(Undo):
-    """Deploy a Compose project again after our fault removed its containers.
+    """Deploy a Compose project again after a fault removed its containers.
 
-    It runs inside the guest, by ``recover`` or by a person. A drill waits for the site's own
-    redeployment first, so that this never hides a missing one. ``project``, ``files`` and
+    It runs inside the guest, through ``recover`` or manually. A drill first waits for the site's
+    own redeployment, so that this never hides a missing one. ``project``, ``files`` and
     ``environment`` are those of the original deployment; others would give it other volumes. Plans
     of older versions have only the directory.
     """
@@ -161,13 +162,13 @@ class Redeploy(Undo):
     environment: tuple[ComposePath, ...] = ()
     program: Literal["docker compose", "docker-compose"] = "docker compose"
 
-    def on(self, host: str) -> str:  # noqa: ARG002 - it has one of its own
-        """Always the guest; its hypervisor has no containers."""
+    def on(self, host: str) -> str:  # noqa: ARG002 - it has its own host
+        """Return the guest, which is where the containers run."""
         return self.guest
 
     @property
     def compose(self) -> str:
-        """Compose for this project (docker-compose(1)); its version 1 is a program of its own."""
+        """The Compose command for this project; Compose 1 is a separate program."""
         words = self.program.split()
         if self.project is not None:
             words += ["--project-name", self.project]
@@ -178,23 +179,23 @@ class Redeploy(Undo):
 
     @property
     def containers(self) -> str:
-        """The filter of ``docker ps`` for the project's containers."""
+        """The ``docker ps`` filter that selects the project's containers."""
         if self.project is None:
             return f"--filter {shlex.quote(f'{COMPOSE}.project.working_dir={self.directory}')}"
         return f"--filter {COMPOSE}.project={self.project}"
 
     def command(self) -> str:
-        """The undo; running containers are not changed (docker compose up).
+        """Return the ``compose up`` command, which leaves running containers unchanged.
 
-        Services are named, so that those with a profile start too.
+        Services are named explicitly, so that those with a profile start too.
         """
         named = "" if self.project is None else " " + " ".join(self.services)
         return f"{self.compose} up --detach{named}"
 
     def proof(self) -> str:
-        """Exits with 0 when every service has a running container.
+        """Return a shell test that succeeds if every service has a running container.
 
-        The engine is asked only while it runs: any question would start it.
+        The engine is queried only while it runs, because any query would start it.
         """
         asked = (
             f"docker ps --quiet {self.containers} --filter {COMPOSE}.service={service} | grep -q ."
@@ -204,18 +205,18 @@ class Redeploy(Undo):
 
 
 class UndoOwn(Undo):
-    """Run the line that undoes an owner's own fault, and the one that proves it."""
+    """Run a custom fault's undo command; ``proven_by`` is the command that confirms the undo."""
 
     kind: Literal["undo-own"] = "undo-own"
     line: ShellLine
     proven_by: ShellLine
 
     def command(self) -> str:
-        """The undo, in its own shell."""
+        """Return the undo command, wrapped in its own shell."""
         return f"sh -c {shlex.quote(self.line)}"
 
     def by_hand(self) -> str:
-        """The undo, as its owner wrote it."""
+        """Return the undo command as the user wrote it."""
         return self.line
 
     def proof(self) -> str:

@@ -1,7 +1,7 @@
-"""Three verdicts, and how they combine.
+"""The three verdicts, and how they combine.
 
-Missing data is never a pass: as with Jepsen's ``unknown``, and every outage behind this project had
-a gap in its monitoring.
+Missing data is never a pass, as with Jepsen's ``unknown``: every outage behind this project had a
+gap in its monitoring.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from pydantic import BaseModel, ConfigDict
 
 
 class Verdict(StrEnum):
-    """``pass``, ``fail`` or ``unproven``."""
+    """The result of a check, an invariant or a drill: ``pass``, ``fail`` or ``unproven``."""
 
     PASS = "pass"  # noqa: S105 - not a password
     FAIL = "fail"
@@ -21,12 +21,13 @@ class Verdict(StrEnum):
 
     @property
     def exit_code(self) -> int:
-        """0 good, 1 fail, 3 unproven, in every command."""
+        """The exit code of every command for this verdict: 0 for pass, 1 for fail, 3 for unproven.
+        """
         return {Verdict.PASS: 0, Verdict.FAIL: 1, Verdict.UNPROVEN: 3}[self]
 
 
 def worst(verdicts: Iterable[Verdict]) -> Verdict:
-    """Fail outranks unproven, which outranks pass; unproven for an empty list."""
+    """Return the worst verdict: fail, then unproven, then pass; unproven if there are none."""
     seen = set(verdicts)
     if Verdict.FAIL in seen:
         return Verdict.FAIL

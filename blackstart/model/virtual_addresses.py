@@ -1,8 +1,8 @@
-"""Addresses that move between machines: which machine shows one, and facts without them.
+"""Helpers for virtual IP addresses, which move between machines.
 
-VRRP puts its address on a card of the current master, either the machine's own card or a separate
-one with the group's MAC (RFC 5798, 7.3: 00-00-5E-00-01-{VRID}). Such an address is the same
-wherever it is, so it is compared by itself and never as part of a machine.
+VRRP puts its address on an interface of the current master: either the machine's own NIC, or a
+separate one with the group's MAC (RFC 5798, 7.3: 00-00-5E-00-01-{VRID}). Such an address is the
+same wherever it is, so it is compared separately and never as part of a machine.
 """
 
 from __future__ import annotations
@@ -16,30 +16,29 @@ from blackstart.model.observed import Observed
 Cards = Mapping[str, tuple[str, ...]]
 
 _OF_A_GROUP = ("00:00:5e:00:01:", "00:00:5e:00:02:", "vrrp")
-"""MACs of VRRP's own cards for IPv4 and IPv6, and their names: ``vrrp.51``, ``vrrp6.51``,
-``vrrp4-2-1``."""
+"""The MAC and name prefixes of VRRP's own interfaces (``vrrp.51``, ``vrrp6.51``, ``vrrp4-2-1``)."""
 
 
 def virtual_of(inventory: Inventory, name: str) -> frozenset[str]:
-    """The virtual addresses that may be on a card of this node or guest."""
+    """Return the virtual addresses that a node or guest may hold."""
     declared = inventory.virtual_addresses.values()
     return frozenset(str(it.address) for it in declared if not it.held_by or name in it.held_by)
 
 
 def cards_of(facts: SiteFacts, name: str) -> Observed[dict[str, tuple[str, ...]]] | None:
-    """A node's addresses by interface, a guest's by MAC; ``None`` for a machine not read."""
+    """Return a node's addresses by interface, or a guest's by MAC; ``None`` if it was not read."""
     if name in facts.hosts:
         return facts.hosts[name].addresses
     return facts.guests[name].interfaces if name in facts.guests else None
 
 
 def plain(address: str) -> str:
-    """An address without its prefix."""
+    """Strip the prefix length from an address in CIDR notation."""
     return address.partition("/")[0]
 
 
 def without_virtual(inventory: Inventory, facts: SiteFacts) -> SiteFacts:
-    """The same facts, each machine with only its own addresses."""
+    """Return the facts with the virtual addresses removed from every machine."""
     if not inventory.virtual_addresses:
         return facts
     hosts = {name: _host(host, virtual_of(inventory, name)) for name, host in facts.hosts.items()}
@@ -64,7 +63,7 @@ def _own(
 
 
 def _cards(cards: Cards, virtual: frozenset[str]) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Cards with their own addresses; VRRP's separate cards exist only on the master."""
+    """Yield each interface without its virtual addresses, skipping VRRP's own interfaces."""
     for card, addresses in cards.items():
         own = tuple(address for address in addresses if plain(address) not in virtual)
         if own or not card.lower().startswith(_OF_A_GROUP):

@@ -1,4 +1,4 @@
-"""Compares the VLANs configured for the next boot with those that bridges pass now."""
+"""Compares the VLANs that are configured for the next boot with those that bridges carry now."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ _NATIVE = " nativeMode='untagged'"
 
 
 def read_vlans(text: str) -> frozenset[int]:
-    """Reads ``2-4094`` or ``10 20,30``; skips other words, as ifupdown2 does with a warning."""
+    """Parse a VLAN list such as ``2-4094`` or ``10 20,30``, skipping other words as ifupdown2 does.
+    """
     found: set[int] = set()
     for part in text.replace(",", " ").split():
         first, _, last = part.partition("-")
@@ -24,7 +25,7 @@ def read_vlans(text: str) -> frozenset[int]:
 
 
 def read_default(text: str) -> int:
-    """A bridge's default VLAN; ``none`` and 0 mean that there is none."""
+    """Parse a bridge's default VLAN; ``none`` and 0 mean that there is none."""
     if not text:
         return DEFAULT
     return int(text) if text.isdecimal() else 0
@@ -36,9 +37,10 @@ def differences(
     cards: Iterable[Card],
     bridging: Mapping[str, Bridging],
 ) -> Iterator[str]:
-    """Where an interface differs from its configuration, in words; nothing for one that is down.
+    """Describe each way in which an interface's VLANs differ from its boot configuration.
 
-    The VLANs of a port take precedence over those of its bridge.
+    Yields nothing for an interface that is down. The VLANs of a port take precedence over those of
+    its bridge.
     """
     card = next((item for item in cards if item.name == stanza.name), None)
     if card is None:
@@ -84,22 +86,23 @@ def _on_port(
 
 
 def set_by_hand(passes: Bridging, written: GuestCard, default: int) -> frozenset[int]:
-    """VLANs that a guest's port passes now, and not after the guest's next start.
+    """Return the VLANs that a guest's bridge port carries now but would lose at its next start.
 
-    Without VLANs of its own, a port gets the ``default`` of its bridge (0: none).
+    A port without VLANs of its own gets its bridge's ``default`` (0 for none).
     """
     new = frozenset({default}) - {0}
     wanted = frozenset(written.vlans) or new
     untagged = written.untagged if written.vlans else default or None
     now = frozenset(passes.vlans)
     if (now, passes.untagged or 0) == (new, default):
-        return frozenset()  # as it was made: what is written since then comes by itself
+        # unchanged since its creation; the next start applies any newer settings
+        return frozenset()
     other = {passes.untagged} - {None, untagged}
     return (now - wanted) | frozenset(vlan for vlan in other if vlan is not None)
 
 
 def as_xml(passes: Bridging) -> str:
-    """The same VLANs for the ``<interface>`` of a domain (libvirt's formatdomain)."""
+    """Format a port's VLANs as the ``<vlan>`` element of a libvirt domain's ``<interface>``."""
     if len(passes.vlans) == 1 and passes.untagged is not None:
         return f"<vlan><tag id='{passes.untagged}'/></vlan>"
     tags = (
@@ -109,7 +112,7 @@ def as_xml(passes: Bridging) -> str:
 
 
 def spans(vlans: Iterable[int]) -> str:
-    """``2-4, 10`` for people."""
+    """Format VLAN ids as ranges, such as ``2-4, 10``."""
     runs: list[list[int]] = []
     for vlan in sorted(vlans):
         if runs and vlan == runs[-1][1] + 1:

@@ -1,4 +1,4 @@
-"""Which addresses a name resolves to according to every source read, and which machine has them."""
+"""Resolves names to addresses using every source that was read, and addresses to machines."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Address = IPv4Address | IPv6Address
 
 
 def address(text: str) -> Address | None:
-    """The address in a text, without prefix, zone or brackets; ``None`` for a name."""
+    """Parse an IP address, ignoring a prefix length, zone or brackets; ``None`` for a name."""
     try:
         found = ip_address(plain(text).strip("[]").partition("%")[0])
     except ValueError:
@@ -28,9 +28,9 @@ def address(text: str) -> Address | None:
 def meanings(
     name: str, inventory: Inventory, facts: SiteFacts, boots: Mapping[str, HostBootFacts]
 ) -> dict[Address, str]:
-    """Every address that a name (or an address) may resolve to, with the source.
+    """Return every address that a name or address may resolve to, with the source of each.
 
-    Host tables are those in ``boots``; the other sources are the inventory and the answers of name
+    The sources are the ``/etc/hosts`` files in ``boots``, the inventory, and the answers of DNS
     servers.
     """
     own = address(name)
@@ -48,7 +48,7 @@ def meanings(
 def _said(
     wanted: str, inventory: Inventory, facts: SiteFacts, boots: Mapping[str, HostBootFacts]
 ) -> Iterator[tuple[str, str]]:
-    """Addresses of a name, and the source of each."""
+    """Yield each address that any source gives for a short name, with that source."""
     for host, boot in boots.items():
         for line in boot.hosts_file.value or ():
             if wanted in {_short(it, inventory) for it in line.names}:
@@ -77,7 +77,7 @@ def _short(name: str, inventory: Inventory) -> str:
 def inside(
     inventory: Inventory, facts: SiteFacts, proxmox: ProxmoxFacts
 ) -> Mapping[Address, tuple[str, ...]]:
-    """Which members and guests of the cluster have an address, as far as they report one."""
+    """Map each known address to the cluster nodes and guests that have it."""
     found: dict[Address, dict[str, None]] = {}
     for owner, text in _owned(inventory, facts, proxmox):
         has = address(text)
@@ -112,7 +112,7 @@ def _owned(
 
 
 def _configured(inventory: Inventory, proxmox: ProxmoxFacts) -> Iterator[tuple[str, str]]:
-    """Addresses in guests' configurations, undeclared guests included."""
+    """Yield each guest, declared or not, with the static addresses in its configuration."""
     for row in proxmox.guests.value or ():
         plan = proxmox.plans.get(row.path)
         config = (plan.config.value if plan else None) or {}

@@ -1,1 +1,1 @@
-"""Reports for people: views of recorded facts, which add none."""
+"""Reports for users. They present recorded facts and add none."""

@@ -1,6 +1,6 @@
-"""The address book as a table: the verdict, the rows, then each finding with its fix.
+"""Prints the address book: the verdict, a table of guests, then each finding with its fix.
 
-One line for each guest and finding, for ``grep``; legible without colour.
+Each guest and finding is one line, so the output works with ``grep`` and without colour.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from blackstart.ui.terminal import count, print_line, print_text
 SAME, NOTHING, UNKNOWN, WRONG = "same", "-", "?", "!"
 LEGEND = f"{SAME}: as declared   {WRONG} differs   {UNKNOWN} could not be read   {NOTHING} no entry"
 WIDE = 220
-"""Columns of text when the output is a file or a pipe: no line is folded there."""
+"""The output width for a file or a pipe, wide enough that no line is wrapped."""
 
 _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 # For these columns the source matters as much as the value.
@@ -28,7 +28,7 @@ _NAMED = ("reserved", "host entry")
 
 
 def document(book: Book, judged: Judged) -> Mapping[str, Any]:
-    """All of it as plain data: site, verdict, rows with sources, findings, gaps, accepted ones."""
+    """Return the address book and its findings as plain data, for JSON output."""
     return {
         "site": book.site,
         "verdict": judged.verdict.value,
@@ -40,7 +40,7 @@ def document(book: Book, judged: Judged) -> Mapping[str, Any]:
 
 
 def show(console: Console, book: Book, judged: Judged) -> None:
-    """Print it."""
+    """Print the verdict, the address table and the findings."""
     counted = f"{count(len(judged.findings), 'problem')}, {len(judged.gaps)} unproven"
     counted += f", {len(judged.waived)} accepted" if judged.waived else ""
     headline = Text(judged.verdict.upper(), style=_STYLES[judged.verdict])
@@ -58,7 +58,7 @@ def show(console: Console, book: Book, judged: Judged) -> None:
 
 
 def table(book: Book) -> Table:
-    """One row for each guest, one column for each source."""
+    """Build the address table: a row for each guest and a column for each source."""
     found = Table(box=None, pad_edge=False)
     for name in ("guest", "declared", *COLUMNS):
         found.add_column(name, overflow="fold")

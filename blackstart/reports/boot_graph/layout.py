@@ -1,4 +1,4 @@
-"""The layout of the boot graph's picture: a lane for each machine, a column for each stage.
+"""Lays out the boot graph's picture: a lane for each machine, a column for each stage.
 
 All lengths are inches from the top left. A guest and its services are side by side, and guests are
 in start order from the top, so that few lines cross.
@@ -22,18 +22,18 @@ GAP, MARGIN, TOP, BOTTOM = 0.58, 0.3, 1.0, 0.95
 ROW, BOX, LANE_HEAD, CYCLE_HEAD = 0.3, 0.235, 0.3, 0.62
 SERVED = frozenset({PartKind.DNS, PartKind.DHCP, PartKind.COMPOSE, PartKind.SERVICE})
 NOT_DRAWN = frozenset({PartKind.QUORUM, PartKind.LEASE})
-"""Needed by all guests: written into boxes, because lines would hide everything else."""
+"""Components that all guests need. They are noted in the boxes, as lines would hide the rest."""
 ELSEWHERE = "outside the inventory"
 
 
 def left_of(column: int) -> float:
-    """Where a column begins."""
+    """Return the x coordinate of a column's left edge."""
     return MARGIN + sum(WIDTHS[:column]) + GAP * column
 
 
 @dataclass(frozen=True, slots=True)
 class Box:
-    """A part's place: its column, the middle of its height, and its lane."""
+    """The position of a component's box: its column, its vertical centre and its lane."""
 
     part: Part
     column: int
@@ -42,18 +42,18 @@ class Box:
 
     @property
     def left(self) -> float:
-        """Its left edge."""
+        """The x coordinate of the box's left edge."""
         return left_of(self.column)
 
     @property
     def right(self) -> float:
-        """Its right edge."""
+        """The x coordinate of the box's right edge."""
         return self.left + WIDTHS[self.column]
 
 
 @dataclass(frozen=True, slots=True)
 class Lane:
-    """A machine's strip of the picture; ``cycles`` begin in it and are described at its top."""
+    """A machine's horizontal band of the picture; the ``cycles`` that begin in it head the band."""
 
     name: str
     top: float
@@ -63,7 +63,7 @@ class Lane:
 
 @dataclass
 class Layout:
-    """Boxes by part, lanes from the top, and the total height."""
+    """The layout of the picture: boxes by component, lanes from the top, and the total height."""
 
     boxes: dict[str, Box] = field(default_factory=dict)
     lanes: list[Lane] = field(default_factory=list)
@@ -71,17 +71,17 @@ class Layout:
 
     @property
     def columns(self) -> int:
-        """Number of columns, without empty ones at the right."""
+        """The number of columns, without empty ones on the right."""
         return max((box.column for box in self.boxes.values()), default=0) + 1
 
     @property
     def width(self) -> float:
-        """Total width."""
+        """The total width of the picture."""
         return left_of(self.columns) + MARGIN
 
 
 def drawn_as(graph: BootGraph, part: str) -> str | None:
-    """The box of a part: a guest and its start share one. ``None`` for a part without a box."""
+    """Return the id of a component's box, if it has one; a guest and its start share a box."""
     found = graph.by_id[part]
     if found.kind is PartKind.START:
         return f"{PartKind.GUEST}/{found.guest}"
@@ -91,12 +91,12 @@ def drawn_as(graph: BootGraph, part: str) -> str | None:
 
 
 def is_local_store(graph: BootGraph, part: Part) -> bool:
-    """Whether a store is just a disk of its machine."""
+    """Return whether a component is a storage that depends only on its own machine."""
     return part.kind is PartKind.STORE and len(graph.needs[part.id]) == 1
 
 
 def turns(graph: BootGraph) -> tuple[str, ...]:
-    """Ids of guests in start order, host by host."""
+    """Return the ids of the guests in start order, host by host."""
     later = {link.before: link.after for link in graph.links if link.kind is LinkKind.AFTER}
     starts = [part.id for part in graph.parts if part.kind is PartKind.START]
     found: list[str] = []
@@ -111,7 +111,7 @@ def turns(graph: BootGraph) -> tuple[str, ...]:
 
 
 def layout(told: Outlook) -> Layout:
-    """Place all parts."""
+    """Compute the position of every box and lane in the picture."""
     graph = told.graph
     found = Layout()
     order = {guest: place for place, guest in enumerate(turns(graph))}
@@ -144,7 +144,7 @@ def _power(found: Layout, graph: BootGraph, bottom: float) -> None:
 
 
 def _place(found: Layout, parts: Sequence[Part], lane: str, top: float) -> int:
-    """Place a lane's boxes below ``top``; returns the number of rows."""
+    """Place a lane's boxes below ``top``, and return the number of rows that they take."""
     guests = _bands(parts)
     columns: dict[int, list[Part]] = {1: [], 2: [], 3: [], 5: [], 6: []}
     for part in parts:
@@ -176,7 +176,7 @@ def _middle(top: float, row: int) -> float:
 
 
 def _bands(parts: Sequence[Part]) -> list[tuple[list[Part], int]]:
-    """Each guest with its services, and the number of rows for them."""
+    """Group each guest with its services, and return each group with its number of rows."""
     found: list[tuple[list[Part], int]] = []
     for guest in parts:
         if guest.kind is PartKind.GUEST:
@@ -199,18 +199,18 @@ def _column(part: Part) -> int:
     }[part.kind]
 
 
-# --- The lines of the boot graph's picture: which are drawn, and their routes.
+# --- The lines between boxes: which are drawn, and their routes.
 
 Point = tuple[float, float]
 _Routes = dict[tuple[int, float], float]
-"""Where in a gap the lines from a box turn, as a share of it, by the box's column and middle."""
+"""Where each box's lines turn, as a fraction of the gap between columns, by column and centre."""
 TRUNKS = 5
-"""Parallel routes between two columns."""
+"""The number of parallel routes between two columns."""
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A line between two boxes, through its points. ``cycle``: the cycle that it closes, if any."""
+    """A line through ``points`` between two boxes; ``cycle`` is whether it is part of a cycle."""
 
     points: tuple[Point, ...]
     kind: LinkKind
@@ -219,10 +219,9 @@ class Line:
 
 
 def lines(told: Outlook, found: Layout) -> Iterator[Line]:
-    """All lines to draw, cycles last so that they are on top.
+    """Yield the lines to draw, cycles last so that they are on top.
 
-    A line that follows from others is left out: that a guest needs its node shows in the parts
-    between them.
+    Dependencies that follow from others are omitted, such as that of a guest on its node.
     """
     graph = told.graph
     around = {(link.before, link.after): cycle for cycle in told.cycles for link in cycle.links}
@@ -248,7 +247,7 @@ def lines(told: Outlook, found: Layout) -> Iterator[Line]:
 
 
 def _is_shown(graph: BootGraph, link: Link, around: dict[tuple[str, str], Cycle]) -> bool:
-    """Start order is shown by the rows; leases and quorum are written into boxes."""
+    """Return whether a link is drawn; start order, leases and quorum are shown in other ways."""
     if link.kind is LinkKind.AFTER and (link.before, link.after) not in around:
         return False
     return drawn_as(graph, link.before) is not None and drawn_as(graph, link.after) is not None
@@ -259,7 +258,7 @@ def _box(graph: BootGraph, part: str) -> str:
 
 
 def _reduced(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
-    """The same without pairs that are also connected by a longer path."""
+    """Return the transitive reduction: the edges that no longer path implies."""
     before: dict[str, set[str]] = {}
     for one, other in pairs:
         if one != other:
@@ -283,7 +282,7 @@ def _line(
 
 
 def _forward(routes: _Routes, one: Box, other: Box) -> tuple[Point, ...]:
-    """Along the row of ``one``, up or down just before ``other``, and in."""
+    """Return the points of a left-to-right line, which turns just before the box ``other``."""
     if abs(one.middle - other.middle) < 0.01:
         return ((one.right, one.middle), (other.left, other.middle))
     turn = other.left - GAP + GAP * routes[one.column, one.middle]
@@ -296,7 +295,7 @@ def _forward(routes: _Routes, one: Box, other: Box) -> tuple[Point, ...]:
 
 
 def _routes(found: Layout) -> _Routes:
-    """Each box has its own route within a gap, so that crossing lines can be told apart."""
+    """Assign each box its own route between columns, so that crossing lines can be told apart."""
     columns: dict[int, list[float]] = {}
     for box in found.boxes.values():
         columns.setdefault(box.column, []).append(box.middle)
@@ -308,7 +307,7 @@ def _routes(found: Layout) -> _Routes:
 
 
 def _back(found: Layout, one: Box, other: Box, cycle: Cycle | None) -> tuple[Point, ...]:
-    """To the right, back above the lane of ``other``, and in from the left."""
+    """Return the points of a right-to-left line, which runs back above the lane of ``other``."""
     lane = next(lane for lane in found.lanes if lane.name == other.lane)
     above = above_boxes(lane, cycle)
     aside = 0.08 * lane.cycles.index(cycle) if cycle and cycle in lane.cycles else 0.0
@@ -324,7 +323,7 @@ def _back(found: Layout, one: Box, other: Box, cycle: Cycle | None) -> tuple[Poi
 
 
 def above_boxes(lane: Lane, cycle: Cycle | None) -> float:
-    """The height of a line that runs back over a lane; each cycle has its own."""
+    """Return the y coordinate of a line that runs back above a lane; each cycle has its own."""
     begins = lane.top + LANE_HEAD
     if cycle is not None and cycle in lane.cycles:
         return begins + CYCLE_HEAD * (lane.cycles.index(cycle) + 1) - 0.1

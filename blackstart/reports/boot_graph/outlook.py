@@ -1,7 +1,7 @@
-"""The forecast of a cold start, for the terminal and as JSON.
+"""Formats the predicted cold start for the terminal and as JSON.
 
-The verdict first, then each cycle with its evidence and its fix, the start order, the slowest
-parts, and the points of failure.
+The verdict comes first, then each cycle with its evidence and fix, the start order, the slowest
+components, and the points of failure.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _WORDS = {
     Verdict.UNPROVEN: ("UNPROVEN", "bold yellow"),
 }
 Line = tuple[str, str, str]
-"""The label to search for, the text, the style."""
+"""A line of terminal output: its label, its text and its style."""
 
 
 def show(
@@ -42,9 +42,10 @@ def show(
     inventory: str = "FILE",
     expected: Expectation | None = None,
 ) -> None:
-    """Print it; with ``everything``, without the limit of five lines of a kind.
+    """Print the predicted cold start; ``everything`` lifts the limit of five lines per label.
 
-    ``inventory`` is the site's file, for the next command; ``expected`` times the returns.
+    ``inventory`` is the site's file, for the suggested command; ``expected`` adds the forecast
+    recovery times.
     """
     print_lines(console, lines(told, None if everything else MOST, inventory, expected))
 
@@ -52,7 +53,7 @@ def show(
 def lines(
     told: Outlook, most: int | None, inventory: str = "FILE", expected: Expectation | None = None
 ) -> Iterator[Line]:
-    """What to print, in order; at most ``most`` of a kind."""
+    """Yield the lines of the terminal output, with at most ``most`` lines per label."""
     word, style = _WORDS[told.verdict]
     yield word, _headline(told), style
     for cycle in told.cycles:
@@ -110,7 +111,7 @@ def _order(told: Outlook) -> Iterator[tuple[str, str]]:
 
 
 def _turns(told: Outlook) -> Iterator[tuple[str, str]]:
-    """The guests of each host in start order, with the delays between them."""
+    """Yield each host's guests in start order, with the delays between them."""
     after = {link.before: link for link in told.graph.links if link.kind is LinkKind.AFTER}
     later = {link.after for link in after.values()}
     for part in told.graph.parts:
@@ -126,7 +127,7 @@ def _turns(told: Outlook) -> Iterator[tuple[str, str]]:
 
 
 def _path(told: Outlook) -> Iterator[tuple[str, str]]:
-    """The part that comes last, and the chain that it waits for; with times only where known."""
+    """Yield the critical path: the chain of components up to the one that starts last."""
     steps: list[str] = []
     reached_s = 0.0
     for item in told.path:
@@ -164,7 +165,7 @@ def _times(told: Outlook) -> str:
 
 
 def _next(told: Outlook, inventory: str) -> str:
-    """A command that works in a checkout and where the package is installed without one."""
+    """Return the suggested next step, with a command that works with or without a checkout."""
     file = shlex.quote(inventory)
     if told.verdict is Verdict.FAIL:
         return "fix the problems above and run this command again; --svg OUT draws the graph"
@@ -184,7 +185,7 @@ def _title(told: Outlook, part: str) -> str:
 
 
 def document(told: Outlook) -> Mapping[str, Any]:
-    """All of it as plain data."""
+    """Return the predicted cold start as plain data, for JSON output."""
     return {
         "site": told.graph.site,
         "decision": _WORDS[told.verdict][0].lower(),

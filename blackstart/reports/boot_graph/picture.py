@@ -1,7 +1,7 @@
-"""The boot graph as a picture: from power at the left to names at the right, by machine.
+"""Draws the boot graph, from power on the left to DNS names on the right, one lane per machine.
 
-Parts that would never start are hatched, and a cycle is closed by a thick line with its evidence
-beside it, so that both are visible without colour.
+Components that would never start are hatched, and a cycle is a thick line with its evidence beside
+it, so that both are visible without colour.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from blackstart.ui import style
 
 @dataclass(frozen=True, slots=True)
 class Marks:
-    """Text at the left and the right of each box, and the highlighted boxes."""
+    """The labels on the left and right of each box, and the boxes to highlight."""
 
     left: Mapping[str, str]
     right: Mapping[str, str]
@@ -57,7 +57,7 @@ class Marks:
 
 
 def marks_of(told: Outlook) -> Marks:
-    """All marks."""
+    """Compute the labels and highlights of all boxes."""
     graph = told.graph
     when = {item.part: item for item in told.prediction.expected()}
     return Marks(
@@ -80,7 +80,7 @@ def _left(part: Part) -> str:
 
 
 def _right(graph: BootGraph, part: Part, when: Mapping[str, Expected]) -> str:
-    """A guest's delay and lease, a boot's quorum, and the time when a part is up, if known."""
+    """Return a box's right-hand label: its start delay, lease or quorum, and when it is up."""
     words: list[str] = []
     if part.kind is PartKind.GUEST:
         start = f"{PartKind.START}/{part.guest}"
@@ -97,7 +97,7 @@ def _right(graph: BootGraph, part: Part, when: Mapping[str, Expected]) -> str:
     return " · ".join(filter(None, words))
 
 
-# --- The boot graph as a picture: from power at the left to names at the right, by machine.
+# --- Drawing.
 
 SIZE, SMALL = 8.0, 6.8
 EM = {SIZE: 0.0625, SMALL: 0.053}
@@ -112,7 +112,7 @@ def draw(told: Outlook, path: Path) -> None:
 
 
 def figure_of(told: Outlook) -> Figure:
-    """The picture itself."""
+    """Draw the boot graph as a matplotlib figure."""
     found = layout(told)
     figure = style.new_figure(found.width, found.height)
     axes = figure.add_axes((0.0, 0.0, 1.0, 1.0))
@@ -205,7 +205,7 @@ def _lane(axes: Axes, told: Outlook, found: Layout, number: int) -> None:
 
 
 def shorten(text: str, width: float, size: float) -> str:
-    """Text shortened to fit into ``width`` inches."""
+    """Truncate text to fit into ``width`` inches at a font size."""
     most = int(width / EM.get(size, EM[SIZE]))
     return text if len(text) <= most else f"{text[: most - 1]}…"
 

@@ -1,4 +1,4 @@
-"""Names of graph parts and times, the same in terminal and picture."""
+"""Wording for boot graph components and times, shared by the terminal output and the picture."""
 
 from __future__ import annotations
 
@@ -24,21 +24,22 @@ _TITLES = {
 
 
 def title(part: Part) -> str:
-    """A part in words: ``/mnt/nas on pve1``, ``start of maas``, ``dns/maas``."""
+    """Return a component's display name: ``/mnt/nas on pve1``, ``start of maas``, ``dns/maas``."""
     words = _TITLES.get(part.kind, "{kind}/{label}")
     on = part.guest if part.kind is PartKind.MOUNT and part.guest else part.host
     return words.format(kind=part.kind, label=part.label, on=on)
 
 
 def by_when(item: Expected) -> str:
-    """``≤ 80s`` if measured, ``≥ 30s`` if partly unknown; empty when nothing is known."""
+    """Format when a component is up: ``≤ 80s`` if measured, ``≥ 30s`` if partly unknown, or empty.
+    """
     if item.at_s == 0:
         return ""
     return f"{'≥' if item.lower_bound else '≤'} {format_duration(item.at_s)}"
 
 
 def kind_of(cycle: Cycle) -> str:
-    """The effect of a cycle, in a few words."""
+    """Describe the effect of a dependency cycle in a few words."""
     return "waits for itself" if cycle.deadlock else "starts too early"
 
 

@@ -1,1 +1,1 @@
-"""Reports of a drill: summary, pictures, terminal and Allure, all made from its directory."""
+"""A drill's reports (summary, charts, terminal and Allure), all generated from its directory."""

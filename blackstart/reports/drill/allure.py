@@ -1,7 +1,7 @@
-"""Writes a report: ``reports/results`` and ``reports/drills`` to ``reports/html``.
+"""Generates the HTML report in ``reports/html`` from ``reports/results`` and ``reports/drills``.
 
-``index.html`` is a page of our own (``overview.py``), with another one for each drill below it;
-``allure.html`` is Allure's.
+``index.html`` is blackstart's overview (``overview.py``), with a page for each drill below it;
+``allure.html`` is the Allure report.
 """
 
 from __future__ import annotations
@@ -39,14 +39,15 @@ from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import DRILLS, MARK, Allure
 from blackstart.reports.evidence.page import page
 
-# --- Makes Allure's page open from disk and from a web server, without a request to another host.
+# --- Patching Allure's page so that it opens from disk or a web server and contacts no other host.
 #
 # Allure 3 puts a tracker into every page. In a single file, its application may also start before
-# the report's data is defined; it then asks for files that do not exist, and waits for ever. Each
-# change is checked, so that a later Allure with another page is refused and never shown empty.
+# the report's data is defined; it then requests files that do not exist, and waits forever. Each
+# patch is verified, so that a later Allure with a different page is rejected instead of being shown
+# empty.
 
 DATA_FIRST = "<script>window.allureReportData = {};</script>"
-"""With it, the application waits for ``READY`` and then reads the data in the page."""
+"""A script that makes Allure's application wait for ``READY`` and use the embedded data."""
 READY = "allureReportDataReady"
 OWN = "data: blob: 'unsafe-inline'"
 POLICY = '<meta http-equiv="Content-Security-Policy" content="default-src {}">'
@@ -58,7 +59,10 @@ PROGRAM = "data:text/javascript;base64,"
 
 
 def adapt(page: Path, *, single_file: bool) -> None:
-    """Change the page in place. Raises ``NoReport`` when it is not as expected."""
+    """Patch Allure's page in place: remove its tracker and block requests to other hosts.
+
+    Raises ``NoReport`` if the page does not have the expected structure.
+    """
     text = page.read_text("utf-8")
     text = SCRIPT.sub(lambda found: "" if _tracks(found[0]) else found[0], text)
     first = POLICY.format(OWN if single_file else f"'self' {OWN}")
@@ -77,7 +81,7 @@ def adapt(page: Path, *, single_file: bool) -> None:
 
 
 def _tracks(script: str) -> bool:
-    """Whether it belongs to a tracker; data and programs in the page are too long for one."""
+    """Return whether a script is a tracker; embedded data and programs are too long to be one."""
     return len(script) < 10_000 and TRACKERS.search(script) is not None
 
 
@@ -86,7 +90,7 @@ def _unknown(why: str) -> NoReport:
 
 
 class _Loaded(HTMLParser):
-    """What a page loads by itself: addresses of other hosts, and the text of its scripts."""
+    """Collects the external URLs that an HTML page loads, and the text of its scripts."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -112,7 +116,7 @@ class _Loaded(HTMLParser):
             self.inline.append(data)
 
 
-# --- Writes a report: ``reports/results`` and ``reports/drills`` to ``reports/html``.
+# --- Generating the report.
 
 NAME = "blackstart"
 INDEX, PAGE = "index.html", "allure.html"
@@ -120,7 +124,7 @@ HISTORY = "history.jsonl"
 HISTORY_LIMIT = 100
 LIBRARIES = ("blackstart", "pytest", "allure-pytest")
 REPORTS = (MARK, "window.allureReportOptions")
-"""One of these is in the ``index.html`` of every report; the second one in earlier versions."""
+"""Markers that identify a report's ``index.html``; earlier versions wrote the second."""
 UNFINISHED = f"generating it was interrupted; run: {command_line('report')}"
 
 
@@ -133,16 +137,17 @@ def render(  # noqa: PLR0913 - a keyword each
     say: Callable[[str], object] = lambda _: None,
     after_drill: bool = False,
 ) -> Path:
-    """Write the report, and return its ``index.html``.
+    """Write the report, and return the path of its ``index.html``.
 
-    ``drills`` and ``out`` are by default beside ``results``, as is ``history.jsonl``, the source of
-    the trends. A drill below ``drills`` without a result, because its pytest died, gets a generated
-    one. ``single_file`` makes an Allure page that opens from disk; otherwise it needs a web server.
+    ``drills`` and ``out`` default to folders beside ``results``, where ``history.jsonl`` holds the
+    trends. A drill that has no Allure result, because its pytest process died, gets a generated
+    one. With ``single_file``, the Allure page opens from disk; otherwise it needs a web server.
 
-    The first page is there before Allure is asked, which may have to be installed: the network may
-    be what was broken. It says why Allure's page is missing, and so does a line to ``say``, except
-    ``after_drill``; a recently failed installation is then not repeated either. Raises
-    ``NoReport`` when there is nothing to show, ``UsageError`` when ``out`` holds anything else.
+    The overview is written first, because installing Allure needs the network, which may be what is
+    broken. If the Allure page is missing, the overview says why, and so does a line passed to
+    ``say``. With ``after_drill`` that line is omitted, and a recently failed installation is not
+    retried. Raises ``NoReport`` if there is nothing to show, and ``UsageError`` if ``out`` contains
+    other files.
     """
     home = results.resolve().parent
     drills, out = drills or home / "drills", (out or home / "html").resolve()
@@ -175,9 +180,10 @@ def render(  # noqa: PLR0913 - a keyword each
 
 
 def render_at_once(drills: Path, since: float, out: Path, later: str) -> Path:
-    """The same without Allure's page, for the drills begun at ``since`` (s) or later.
+    """Write the report without Allure, for the drills that began at the Unix time ``since`` or
+    later.
 
-    ``later`` says how to have that page. Raises as ``render``.
+    ``later`` tells the reader how to get the Allure page. Raises the same errors as ``render``.
     """
     found = contents(out / "none", drills, since)
     if not found.every:
@@ -191,13 +197,13 @@ def render_at_once(drills: Path, since: float, out: Path, later: str) -> Path:
 
 
 def versions() -> dict[str, str]:
-    """Versions of the software on this machine."""
+    """Return the versions of blackstart, pytest, Python and Allure, for the report."""
     found = {name: version(name) for name in LIBRARIES}
     return found | {"Python": platform.python_version(), "Allure": ALLURE_VERSION}
 
 
 def _write_drills(found: Contents, folder: Path) -> None:
-    """A page for each drill, with all that was judged."""
+    """Write a page with the full results of each readable drill."""
     folder.mkdir(parents=True)
     for drill in found.every:
         if drill.details is not None:
@@ -206,7 +212,8 @@ def _write_drills(found: Contents, folder: Path) -> None:
 
 
 def _sources(found: Contents, results: Path, aside: Path) -> list[Path]:
-    """Directories of Allure results; drills without one get a generated one."""
+    """Return the directories of Allure results, generating a result for each drill that has none.
+    """
     made_up = aside / "made-up"
     made_up.mkdir()
     known = {drill_of(result) for result in found.results}
@@ -260,9 +267,9 @@ def _configuration(history: Path, single_file: bool, again: bool) -> dict[str, A
 
 
 def _shown_before(history: Path, sources: list[Path]) -> bool:
-    """Whether the last report in the history was made from the same results.
+    """Return whether the latest report in Allure's history was made from the same results.
 
-    Then the trends must not count them twice.
+    If so, the trends must not count them twice.
     """
     lines = history.read_text().splitlines() if history.exists() else []
     last = json.loads(lines[-1])["testResults"].values() if lines else ()
@@ -271,7 +278,7 @@ def _shown_before(history: Path, sources: list[Path]) -> bool:
 
 
 def _places(sources: list[Path], made: Path) -> Mapping[str, str]:
-    """Where Allure's page shows each drill, by its id; without those that it does not know.
+    """Map each drill's id to its URL in the Allure page, omitting drills that are not in it.
 
     Allure names a result by the MD5 of its ``uuid``.
     """
@@ -287,7 +294,7 @@ def _places(sources: list[Path], made: Path) -> Mapping[str, str]:
 
 
 def _may_replace(out: Path) -> bool:
-    """Whether this is a place for a report: new, empty, or with a report in it."""
+    """Return whether a folder may be overwritten: it is new, empty, or contains a report."""
     if not out.exists():
         return True
     if not out.is_dir():
@@ -300,7 +307,8 @@ def _may_replace(out: Path) -> bool:
 
 
 def _put(made: Path, out: Path, found: Contents, allure: Allure) -> None:
-    """Add the first page and replace the last report; its Allure page stays if there is no new."""
+    """Add the overview and replace the previous report, keeping its Allure page if none was made.
+    """
     keep = bool(allure.missing) and (out / PAGE).is_file()
     if keep:
         allure = replace(allure, page=PAGE)

@@ -1,6 +1,6 @@
 """Reports a running drill to Allure: a step for each phase, then the invariants and files.
 
-Everything goes through Allure's own calls, which do nothing without ``--alluredir``.
+Everything goes through Allure's API, which does nothing without ``--alluredir``.
 """
 
 from __future__ import annotations
@@ -36,20 +36,20 @@ class Failed(AssertionError):
 
 @dataclass
 class AllureObserver:
-    """Observer of drills that extends the running test's Allure result."""
+    """A drill observer that adds steps and attachments to the running test's Allure result."""
 
     _open: list[AbstractContextManager[None]] = field(default_factory=list)
     _judging: bool = False
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        """Open a step."""
+        """Open an Allure step for the phase."""
         step = allure.step(f"{phase}: {detail}" if detail else phase)
         step.__enter__()
         self._open.append(step)
         self._judging = phase == JUDGING
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """Close the step, with the error that interrupted it, if any."""
+        """Close the phase's step, with the error that interrupted it, if any."""
         self._judging = False
         if not self._open:
             return
@@ -59,13 +59,15 @@ class AllureObserver:
         self._open.pop().__exit__(kind, error, trace)
 
     def note(self, text: str) -> None:
-        """A line under the phase; judgements become steps of their own at the end."""
+        """Add a note as a substep of the current phase; judgements get their own steps at the end.
+        """
         if self._open and not self._judging:
             with allure.step(text):
                 pass
 
     def drill_end(self, directory: Path) -> None:
-        """Labels, invariants and files; an unreadable journal is attached unchanged."""
+        """Add labels, invariant results and attachments; an unreadable journal is still attached.
+        """
         try:
             summary = summarise(directory)
         except BlackstartError as error:
@@ -93,7 +95,7 @@ def _label(summary: Summary) -> None:
     if summary.simulated:
         allure.dynamic.title(story.title(summary))
         allure.dynamic.tag(SIMULATED)
-        # Part of the identity, so that its trend is its own.
+        # Included in the identity, so that simulated drills have their own trend.
         allure.dynamic.parameter(story.WORLD, SIMULATED)
 
 

@@ -31,19 +31,19 @@ ASK_TIMEOUT_S = 30.0
 INSTALL_TIMEOUT_S = 240.0
 RENDER_TIMEOUT_S = 180.0
 RETRY_AFTER_S = 86400.0
-"""How long after a failed installation the report that follows a drill does not try again."""
+"""How long after a failed installation the report that follows a drill does not retry it."""
 LONGEST = 160
-"""Characters of an error in one line."""
+"""The maximum length of an error message, in characters."""
 
 
 NO_ANSWER = re.compile(r"^(ENOTFOUND|EAI_AGAIN|ECONN|ETIMEDOUT|ENET|EHOST|FETCH_ERROR|ERR_SOCKET)")
-"""Begins what npm calls it when its registry cannot be reached."""
+"""Matches npm's error codes for an unreachable registry."""
 
 
 class NoReport(BlackstartError):
-    """The report cannot be rendered; the drills' verdicts are not affected.
+    """Raised when the report cannot be generated; the drills' verdicts are not affected.
 
-    ``output`` is what the program said that could not do it.
+    ``output`` is the output of the program that failed.
     """
 
     output = ""
@@ -51,14 +51,14 @@ class NoReport(BlackstartError):
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A working Node.js, and how to call its npm."""
+    """A working Node.js executable, and the command that runs its npm."""
 
     node: Path
     npm: tuple[str, ...]
 
 
 def run(command: Sequence[str], timeout_s: float, cwd: Path | None = None) -> str:
-    """Run a program and return its output. Raises ``NoReport`` with the end of its output."""
+    """Run a program and return its output. If it fails, raise ``NoReport`` with its last lines."""
     try:
         done = subprocess.run(
             command,
@@ -83,13 +83,13 @@ def run(command: Sequence[str], timeout_s: float, cwd: Path | None = None) -> st
 
 
 def _shown(command: Sequence[str]) -> str:
-    """The command without its options."""
+    """Return a command for error messages, without its options."""
     words = takewhile(lambda word: not word.startswith("-"), command)
     return " ".join(Path(word).name for word in words)
 
 
 def _environment() -> dict[str, str]:
-    """The environment, with the machine's own CAs for Node, which ignores the system's store."""
+    """Return the environment for Node, passing on ``SSL_CERT_FILE``, which it would ignore."""
     found = dict(os.environ)
     own = found.get("SSL_CERT_FILE")
     if own and "NODE_EXTRA_CA_CERTS" not in found:
@@ -98,9 +98,10 @@ def _environment() -> dict[str, str]:
 
 
 def find_node(*, with_npm: bool = True) -> Node:
-    """The first Node that is recent enough and has a working npm. Raises ``NoReport``.
+    """Return the first Node.js that is recent enough and has a working npm. Raises ``NoReport``.
 
-    ``with_npm=False`` does not ask npm, which takes long to start and only installs Allure.
+    ``with_npm=False`` skips the test of npm, which starts slowly and is needed only to install
+    Allure.
     """
     tried: list[str] = []
     for candidate in _candidates():
@@ -134,18 +135,18 @@ def _candidates() -> Iterator[Node]:
 
 
 def cache_directory() -> Path:
-    """Where Allure is installed: ``$XDG_CACHE_HOME/blackstart`` (XDG base directories)."""
+    """Return the directory in which Allure is installed, ``$XDG_CACHE_HOME/blackstart``."""
     root = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
     return Path(root) / "blackstart"
 
 
 def program_in(cache: Path) -> Path:
-    """Allure's ``cli.js``, once it is installed."""
+    """Return the path that Allure's ``cli.js`` has once it is installed."""
     return cache / f"allure-{ALLURE_VERSION}" / "node_modules" / "allure" / "cli.js"
 
 
 def _trouble(error: NoReport) -> str:
-    """Why npm did not install it, in one line with its remedy."""
+    """Explain in one line why npm could not install Allure, with a remedy."""
     if not error.output:
         return str(error)
     found = re.search(r"npm (?:error|ERR!) code (\S+)", error.output)
@@ -178,10 +179,10 @@ def launcher(*, retry: bool = True) -> list[str]:
 
 
 def installed(node: Node, cache: Path) -> Path:
-    """Allure's ``cli.js``, installed first if it is missing. Raises ``NoReport``.
+    """Return the path of Allure's ``cli.js``, installing Allure if needed. Raises ``NoReport``.
 
-    It is installed in a temporary directory and then moved, so that an interrupted or simultaneous
-    installation is never used incomplete.
+    It is installed in a temporary directory and then moved, so that an interrupted or concurrent
+    installation is never used half finished.
     """
     program = program_in(cache)
     place = program.parents[2]

@@ -1,7 +1,7 @@
-"""Allure results other than those of the running test.
+"""Reads Allure results, and writes those that no running test produces.
 
-The metadata of the whole report (environment, categories, executor), and a result generated from
-the directory of a drill whose pytest process died. Models and writer are Allure's own.
+These are the report's metadata (environment, categories, executor), and results generated from the
+directories of drills whose pytest process died. Allure's own models and writer are used.
 """
 
 from __future__ import annotations
@@ -53,11 +53,11 @@ CATEGORIES = [
         "matchedStatuses": ["failed"],
     },
 ]
-"""The first match counts. Allure 3 reads the same rules from its configuration."""
+"""Allure's failure categories; the first match wins. Allure 3 gets them in its configuration."""
 
 
 def results_in(directory: Path) -> list[dict[str, Any]]:
-    """Every Allure result in a directory; one that was not written whole is of no known status."""
+    """Read every Allure result in a directory; a damaged one gets an unknown status."""
     return [_result(path) for path in sorted(directory.glob("*-result.json"))]
 
 
@@ -71,7 +71,7 @@ def _result(path: Path) -> dict[str, Any]:
 
 
 def drill_of(result: Mapping[str, Any]) -> str | None:
-    """The id of the drill that a result is of; ``None`` for any other test."""
+    """Return the id of the drill that an Allure result belongs to; ``None`` for any other test."""
     for label in result.get("labels", []):
         if label["name"] == story.DRILL_LABEL:
             return str(label["value"])
@@ -79,7 +79,7 @@ def drill_of(result: Mapping[str, Any]) -> str | None:
 
 
 def write_metadata(results: Path, summaries: Iterable[Summary], versions: dict[str, str]) -> None:
-    """``environment.properties``, ``categories.json`` and ``executor.json``."""
+    """Write Allure's ``environment.properties``, ``categories.json`` and ``executor.json``."""
     results.mkdir(parents=True, exist_ok=True)
     lines = [f"{_key(name)} = {value}" for name, value in environment(summaries, versions).items()]
     (results / "environment.properties").write_text("\n".join(lines) + "\n")
@@ -127,19 +127,19 @@ def _combined(shown: list[Summary]) -> dict[str, str]:
 
 
 def _short(part: str) -> str:
-    """The part of a description that fits; the drill's own page has all of it."""
+    """Shorten a component's description to its first phrase; the drill's page has all of it."""
     return re.split(r" \(|, | on | with ", part)[0]
 
 
 def _key(name: str) -> str:
-    """A key escaped for Java's ``Properties``."""
+    """Escape a key for a Java ``.properties`` file."""
     return "".join(f"\\{mark}" if mark in " :=#!\\" else mark for mark in name)
 
 
 def write_result(directory: Path, results: Path) -> None:
-    """Generate the result of a drill from its directory.
+    """Generate the Allure result of a drill from its directory.
 
-    Raises ``JournalError`` when its journal cannot be read.
+    Raises ``JournalError`` if its journal cannot be read.
     """
     recorded = read_directory(directory)
     summary = summary_of(recorded)

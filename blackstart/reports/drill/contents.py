@@ -1,6 +1,6 @@
-"""What a report is made of: the drills of a run of pytest with its other tests, or the last drills.
+"""Selects what a report shows: the drills and tests of a pytest run, or else the latest drills.
 
-A test may end worse than its drill, by an assertion of its own; then the drill counts as that.
+A scenario's own assertion may fail after its drill has passed; the worse verdict counts.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ from blackstart.safety import journal
 MOST_DRILLS = 30
 BY_STATUS = {"passed": Verdict.PASS, "failed": Verdict.FAIL, "skipped": None}
 FOUND = "blackstart.errors.Found: "
-"""Begins the message of a check that found something, which Allure takes for a broken test."""
+"""The prefix of a failed check's message, which Allure would count as a broken test."""
 
 
 @dataclass(frozen=True, slots=True)
 class Details:
-    """What the records of a drill say. ``took_s`` is until everything was back for good."""
+    """What a report shows about a readable drill; ``took_s`` is its recovery time."""
 
     summary: Summary
     gist: Gist
@@ -44,7 +44,7 @@ class Details:
 
 @dataclass(frozen=True, slots=True)
 class Drill:
-    """One drill, without its many samples. ``details`` is ``None`` when it cannot be read."""
+    """A drill in a report, without its samples; ``details`` is ``None`` if it cannot be read."""
 
     directory: Path
     verdict: Verdict
@@ -53,7 +53,7 @@ class Drill:
 
     @property
     def is_open(self) -> bool:
-        """Whether its fault is not proven to be undone."""
+        """Whether the drill's fault may not have been reverted."""
         return self.details is not None and bool(self.details.summary.open_faults)
 
 
@@ -68,10 +68,10 @@ class Test:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """Drills and tests, the oldest first. ``earlier`` drills were done again since.
+    """The drills and tests in a report, oldest first; ``earlier`` drills have been repeated since.
 
-    ``results`` is what pytest wrote for Allure; ``older`` counts the drills that are left out.
-    ``forecasts`` are the files with the last power forecast of each site.
+    ``results`` are pytest's Allure results, ``older`` counts the drills that are left out, and
+    ``forecasts`` are the files with each site's latest power forecast.
     """
 
     results: Sequence[Mapping[str, Any]]
@@ -89,11 +89,11 @@ class Contents:
 
 
 def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
-    """Read both directories.
+    """Read the Allure results and the drills, and select those that the report shows.
 
-    With results, drills that are as new belong to the same run, also those whose pytest died.
-    Without any, these are the last ``MOST_DRILLS`` drills, begun at ``since`` (seconds since the
-    epoch) or later.
+    If there are results, drills that are at least as new belong to the same run, even if their
+    pytest process died. Otherwise the report has the last ``MOST_DRILLS`` drills that began at the
+    Unix time ``since`` or later.
     """
     given = results_in(results)
     ended = {name: result for result in given if (name := drill_of(result)) is not None}
@@ -120,7 +120,7 @@ def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
 
 
 def _drills_in(drills: Path) -> list[Path]:
-    """Real drills, the oldest first; where there is none, the simulated ones."""
+    """Return the directories of real drills, oldest first; if there are none, of simulated ones."""
     with suppress(JournalError):
         found = tuple(journal.journals(drills)) or tuple(journal.journals(drills, simulated=True))
         return [path.parent for path in found]
@@ -128,7 +128,7 @@ def _drills_in(drills: Path) -> list[Path]:
 
 
 def _begun(directory: Path) -> float:
-    """Seconds since the epoch; now for a journal that cannot be read, so that it is shown."""
+    """Return when a drill began; for an unreadable journal return now, so that it is shown."""
     try:
         return journal.read(directory / journal.FILE_NAME).entries[0].wall
     except (JournalError, OSError, IndexError):
@@ -162,7 +162,8 @@ def _drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
 
 
 def _test(result: Mapping[str, Any]) -> Test | None:
-    """A test that ran; ``None`` for a skipped one. One without a known status is unproven."""
+    """Convert an Allure result to a ``Test``; ``None`` if skipped. An unknown status is unproven.
+    """
     message = (result.get("statusDetails") or {}).get("message") or "no reason is recorded"
     verdict = BY_STATUS.get(result.get("status", ""), Verdict.UNPROVEN)
     if verdict is None:
@@ -174,9 +175,9 @@ def _test(result: Mapping[str, Any]) -> Test | None:
 
 
 def _newest(drills: Iterable[Drill]) -> tuple[list[Drill], list[Drill]]:
-    """Those that count today, and those that were done again since.
+    """Split drills into the latest run of each scenario and the runs that it supersedes.
 
-    A drill that proved nothing replaces only one that proved nothing either.
+    An unproven drill supersedes only other unproven ones.
     """
     current: list[Drill] = []
     earlier: list[Drill] = []

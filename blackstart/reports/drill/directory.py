@@ -24,9 +24,9 @@ SAMPLES = "samples.json"
 FACTS_BEFORE = "facts-before.json"
 FACTS_AFTER = "facts-after.json"
 TIMELINE, RECOVERY = "timeline", "recovery"
-"""The pictures, each as .svg and .png."""
+"""The base names of a drill's charts, each written as .svg and .png."""
 NO_PICTURES = "no-pictures.txt"
-"""Says why there are no pictures."""
+"""The file that explains why a drill has no charts."""
 
 T = TypeVar("T")
 
@@ -37,7 +37,7 @@ _DIFFERENCES = TypeAdapter(tuple[Difference, ...])
 
 @dataclass(frozen=True)
 class Recorded:
-    """The files of one drill. ``unreadable`` names those without valid data."""
+    """The contents of a drill's directory; ``unreadable`` names the files with invalid data."""
 
     directory: Path
     journal: Reading
@@ -52,30 +52,32 @@ class Recorded:
 
     @cached_property
     def own(self) -> tuple[Entry, ...]:
-        """The drill's own entries: another process that rolled it back later, or told people how it
-        ended, has its own clock."""
+        """The journal entries that the drill itself wrote.
+
+        A later ``recover`` or notification is written by another process, which has its own clock.
+        """
         entries = self.journal.entries
         later = [number for number, entry in enumerate(entries) if entry.step in {PUT_BACK, TOLD}]
         return entries[: later[0]] if later else entries
 
     @property
     def roll_back(self) -> tuple[Entry, ...]:
-        """The entries of ``blackstart recover``; empty when it was not needed."""
+        """The journal entries of ``blackstart recover``; empty if it was not needed."""
         return tuple(it for it in self.journal.entries[len(self.own) :] if it.step != TOLD)
 
     @property
     def last(self) -> Entry:
-        """The drill's own last entry on disk."""
+        """The last journal entry that the drill itself wrote."""
         return self.own[-1]
 
     @property
     def marks(self) -> tuple[str, ...]:
-        """What a page says beside the verdict, because it limits what that proves."""
+        """The qualifiers that a page shows next to the verdict, such as ``simulated``."""
         return ("simulated",) if self.begin.data.get("simulated") else ()
 
     @property
     def end(self) -> Entry | None:
-        """``drill.end``; ``None`` when the drill did not reach it."""
+        """The ``drill.end`` entry; ``None`` if the drill did not finish."""
         ends = self.journal.of("drill.end")
         return ends[-1] if ends else None
 
@@ -86,26 +88,27 @@ class Recorded:
 
     @property
     def judgements(self) -> tuple[Judgement, ...]:
-        """Every judgement, in order."""
+        """Every judgement in the journal, in order."""
         found = self.journal.of("judgement")
         return tuple(Judgement.model_validate(entry.data) for entry in found)
 
     @property
     def differences(self) -> tuple[Difference, ...]:
-        """All differences from before, volatile facts included."""
+        """All differences between the site before and after the drill, including volatile ones."""
         steps = self.journal.of("differences")
         return _DIFFERENCES.validate_python(steps[-1].data["differences"]) if steps else ()
 
     def command_line(self, words: str) -> str:
-        """A command about this drill's site, for a reader of its report."""
+        """Return a blackstart command line for this drill's site, to print in its report."""
         return command_line(words, inventory=self.begin.data.get("inventory"))
 
     def at(self, step: str) -> float | None:
-        """When a step was first written (seconds on the drill's clock)."""
+        """Return when a journal step was first written, in seconds on the drill's clock."""
         return next((entry.at for entry in self.own if entry.step == step), None)
 
     def first(self, *steps: str) -> dict[str, Any]:
-        """The data of the first entry of any of these steps; empty when there is none."""
+        """Return the data of the first journal entry of any of these steps; empty if there is none.
+        """
         for entry in self.journal.entries:
             if entry.step in steps:
                 return entry.data

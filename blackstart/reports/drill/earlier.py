@@ -27,22 +27,26 @@ BOOTS = (COLD_START, "power-cut", "reboot")
 LAST_STOPS = 3
 """How many of a node's latest shutdowns count for its stop time."""
 LAST_DRILLS, LAST_OF_A_KIND = 100, 20
-"""How many drills a forecast rests on at most: in all, and of one scenario and target."""
+"""The maximum number of drills behind a forecast: in total, and per scenario and target."""
 COPY_SERVED = re.compile(rf"{SERVING_AFTER} (?:(\d+)h)?(?:(\d+)m)?(?:([\d.]+)s)?")
-"""How the judgement ``copies-well`` gives a copy's time."""
+"""Matches a restored copy's recovery time in the judgement ``copies-well``."""
 
 
 class Comeback(Record):
-    """When each subject that went down in a drill was back for good: in seconds since power
-    returned, or since the injection for a fault without a power cut."""
+    """The recovery time of each subject that went down in one drill.
+
+    Times are seconds since power returned, or since the injection for a fault without a power cut.
+    """
 
     drill: str
     back_s: dict[str, float]
 
 
 def comebacks_of(site: str, drills: Path) -> tuple[Comeback, ...]:
-    """The recoveries of every complete drill that booted machines of this site: cold starts first,
-    then power cuts, then reboots, each with the newest first. Unreadable drills are left out.
+    """Return the recovery times from every complete drill that booted machines of this site.
+
+    Cold starts come first, then power cuts, then reboots, each newest first. Unreadable drills are
+    skipped.
     """
     found: list[tuple[int, Comeback]] = []
     for file in _newest_first(drills):
@@ -55,7 +59,7 @@ def comebacks_of(site: str, drills: Path) -> tuple[Comeback, ...]:
 
 
 def comeback_of(summary: Summary, directory: Path) -> Comeback | None:
-    """The recovery of one drill; ``None`` when nothing went down, or it was not measured."""
+    """Return one drill's recovery times; ``None`` if nothing went down or nothing was measured."""
     injected_at, entries = summary.marks.injected_at, _journal_of_a_fault(summary, directory)
     if entries is None or injected_at is None:
         return None
@@ -85,9 +89,9 @@ def hold_note(recorded: Recorded, summary: Summary) -> str:
 
 
 def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[PastDrill, ...]:
-    """The newest complete real drills of a site, the oldest first; unreadable ones are left out.
+    """Return a site's latest complete, real drills, oldest first, skipping unreadable ones.
 
-    ``before``: only those whose id sorts before this one, as a replay needs them.
+    ``before`` limits them to those whose id sorts before it, for replaying past forecasts.
     """
     found: list[PastDrill] = []
     kinds: dict[tuple[str, tuple[str, ...]], int] = {}
@@ -105,7 +109,7 @@ def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[
 
 
 def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
-    """What a drill did, measured and forecast; ``None`` if it has no complete measurement."""
+    """Return a drill's fault, measurements and forecast; ``None`` if it was not fully measured."""
     injected_at, entries = summary.marks.injected_at, _journal_of_a_fault(summary, directory)
     if entries is None or injected_at is None:
         return None
@@ -115,7 +119,7 @@ def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
     copies = dict(_copies(summary))
     seen, stayed_up = _seen(summary, injected_at, frozenset(missing))
     forecast = None
-    with suppress(ValidationError):  # of another version
+    with suppress(ValidationError):  # written by another version
         forecast = next((Forecast.model_validate(it.data) for it in entries.of(STEP)), None)
     placed, settings = _configuration(directory)
     return PastDrill(
@@ -144,8 +148,10 @@ def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
 def _seen(
     summary: Summary, injected_at: float, missing: frozenset[str]
 ) -> tuple[dict[str, Seen], tuple[str, ...]]:
-    """The outage of each subject, from its first probe to fail until its last to answer, and the
-    subjects without one. A subject with a probe that proves nothing is in neither."""
+    """Return each subject's outage across all of its probes, and the subjects that stayed up.
+
+    A subject with an unreliable probe is in neither.
+    """
     judged = (it.began_at for it in summary.phases if it.phase == "judge")
     until = next(judged, summary.began_at + summary.duration_s)
     distrusted = {probe.subject for probe in summary.probes if probe.distrusted is not None}
@@ -169,7 +175,7 @@ def _outage(probe: ProbeOutcome, injected_at: float, until: float) -> Seen | Non
         return None
     last = caused[-1]
     failed_at = (until if last.ended_at is None else last.ended_at) - probe.period_s
-    # While nothing was asked, it may have been back already.
+    # The subject may already have recovered while it was not being probed.
     failed_at = min(
         [failed_at, *(it.began_at for it in probe.gaps if it.began_at < failed_at <= it.ended_at)]
     )
@@ -181,7 +187,7 @@ def _outage(probe: ProbeOutcome, injected_at: float, until: float) -> Seen | Non
 
 
 def _copies(summary: Summary) -> Iterator[tuple[str, Seen]]:
-    """When each copy of a rehearsal served, as ``copy/GUEST``."""
+    """Yield the time until each restored copy of a rehearsal was serving, as ``copy/GUEST``."""
     for judgement in summary.invariants:
         texts = " ".join((judgement.reason, *judgement.evidence))
         if judgement.name == "copies-well" and (took := COPY_SERVED.search(texts)):
@@ -191,7 +197,8 @@ def _copies(summary: Summary) -> Iterator[tuple[str, Seen]]:
 
 
 def _configuration(directory: Path) -> tuple[dict[str, str], dict[str, dict[str, str]]]:
-    """The node and the settings of each guest before a drill; validating all facts takes longer."""
+    """Read each guest's node and settings before a drill, without the cost of validating all facts.
+    """
     try:
         guests: dict[str, Any] = json.loads((directory / FACTS_BEFORE).read_bytes())["guests"]
         nodes = {name: it["node"]["value"] for name, it in guests.items()}
@@ -207,9 +214,9 @@ def _configuration(directory: Path) -> tuple[dict[str, str], dict[str, dict[str,
 
 
 def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[float]]:
-    """Each drilled node's stop time in seconds: the longest of its last three real shutdowns.
+    """Return each drilled node's shutdown time: the longest of its last three real shutdowns.
 
-    It is not known if one of them did not end: an earlier, shorter time would be a false promise.
+    It is unknown if one of them did not finish, because an earlier, shorter time would mislead.
     """
     stops: dict[str, list[Observed[float]]] = {}
     for file in _newest_first(drills_dir):
@@ -227,7 +234,8 @@ def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[fl
 
 
 def _newest_first(drills: Path) -> list[Path]:
-    """The summaries of real drills; none where the directory cannot be read."""
+    """Return the summary files of real drills, newest first; none if the directory is unreadable.
+    """
     with suppress(JournalError):
         found = [path.with_name(FILE_NAME) for path in journal.journals(drills)]
         return [file for file in reversed(found) if file.exists()]
@@ -235,12 +243,13 @@ def _newest_first(drills: Path) -> list[Path]:
 
 
 def was_real(summary: Summary) -> bool:
-    """Whether it was completed on a site that exists, and its fault had an effect."""
+    """Return whether a drill ran to its end on a real site, and its fault took effect."""
     return _took_effect(summary) and not summary.simulated
 
 
 def _journal_of_a_fault(summary: Summary, directory: Path) -> journal.Reading | None:
-    """The journal of a complete drill whose fault was planned and held; ``None`` for any other."""
+    """Return the journal of a complete drill whose fault was planned and held; otherwise ``None``.
+    """
     if not _took_effect(summary):
         return None
     try:
@@ -255,7 +264,7 @@ def _took_effect(summary: Summary) -> bool:
 
 
 def _read(file: Path) -> Summary | None:
-    """A summary; ``None`` for an unreadable one."""
+    """Read a ``summary.json``; return ``None`` if it is unreadable."""
     try:
         return Summary.model_validate_json(file.read_bytes())
     except (OSError, ValidationError):

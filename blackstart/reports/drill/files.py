@@ -12,9 +12,9 @@ from blackstart.safety.private import keep_private
 
 
 def write_files(directory: Path, *, pictures: bool = True) -> Summary:
-    """Write ``summary.json``, ``timeline`` and ``recovery`` (each .svg and .png), for their owner.
+    """Write a drill's ``summary.json`` and its charts, readable only by their owner.
 
-    Raises ``JournalError`` when the journal cannot be read, ``OSError`` when the disk refuses.
+    Raises ``JournalError`` if the journal cannot be read, and ``OSError`` if writing fails.
     """
     recorded = read_directory(directory)
     summary = summary_of(recorded)
@@ -26,7 +26,7 @@ def write_files(directory: Path, *, pictures: bool = True) -> Summary:
 
 
 def _draw(recorded: Recorded, summary: Summary) -> None:
-    """Draw the pictures, or write what must be installed for them."""
+    """Draw the charts, or write a file that says what must be installed to draw them."""
     try:
         from blackstart.reports.drill import recovery_chart as recovery  # noqa: PLC0415 - an extra
         from blackstart.reports.drill import timeline  # noqa: PLC0415 - an extra
@@ -42,19 +42,19 @@ def _draw(recorded: Recorded, summary: Summary) -> None:
 
 @dataclass(frozen=True, slots=True)
 class EvidenceFiles:
-    """Observer of drills that writes their files; ``pictures`` take longer than a simulation."""
+    """A drill observer that writes the summary and, with ``pictures``, the slow-to-draw charts."""
 
     pictures: bool = True
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        """Ignored: the journal has it."""
+        """Do nothing; the journal records the start of each phase."""
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """Ignored: the journal has it."""
+        """Do nothing; the journal records the end of each phase."""
 
     def note(self, text: str) -> None:
-        """Ignored: the journal has it."""
+        """Do nothing; the journal records each note."""
 
     def drill_end(self, directory: Path) -> None:
-        """Write the files. Raises as ``write_files``: a drill without them does not pass."""
+        """Write the drill's files. Errors propagate, because a drill without them must not pass."""
         write_files(directory, pictures=self.pictures)

@@ -1,7 +1,7 @@
-"""The first page of a report: verdict, recovery time and timeline of each drill, failures first.
+"""The report's overview page: each drill's verdict, recovery time and timeline, failures first.
 
-It is one file without a script, made without Node.js and matplotlib. Allure's page lies beside it
-and has every step, attachment and trend.
+It is one file without scripts, and needs neither Node.js nor matplotlib. The Allure page beside it
+has every step, attachment and trend.
 """
 
 from __future__ import annotations
@@ -48,25 +48,25 @@ article p.took { margin: 0 } .took b { font-size: 1.5rem; line-height: 1.25 }
 )
 ID = "blackstart-report"
 MARK = f'<body id="{ID}">'
-"""Tells this page from any other."""
+"""The markup that identifies an overview page."""
 DRILLS = "drills"
-"""The folder beside this page with a page of each drill (``evidence/page.py``)."""
+"""The folder beside the overview that has a page for each drill (``evidence/page.py``)."""
 BRIEF_FROM = 8
-"""Drills from which on those that passed show all targets in one row."""
+"""With this many drills or more, passed ones show all of their targets in one row."""
 MOST = 5
-"""Items of a list; the rest is counted."""
+"""The maximum number of items that a list shows; the rest are counted."""
 LONGEST = 220
-"""Characters of a reason; Allure's page has all of it."""
+"""The maximum length of a reason, in characters; the Allure page has the full text."""
 ORDER = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
 WORDS = {Verdict.FAIL: "failed", Verdict.UNPROVEN: "unproven", Verdict.PASS: "passed"}
 
 
 @dataclass(frozen=True, slots=True)
 class Allure:
-    """Allure's page: its name, and the place of each drill in it, by the drill's id.
+    """The link to the Allure page: its file name, and each drill's URL in it by drill id.
 
-    ``missing`` says why it is not there; ``served``: it opens from a web server only.
-    With both ``missing`` and ``page``, the page is that of an earlier report.
+    ``missing`` says why it was not generated, and ``served`` whether it needs a web server. If both
+    ``missing`` and ``page`` are set, the page is from an earlier report.
     """
 
     page: str = ""
@@ -76,7 +76,7 @@ class Allure:
 
 
 def page(contents: Contents, allure: Allure, now: datetime) -> str:
-    """The page as text."""
+    """Render the overview page as HTML."""
     every = [*(it.verdict for it in contents.drills), *(it.verdict for it in contents.tests)]
     summaries = [it.details.summary for it in contents.drills if it.details is not None]
     sites = ", ".join(dict.fromkeys(it.site for it in summaries))
@@ -112,7 +112,7 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
 
 
 def _counted(contents: Contents) -> str:
-    """How many drills and other tests ended how."""
+    """Return the headline text, which counts the drills and other tests by verdict."""
     kinds = (("drill", contents.drills), ("test", contents.tests))
     parts = []
     for noun, items in kinds:
@@ -125,7 +125,7 @@ def _counted(contents: Contents) -> str:
 
 
 def _worst_first(drills: Iterable[Drill]) -> list[Drill]:
-    """What is still broken before any other; the newest first among those with one verdict."""
+    """Sort drills: unreverted faults first, then by verdict, then newest first."""
     newest_first = list(drills)[::-1]
     return sorted(newest_first, key=lambda it: (not it.is_open, ORDER.index(it.verdict)))
 
@@ -183,7 +183,7 @@ def _minute(started: str) -> str:
 
 
 def _recovery(body: Element, details: Details) -> None:
-    """The time until everything was back, against its objective (RTO)."""
+    """Add a drill's recovery time, and a bar that compares it with its objective (RTO)."""
     took_s, budget_s = details.took_s, details.summary.budget_s
     if took_s is None:
         paragraph(body, f"Recovery: {details.gist.recovery}.")
@@ -200,7 +200,7 @@ def _recovery(body: Element, details: Details) -> None:
 
 
 def _links(body: Element, drill: Drill, allure: Allure) -> None:
-    """The drill's own page, and its place in Allure's."""
+    """Add links to the drill's own page and to its entry in the Allure page."""
     name = drill.directory.name
     line = SubElement(body, "p", {"class": "faint"})
     SubElement(line, "a", href=f"{DRILLS}/{quote(name)}.html").text = "Full results"
@@ -210,7 +210,7 @@ def _links(body: Element, drill: Drill, allure: Allure) -> None:
 
 
 def _tests(body: Element, contents: Contents) -> None:
-    """Other tests, such as checks: those that did not pass."""
+    """Add a table of the tests without a drill, such as checks, that did not pass."""
     wrong = sorted(
         (it for it in contents.tests if it.verdict is not Verdict.PASS),
         key=lambda it: ORDER.index(it.verdict),

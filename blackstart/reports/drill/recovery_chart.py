@@ -1,4 +1,4 @@
-"""Recovery time against budget (RTO), one bar for each guest."""
+"""Draws a bar chart of each guest's recovery time against its budget (RTO)."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ BAR = 0.56
 
 
 def draw(directory: Path, summary: Summary) -> tuple[Path, Path] | None:
-    """Draw ``recovery.svg`` and ``.png``; ``None`` when no guest was measured."""
+    """Write ``recovery.svg`` and ``.png`` and return their paths; ``None`` without any guests."""
     if not summary.probes or not summary.guests:
         return None
     with style.look():
@@ -31,7 +31,7 @@ def draw(directory: Path, summary: Summary) -> tuple[Path, Path] | None:
 
 
 def figure_of(summary: Summary) -> Figure:
-    """The picture for a drill with guests."""
+    """Draw the recovery chart of a drill that has guests."""
     found = summary.guests
     height_in = FRAME_IN + ROW_IN * len(found)
     figure = style.new_figure(WIDTH_IN, height_in)

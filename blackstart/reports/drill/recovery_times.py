@@ -1,4 +1,4 @@
-"""Outages and recovery times, as bounds, from the samples of the probes."""
+"""Computes outages and recovery times, as lower and upper bounds, from probe samples."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ REACHED_BY = ("icmp", "ssh")
 
 
 class Bounds(BaseModel):
-    """Bounds in seconds; ``upper_s`` is ``None`` when it is unknown."""
+    """The lower and upper bound of a duration in seconds; ``upper_s`` is ``None`` if unknown."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -36,8 +36,8 @@ class Bounds(BaseModel):
 class ProbeOutcome(BaseModel):
     """The result of one probe. ``outage`` is the total of all outages after the injection.
 
-    ``distrusted`` is why it proves nothing; ``gaps`` are periods without questions; ``coverage`` (0
-    to 1) is the share of the expected samples that exists.
+    ``distrusted`` says why its samples are unreliable, ``gaps`` are periods without samples, and
+    ``coverage`` is the fraction of the expected samples that it took.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -56,9 +56,10 @@ class ProbeOutcome(BaseModel):
 
 
 class GuestRecovery(BaseModel):
-    """The time from injection until a guest was back for good, compared with its budget (RTO).
+    """A guest's recovery time after a fault, compared with its budget (RTO).
 
-    ``within`` is ``None`` when that is unproven; ``note`` says why, or that the guest stayed up.
+    ``within`` is whether it met the budget, or ``None`` if that is unproven. ``note`` says the same
+    in words.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -73,16 +74,18 @@ class GuestRecovery(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A fault that was held on purpose for ``seconds``, which no budget counts.
+    """The time for which a fault was deliberately held, which recovery times exclude.
 
-    This applies only to its blast radius; any other guest is measured by its longest outage.
+    This applies only to the fault's blast radius; any other guest is measured by its longest
+    outage.
     """
 
     seconds: float = 0.0
     blast_radius: Collection[str] = ()
 
     def for_s(self, subject: Subject) -> float | None:
-        """The seconds that do not count; ``None`` outside the blast radius."""
+        """Return the seconds to exclude for a subject; ``None`` if it is outside the blast radius.
+        """
         names = [full_name.partition("/")[2] for full_name in (subject.name, subject.under or "")]
         beside = self.blast_radius and not any(name in self.blast_radius for name in names)
         return None if self.seconds and beside else self.seconds
@@ -91,7 +94,7 @@ class Held:
 def probes(
     found: Sequence[Series], injected_at: float | None, seen_until: float
 ) -> tuple[ProbeOutcome, ...]:
-    """The outcome of every probe, up to an instant on the drill's clock."""
+    """Summarise each probe's samples, up to the time ``seen_until`` on the drill's clock."""
     return tuple(_outcome(series, injected_at, seen_until) for series in found)
 
 
@@ -137,7 +140,7 @@ def guests(
     seen_until: float,
     held: Held | None = None,
 ) -> tuple[GuestRecovery, ...]:
-    """Every probed guest; none when nothing was injected."""
+    """Compute each guest's recovery time; return nothing if no fault was injected."""
     held = held or Held()
     if injected_at is None:
         return ()
@@ -198,9 +201,9 @@ def _longest(series: Series, injected_at: float) -> Bounds | None:
 
 
 def _recovery(series: Series, injected_at: float, withheld_s: float) -> Bounds | None:
-    """From the injection to the last bad sample, and to the first good one after it.
+    """Return the time from the injection to the last failed sample and to the next good one.
 
-    The time for which the fault was held on purpose is subtracted.
+    The time for which the fault was deliberately held is subtracted.
     """
     counted_from = injected_at + withheld_s
     after = [sample for sample in series.samples if sample.at >= injected_at]

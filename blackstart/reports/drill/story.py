@@ -1,7 +1,7 @@
-"""A drill as a tree of steps for a report: its phases, then its invariants.
+"""Describes a drill for Allure as a tree of steps: its phases, then its invariants.
 
-Independent of the output: used for the running test through Allure's calls, and for a generated
-result when the process died.
+The tree is used both for the running test, and for a result that is generated after its process
+died.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ EPIC = "blackstart"
 NOT_REAL = "SIMULATED, the real site was not tested"
 DIFFERENCES = "Differences after the drill"
 WORLD = "world"
-"""The parameter of a simulated drill. It comes after those of pytest, as Allure sorts them."""
+"""The Allure parameter that marks a simulated drill; its name sorts after pytest's parameters."""
 DRILL_LABEL = "drill"
 """The Allure label with the name of the drill's directory."""
 QUIET = {"phase.begin", "phase.end", "judgement", "differences", "drill.begin", "drill.end"}
@@ -35,7 +35,7 @@ QUIET = {"phase.begin", "phase.end", "judgement", "differences", "drill.begin", 
 
 @dataclass
 class Step:
-    """One node of the tree. Times in seconds since the epoch; ``message`` explains a failure."""
+    """A step in a drill's Allure result. Times are Unix times; ``message`` explains a failure."""
 
     title: str
     verdict: Verdict
@@ -47,7 +47,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Exhibit:
-    """A file to attach. ``mime`` is its media type."""
+    """A file to attach to an Allure result, with its title and media type."""
 
     name: str
     path: Path
@@ -55,12 +55,12 @@ class Exhibit:
 
 
 def title(summary: Summary) -> str:
-    """What a result is called; a simulated drill is called so wherever it is listed."""
+    """Return the title of a drill's Allure result, marked if the drill was simulated."""
     return f"SIMULATED {summary.scenario}" if summary.simulated else summary.scenario
 
 
 def promises(summary: Summary) -> list[Step]:
-    """One step for each invariant, with one step for each target."""
+    """Return an Allure step for each invariant, with a substep for each target."""
     by_name: dict[str, list[Judgement]] = {}
     for item in summary.invariants:
         by_name.setdefault(item.name, []).append(item)
@@ -89,7 +89,8 @@ def _judged(item: Judgement) -> Step:
 
 
 def phases(recorded: Recorded) -> list[Step]:
-    """One step for each phase, with its journal entries; a phase without an end is unproven."""
+    """Return an Allure step for each phase, with its journal entries; unfinished ones are unproven.
+    """
     found: list[Step] = []
     for entry in recorded.own:
         if entry.step == "phase.begin":
@@ -109,7 +110,7 @@ def phases(recorded: Recorded) -> list[Step]:
 
 
 def _roll_back(entries: tuple[Entry, ...]) -> list[Step]:
-    """The later rollback by another process."""
+    """Return the step for a later ``blackstart recover``, if there was one."""
     if not entries:
         return []
     held = all(entry.data["holds"] for entry in entries if entry.step == "recover.ended")
@@ -131,7 +132,7 @@ def _line(entry: Entry) -> str:
 
 
 def exhibits(directory: Path) -> list[Exhibit]:
-    """The files to attach, the most useful first."""
+    """Return the drill's files to attach to its Allure result, the most useful first."""
     candidates = (
         ("Timeline of outages", f"{TIMELINE}.png", "image/png"),
         ("Recovery time against budget", f"{RECOVERY}.png", "image/png"),
@@ -152,7 +153,7 @@ def exhibits(directory: Path) -> list[Exhibit]:
 
 
 def differences(summary: Summary) -> str | None:
-    """The differences after the drill, as CSV; ``None`` when they were not compared."""
+    """Return the differences after a drill as CSV; ``None`` if the site was not compared."""
     if not summary.compared:
         return None
     text = io.StringIO()
@@ -164,7 +165,7 @@ def differences(summary: Summary) -> str | None:
 
 
 def description(summary: Summary, directory: Path) -> str:
-    """The drill on one page, as HTML with embedded pictures."""
+    """Return a drill's description for Allure, as HTML with embedded charts."""
     recorded = read_directory(directory)
     gist = gist_of(recorded, summary)
     held = f"; {summary.reason}" if summary.verdict is Verdict.PASS else ""

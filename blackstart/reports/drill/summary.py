@@ -1,7 +1,7 @@
-"""``summary.json``: the result of a drill, as a pure function of its directory.
+"""Builds ``summary.json``, the result of a drill, purely from the files in its directory.
 
-An interrupted drill is ``unproven``, and the reason says where it stopped and whether a fault may
-still be open.
+An interrupted drill is ``unproven``, and its reason says where it stopped and whether a fault may
+still be active.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class Record(BaseModel):
 
 
 class Phase(Record):
-    """One phase, in seconds on the drill's clock; ``ended_at`` is ``None`` without an end."""
+    """One phase of a drill, in seconds on its clock; ``ended_at`` is ``None`` if unfinished."""
 
     phase: str
     began_at: float
@@ -54,9 +54,9 @@ class Phase(Record):
 
 
 class Marks(Record):
-    """Times of the fault, in seconds on the drill's clock; ``None`` when not reached.
+    """The milestones of a fault, in seconds on the drill's clock; ``None`` if not reached.
 
-    ``recovered_at`` is when the last subject that went down was back for good.
+    ``recovered_at`` is when the last affected subject recovered for good.
     """
 
     injected_at: float | None
@@ -66,7 +66,7 @@ class Marks(Record):
 
 
 class Change(Record):
-    """A changed fact, and the owner's reason for tolerating it, if any."""
+    """A fact that a drill changed, and the user's reason for tolerating that, if any."""
 
     path: str
     before: str
@@ -76,22 +76,29 @@ class Change(Record):
 
 
 class Parts(Record):
-    """Which parts of the site were real and which stand-ins, in words."""
+    """Descriptions of the site's real components and of its emulated stand-ins."""
 
     real: tuple[str, ...] = ()
     stand_in: tuple[str, ...] = ()
 
 
 class Summary(Record):
-    """A drill at a glance. Durations in seconds; ``started`` is ISO 8601 in UTC.
+    """The result of a drill, as stored in ``summary.json``. Durations are in seconds.
 
-    ``test`` is pytest's node id. ``proof`` is the evidence for the fault's effect, or its absence.
-    ``complete``: the drill reached its end; ``compared``: the facts before and after were compared.
-    ``open_faults`` are not proven reverted, ``rescue`` has the commands to examine them.
-    ``refused`` has the reasons of guards: then nothing was touched. ``simulated``: the site existed
-    only in memory, so nothing real was proven; ``not_permitted`` has what guards would have refused
-    a real drill for. ``stop_s``: from the shutdown command until the target was off.
-    ``forecast`` was made before the fault, and ``score`` is how it did.
+    Attributes:
+        test: The pytest node id.
+        started: The start time, in ISO 8601 and UTC.
+        complete: Whether the drill ran to its end.
+        refused: The reasons of the guards that refused the drill; if any, nothing was changed.
+        proof: The evidence that the fault took effect, or that it did not.
+        compared: Whether the facts before and after were compared.
+        open_faults: The faults that may not have been reverted.
+        rescue: The commands with which to examine those faults.
+        simulated: Whether the site existed only in memory, so that nothing real was tested.
+        not_permitted: For a simulated drill, why guards would have refused a real one.
+        stop_s: The time from the shutdown command until the target was off.
+        forecast: The forecast that was made before the fault.
+        score: How accurate that forecast was.
     """
 
     id: str
@@ -129,7 +136,8 @@ class Summary(Record):
 
     @model_serializer(mode="wrap")
     def _as_before(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Without fields that earlier versions do not know, where the drill was real."""
+        """Omit unused fields that earlier versions do not know, so that they can read the summary.
+        """
         written: dict[str, Any] = write(self)
         if not self.simulated:
             del written["simulated"], written["not_permitted"]
@@ -140,11 +148,11 @@ class Summary(Record):
 
     @property
     def begun(self) -> str:
-        """When it began, for people: ``2026-01-01 00:00:00 UTC``."""
+        """The start time for display, such as ``2026-01-01 00:00:00 UTC``."""
         return self.started.replace("T", " ").replace("+00:00", " UTC")
 
     def of_verdict(self, verdict: Verdict) -> tuple[Judgement, ...]:
-        """Judgements with this verdict."""
+        """Return the judgements that have the given verdict."""
         return tuple(item for item in self.invariants if item.verdict is verdict)
 
 
@@ -157,9 +165,9 @@ def summarise(directory: Path) -> Summary:
 
 
 def stored_summary(directory: Path) -> Summary:
-    """The stored summary; a drill that was killed has none, and its journal tells.
+    """Read a drill's ``summary.json``, or rebuild it from the journal if it is missing or invalid.
 
-    Raises as ``summarise``.
+    Raises the same errors as ``summarise``.
     """
     try:
         return Summary.model_validate_json((directory / FILE_NAME).read_bytes())
@@ -168,7 +176,7 @@ def stored_summary(directory: Path) -> Summary:
 
 
 def summary_of(recorded: Recorded) -> Summary:
-    """Summarise what was read of a drill's directory."""
+    """Summarise a drill whose directory has already been read."""
     begin, last = recorded.begin, recorded.last
     injected_at = recorded.at("fault.injecting") or recorded.at("fault.injected")
     seen_until = _seen_until(recorded)
@@ -223,7 +231,7 @@ def summary_of(recorded: Recorded) -> Summary:
 
 
 def _readable(kind: type[T], data: dict[str, Any]) -> T | None:
-    """``None`` where the journal has none, or one of another version."""
+    """Validate journal data as a model; ``None`` if it is missing or from another version."""
     try:
         return kind.model_validate(data)
     except ValidationError:
@@ -231,16 +239,17 @@ def _readable(kind: type[T], data: dict[str, Any]) -> T | None:
 
 
 def write_summary(directory: Path, summary: Summary | None = None) -> None:
-    """Write ``summary.json`` beside the journal, completely or not at all.
+    """Write ``summary.json`` next to the journal, atomically.
 
-    ``summary`` spares reading the directory again.
+    Passing ``summary`` saves reading the directory again.
     """
     told = summary or summarise(directory)
     write_private(directory / FILE_NAME, told.model_dump_json(indent=1, by_alias=True) + "\n")
 
 
 def _seen_until(recorded: Recorded) -> float:
-    """When the probes stopped: before judging; for an interrupted drill, its last line."""
+    """Return when the probes stopped: at the judging phase, or at an interrupted drill's last step.
+    """
     judged = [span.began_at for span in _phases(recorded) if span.phase == "judge"]
     return judged[0] if judged else recorded.last.at
 

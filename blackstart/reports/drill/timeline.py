@@ -1,7 +1,7 @@
-"""The timeline: the outages of every probe, against the fault's phases, in one picture.
+"""Draws the timeline chart: every probe's outages against the phases of the drill.
 
-One row for each probe. A dark bar is certainly down (consecutive bad samples); the hatched, light
-part around it may have been down too (last good before to first good after).
+There is one row for each probe. A dark bar is certainly down (consecutive failed samples); the
+light, hatched part around it may have been down too (from the last good sample to the next).
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ ROW_IN = 0.26
 FRAME_IN = 2.0
 BAR = 0.62
 LABEL_CHARACTER_PART = 0.0105
-"""Width of a character of a phase's name, as a share of the axis."""
+"""The width of one character of a label, as a fraction of the axis."""
 
 
 def draw(recorded: Recorded, summary: Summary) -> tuple[Path, Path] | None:
-    """Draw ``timeline.svg`` and ``.png``; ``None`` when no probe has recorded anything."""
+    """Write ``timeline.svg`` and ``.png`` and return their paths; ``None`` without any probes."""
     rows = in_order(recorded.series, recorded.subjects)
     if not rows:
         return None
@@ -40,7 +40,7 @@ def draw(recorded: Recorded, summary: Summary) -> tuple[Path, Path] | None:
 
 
 def figure_of(recorded: Recorded, summary: Summary, rows: Sequence[Row]) -> Figure:
-    """The picture; ``rows`` must not be empty."""
+    """Draw the timeline as a matplotlib figure; ``rows`` must not be empty."""
     injected = summary.marks.injected_at
     zero = injected if injected is not None else summary.began_at
     height_in = FRAME_IN + ROW_IN * len(rows)
@@ -83,7 +83,7 @@ def _phases(axes: Axes, summary: Summary, zero: float, last: float) -> None:
 
 
 def _lane(lanes: list[float], began: float, width: float) -> int:
-    """The first line with room for a label; ``lanes`` has the end of each line's last label."""
+    """Return the first text line with room for a label, and reserve that room in ``lanes``."""
     lane = next((number for number, free in enumerate(lanes) if began >= free), len(lanes))
     lanes[lane : lane + 1] = [began + width]
     return lane

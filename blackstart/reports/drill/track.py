@@ -1,8 +1,8 @@
-"""The timeline of a drill for a web page: a table with a row for each target that went down.
+"""Renders a drill's timeline as an HTML table, with a row for each target that went down.
 
-It needs no program to draw it, and its text keeps its size on a narrow screen. A thick bar is
-certainly down (consecutive bad samples), the thin one around it may have been; the line is up, and
-interrupted where nothing was asked.
+It needs no plotting library, and its text keeps its size on a narrow screen. A thick bar is
+certainly down (consecutive failed samples), and the thin one around it possibly down. The line
+means up, and is interrupted where there are no samples.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from blackstart.reports.drill.directory import Recorded
 from blackstart.reports.drill.recovery_times import GUEST, ProbeOutcome
 from blackstart.reports.drill.summary import Summary
 
-# --- The order of a picture's rows: each host, its guests, their services; then the rest.
+# --- The order of a timeline's rows: each host, its guests, their services; then the rest.
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One probe's row. ``depth`` is 0 for a host, 1 for its guests, 2 for their services."""
+    """One probe's row in a timeline; ``depth`` is 0 for a host, 1 for a guest, 2 for a service."""
 
     label: str
     depth: int
@@ -32,7 +32,7 @@ class Row:
 
 
 def in_order(found: Sequence[Series], subjects: Sequence[Subject]) -> tuple[Row, ...]:
-    """Rows in the order of the tree of subjects; undeclared ones come last."""
+    """Return a row for each probe, ordered by the tree of subjects; undeclared ones come last."""
     children: dict[str | None, list[str]] = {}
     declared = {subject.name for subject in subjects}
     for subject in subjects:
@@ -61,7 +61,7 @@ def _label(series: Series) -> str:
     return f"{name}  {series.kind}"
 
 
-# --- The timeline of a drill for a web page: a table with a row for each target that went down.
+# --- The HTML table.
 
 STYLE = """
 table.track { table-layout: fixed; font-size: .8125rem; line-height: 1.25 }
@@ -92,14 +92,14 @@ svg.lane .wrong { fill: var(--fail) }
   table.track thead th:last-child { width: 4rem } }
 """
 WIDTH, HEIGHT = 1000, 20
-"""Units of a row's picture, which is stretched to the width of its column."""
+"""The size of a row's SVG, which is stretched to the width of its column."""
 OUTSIDE = {"guard", "judge"}
-"""Phases in which the site is read and nothing is measured."""
+"""The phases that the timeline omits, because nothing is measured in them."""
 MOST = 12
-"""Rows that are shown at once."""
+"""The number of rows that are shown unfolded."""
 BANDS = ("odd", "even")
 HEIGHTS = {"even": 20, "up": 2, "unasked": 2, "maybe": 6, "down": 12, "wrong": 12}
-"""Of each kind of bar: they differ without colour, too."""
+"""The height of each kind of bar, so that they differ without colour too."""
 LAST_TICK = 0.97
 STEPS_S = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200, 86400)
 TICKS = 5
@@ -108,20 +108,20 @@ UNITS = ((3600, "h"), (60, "m"), (1, "s"))
 
 @dataclass(frozen=True, slots=True)
 class Scale:
-    """From seconds on the drill's clock to the width of a row; ``zero`` is the injection."""
+    """Maps seconds on the drill's clock to positions in a row; ``zero`` is the injection."""
 
     began: float
     ended: float
     zero: float
 
     def x(self, at: float) -> float:
-        """The place of an instant in a row's picture."""
+        """Return the x coordinate of a time in a row's SVG."""
         share = (at - self.began) / (self.ended - self.began)
         return round(WIDTH * min(max(share, 0.0), 1.0), 1)
 
 
 class Bar(NamedTuple):
-    """A part of a row; ``kind`` is the class of its colour."""
+    """A time span in a timeline row; ``kind`` is its CSS class."""
 
     kind: str
     began: float
@@ -130,7 +130,7 @@ class Bar(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Lane:
-    """A row. ``figure`` says how long it was down, ``verdict`` colours that."""
+    """A row of the HTML timeline; ``figure`` is the outage's length, coloured by ``verdict``."""
 
     name: str
     probe: str
@@ -141,8 +141,11 @@ class Lane:
 
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """What the table shows. ``lanes`` are targets that went down or prove nothing, ``steady``
-    counts the others."""
+    """The data of an HTML timeline.
+
+    ``lanes`` are the targets that went down or were not measured reliably; ``steady`` counts the
+    others.
+    """
 
     scale: Scale
     phases: tuple[Bar, ...]
@@ -151,7 +154,7 @@ class Timeline:
 
 
 def timeline_of(recorded: Recorded, summary: Summary) -> Timeline | None:
-    """The timeline; ``None`` for a drill that touched nothing."""
+    """Build a drill's timeline; return ``None`` for a drill that changed nothing."""
     phases = [span for span in summary.phases if span.phase not in OUTSIDE]
     if not phases:
         return None
@@ -165,7 +168,7 @@ def timeline_of(recorded: Recorded, summary: Summary) -> Timeline | None:
 
 
 def draw(body: Element, given: Timeline, *, brief: bool = False) -> None:
-    """Add the table; ``brief`` shows all targets in one row, and each of them on a click."""
+    """Add the timeline table to a page; ``brief`` merges all targets into one expandable row."""
     if brief and len(given.lanes) > 1:
         shown, more, counted = [_together(given.lanes)], given.lanes, "show each target"
     else:
@@ -178,7 +181,7 @@ def draw(body: Element, given: Timeline, *, brief: bool = False) -> None:
 
 
 def _lanes(recorded: Recorded, summary: Summary) -> list[Lane]:
-    """A row for each probe whose target went down, or that proves nothing; what is wrong first."""
+    """Return a row for each probe that saw an outage or is unreliable, problems first."""
     outcomes = {item.probe: item for item in summary.probes}
     late = {f"{GUEST}{item.guest}" for item in summary.guests if item.within is False}
     found = [
@@ -218,7 +221,7 @@ def _bars(series: Series, outcome: ProbeOutcome, verdict: str) -> Iterator[Bar]:
 
 
 def _together(lanes: Sequence[Lane]) -> Lane:
-    """All rows in one: down while any of them was."""
+    """Merge rows into one that is down whenever any of them was."""
     bars = [bar for lane in lanes for bar in lane.bars if bar.kind != "unasked"]
     bars.sort(key=lambda bar: list(HEIGHTS).index(bar.kind))
     return Lane(f"{len(lanes)} targets", "", tuple(bars), "")
@@ -246,7 +249,7 @@ def _table(body: Element, given: Timeline, lanes: Sequence[Lane]) -> None:
 
 
 def _phases(cell: Element, given: Timeline) -> None:
-    """The name of each, where there is room for it."""
+    """Add the names of the phases to the table's header, where there is room for them."""
     held = SubElement(cell, "div", {"class": "phases"})
     for number, span in enumerate(given.phases):
         width = given.scale.x(span.ended) - given.scale.x(span.began)
@@ -279,7 +282,7 @@ def _bar(drawn: Element, scale: Scale, bar: Bar) -> None:
 
 
 def _ticks(cell: Element, scale: Scale) -> None:
-    """Times since the injection."""
+    """Add the time axis, counted from the injection."""
     held = SubElement(cell, "div", {"class": "ticks"})
     room_s = scale.ended - scale.zero
     step_s = next((step for step in STEPS_S if room_s / step <= TICKS), STEPS_S[-1])

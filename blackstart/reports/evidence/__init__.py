@@ -1,1 +1,1 @@
-"""A drill as evidence: one file for a reviewer, which shows every later change."""
+"""Evidence packs: a drill's full record in one tamper-evident file, for auditors."""

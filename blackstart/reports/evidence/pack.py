@@ -1,8 +1,9 @@
-"""Packs a drill with its place among all drills of the site, and checks such a pack.
+"""Creates and verifies evidence packs: a drill's files, and its place in the site's chain of
+drills.
 
-A pack is a ZIP file whose bytes follow from its contents (no compression, fixed dates), so that a
-changed byte is found wherever it is. ``manifest.json`` has the SHA-256 of each file and the chain
-of drills; an ssh signature of it shows who made the pack, and that no other took its place.
+A pack is a reproducible ZIP file (no compression, fixed dates), so that any changed byte is
+detected. ``manifest.json`` has the SHA-256 of each file and the chain of drills. An ssh signature
+of the manifest shows who made the pack, and that it was not replaced.
 """
 
 from __future__ import annotations
@@ -40,15 +41,15 @@ MANIFEST, SIGNATURE, PAGE, DRILL = "manifest.json", "manifest.json.sig", "report
 FINDINGS = "findings.json"
 _FINDINGS = TypeAdapter(tuple[Deficiency, ...])
 LARGEST = 1 << 30
-"""Bytes of a pack that is read."""
+"""The size limit of a pack that is read, in bytes."""
 _DATE = (1980, 1, 1, 0, 0, 0)
 
 
 class Place(Record):
-    """One drill of the chain, ``unproven`` without an end.
+    """One drill in a site's hash chain; a drill that did not finish is ``unproven``.
 
-    ``head`` is the last hash of its journal, ``then`` the one it had when the next drill began, and
-    ``after`` what this drill found in the journal before it.
+    ``head`` is the last hash of its journal, and ``then`` the last hash at the time when the next
+    drill began. ``after`` is the hash that this drill recorded for the previous one.
     """
 
     number: int
@@ -60,9 +61,9 @@ class Place(Record):
 
 
 class Manifest(Record):
-    """What a pack holds. ``files`` are SHA-256 sums by name; ``made_at`` is ISO 8601 in UTC.
+    """The manifest of an evidence pack. ``files`` has SHA-256 sums by name; ``made_at`` is in UTC.
 
-    ``missed`` are runs of schedules that never began: they have no place in the chain.
+    ``missed`` are scheduled runs that never began, and so are not in the chain.
     """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
@@ -78,10 +79,10 @@ class Manifest(Record):
 def pack(
     directory: Path, *, made_at: str, made_by: str, findings: Sequence[Deficiency] = ()
 ) -> Mapping[str, bytes]:
-    """The files of a pack, by name, without a signature; ``findings`` are those of its site.
+    """Return the files of an unsigned evidence pack by name; ``findings`` are those of the site.
 
-    Raises ``JournalError`` when a journal of the site is damaged: nothing is proven then.
-    ``UsageError`` for a simulated drill.
+    Raises ``JournalError`` if any journal of the site is damaged, and ``UsageError`` for a
+    simulated drill.
     """
     recorded = read_directory(directory)
     summary = summary_of(recorded)
@@ -115,7 +116,7 @@ def pack(
 
 
 def _summary(summary: Summary) -> bytes:
-    """As format 2 has it. The forecast is in the journal alone: it proves nothing of the site."""
+    """Serialise a summary for a pack, without the forecast, which is no evidence about the site."""
     proven = summary.model_copy(update={"forecast": None, "score": None})
     return f"{proven.model_dump_json(indent=1, by_alias=True)}\n".encode()
 
@@ -169,7 +170,7 @@ def _standing(places: Sequence[Place], drill: str) -> str:
 
 
 def as_zip(files: Mapping[str, bytes]) -> bytes:
-    """The files as a ZIP file whose bytes follow from them alone."""
+    """Return the files as a reproducible ZIP archive."""
     held = io.BytesIO()
     with zipfile.ZipFile(held, "w", zipfile.ZIP_STORED) as target:
         for name in sorted(files):
@@ -178,7 +179,7 @@ def as_zip(files: Mapping[str, bytes]) -> bytes:
 
 
 def unzip(file: Path) -> Mapping[str, bytes]:
-    """The files of a pack. Raises ``UsageError`` without one, ``Unproven`` for a changed one."""
+    """Read the files of a pack. Raises ``UsageError`` if it is missing, ``Unproven`` if changed."""
     try:
         if file.stat().st_size > LARGEST:
             raise UsageError(f"{file} is larger than {LARGEST >> 20} MiB, the limit for a pack")
@@ -202,7 +203,8 @@ def unzip(file: Path) -> Mapping[str, bytes]:
 
 
 def check(files: Mapping[str, bytes]) -> Manifest:
-    """The manifest of a pack in which everything agrees. Raises ``Unproven`` with what does not."""
+    """Verify a pack's checksums, chain and summary, and return its manifest. Raises ``Unproven``.
+    """
     manifest = _manifest(files)
     held = {name: _sum(it) for name, it in files.items() if name not in {MANIFEST, SIGNATURE}}
     if wrong := sorted(set(held.items()) ^ set(manifest.files.items())):
@@ -234,7 +236,7 @@ def check(files: Mapping[str, bytes]) -> Manifest:
 
 
 def _stays_inside(name: str) -> bool:
-    """Whether a name from a pack, which may come from anywhere, leads to no other directory."""
+    """Return whether an untrusted file name from a pack stays inside the extraction directory."""
     path = PurePosixPath(name)
     return name.isprintable() and not path.is_absolute() and ".." not in path.parts
 
@@ -252,7 +254,8 @@ def _manifest(files: Mapping[str, bytes]) -> Manifest:
 
 
 def _check_chain(manifest: Manifest) -> None:
-    """Numbers without a gap, from the first one that is known, each after the one before."""
+    """Raise ``Unproven`` unless the drills are numbered from 1 and each refers to the one before.
+    """
     for before, place in zip(manifest.chain, manifest.chain[1:], strict=False):
         if place.number != before.number + 1:
             raise Unproven(
@@ -271,13 +274,13 @@ def _check_chain(manifest: Manifest) -> None:
 # --- Signatures with ssh keys, made and checked by ssh-keygen(1) itself: any reviewer has it.
 
 NAMESPACE = "blackstart"
-"""A signature that was made for something else does not count."""
+"""The ssh signature namespace, so that signatures made for other purposes do not count."""
 SIGN_S, CHECK_S = paced(120.0), paced(20.0)
-"""To sign, a person may have to type a passphrase or touch a key."""
+"""The timeouts of ssh-keygen; to sign, the user may have to type a passphrase or touch a key."""
 
 
 def sign(content: bytes, key: Path) -> bytes:
-    """The signature. Raises ``UsageError`` with the words of ssh-keygen."""
+    """Sign content with an ssh key. Raises ``UsageError`` with ssh-keygen's error message."""
     done = _run(["sign", "-n", NAMESPACE, "-f", str(key)], content, SIGN_S)
     if done.returncode != 0 or not done.stdout:
         raise UsageError(f"cannot sign with {key}: {_last_line(done.stderr)}")
@@ -285,9 +288,9 @@ def sign(content: bytes, key: Path) -> bytes:
 
 
 def signer(content: bytes, signature: bytes, signers: Path, at: datetime | None = None) -> str:
-    """Who has signed it, as the file of allowed signers calls them. Raises ``Unproven``.
+    """Verify a signature, and return the signer's name in the allowed signers file.
 
-    The key must have been valid ``at`` that time, by default now.
+    The key must have been valid at the time ``at``, by default now. Raises ``Unproven``.
     """
     with TemporaryDirectory() as scratch:
         held, allowed = Path(scratch, "signature"), Path(scratch, "allowed_signers")
@@ -313,7 +316,7 @@ def signer(content: bytes, signature: bytes, signers: Path, at: datetime | None 
 
 
 def _time_options(at: datetime | None) -> list[list[str]]:
-    """The ways to name a time, the best first: OpenSSH before 9.1 takes only local time."""
+    """Return the ``verify-time`` options to try: UTC, then local time for OpenSSH before 9.1."""
     if at is None:
         return [[]]
     times = f"{at.astimezone(UTC):%Y%m%d%H%M%S}Z", f"{at.astimezone():%Y%m%d%H%M%S}"

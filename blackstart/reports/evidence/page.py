@@ -1,6 +1,6 @@
-"""The page of a drill for a reviewer: it opens without a network, and prints on paper.
+"""The HTML page with a drill's full results; it works offline and prints on paper.
 
-Built as a tree, so that texts of the site stay texts.
+It is built as an element tree, so that text from the site is always escaped.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ def page(
     findings: Iterable[Deficiency] = (),
     missed: Iterable[Missed] = (),
 ) -> str:
-    """The page; ``standing`` is the drill's place among those of the site, where it is known.
+    """Render a drill's page; ``standing`` is its position among the site's drills, if known.
 
-    ``findings`` are the site's open ones, and those that this drill closed. ``missed`` are runs
-    that never began.
+    ``findings`` are the site's open findings and those that this drill closed. ``missed`` are
+    scheduled runs that never began.
     """
     root, body = new_page(f"{summary.scenario} on {summary.site}", track.STYLE)
     _first_screen(body, recorded, summary)
@@ -111,7 +111,7 @@ def page(
 
 
 def _first_screen(body: Element, recorded: Recorded, summary: Summary) -> None:
-    """The verdict, what is behind it, whether it was in time, and what to do."""
+    """Add the top of the page: the verdict, its cause, the recovery time, and what to do."""
     gist = gist_of(recorded, summary)
     title = f"{summary.scenario} on {summary.site}"
     headline(body, "h1", summary.verdict, title, recorded.marks)
@@ -195,7 +195,7 @@ def _backups(recorded: Recorded) -> Iterable[Row]:
 
 
 def _age(seconds: float) -> str:
-    """Backups are compared in days."""
+    """Format a backup's age, in days once it is a day or more."""
     days = seconds / 86400
     return f"{days:.1f} days" if days >= 1 else format_duration(max(seconds, 0.0))
 

@@ -1,1 +1,1 @@
-"""Findings that are kept until a later run shows them green, with an owner and a due date."""
+"""Tracks findings, with an owner and a due date, until a later run shows that they are fixed."""

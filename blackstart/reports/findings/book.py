@@ -1,4 +1,4 @@
-"""The file of a site's deficiencies: written whole or not at all, by one process at a time."""
+"""The file that stores a site's tracked findings. It is written atomically, under a lock."""
 
 from __future__ import annotations
 
@@ -20,11 +20,12 @@ from blackstart.safety.private import private_directory, private_file, write_pri
 
 FORMAT = 1
 WAIT_S, LOOK_S = paced(10.0), 0.05
-"""How long a writer waits for another one, and how often it looks."""
+"""How long a writer waits for the lock, and how often it retries."""
 
 
 class Book(Record):
-    """``drills`` are the names of those that were counted, ``verified`` the last ``verify``."""
+    """A site's tracked findings, the ``drills`` already counted, and the time of the last verify.
+    """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
     site: str
@@ -34,17 +35,17 @@ class Book(Record):
 
     @property
     def open(self) -> tuple[Deficiency, ...]:
-        """Those that no run has shown green since."""
+        """The findings that no later run has shown to be fixed."""
         return tuple(item for item in self.findings if item.closed is None)
 
 
 def file_of(drills: Path, site: str) -> Path:
-    """The file, in ``findings`` beside the directory of drills."""
+    """Return the path of a site's findings file, in ``findings`` beside the drills directory."""
     return drills.absolute().parent / "findings" / f"{site}.json"
 
 
 def read(file: Path) -> Book:
-    """The book; an empty one before the first run. Raises ``UsageError`` for a damaged one."""
+    """Read a findings file; a missing one is empty. Raises ``UsageError`` if it is damaged."""
     try:
         document = json.loads(file.read_bytes())
         if isinstance(document, dict) and document.get("format", 0) > FORMAT:
@@ -62,9 +63,9 @@ def read(file: Path) -> Book:
 
 
 def change(file: Path, act: Callable[[Book], Book]) -> Book:
-    """Read the book, change it and write it, while no other process does.
+    """Apply ``act`` to the stored findings and save the result, while holding the file's lock.
 
-    Raises ``OSError``, or ``UsageError`` for a damaged book or one that stays locked.
+    Raises ``OSError``, or ``UsageError`` if the file is damaged or stays locked.
     """
     private_directory(file.parent)
     with _alone(file.with_suffix(".lock")):
@@ -76,9 +77,9 @@ def change(file: Path, act: Callable[[Book], Book]) -> Book:
 
 
 def counted(book: Book, drills: Path, verified: Run | None = None) -> Book:
-    """The book with every drill of its site in it, and this ``verify``.
+    """Return the findings updated with the site's new drills and an optional ``verify`` run.
 
-    Raises ``JournalError`` when the directory cannot be read.
+    Raises ``JournalError`` if the drills directory cannot be read.
     """
     found = tuple(runs_of_drills(drills, book.site, frozenset(book.drills)))
     runs = [run for _, run in found if run is not None]
@@ -91,13 +92,13 @@ def counted(book: Book, drills: Path, verified: Run | None = None) -> Book:
 
 
 def current(drills: Path, site: str) -> Book:
-    """The book with every drill of the site. Writes nothing; raises as ``read``, ``counted``."""
+    """Return a site's findings including its latest drills, without writing anything."""
     return counted(read(file_of(drills, site)), drills)
 
 
 @contextmanager
 def _alone(lock: Path) -> Iterator[None]:
-    """Hold the lock, which ends with its process. Raises ``UsageError`` after 10 s without it."""
+    """Hold an exclusive lock on a file. Raises ``UsageError`` if it is not free within 10 s."""
     with lock.open("a") as held:
         private_file(held.fileno(), lock.parent)
         until = time.monotonic() + WAIT_S

@@ -1,6 +1,6 @@
-"""A deficiency: a claim that failed in a drill or in ``verify``, until a later one shows it green.
+"""A tracked finding: a check or invariant that failed, and stays open until it passes again.
 
-Nothing else closes it: neither a person, nor a run that could not see it or did not ask.
+Nothing else closes it: neither a user, nor a run in which it was unproven or not evaluated.
 """
 
 from __future__ import annotations
@@ -22,21 +22,22 @@ from blackstart.reports.drill.summary import Summary, stored_summary
 from blackstart.safety.journal import journals
 
 VERIFY = "verify"
-"""The source of findings of ``blackstart verify``; that of a drill is its scenario."""
+"""The ``source`` of findings from ``blackstart verify``; a drill's findings have its scenario."""
 TOLD_WHEN_WRONG = frozenset({"reverted", "acceptance_has_not_expired", "declaration_is_needed"})
-"""Claims that a run mentions only when they fail: a whole run without them shows them green."""
+"""Checks that a run reports only when they fail, so a complete run without them closes them."""
 Key = tuple[str, str, str]
-"""Source, claim and target: no wording of a problem, which may change."""
+"""Identifies a finding by source, check and target; its wording may change."""
 
 
 def id_of(key: Key) -> str:
-    """The id of what is wrong with this claim, for people."""
+    """Return the short id by which users refer to a finding."""
     return hashlib.sha256("\0".join(key).encode()).hexdigest()[:8]
 
 
 class Deficiency(Record):
-    """One failed claim. ``since`` is when it first failed, ``seen`` when a run last decided it.
+    """A failed check or invariant that is tracked until it passes.
 
+    ``since`` is when it first failed, and ``seen`` when a run last gave it a pass or fail.
     ``found_by`` and ``closed_by`` name the run: a drill, or ``verify``.
     """
 
@@ -55,22 +56,24 @@ class Deficiency(Record):
 
     @property
     def key(self) -> Key:
-        """Its identity across runs."""
+        """The source, check and target, which identify the finding across runs."""
         return self.source, self.claim, self.target
 
     @property
     def id(self) -> str:
-        """Its identity for people: 8 characters that follow from the key."""
+        """The 8-character id by which users refer to the finding."""
         return id_of(self.key)
 
     @property
     def name(self) -> str:
-        """The claim and its target, with the scenario of a drill."""
+        """The finding's display name: its check and target, and the scenario if a drill found it.
+        """
         within = "" if self.source == VERIFY else f", {self.source}"
         return f"{self.claim} [{self.target}]{within}"
 
     def set_aside(self, inventory: Inventory, today: date) -> str:
-        """The owner's reason in the inventory for leaving it; empty without one in force."""
+        """Return why the inventory accepts the finding or declares it not applicable; empty if not.
+        """
         if self.source != VERIFY:
             return ""
         declared = reasons_of(inventory).get(self.key[1:])
@@ -81,14 +84,16 @@ class Deficiency(Record):
         return f"accepted until {in_force[0].until}: {in_force[0].reason}" if in_force else ""
 
     def is_overdue(self, inventory: Inventory, today: date) -> bool:
-        """Whether it is open after its date, without a reason in the inventory."""
+        """Return whether the finding is open past its due date, and not accepted in the inventory.
+        """
         late = self.closed is None and self.due is not None and self.due < today
         return late and not self.set_aside(inventory, today)
 
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """What a run said of a claim; ``unproven`` changes nothing."""
+    """One run's result for a check or invariant; ``unproven`` leaves a tracked finding unchanged.
+    """
 
     verdict: Verdict
     problem: str = ""
@@ -97,9 +102,9 @@ class Said:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """A drill or a ``verify``, with its verdict on each claim and target.
+    """A drill or a ``verify`` run, with its result for each check and target.
 
-    ``whole``: what it does not mention of ``TOLD_WHEN_WRONG`` holds.
+    If the run is complete (``whole``), any check in ``TOLD_WHEN_WRONG`` that it omits has passed.
     """
 
     source: str
@@ -110,9 +115,9 @@ class Run:
 
 
 def after(known: Iterable[Deficiency], runs: Iterable[Run]) -> tuple[Deficiency, ...]:
-    """The deficiencies once these runs are counted, in the order of their time.
+    """Return the tracked findings after applying these runs in chronological order.
 
-    A run that is older than the last one that decided a claim changes nothing about it.
+    A run that is older than a finding's latest result does not change that finding.
     """
     held = {item.key: item for item in known}
     for run in sorted(runs, key=lambda item: item.at):
@@ -131,9 +136,9 @@ def after(known: Iterable[Deficiency], runs: Iterable[Run]) -> tuple[Deficiency,
 
 
 def _decided(before: Deficiency | None, key: Key, run: Run, said: Said) -> Deficiency | None:
-    """The deficiency after one more run; ``None`` where there is none.
+    """Open, update or close one finding according to a run's result; ``None`` if there is none.
 
-    One that fails again keeps its owner, and needs a new date.
+    A finding that reopens keeps its owner, but needs a new due date.
     """
     if said.verdict is Verdict.UNPROVEN or (before is not None and run.at <= before.seen):
         return before
@@ -159,17 +164,17 @@ def _decided(before: Deficiency | None, key: Key, run: Run, said: Said) -> Defic
     )
 
 
-# --- What drills and ``verify`` said of each claim, as ``deficiency.after`` counts it.
+# --- Converting drills and ``verify`` results to runs.
 
 RENUMBERED = frozenset({"boot-order-as-predicted"})
-"""Invariants whose targets are numbered anew in each drill: judged for the site as one."""
+"""Invariants whose targets are renumbered in each drill, so their findings belong to the site."""
 
 
 def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = True) -> Run:
-    """One call of ``verify``. What only the owner declares not applicable was not seen.
+    """Convert the findings of ``verify`` to a ``Run``; ``whole`` means that all checks ran.
 
-    Of several findings with the same check and target, the worst counts. ``whole``: every check was
-    asked.
+    A check that only the inventory declares not applicable counts as unproven. Of several findings
+    with the same check and target, the worst counts.
     """
     said: dict[tuple[str, str], Said] = {}
     for item in findings:
@@ -184,9 +189,10 @@ def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = Tr
 def runs_of_drills(
     drills: Path, site: str, known: Collection[str]
 ) -> Iterator[tuple[str, Run | None]]:
-    """Each drill of the site but the known ones, by its name; ``None`` for one without a result.
+    """Yield the name and ``Run`` of each of a site's drills that is not ``known``.
 
-    Drills that are not over, or cannot be read, are left out or come again the next time.
+    The run is ``None`` for a mere plan. An unfinished drill gets an empty name and an unreadable
+    one is skipped, so that both are read again next time.
     """
     for directory in (journal.parent for journal in journals(drills)):
         if directory.name in known:
@@ -201,12 +207,12 @@ def runs_of_drills(
 
 
 def judged_for(summary: Summary, item: Judgement) -> str:
-    """The target of a finding about this judgement."""
+    """Return the target under which a drill's judgement is tracked as a finding."""
     return summary.site if item.name in RENUMBERED else item.target
 
 
 def _run_of(summary: Summary) -> Run:
-    """A pass counts only where the fault had an effect, and the drill reached its end."""
+    """Convert a drill to a ``Run``; a pass counts only if the fault took effect and it finished."""
     heard: dict[tuple[str, str], list[tuple[Verdict, str]]] = {}
     for item in summary.invariants:
         heard.setdefault((item.name, judged_for(summary, item)), []).append(

@@ -19,7 +19,7 @@ from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.deficiency import Deficiency
 
 MOST = 5
-"""Overdue findings that a message names; the rest is counted."""
+"""The number of overdue findings that a message lists; the rest are counted."""
 
 
 def critical(book: Book, inventory: Inventory, today: date) -> tuple[Deficiency, ...]:

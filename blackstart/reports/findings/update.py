@@ -1,6 +1,6 @@
-"""Keeps findings after a drill or ``verify``, and says which are overdue.
+"""Saves the findings after a drill or ``verify``, and reports which are overdue.
 
-A decision or a drill is over by then: what cannot be kept is told and never raised.
+The verdict is final by then, so an error in saving is returned instead of raised.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from blackstart.reports.findings.table import in_words, overdue
 def kept(
     inventory: Inventory, drills: Path, verified: Run | None = None
 ) -> tuple[tuple[str, ...], str]:
-    """The overdue findings in words once these runs are counted, and why they were not kept."""
+    """Update the site's findings file; return the overdue findings and any error message."""
     try:
         file = file_of(drills, inventory.site)
         book = change(file, lambda before: counted(before, drills, verified))

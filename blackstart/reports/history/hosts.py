@@ -1,4 +1,4 @@
-"""Whether each host would come back, and which method showed it."""
+"""Decides whether each host would recover from a reboot, and which method showed it."""
 
 from __future__ import annotations
 

@@ -36,9 +36,9 @@ from blackstart.ui.web import bar, new_page, paragraph, points, table, written
 
 STRIP_LENGTH = 30
 MAX_FINDINGS = 8
-"""Findings that are shown unfolded."""
+"""The number of findings that are shown unfolded."""
 MAX_REASON = 200
-"""Characters of a reason that are shown."""
+"""The maximum length of a reason on the page, in characters."""
 NONE = "none"
 """The ``data-verdict`` of something that has no result."""
 STATES: Mapping[tuple[Method | None, Verdict], str] = {

@@ -22,7 +22,7 @@ MARKS = {
     Verdict.FAIL: ("X", style.DOWN),
     Verdict.UNPROVEN: ("s", style.FAINT),
 }
-"""Shape and colour of a drill: legible without colour."""
+"""The marker shape and colour for each verdict; the shapes work without colour."""
 
 
 def draw(history: History, file: Path) -> bool:

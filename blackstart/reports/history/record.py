@@ -188,13 +188,13 @@ class Line(Record):
 
     @property
     def decided(self) -> Attempt:
-        """The newest drill with a result; without one, the newest drill."""
+        """The newest drill that passed or failed; without one, the newest drill."""
         found = [item for item in self.attempts if item.verdict is not Verdict.UNPROVEN]
         return found[-1] if found else self.last
 
     @property
     def proven(self) -> datetime | None:
-        """When it last passed."""
+        """When the scenario last passed."""
         passed = [item.started for item in self.attempts if item.verdict is Verdict.PASS]
         return passed[-1] if passed else None
 
@@ -241,9 +241,11 @@ def periods(drills: Sequence[Forecasted]) -> tuple[Period, ...]:
 
 
 class History(Record):
-    """``unreadable`` names the drills that cannot be read, and why; ``missed`` has the scheduled
-    runs of the last 90 days that never began. ``forecasts``, the oldest first, are blackstart's
-    own record and have no bearing on the site's verdict.
+    """A site's past drills, grouped by scenario and target.
+
+    ``unreadable`` names the drills that cannot be read, and why. ``missed`` has the scheduled runs
+    of the last 90 days that never began. ``forecasts``, oldest first, record blackstart's own
+    accuracy and do not affect the site's verdict.
     """
 
     site: str

@@ -25,7 +25,7 @@ from blackstart.ui.terminal import print_text
 
 COLUMNS = ("drill", "last", "result", "recovery", "earlier", "runs", "last passed")
 MOST = 5
-"""Lines that are shown for each label; the rest is counted."""
+"""The number of lines that are shown for each label; the rest are counted."""
 FLAKY = f"failed, passed and failed again within {RECENT} drills"
 
 
