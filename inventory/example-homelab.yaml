@@ -86,6 +86,8 @@ nodes:
     api: proxmox
     boot_budget: 6m
     # A small machine without a BMC: omit `out_of_band`, and faults that need one are refused.
+    # Or let a smart plug cut its power (docs/power-control.md):
+    # power_switch: {shelly: {address: 192.0.2.40}}
     # DECIDE: without a BMC, blackstart cannot read whether it starts after a power cut. Check
     # its firmware ("after power loss"), then record what you saw and when to check again.
     # power_returns:

@@ -45,8 +45,7 @@ def lacks(found: Inventory, declared: Inventory) -> dict[tuple[str, ...], Entrie
 
 
 class _Names:
-    """Translates the names of discovered machines to those in the inventory, matching by address.
-    """
+    """Translates the names of discovered machines to those in the inventory, matching by address."""
 
     def __init__(self, found: Inventory, declared: Inventory) -> None:
         self._known: dict[str, str] = {}

@@ -288,8 +288,7 @@ class _Read:
         *,
         whole: bool,
     ) -> _Read:
-        """Match the hosts to the nodes and guests of an API; ``whole`` means no guest was left out.
-        """
+        """Match the hosts to the nodes and guests of an API; ``whole`` means no guest was left out."""
         placement = hosts.place(nodes, guests)
         inside = domains.place(placement, {**nodes, **guests}, reserved)
         if inside.placed:  # some of the hosts may be guests of another
@@ -372,8 +371,7 @@ def _proxmox(access: Access) -> Iterator[str]:
 
 
 def _maas(maas: MaasFound, read: _Read, guests: Mapping[str, str]) -> Iterator[str]:
-    """Yield the ``maas:`` section, with the machine that runs it; ``guests`` has addresses by name.
-    """
+    """Yield the ``maas:`` section, with the machine that runs it; ``guests`` has addresses by name."""
     section = dict(maas.section)
     if "fingerprint" in section:
         section["fingerprint"] = with_colons(section["fingerprint"])

@@ -45,8 +45,7 @@ class Entrance:
 
 @dataclass(frozen=True, slots=True)
 class LibvirtEntrance:
-    """A parsed libvirt URL: the ssh login (``user`` may be empty) and the key files that it names.
-    """
+    """A parsed libvirt URL: the ssh login (``user`` may be empty) and the key files that it names."""
 
     user: str
     host: str

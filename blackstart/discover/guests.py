@@ -78,8 +78,7 @@ def has_entries(lines: Iterable[str]) -> bool:
 
 
 def hidden(seen: Observed[dict[str, str]]) -> Iterator[str]:
-    """Yield comments about the paths that are hidden from the API token, and how to grant access.
-    """
+    """Yield comments about the paths that are hidden from the API token, and how to grant access."""
     if seen.value is None:
         error = one_line(str(seen.error))
         yield f"  # decide: guests may be hidden from the token; its rights were not read: {error}"

@@ -173,8 +173,7 @@ class HostPlacement:
         return self.body(name) if asked else {"ssh": "none"}
 
     def written(self) -> Iterator[str]:
-        """Yield the lines below ``nodes:`` for the hosts that no API lists, and for omitted hosts.
-        """
+        """Yield the lines below ``nodes:`` for the hosts that no API lists, and for omitted hosts."""
         for item in self.placed:
             host = item.host
             if item.section:
@@ -233,8 +232,7 @@ def _access(host: HostFound, hosts: Hosts) -> dict[str, Any]:
 
 
 def _same(one: HostFound, other: HostFound) -> bool:
-    """Return whether two hosts are one machine: one was reached at an address that the other has.
-    """
+    """Return whether two hosts are one machine: one was reached at an address that the other has."""
     return one.address in other.addresses or other.address in one.addresses
 
 

@@ -115,8 +115,7 @@ def _store(called: str, taken: Collection[str]) -> str:
 
 
 def _is_sure(name: str, servers: Mapping[str, str], found: HostPlacement, *, whole: bool) -> bool:
-    """Return whether a file server is certainly a separate machine, not a guest or a failed host.
-    """
+    """Return whether a file server is certainly a separate machine, not a guest or a failed host."""
     address = next(address for address, known in servers.items() if known == name)
     if address in found.hosts.files_only:
         return True
@@ -124,8 +123,7 @@ def _is_sure(name: str, servers: Mapping[str, str], found: HostPlacement, *, who
 
 
 def stores(mounts: Mounts) -> Iterator[str]:
-    """Yield the lines below ``nodes:`` for file servers that are known only through their clients.
-    """
+    """Yield the lines below ``nodes:`` for file servers that are known only through their clients."""
     for name, address in mounts.stores.items():
         yield f"  # decide: {name} is checked only through its clients' mounts. Replace `ssh: none`"
         yield "  #   with a user and a key to check its disks and services too."

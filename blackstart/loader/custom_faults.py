@@ -57,8 +57,7 @@ def _installed(_: tuple[str, ...]) -> tuple[EntryPoint, ...]:
 
 
 def accept_unknown(document: object) -> None:
-    """Register a placeholder for each unknown fault in ``may_break``, without importing user code.
-    """
+    """Register a placeholder for each unknown fault in ``may_break``, without importing user code."""
     for kind in ("nodes", "guests"):
         for _, body in entries(document, kind):
             for name in section(body, "may_break"):

@@ -155,8 +155,7 @@ class NodeReader:
         return read
 
     def _key(self, node: Node, path: Path) -> str | None:
-        """Return the text of a mapping key; record a problem and return ``None`` if it is invalid.
-        """
+        """Return the text of a mapping key; record a problem and return ``None`` if it is invalid."""
         place = (*path, f"line {node.start_mark.line + 1}")
         if not isinstance(node, ScalarNode):
             self._note(place, node, "a list or mapping is used as a key; write a name")
@@ -193,7 +192,6 @@ class NodeReader:
         return text
 
 
-
 # Unusual spaces and invisible characters may be intended in prose, but not as indentation, after a
 # key or a dash, or attached to a single word.
 _MISPLACED = re.compile(
@@ -215,8 +213,7 @@ def read_yaml(text: str) -> YamlDocument:
 
 @lru_cache(maxsize=256)
 def _read(text: str) -> YamlDocument:
-    """Parse YAML text. Cached, because a command, its pytest run and each drill load the same file.
-    """
+    """Parse YAML text. Cached, because a command, its pytest run and each drill load the same file."""
     try:
         root = _compose(text)
     except MarkedYAMLError as error:
@@ -319,8 +316,7 @@ class _CheckedParser(Parser):
         self._checked: object = None
 
     def peek_event(self) -> Any:
-        """Return the next event without consuming it. Raises ``NotReadable`` if it is not allowed.
-        """
+        """Return the next event without consuming it. Raises ``NotReadable`` if it is not allowed."""
         event = super().peek_event()
         if event is not None and event is not self._checked:
             self._check(event)

@@ -13,7 +13,7 @@ from blackstart.errors import InventoryError
 from blackstart.loader.custom_faults import accept_unknown, import_own
 from blackstart.loader.document import NotReadable, read_yaml
 from blackstart.loader.file import at_line, text_of, told, understood
-from blackstart.model import consents, contradictions, references, tolerances
+from blackstart.model import consents, contradictions, power_switch, references, tolerances
 from blackstart.model.document import Problem
 from blackstart.model.inventory import Inventory
 from blackstart.shipped import example
@@ -68,6 +68,6 @@ def parse(text: str, name: str, *, any_fault: bool = False) -> Inventory:
 
 
 def _across(data: dict[str, object]) -> Iterator[Problem]:
-    for part in (references, contradictions, consents, tolerances):
+    for part in (references, contradictions, consents, tolerances, power_switch):
         for rule in part.RULES:
             yield from rule(data)

@@ -47,16 +47,14 @@ class Act(Record):
         return not harms or not {self.kind, str(self)}.isdisjoint(harms)
 
     def takes_down(self, inventory: Inventory) -> tuple[str, ...]:
-        """Return the names of the nodes that the operation takes down, and of their running guests.
-        """
+        """Return the names of the nodes that the operation takes down, and of their running guests."""
         nodes = [self.node] if self.node is not None else [*inventory.nodes]
         running = (name for name, guest in inventory.guests.items() if guest.running)
         return (*nodes, *(name for name in running if inventory.guests[name].node in nodes))
 
 
 def _served_by(hosts: set[str], inventory: Inventory) -> Iterator[str]:
-    """Yield the names of the services, projects, certificates, servers and mounts on these hosts.
-    """
+    """Yield the names of the services, projects, certificates, servers and mounts on these hosts."""
     servers = inventory.dns.servers if inventory.dns else {}
     for carried in (
         *(inventory.services, inventory.compose, inventory.certificates),

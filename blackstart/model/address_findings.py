@@ -267,8 +267,7 @@ def _in_a_range(book: Book, row: Row) -> Iterator[Finding]:
 
 
 def _ranges_with(book: Book, address: str) -> str:
-    """Describe the dynamic ranges that contain an address, with their sources; empty if none does.
-    """
+    """Describe the dynamic ranges that contain an address, with their sources; empty if none does."""
     found: dict[str, dict[str, None]] = {}
     for item in book.ranges:
         if address in item.range:

@@ -47,8 +47,7 @@ def addresses_of(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...] | Non
 
 
 def unread_cell(column: Column, seen: Observed[Any] | None, source: str, note: str = "") -> Cell:
-    """Return the cell for a source that could not be read; ``source`` is used if ``seen`` is None.
-    """
+    """Return the cell for a source that could not be read; ``source`` is used if ``seen`` is None."""
     if seen is None:
         return Cell(column=column, source=source, error=NOT_READ, note=note)
     error, because = seen.error or NOT_READ, seen.because
@@ -264,8 +263,7 @@ def _configured(
 
 
 def _seen(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -> Iterator[Cell]:
-    """Yield cells for the addresses that the guest reports, and for other guests with its address.
-    """
+    """Yield cells for the addresses that the guest reports, and for other guests with its address."""
     shown = facts.guests[name].interfaces if name in facts.guests else None
     own = addresses_of(facts, name, guest.mac)
     if shown is None or own is None:
@@ -348,8 +346,7 @@ def _names_of(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -
 def _answer(
     column: Column, seen: Observed[tuple[str, ...]] | None, note: str, wanted: set[str] | None
 ) -> Cell:
-    """Return the cell for a DNS answer, which must contain one of ``wanted`` unless that is None.
-    """
+    """Return the cell for a DNS answer, which must contain one of ``wanted`` unless that is None."""
     if seen is None or seen.value is None:
         return unread_cell(column, seen, "dns", note)
     agrees = bool(wanted & {*seen.value}) if wanted is not None else None

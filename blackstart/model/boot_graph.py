@@ -17,7 +17,6 @@ from blackstart.model.cause import Cause
 from blackstart.model.observed import Observed, Record
 
 
-
 class Support:
     """Computes which components can start, and which are lost when others are removed.
 
@@ -95,8 +94,6 @@ class Support:
     def _stands(self, part: str, lost: set[str]) -> bool:
         there = sum(need in self._place and need not in lost for need in self._needs[part])
         return there >= self._enough[part]
-
-
 
 
 class PartKind(StrEnum):
@@ -258,8 +255,7 @@ class BootGraph(Record):
         return support.parts - support.without(lost) if lost else support.parts
 
     def lost(self, gone: Iterable[str], *, given: Iterable[PartKind] = ()) -> frozenset[str]:
-        """Return the ids of the components that fail without ``gone``, or start too early anyway.
-        """
+        """Return the ids of the components that fail without ``gone``, or start too early anyway."""
         return self._support(given).without((*gone, *self.too_early))
 
     @cached_property

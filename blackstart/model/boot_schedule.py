@@ -16,8 +16,7 @@ from blackstart.model.observed import Record
 
 
 class Own(Record):
-    """The time that a component takes once its dependencies are up, and the drill that measured it.
-    """
+    """The time that a component takes once its dependencies are up, and the drill that measured it."""
 
     seconds: float
     drill: str
@@ -45,16 +44,14 @@ class Stage(Record):
 
 
 class Prediction(Record):
-    """The inputs of a boot prediction: the graph, measured start times, and the probed components.
-    """
+    """The inputs of a boot prediction: the graph, measured start times, and the probed components."""
 
     graph: BootGraph
     own: Mapping[str, Own] = {}
     probed: frozenset[str] = frozenset()
 
     def expected(self, late: Mapping[str, float] | None = None) -> tuple[Expected, ...]:
-        """Predict each component that starts, in time order; ``late`` delays their power (seconds).
-        """
+        """Predict each component that starts, in time order; ``late`` delays their power (seconds)."""
         return _Sweep(self, late or {}).expected()
 
     def stages(self, late: Mapping[str, float] | None = None) -> tuple[Stage, ...]:

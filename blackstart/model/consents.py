@@ -69,6 +69,11 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
         "{fault} needs a BMC, but node '{name}' declares none",
         "add `out_of_band:` or `ipmi:` to the node, or remove this consent",
     ),
+    "power-control": (
+        lambda _, __, body: any(key in body for key in ("out_of_band", "ipmi", "power_switch")),
+        "{fault} needs a BMC or a power switch, but node '{name}' declares neither",
+        "add `out_of_band:`, `ipmi:` or `power_switch:` to the node, or remove this consent",
+    ),
     "mounts": (
         _serves_a_mount,
         "{fault} is measured on the NFS clients of '{name}', but no such mount is declared",
@@ -106,7 +111,9 @@ def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
         "mounts": {key: mount.model_dump() for key, mount in inventory.mounts.items()},
         "compose": {key: {"guest": project.guest} for key, project in inventory.compose.items()},
     }
-    body = declared.model_dump(include={"out_of_band", "ipmi", "ssh"}, exclude_none=True)
+    body = declared.model_dump(
+        include={"out_of_band", "ipmi", "power_switch", "ssh"}, exclude_none=True
+    )
     return _NEEDS[row.needs][0](document, name, body)
 
 

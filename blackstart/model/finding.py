@@ -30,8 +30,7 @@ class Breaks(StrEnum):
 
 
 class Severity(StrEnum):
-    """How serious a finding is: ``critical`` blocks the operations it harms; ``warning`` does not.
-    """
+    """How serious a finding is: ``critical`` blocks the operations it harms; ``warning`` does not."""
 
     CRITICAL = "critical"
     WARNING = "warning"
@@ -87,8 +86,7 @@ class Finding(Record):
         return next((item for item in in_force if (item.check, item.target) == self.key), None)
 
     def is_touched_by(self, scope: frozenset[str] | None) -> bool:
-        """Return whether the finding concerns any name in ``scope``; ``None`` means the whole site.
-        """
+        """Return whether the finding concerns any name in ``scope``; ``None`` means the whole site."""
         return scope is None or not scope.isdisjoint({self.target, *self.touches})
 
     def harms_act(self, act: Act | None) -> bool:
@@ -227,8 +225,7 @@ def decide(
 
 
 def in_part(decision: Decision) -> Decision:
-    """Downgrade GO to unproven: a subset of the checks can block an operation but not approve it.
-    """
+    """Downgrade GO to unproven: a subset of the checks can block an operation but not approve it."""
     if decision.verdict is not Verdict.PASS:
         return decision
     return decision.model_copy(update={"verdict": Verdict.UNPROVEN})

@@ -43,8 +43,7 @@ def identity(inventory: Inventory, name: str) -> Identity:
 
 
 def if_without_agent(inventory: Inventory, guest: str) -> str:
-    """Return the hint to declare ``agent: false``, to append to a message; only for a QEMU guest.
-    """
+    """Return the hint to declare ``agent: false``, to append to a message; only for a QEMU guest."""
     if identity(inventory, guest).tool.kind != "qemu":
         return ""
     return f"; if no guest agent is installed there, write `agent: false` at guests.{guest}"

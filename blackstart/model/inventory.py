@@ -42,6 +42,7 @@ from blackstart.model.parts import (
     endpoint,
     hostname,
 )
+from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.quantities import Budget, Duration, within
 from blackstart.model.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 - public here
 
@@ -49,8 +50,7 @@ from blackstart.model.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 
 
 
 class Maas(Part):
-    """Access to the MAAS API (versions 3.5 to 3.7), to compare its reservations with the inventory.
-    """
+    """Access to the MAAS API (versions 3.5 to 3.7), to compare its reservations with the inventory."""
 
     url: str
     """The URL of MAAS, as ``https://ADDRESS[:PORT]/MAAS``."""
@@ -172,8 +172,7 @@ class Window(Part):
     """The time zone of these days and times, such as ``Europe/Berlin``."""
 
     def open_for_s(self, wall: float) -> float | None:
-        """Return the seconds until the window closes, at a Unix time; ``None`` while it is closed.
-        """
+        """Return the seconds until the window closes, at a Unix time; ``None`` while it is closed."""
         zone, now = ZoneInfo(self.timezone), datetime.fromtimestamp(wall, UTC)
         today = now.astimezone(zone).date()
         for day in (today - timedelta(days=1), today):
@@ -274,6 +273,8 @@ class Node(Part):
     """Access to the node's BMC over Redfish."""
     ipmi: Ipmi | None = None
     """Access to the node's BMC over IPMI."""
+    power_switch: PowerSwitch | None = None
+    """A smart plug or PDU outlet that cuts the node's power in drills, instead of a BMC."""
     power_returns: Attestation | None = None
     """Your confirmation that the node starts by itself after a power cut. Use it if the node has no
     BMC, or if its BMC does not report this setting."""
@@ -446,8 +447,7 @@ class Backups(Part):
 
 
 class Rehearse(Part):
-    """Limits for ``blackstart rehearse``, which restores copies of guests beside the running ones.
-    """
+    """Limits for ``blackstart rehearse``, which restores copies of guests beside the running ones."""
 
     share: Annotated[float, Field(ge=0.1, le=0.95)] = 0.8
     """The largest fraction of a host's memory, and of a storage, that may be in use while copies

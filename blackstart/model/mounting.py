@@ -146,22 +146,19 @@ def _is_typo(word: str, meant: str) -> bool:
 
 
 def is_remote(line: FstabLine) -> bool:
-    """Return whether an entry belongs to ``remote-fs.target``, whose failure does not stop a boot.
-    """
+    """Return whether an entry belongs to ``remote-fs.target``, whose failure does not stop a boot."""
     return is_from_network(line) or "_netdev" in line.options
 
 
 def origin(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
-    """Follow a bind mount to the fstab entry that holds its data; return other entries unchanged.
-    """
+    """Follow a bind mount to the fstab entry that holds its data; return other entries unchanged."""
     others = [item for item in lines if item.path != line.path]
     found = None if line.spec.startswith("/dev/") else below(line.spec, others)
     return line if found is None else origin(found, others)
 
 
 def below(path: str, lines: Iterable[FstabLine]) -> FstabLine | None:
-    """Return the fstab entry whose file system contains a path; ``None`` for the root file system.
-    """
+    """Return the fstab entry whose file system contains a path; ``None`` for the root file system."""
     found = (it for it in lines if it.path != "/" and f"{path}/".startswith(f"{it.path}/"))
     return max(found, key=lambda item: len(item.path), default=None)
 
@@ -322,8 +319,7 @@ def is_kernel_name(spec: str) -> bool:
 
 
 def is_alone(spec: str, devices: Iterable[BlockDevice]) -> bool:
-    """Return whether a device is on the only disk of its kind (/dev/vda1), so its name is stable.
-    """
+    """Return whether a device is on the only disk of its kind (/dev/vda1), so its name is stable."""
     kind = _LASTS_ALONE.match(spec)
     found = {it.path.replace("/mapper/", "/dm-") for it in devices if it.kind != "part"}
     return kind is not None and sum(path.startswith(kind[0]) for path in found) == 1
@@ -346,8 +342,7 @@ def is_numbered_device(path: str) -> bool:
 
 
 def is_numbered_array(spec: str) -> bool:
-    """Return whether a source names a RAID array by number (/dev/md0), which needs ``mdadm.conf``.
-    """
+    """Return whether a source names a RAID array by number (/dev/md0), which needs ``mdadm.conf``."""
     return _ARRAY_NUMBER.match(spec) is not None
 
 
@@ -379,8 +374,7 @@ def _tag(item: BlockDevice, tag: str) -> str:
 
 
 def same_type(declared: str, real: str) -> bool:
-    """Return whether a file system of type ``real`` mounts when fstab declares it as ``declared``.
-    """
+    """Return whether a file system of type ``real`` mounts when fstab declares it as ``declared``."""
     return any(
         kind in ("auto", real) or real in _SAME.get(kind, ()) for kind in declared.split(",")
     )

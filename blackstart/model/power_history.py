@@ -109,8 +109,7 @@ class Change(Record):
 
 
 class Edit(Record):
-    """One setting that a fix changes in the power setup; ``blackstart.power.remedies`` applies it.
-    """
+    """One setting that a fix changes in the power setup; ``blackstart.power.remedies`` applies it."""
 
     part: Literal["supply", "machine", "monitor", "network"]
     name: str

@@ -37,8 +37,7 @@ class StoreDefinition(Record):
 
     @property
     def is_opened_by_starts(self) -> bool:
-        """Whether the storage can hold what a guest needs to start, not only backups and templates.
-        """
+        """Whether the storage can hold what a guest needs to start, not only backups and templates."""
         return not self.content or not _OPENED.isdisjoint(self.content)
 
 
@@ -79,8 +78,7 @@ class Volume(Record):
 
 
 class NodeMemory(Record):
-    """A node's memory; ``merged`` is what KSM saves now, which a boot needs until it merges again.
-    """
+    """A node's memory; ``merged`` is what KSM saves now, which a boot needs until it merges again."""
 
     total: int
     used: int

@@ -37,8 +37,7 @@ def _tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestTool:
 
 
 def _start_turn(vmid: GuestId, config: Mapping[str, str]) -> StartTurn:
-    """Parse ``startup: order=1,up=30`` or ``startup: 1`` into a start position; vmid breaks ties.
-    """
+    """Parse ``startup: order=1,up=30`` or ``startup: 1`` into a start position; vmid breaks ties."""
     setting, order, delay_s = config.get("startup", ""), LAST, 0.0
     for word in setting.split(","):
         key, equals, given = word.strip().partition("=")

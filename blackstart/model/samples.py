@@ -22,8 +22,7 @@ FROM_CACHE = "only from its cache"
 
 
 class Sample(BaseModel):
-    """One result of a probe. ``at`` and ``latency_s`` are seconds on the drill's monotonic clock.
-    """
+    """One result of a probe. ``at`` and ``latency_s`` are seconds on the drill's monotonic clock."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 

@@ -96,6 +96,5 @@ def _file(reference: str) -> str:
 
 
 def _fits_dash_j(hop: JumpHost) -> bool:
-    """Return whether a jump host has only a user, address and port, which is all ``ssh -J`` takes.
-    """
+    """Return whether a jump host has only a user, address and port, which is all ``ssh -J`` takes."""
     return set(hop.model_dump(exclude_defaults=True)) <= {"user", "address", "port"}

@@ -14,8 +14,7 @@ _NATIVE = " nativeMode='untagged'"
 
 
 def read_vlans(text: str) -> frozenset[int]:
-    """Parse a VLAN list such as ``2-4094`` or ``10 20,30``, skipping other words as ifupdown2 does.
-    """
+    """Parse a VLAN list such as ``2-4094`` or ``10 20,30``, skipping other words as ifupdown2 does."""
     found: set[int] = set()
     for part in text.replace(",", " ").split():
         first, _, last = part.partition("-")

@@ -18,6 +18,7 @@ SCENARIOS: Mapping[str, str] = {
     "test_full_disk_of_a_guest": "Full disk on {}",
     "test_guest_loses_its_shares": "Loss of the network shares on {}",
     "test_guest_stop": "Shutdown of {}",
+    "test_hard_reset": "Hard reset of {}",
     "test_image_sync": "MAAS image sync on {}",
     "test_image_sync_under_pressure": "MAAS image sync under memory pressure on {}",
     "test_lease_renewal": "DHCP lease renewal on {}",

@@ -59,7 +59,8 @@ def lines(
     for cycle in told.cycles:
         yield from _cycle(told, cycle)
     yield from _never(told, most)
-    for gap in _first("unproven", [str(gap) for gap in told.graph.unknown], most):
+    unread = ["; fix: ".join(filter(None, (it.problem, it.fix))) for it in told.unread]
+    for gap in _first("unproven", unread, most):
         yield (*gap, "bold yellow")
     for label, text in (*_order(told), *_turns(told), *_path(told)):
         yield label, text, ""

@@ -212,8 +212,7 @@ def _write_drills(found: Contents, folder: Path) -> None:
 
 
 def _sources(found: Contents, results: Path, aside: Path) -> list[Path]:
-    """Return the directories of Allure results, generating a result for each drill that has none.
-    """
+    """Return the directories of Allure results, generating a result for each drill that has none."""
     made_up = aside / "made-up"
     made_up.mkdir()
     known = {drill_of(result) for result in found.results}
@@ -307,8 +306,7 @@ def _may_replace(out: Path) -> bool:
 
 
 def _put(made: Path, out: Path, found: Contents, allure: Allure) -> None:
-    """Add the overview and replace the previous report, keeping its Allure page if none was made.
-    """
+    """Add the overview and replace the previous report, keeping its Allure page if none was made."""
     keep = bool(allure.missing) and (out / PAGE).is_file()
     if keep:
         allure = replace(allure, page=PAGE)

@@ -59,15 +59,13 @@ class AllureObserver:
         self._open.pop().__exit__(kind, error, trace)
 
     def note(self, text: str) -> None:
-        """Add a note as a substep of the current phase; judgements get their own steps at the end.
-        """
+        """Add a note as a substep of the current phase; judgements get their own steps at the end."""
         if self._open and not self._judging:
             with allure.step(text):
                 pass
 
     def drill_end(self, directory: Path) -> None:
-        """Add labels, invariant results and attachments; an unreadable journal is still attached.
-        """
+        """Add labels, invariant results and attachments; an unreadable journal is still attached."""
         try:
             summary = summarise(directory)
         except BlackstartError as error:

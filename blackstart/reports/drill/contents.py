@@ -162,8 +162,7 @@ def _drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
 
 
 def _test(result: Mapping[str, Any]) -> Test | None:
-    """Convert an Allure result to a ``Test``; ``None`` if skipped. An unknown status is unproven.
-    """
+    """Convert an Allure result to a ``Test``; ``None`` if skipped. An unknown status is unproven."""
     message = (result.get("statusDetails") or {}).get("message") or "no reason is recorded"
     verdict = BY_STATUS.get(result.get("status", ""), Verdict.UNPROVEN)
     if verdict is None:

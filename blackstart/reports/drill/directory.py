@@ -107,8 +107,7 @@ class Recorded:
         return next((entry.at for entry in self.own if entry.step == step), None)
 
     def first(self, *steps: str) -> dict[str, Any]:
-        """Return the data of the first journal entry of any of these steps; empty if there is none.
-        """
+        """Return the data of the first journal entry of any of these steps; empty if there is none."""
         for entry in self.journal.entries:
             if entry.step in steps:
                 return entry.data

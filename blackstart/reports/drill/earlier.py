@@ -23,7 +23,7 @@ from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, Summary
 from blackstart.safety import journal
 
-BOOTS = (COLD_START, "power-cut", "reboot")
+BOOTS = (COLD_START, "power-cut", "hard-reset", "reboot")
 LAST_STOPS = 3
 """How many of a node's latest shutdowns count for its stop time."""
 LAST_DRILLS, LAST_OF_A_KIND = 100, 20
@@ -197,8 +197,7 @@ def _copies(summary: Summary) -> Iterator[tuple[str, Seen]]:
 
 
 def _configuration(directory: Path) -> tuple[dict[str, str], dict[str, dict[str, str]]]:
-    """Read each guest's node and settings before a drill, without the cost of validating all facts.
-    """
+    """Read each guest's node and settings before a drill, without the cost of validating all facts."""
     try:
         guests: dict[str, Any] = json.loads((directory / FACTS_BEFORE).read_bytes())["guests"]
         nodes = {name: it["node"]["value"] for name, it in guests.items()}
@@ -234,8 +233,7 @@ def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[fl
 
 
 def _newest_first(drills: Path) -> list[Path]:
-    """Return the summary files of real drills, newest first; none if the directory is unreadable.
-    """
+    """Return the summary files of real drills, newest first; none if the directory is unreadable."""
     with suppress(JournalError):
         found = [path.with_name(FILE_NAME) for path in journal.journals(drills)]
         return [file for file in reversed(found) if file.exists()]
@@ -248,8 +246,7 @@ def was_real(summary: Summary) -> bool:
 
 
 def _journal_of_a_fault(summary: Summary, directory: Path) -> journal.Reading | None:
-    """Return the journal of a complete drill whose fault was planned and held; otherwise ``None``.
-    """
+    """Return the journal of a complete drill whose fault was planned and held; otherwise ``None``."""
     if not _took_effect(summary):
         return None
     try:

@@ -84,8 +84,7 @@ class Held:
     blast_radius: Collection[str] = ()
 
     def for_s(self, subject: Subject) -> float | None:
-        """Return the seconds to exclude for a subject; ``None`` if it is outside the blast radius.
-        """
+        """Return the seconds to exclude for a subject; ``None`` if it is outside the blast radius."""
         names = [full_name.partition("/")[2] for full_name in (subject.name, subject.under or "")]
         beside = self.blast_radius and not any(name in self.blast_radius for name in names)
         return None if self.seconds and beside else self.seconds

@@ -89,8 +89,7 @@ def _judged(item: Judgement) -> Step:
 
 
 def phases(recorded: Recorded) -> list[Step]:
-    """Return an Allure step for each phase, with its journal entries; unfinished ones are unproven.
-    """
+    """Return an Allure step for each phase, with its journal entries; unfinished ones are unproven."""
     found: list[Step] = []
     for entry in recorded.own:
         if entry.step == "phase.begin":

@@ -136,8 +136,7 @@ class Summary(Record):
 
     @model_serializer(mode="wrap")
     def _as_before(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Omit unused fields that earlier versions do not know, so that they can read the summary.
-        """
+        """Omit unused fields that earlier versions do not know, so that they can read the summary."""
         written: dict[str, Any] = write(self)
         if not self.simulated:
             del written["simulated"], written["not_permitted"]
@@ -248,8 +247,7 @@ def write_summary(directory: Path, summary: Summary | None = None) -> None:
 
 
 def _seen_until(recorded: Recorded) -> float:
-    """Return when the probes stopped: at the judging phase, or at an interrupted drill's last step.
-    """
+    """Return when the probes stopped: at the judging phase, or at an interrupted drill's last step."""
     judged = [span.began_at for span in _phases(recorded) if span.phase == "judge"]
     return judged[0] if judged else recorded.last.at
 

@@ -203,8 +203,7 @@ def unzip(file: Path) -> Mapping[str, bytes]:
 
 
 def check(files: Mapping[str, bytes]) -> Manifest:
-    """Verify a pack's checksums, chain and summary, and return its manifest. Raises ``Unproven``.
-    """
+    """Verify a pack's checksums, chain and summary, and return its manifest. Raises ``Unproven``."""
     manifest = _manifest(files)
     held = {name: _sum(it) for name, it in files.items() if name not in {MANIFEST, SIGNATURE}}
     if wrong := sorted(set(held.items()) ^ set(manifest.files.items())):
@@ -254,8 +253,7 @@ def _manifest(files: Mapping[str, bytes]) -> Manifest:
 
 
 def _check_chain(manifest: Manifest) -> None:
-    """Raise ``Unproven`` unless the drills are numbered from 1 and each refers to the one before.
-    """
+    """Raise ``Unproven`` unless the drills are numbered from 1 and each refers to the one before."""
     for before, place in zip(manifest.chain, manifest.chain[1:], strict=False):
         if place.number != before.number + 1:
             raise Unproven(

@@ -24,8 +24,7 @@ WAIT_S, LOOK_S = paced(10.0), 0.05
 
 
 class Book(Record):
-    """A site's tracked findings, the ``drills`` already counted, and the time of the last verify.
-    """
+    """A site's tracked findings, the ``drills`` already counted, and the time of the last verify."""
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
     site: str

@@ -66,14 +66,12 @@ class Deficiency(Record):
 
     @property
     def name(self) -> str:
-        """The finding's display name: its check and target, and the scenario if a drill found it.
-        """
+        """The finding's display name: its check and target, and the scenario if a drill found it."""
         within = "" if self.source == VERIFY else f", {self.source}"
         return f"{self.claim} [{self.target}]{within}"
 
     def set_aside(self, inventory: Inventory, today: date) -> str:
-        """Return why the inventory accepts the finding or declares it not applicable; empty if not.
-        """
+        """Return why the inventory accepts the finding or declares it not applicable; empty if not."""
         if self.source != VERIFY:
             return ""
         declared = reasons_of(inventory).get(self.key[1:])
@@ -84,16 +82,14 @@ class Deficiency(Record):
         return f"accepted until {in_force[0].until}: {in_force[0].reason}" if in_force else ""
 
     def is_overdue(self, inventory: Inventory, today: date) -> bool:
-        """Return whether the finding is open past its due date, and not accepted in the inventory.
-        """
+        """Return whether the finding is open past its due date, and not accepted in the inventory."""
         late = self.closed is None and self.due is not None and self.due < today
         return late and not self.set_aside(inventory, today)
 
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """One run's result for a check or invariant; ``unproven`` leaves a tracked finding unchanged.
-    """
+    """One run's result for a check or invariant; ``unproven`` leaves a tracked finding unchanged."""
 
     verdict: Verdict
     problem: str = ""
