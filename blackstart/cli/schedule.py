@@ -19,6 +19,7 @@ from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
 from blackstart.model.quantities import parse_duration
 from blackstart.monitoring import schedule as scheduled
+from blackstart.monitoring import schedule_result, systemd
 from blackstart.monitoring.schedule import (
     LATE_S,
     PREFIX,
@@ -99,12 +100,12 @@ def add(  # noqa: PLR0913, PLR0917 - a parameter each
         raise UsageError(f"this is not a schedule: {wrong}") from error
     except ValueError as error:
         raise UsageError(f"this is not a schedule: {error}") from error
-    if not scheduled.BOOTED.is_dir():
+    if not systemd.BOOTED.is_dir():
         line = cron_line(wanted, sys.executable)
         raise UsageError(f"systemd does not run here; a line for cron or a CI schedule: {line}")
-    begins = scheduled.following(calendar, datetime.now(UTC))
+    begins = systemd.following(calendar, datetime.now(UTC))
     scheduled.install(wanted)
-    scheduled.save(wanted, NOT_YET)
+    schedule_result.save(wanted, NOT_YET)
     click.echo(f"{name}: next on {begins:%a %Y-%m-%d %H:%M} UTC")
     if os.geteuid() != 0:
         click.echo("it runs while you are logged in; for always: loginctl enable-linger")
@@ -126,21 +127,19 @@ def list_schedules() -> None:
 
     Exit code 0: all timers run; 1: one does not, so that its drill never begins.
     """
-    found = sorted(scheduled.directory().glob(f"{PREFIX}*.timer"))
+    found = sorted(systemd.directory().glob(f"{PREFIX}*.timer"))
     if not found:
         click.echo(f"there is no schedule; begin with: {command_line('schedule add --help')}")
     dead = 0
     for file in found:
         name, service = file.stem.removeprefix(PREFIX), file.with_suffix(".service")
-        timer = scheduled.shown(
-            file.name, "ActiveState", "NextElapseUSecRealtime", "LastTriggerUSec"
-        )
+        timer = systemd.shown(file.name, "ActiveState", "NextElapseUSecRealtime", "LastTriggerUSec")
         runs = timer.get("ActiveState") == "active"
         recorded = None
         try:
             held = read(service)
-            if triggered := scheduled.last_trigger(file.name):
-                recorded = scheduled.outcome_since(held, triggered)
+            if triggered := systemd.last_trigger(file.name):
+                recorded = schedule_result.outcome_since(held, triggered)
             about = f"{held.site}, {held.calendar}"
         except UsageError as error:
             about, runs = str(error), False
@@ -148,9 +147,9 @@ def list_schedules() -> None:
             click.echo(f"{name}: {about}; next {timer.get('NextElapseUSecRealtime', 'never')}")
         else:
             dead += 1
-            start = " ".join([*scheduled.control(), "start", file.name])
+            start = " ".join([*systemd.control(), "start", file.name])
             click.echo(f"{name}: {about}; ITS TIMER IS OFF, so it never runs: {start}")
-        ended = scheduled.shown(
+        ended = systemd.shown(
             service.name, "ActiveState", "Result", "ExecMainStatus", "ExecMainStartTimestamp"
         )
         click.echo(f"  {_last(timer.get('LastTriggerUSec'), ended, recorded)}")
@@ -192,7 +191,7 @@ def remove(name: str) -> None:
     if not any(map(os.path.lexists, scheduled.files(name))):
         raise UsageError(f"there is no schedule '{name}'; see: {command_line('schedule list')}")
     with suppress(UsageError):  # a damaged schedule is removed, too
-        scheduled.forget(read(scheduled.files(name)[0]))
+        schedule_result.forget(read(scheduled.files(name)[0]))
     scheduled.take_away(name)
     click.echo(f"{name}: taken away")
 
@@ -212,13 +211,13 @@ def run(name: str, timed: bool) -> None:
         pause = held.paused(now.astimezone().date())
         if pause is not None:
             click.echo(f"{name}: no drill today ({pause})")
-            scheduled.save(held, f"no drill on that day ({pause})")
+            schedule_result.save(held, f"no drill on that day ({pause})")
             return
         since = now - timedelta(seconds=LATE_S + held.jitter_s)
-        if not scheduled.was_due(held.calendar, since, now):
+        if not systemd.was_due(held.calendar, since, now):
             missed = f"{name}: {MISSED}"
             _note_missed(held, name, now, MISSED)
-            scheduled.save(held, _outcome(Unproven.exit_code))
+            schedule_result.save(held, _outcome(Unproven.exit_code))
             telling.tell(load(Path(held.inventory)), compose(Verdict.UNPROVEN, held.site, missed))
             raise Unproven(missed)
     os.chdir(held.directory)
@@ -226,7 +225,7 @@ def run(name: str, timed: bool) -> None:
     before = telling.journals_in(drills)
     code = run_to_its_end(held.command(sys.executable, unattended=timed))
     if timed:
-        scheduled.save(held, _outcome(code))
+        schedule_result.save(held, _outcome(code))
     if timed and telling.journals_in(drills) == before:
         why = f"it ended before any drill began, with exit code {code}"
         _note_missed(held, name, now, why)

@@ -10,22 +10,18 @@ import json
 import os
 import re
 import shlex
-import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
-from datetime import UTC, date, datetime
+from datetime import date
 from pathlib import Path
 from typing import Annotated
 
-import click
-from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
-from blackstart.errors import Unproven, UsageError
+from blackstart.errors import UsageError
 from blackstart.invocation import command_line
-from blackstart.model.observed import Record
-from blackstart.pace import paced
-from blackstart.safety.private import private_directory, write_private
+from blackstart.monitoring import systemd
 
 PREFIX = "blackstart-"
 SECTION = "[X-Blackstart]"
@@ -174,25 +170,6 @@ def read(file: Path) -> Schedule:
         ) from error
 
 
-def next_after(answer: str) -> datetime:
-    """The time in an answer of ``systemd-analyze calendar``. Raises ``ValueError`` without one.
-
-    It has the local time, and a line with UTC unless the zone never differs from that, whatever
-    the zone is called (GMT, -00).
-    """
-    line = re.search(r"\(in UTC\): (.+)", answer) or re.search(
-        r"Next elapse: (.+ (UTC|UCT|GMT|[+-]00))$", answer, re.MULTILINE
-    )
-    if line is None:
-        raise ValueError(answer.strip() or "no answer")
-    return utc_time(line[1])
-
-
-def utc_time(text: str) -> datetime:
-    """A timestamp of systemd that is known to be in UTC. Raises ``ValueError``."""
-    return datetime.fromisoformat(" ".join(text.split()[1:3])).replace(tzinfo=UTC)
-
-
 def cron_line(schedule: Schedule, python: str) -> str:
     """The command for cron(8), where there is no systemd."""
     drill = shlex.join(schedule.command(python)).replace("%", "\\%")
@@ -204,29 +181,13 @@ def shell_references(values: Sequence[str]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(item for item in values if re.fullmatch(r"env:\w+", item)))
 
 
-# --- Services and timers of systemd on this machine, for drills that run by themselves.
-#
-# Root's belong to the machine, a user's to that user.
-
-ANSWER_S = paced(30.0)
-BOOTED = Path("/run/systemd/system")
-"""Exists only where systemd runs (sd_booted(3))."""
-
-
-def directory() -> Path:
-    """Where the units are."""
-    if os.geteuid() == 0:
-        return Path("/etc/systemd/system")
-    return Path(os.environ.get("XDG_CONFIG_HOME") or "~/.config").expanduser() / "systemd/user"
-
-
 def files(name: str) -> tuple[Path, Path]:
     """The service and the timer of a schedule. Raises ``UsageError`` for what cannot be a name."""
     if "/" in name:
         raise UsageError(
             f"{name!r} is not a name of a schedule; see: {command_line('schedule list')}"
         )
-    stem = directory() / f"{PREFIX}{name}"
+    stem = systemd.directory() / f"{PREFIX}{name}"
     return stem.with_name(f"{stem.name}.service"), stem.with_name(f"{stem.name}.timer")
 
 
@@ -247,9 +208,9 @@ def install(wanted: Schedule) -> None:
         for file, text in zip(units, texts, strict=True):
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text, "utf-8")
-        systemctl("daemon-reload")
+        systemd.systemctl("daemon-reload")
         _forget_runs(wanted.name)  # of units that were deleted by hand
-        systemctl("enable", "--now", units[1].name)
+        systemd.systemctl("enable", "--now", units[1].name)
     except BaseException:
         take_away(wanted.name)
         raise
@@ -258,11 +219,11 @@ def install(wanted: Schedule) -> None:
 def take_away(name: str) -> None:
     """Stop the timer and remove both units. A drill that runs goes on to its end."""
     units = files(name)
-    systemctl("disable", "--now", units[1].name, check=False)
+    systemd.systemctl("disable", "--now", units[1].name, check=False)
     _forget_runs(name)
     for file in units:
         file.unlink(missing_ok=True)
-    systemctl("daemon-reload", check=False)
+    systemd.systemctl("daemon-reload", check=False)
 
 
 def _forget_runs(name: str) -> None:
@@ -271,112 +232,10 @@ def _forget_runs(name: str) -> None:
     With an old stamp, a new timer of that name would start at once for a run that it never missed.
     """
     service_file, timer_file = files(name)
-    if systemctl("clean", "--what=state", timer_file.name, check=False).returncode != 0:
+    if systemd.systemctl("clean", "--what=state", timer_file.name, check=False).returncode != 0:
         # That command needs D-Bus, which small installations lack.
         own = os.environ.get("XDG_DATA_HOME") or "~/.local/share"
         stamps = Path("/var/lib" if os.geteuid() == 0 else own).expanduser() / "systemd/timers"
         with suppress(OSError):
             (stamps / f"stamp-{timer_file.name}").unlink()
-    systemctl("reset-failed", service_file.name, check=False)
-
-
-def last_trigger(unit: str) -> datetime | None:
-    """When a timer last started its service; after a boot, its first start if it never did."""
-    done = _asked([*control(), "show", "--property=LastTriggerUSec", "--value", unit], TZ="UTC")
-    try:
-        return utc_time(done.stdout)
-    except ValueError:
-        return None
-
-
-def following(calendar: str, after: datetime) -> datetime:
-    """The next time of a calendar expression. Raises ``UsageError`` for one that has none."""
-    words = ["systemd-analyze", "calendar", f"--base-time=@{after.timestamp():.0f}", "--", calendar]
-    done = _asked(words)
-    try:
-        return next_after(done.stdout)
-    except ValueError as error:
-        said = (done.stderr or str(error)).strip()
-        raise UsageError(
-            f"--on {calendar!r}: {said}; write it as systemd.time(7) has it, such as 'Sat 03:00'"
-        ) from error
-
-
-def was_due(calendar: str, since: datetime, now: datetime) -> bool:
-    """Whether a schedule had a time between the two. Raises ``UsageError`` for no calendar."""
-    try:
-        return following(calendar, since) <= now
-    except UsageError:  # a single time that has passed never comes again
-        following(calendar, datetime.fromtimestamp(0, UTC))
-        return False
-
-
-def shown(unit: str, *names: str) -> Mapping[str, str]:
-    """Properties of a unit; those without a value are left out. Raises ``Unproven``."""
-    answer = systemctl("show", f"--property={','.join(names)}", unit).stdout
-    pairs = (line.partition("=") for line in answer.splitlines())
-    return {name: value for name, _, value in pairs if value not in {"", "n/a"}}
-
-
-def control() -> list[str]:
-    """systemctl(1) for the manager that these units belong to."""
-    return ["systemctl"] if os.geteuid() == 0 else ["systemctl", "--user"]
-
-
-def systemctl(*words: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-    """Raises ``Unproven`` with systemd's own words, without ``check`` only when it is not there."""
-    done = _asked([*control(), *words])
-    if check and done.returncode != 0:
-        raise Unproven(f"systemctl {' '.join(words)}: {done.stderr.strip()}")
-    return done
-
-
-def _asked(words: list[str], **variables: str) -> subprocess.CompletedProcess[str]:
-    environment = {**os.environ, "LC_ALL": "C", **variables}
-    try:
-        return subprocess.run(
-            words, capture_output=True, text=True, timeout=ANSWER_S, check=False, env=environment
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise Unproven(f"{words[0]}: {error}") from error
-
-
-# --- How the last timed run of a schedule ended. systemd forgets that at each boot.
-
-
-class _LastRun(Record):
-    written: AwareDatetime
-    outcome: str
-
-
-def save(schedule: Schedule, outcome: str) -> None:
-    """Replace the record; a failure to write it is printed and stops nothing."""
-    file = _file(schedule)
-    try:
-        private_directory(file.parent)
-        write_private(file, _LastRun(written=datetime.now(UTC), outcome=outcome).model_dump_json())
-    except OSError as error:
-        click.echo(f"the result of {schedule.name} is not recorded: {error}", err=True)
-
-
-def outcome_since(schedule: Schedule, triggered: datetime) -> str | None:
-    """The recorded outcome; ``None`` without one, and for that of an earlier run."""
-    try:
-        record = _LastRun.model_validate_json(_file(schedule).read_bytes())
-    except (OSError, ValidationError):
-        return None
-    return record.outcome if record.written >= triggered else None
-
-
-def forget(schedule: Schedule) -> None:
-    """Remove the record, and its directory with the last one."""
-    with suppress(OSError):
-        _file(schedule).unlink()
-        _file(schedule).parent.rmdir()
-
-
-def _file(schedule: Schedule) -> Path:
-    from blackstart.monitoring.notify import drills_in
-
-    reports = Path(schedule.directory, drills_in(schedule.words)).parent
-    return reports / "schedules" / f"{schedule.name}.json"
+    systemd.systemctl("reset-failed", service_file.name, check=False)

@@ -13,12 +13,11 @@ from click.testing import CliRunner
 from blackstart.cli import schedule as cli_schedule
 from blackstart.cli.main import blackstart
 from blackstart.errors import UsageError
-from blackstart.monitoring import schedule as scheduled
+from blackstart.monitoring import schedule_result, systemd
 from blackstart.monitoring.schedule import (
     Pause,
     Schedule,
     cron_line,
-    next_after,
     read,
     service,
     timer,
@@ -101,11 +100,11 @@ def test_what_is_no_pause_is_refused(text: str) -> None:
 def test_the_next_time_in_any_zone() -> None:
     at_home = "    Next elapse: Sat 2026-12-26 03:00:00 CET\n"
     at_home += "       (in UTC): Sat 2026-12-26 02:00:00 UTC\n"
-    assert next_after(at_home) == datetime(2026, 12, 26, 2, tzinfo=UTC)
+    assert systemd.next_after(at_home) == datetime(2026, 12, 26, 2, tzinfo=UTC)
     in_utc = "    Next elapse: Sat 2026-12-26 03:00:00 UTC\n       From now: 5 days left\n"
-    assert next_after(in_utc) == datetime(2026, 12, 26, 3, tzinfo=UTC)
+    assert systemd.next_after(in_utc) == datetime(2026, 12, 26, 3, tzinfo=UTC)
     with pytest.raises(ValueError, match="never"):
-        next_after("    Next elapse: never\n")
+        systemd.next_after("    Next elapse: never\n")
 
 
 def test_a_damaged_schedule_names_its_file_and_the_remedy(tmp_path: Path) -> None:
@@ -149,8 +148,8 @@ def test_a_run_that_ends_before_any_drill_is_on_record(
     wanted = odd(tmp_path).model_copy(update={"jitter_s": 0, "pauses": ()})
     (tmp_path / "blackstart-weekly.service").write_text(service(wanted, "python"))
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(scheduled, "directory", lambda: tmp_path)
-    monkeypatch.setattr(scheduled, "following", lambda _, since: since)
+    monkeypatch.setattr(systemd, "directory", lambda: tmp_path)
+    monkeypatch.setattr(systemd, "following", lambda _, since: since)
     monkeypatch.setattr(cli_schedule, "run_to_its_end", lambda _: 2)
     for words in (["--timed"], []):
         done = CliRunner().invoke(blackstart, ["schedule", "run", "weekly", *words])
@@ -168,7 +167,7 @@ def test_a_zone_that_never_differs_from_utc_has_any_name(
     if shutil.which("systemd-analyze") is None:
         pytest.skip("no systemd-analyze to ask: apt install systemd")
     monkeypatch.setenv("TZ", zone)
-    due = scheduled.following("Sat 03:00", datetime(2026, 12, 24, tzinfo=UTC))
+    due = systemd.following("Sat 03:00", datetime(2026, 12, 24, tzinfo=UTC))
     assert due == datetime(2026, 12, 26, hour, tzinfo=UTC)
 
 
@@ -196,8 +195,8 @@ def test_a_day_that_is_left_out_is_recorded_as_that_and_for_that_run_only(
     always = Pause.of("2000-01-01..2999-01-01")
     wanted = odd(tmp_path).model_copy(update={"pauses": (always,)})
     (tmp_path / "blackstart-weekly.service").write_text(service(wanted, "python"))
-    monkeypatch.setattr(scheduled, "directory", lambda: tmp_path)
+    monkeypatch.setattr(systemd, "directory", lambda: tmp_path)
     began = datetime.now(UTC)
     assert CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"]).exit_code == 0
-    assert scheduled.outcome_since(wanted, began) == f"no drill on that day ({always})"
-    assert scheduled.outcome_since(wanted, began + timedelta(days=7)) is None
+    assert schedule_result.outcome_since(wanted, began) == f"no drill on that day ({always})"
+    assert schedule_result.outcome_since(wanted, began + timedelta(days=7)) is None
