@@ -1,7 +1,7 @@
-"""How this blackstart was installed, and the commands that follow from that.
+"""Build installation commands that match how this copy of blackstart was installed.
 
-No command names blackstart by its name alone: a package registry may have other people's code under
-that name. Another computer gets the URL that this one was installed from.
+No command installs blackstart by name alone, because a package registry may have someone else's
+code under that name. For another computer, the URL that this copy came from is used.
 """
 
 from __future__ import annotations
@@ -30,50 +30,52 @@ REQUIREMENTS: Mapping[str, str] = {
     "pyghmi": "pyghmi>=1.6",
     "qemu": "qemu.qmp>=0.0.3",
 }
-"""Packages that may be missing, by the name that is imported, as pyproject.toml requires them."""
+"""The requirement from pyproject.toml for each package that may be missing, by import name."""
 
 
 def install_command(*requirements: str) -> str:
-    """The command for a shell that installs packages where this blackstart finds them.
+    """Return the shell command that installs packages into blackstart's environment.
 
-    It calls the running interpreter, so it is right in a virtual environment that is not activated,
-    and in those of pipx and uv.
+    The command names the running interpreter, so it works for a virtual environment that is not
+    activated, and for those of pipx and uv.
     """
     python = shlex.quote(sys.executable)
     wanted = shlex.join(requirements)
-    if find_spec("pip") is None:  # as in environments that uv makes
+    if find_spec("pip") is None:  # Environments that uv creates have no pip.
         if shutil.which("uv") is not None:
             return f"uv pip install --python {python} {wanted}"
         return f"{python} -m ensurepip && {python} -m pip install {wanted}"
-    return " ".join([python, "-m pip install", *_outside_an_environment(), wanted])
+    return " ".join([python, "-m pip install", *_system_pip_options(), wanted])
 
 
-def _outside_an_environment() -> list[str]:
-    """The options with which pip installs beside a blackstart of the system's own Python."""
+def _system_pip_options() -> list[str]:
+    """Return the pip options that are needed if blackstart is installed outside a virtual
+    environment.
+    """
     if sys.prefix != sys.base_prefix:
         return []
-    found = _installed()
-    of_user = found is not None and Path(str(found.locate_file(""))) == Path(
+    found = _find_distribution()
+    in_user_site = found is not None and Path(str(found.locate_file(""))) == Path(
         site.getusersitepackages()
     )
     managed = Path(sysconfig.get_path("stdlib"), "EXTERNALLY-MANAGED").exists()
-    return ["--user"] * of_user + ["--break-system-packages"] * managed
+    return ["--user"] * in_user_site + ["--break-system-packages"] * managed
 
 
 def portable_requirement(*extras: str) -> str | None:
-    """The requirement with which another computer installs this very blackstart, not yet quoted.
+    """Return an unquoted pip requirement that installs this exact version on another computer.
 
-    For instance ``blackstart[report] @ git+https://git.example.org/blackstart@3f2a...``. ``None``
-    where that is not known: blackstart was installed from a file or folder of this computer, or by
-    its name. Login data in the URL is left out.
+    For example: ``blackstart[report] @ git+https://git.example.org/blackstart@3f2a...``.
+    Credentials in the URL are omitted. Returns ``None`` if blackstart was installed from a local
+    path or by name.
     """
-    found = _installed()
+    found = _find_distribution()
     origin: dict[str, Any] = json.loads((found and found.read_text("direct_url.json")) or "{}")
     url = urlsplit(origin.get("url", ""))
     if url.scheme in {"", "file"}:
         return None
     login, _, host = url.netloc.rpartition("@")
-    if url.scheme == "ssh" and login:  # its user is a part of the address, as in git@
+    if url.scheme == "ssh" and login:  # The user name is part of an ssh address, as in git@.
         host = f"{login.partition(':')[0]}@{host}"
     place = url._replace(netloc=host, fragment="").geturl()
     if "vcs_info" in origin:
@@ -84,8 +86,8 @@ def portable_requirement(*extras: str) -> str | None:
     return f"{NAME}{wanted} @ {place}"
 
 
-def _installed() -> Distribution | None:
-    """What the installer wrote down; ``None`` where blackstart runs without being installed."""
+def _find_distribution() -> Distribution | None:
+    """Return blackstart's package metadata, or ``None`` if it runs without being installed."""
     try:
         return distribution(NAME)
     except PackageNotFoundError:

@@ -1,14 +1,13 @@
-"""``blackstart schedule``: drills that run by themselves, by timers of systemd."""
+"""``blackstart schedule``: run drills unattended on systemd timers."""
 
 from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import click
 from pydantic import ValidationError
@@ -18,49 +17,56 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
 from blackstart.model.quantities import parse_duration
-from blackstart.monitoring import schedule as scheduled
-from blackstart.monitoring import schedule_result, systemd
+from blackstart.monitoring import systemd
 from blackstart.monitoring.schedule import (
-    LATE_S,
+    MAX_DELAY_S,
     PREFIX,
     Pause,
     Schedule,
-    cron_line,
-    read,
-    shell_references,
+    cron_command,
+    install_schedule,
+    list_timer_files,
+    read_schedule,
+    reject_environment_secrets,
+    unit_name,
 )
+from blackstart.monitoring.schedule_result import delete_outcome, outcome_since, save_outcome
 from blackstart.signals import run_to_its_end
 
-MISSED = "its time passed while this machine was off; no drill was made"
-ENDED = {"0": "pass", "1": "FAIL", "3": "unproven"}
-"""What the exit code of a drill says."""
+MISSED = "the scheduled time passed while this machine was off, so no drill was run"
+OUTCOMES = {"0": "pass", "1": "FAIL", "3": "unproven"}
+"""The outcome that each exit code of a drill stands for."""
 NOT_YET = "has not run yet"
 
 
 @click.group()
 def schedule() -> None:
-    """Run drills by themselves, at times that suit the site.
+    """Run drills unattended on a systemd timer.
 
-    A timer of systemd starts each: the machine's own for root, else the user's. An unattended drill
-    must have passed three times on the same target with a person watching; one site has one drill
-    at a time, and a missed run is told and not made up for.
+    Root gets a system timer, and any other user a user timer. A drill can run unattended only after
+    it has passed three attended runs on the same target. A site runs one drill at a time. A missed
+    run is reported and is not repeated later. To schedule verify, use the watch command.
     """
 
 
 @schedule.command(context_settings={"ignore_unknown_options": True})
 @click.argument("name")
 @INVENTORY
-@click.option("--on", "calendar", required=True, help="When: 'Sat 03:00' (systemd.time(7)).")
-@click.option("--jitter", default="0s", show_default=True, help="Begin up to this much later.")
+@click.option(
+    "--on", "calendar", required=True, help="When to run, such as 'Sat 03:00' (systemd.time(7))."
+)
+@click.option(
+    "--jitter", default="0s", show_default=True, help="Delay each run randomly by up to this long."
+)
 @click.option(
     "--except",
     "pauses",
     multiple=True,
     metavar="DAY[..DAY]",
-    help="No drill on these days, such as 2026-12-24..2027-01-06.",
+    help="Skip the drill on these days, such as 2026-12-24..2027-01-06.",
 )
 @click.argument("drill_args", nargs=-1, type=click.UNPROCESSED)
-def add(  # noqa: PLR0913, PLR0917 - a parameter each
+def add(  # noqa: PLR0913, PLR0917 - one parameter per option
     name: str,
     inventory_file: str,
     calendar: str,
@@ -68,177 +74,174 @@ def add(  # noqa: PLR0913, PLR0917 - a parameter each
     pauses: tuple[str, ...],
     drill_args: tuple[str, ...],
 ) -> None:
-    """Have a drill run by itself. Further arguments are those of ``blackstart drill``.
+    """Schedule a drill. Further arguments are passed to the drill command.
 
     \b
       blackstart schedule add weekly --inventory inventory/home.yaml --on 'Sat 03:00' -- -k pve1
     """
     if "--simulated" in drill_args:
         raise UsageError(
-            "a simulated drill proves nothing, so nobody needs it regularly; leave out --simulated"
+            "a simulated drill proves nothing about the site and cannot be scheduled; "
+            "remove --simulated"
         )
     inventory = load(Path(inventory_file))
-    references = shell_references(tuple(_texts(inventory.model_dump(mode="json"))))
-    if references:
-        raise UsageError(
-            f"a timer does not have the variables of your shell: {', '.join(references)}; keep "
-            "each secret in a file that only you can read, and write file:/path in the inventory"
-        )
+    reject_environment_secrets(inventory)
     try:
-        wanted = Schedule(
+        new = Schedule(
             name=name,
             site=inventory.site,
             inventory=str(Path(inventory_file).absolute()),
             directory=str(Path.cwd()),
             calendar=calendar,
             jitter_s=round(parse_duration(jitter)),
-            pauses=tuple(map(Pause.of, pauses)),
+            pauses=tuple(map(Pause.parse, pauses)),
             words=drill_args,
         )
     except ValidationError as error:
-        wrong = "; ".join(f"{it['loc'][0]}: {it['msg']}" for it in error.errors())
-        raise UsageError(f"this is not a schedule: {wrong}") from error
+        problems = "; ".join(f"{it['loc'][0]}: {it['msg']}" for it in error.errors())
+        raise UsageError(f"invalid schedule: {problems}") from error
     except ValueError as error:
-        raise UsageError(f"this is not a schedule: {error}") from error
-    if not systemd.BOOTED.is_dir():
-        line = cron_line(wanted, sys.executable)
-        raise UsageError(f"systemd does not run here; a line for cron or a CI schedule: {line}")
-    begins = systemd.following(calendar, datetime.now(UTC))
-    scheduled.install(wanted)
-    schedule_result.save(wanted, NOT_YET)
-    click.echo(f"{name}: next on {begins:%a %Y-%m-%d %H:%M} UTC")
+        raise UsageError(f"invalid schedule: {error}") from error
+    if not systemd.is_running():
+        line = cron_command(new.directory, new.drill_command(sys.executable))
+        raise UsageError(f"this machine does not run systemd; use this in cron or CI: {line}")
+    first_run = systemd.next_elapse(calendar, datetime.now(UTC))
+    install_schedule(new)
+    save_outcome(new, NOT_YET)
+    click.echo(f"{name}: the next run is on {first_run:%a %Y-%m-%d %H:%M} UTC")
     if os.geteuid() != 0:
-        click.echo("it runs while you are logged in; for always: loginctl enable-linger")
-    click.echo(f"try it now, and stay with it: {command_line(f'schedule run {name}')}")
-
-
-def _texts(value: Any) -> Iterator[str]:
-    """All texts in JSON-like data."""
-    if isinstance(value, str):
-        yield value
-    elif isinstance(value, dict | list):
-        for item in value.values() if isinstance(value, dict) else value:
-            yield from _texts(item)
+        click.echo("the timer stops when you log out; to keep it running: loginctl enable-linger")
+    click.echo(f"to run the drill now, attended: {command_line(f'schedule run {name}')}")
 
 
 @schedule.command(name="list")
 def list_schedules() -> None:
-    """Show each schedule: when it ran, how that ended, when it runs next.
+    """List the schedules, with the last result and the next run of each.
 
-    Exit code 0: all timers run; 1: one does not, so that its drill never begins.
+    Exit code 0: all timers are active; 1: a timer is not, so its drill will not run.
     """
-    found = sorted(systemd.directory().glob(f"{PREFIX}*.timer"))
-    if not found:
-        click.echo(f"there is no schedule; begin with: {command_line('schedule add --help')}")
-    dead = 0
-    for file in found:
+    timers = list_timer_files()
+    if not timers:
+        click.echo(f"there is no schedule; to add one, see: {command_line('schedule add --help')}")
+    inactive = 0
+    for file in timers:
         name, service = file.stem.removeprefix(PREFIX), file.with_suffix(".service")
-        timer = systemd.shown(file.name, "ActiveState", "NextElapseUSecRealtime", "LastTriggerUSec")
-        runs = timer.get("ActiveState") == "active"
+        timer = systemd.read_properties(
+            file.name, "ActiveState", "NextElapseUSecRealtime", "LastTriggerUSec"
+        )
+        active = timer.get("ActiveState") == "active"
         recorded = None
         try:
-            held = read(service)
-            if triggered := systemd.last_trigger(file.name):
-                recorded = schedule_result.outcome_since(held, triggered)
-            about = f"{held.site}, {held.calendar}"
+            stored = read_schedule(service)
+            if triggered := systemd.last_trigger_time(file.name):
+                recorded = outcome_since(stored, triggered)
+            about = f"{stored.site}, {stored.calendar}"
         except UsageError as error:
-            about, runs = str(error), False
-        if runs:
+            about, active = str(error), False
+        if active:
             click.echo(f"{name}: {about}; next {timer.get('NextElapseUSecRealtime', 'never')}")
         else:
-            dead += 1
-            start = " ".join([*systemd.control(), "start", file.name])
-            click.echo(f"{name}: {about}; ITS TIMER IS OFF, so it never runs: {start}")
-        ended = systemd.shown(
+            inactive += 1
+            start = " ".join([*systemd.systemctl_prefix(), "start", file.name])
+            click.echo(f"{name}: {about}; THE TIMER IS STOPPED, so the drill will not run: {start}")
+        properties = systemd.read_properties(
             service.name, "ActiveState", "Result", "ExecMainStatus", "ExecMainStartTimestamp"
         )
-        click.echo(f"  {_last(timer.get('LastTriggerUSec'), ended, recorded)}")
-    sys.exit(1 if dead else 0)
+        click.echo(f"  {_describe_last_run(timer.get('LastTriggerUSec'), properties, recorded)}")
+    sys.exit(1 if inactive else 0)
 
 
-def _last(at: str | None, ended: Mapping[str, str], recorded: str | None = None) -> str:
-    """How the last run ended, by systemd's properties of the service and the run's own record.
+def _describe_last_run(
+    triggered: str | None, properties: Mapping[str, str], recorded: str | None = None
+) -> str:
+    """Describe a schedule's last run from its service's properties and its stored result.
 
-    systemd also shows status 0 for a service that has not run since the boot, and for a day that
-    was left out.
+    Exit status 0 alone is not a pass: systemd also reports it for a service that has not run since
+    the last boot, and for a skipped day.
     """
-    if ended.get("ActiveState") == "activating":
-        return "runs now"
-    if at is None:
+    if properties.get("ActiveState") == "activating":
+        return "is running now"
+    if triggered is None:
         return NOT_YET
-    code, result = ended.get("ExecMainStatus", "?"), ended.get("Result", "?")
+    code, result = properties.get("ExecMainStatus", "?"), properties.get("Result", "?")
     if result == "exit-code":
-        outcome = _outcome(code)
-    elif result != "success":  # the status is then the number of a signal, or 0
+        outcome = _describe_exit_code(code)
+    elif result != "success":  # the status is then a signal number, or 0
         outcome = f"did not finish ({result})"
     elif recorded is not None:
         outcome = recorded
-    elif "ExecMainStartTimestamp" in ended:
-        outcome = _outcome(code)
+    elif "ExecMainStartTimestamp" in properties:
+        outcome = _describe_exit_code(code)
     else:
         outcome = "result unknown, none was recorded before the last boot"
-    return NOT_YET if outcome == NOT_YET else f"last {at}: {outcome}"
+    return NOT_YET if outcome == NOT_YET else f"last {triggered}: {outcome}"
 
 
-def _outcome(code: int | str) -> str:
-    return ENDED.get(str(code), f"exit {code}")
+def _describe_exit_code(code: int | str) -> str:
+    return OUTCOMES.get(str(code), f"exit {code}")
 
 
 @schedule.command()
 @click.argument("name")
 def remove(name: str) -> None:
-    """Take a schedule away. A drill that runs now goes on to its end."""
-    if not any(map(os.path.lexists, scheduled.files(name))):
+    """Remove a schedule. A drill that is already running is left to finish."""
+    unit = unit_name(name)
+    if not systemd.is_installed(unit):
         raise UsageError(f"there is no schedule '{name}'; see: {command_line('schedule list')}")
     with suppress(UsageError):  # a damaged schedule is removed, too
-        schedule_result.forget(read(scheduled.files(name)[0]))
-    scheduled.take_away(name)
-    click.echo(f"{name}: taken away")
+        delete_outcome(read_schedule(systemd.unit_files(unit)[0]))
+    systemd.remove_timer(unit)
+    click.echo(f"removed the schedule {name}")
 
 
 @schedule.command()
 @click.argument("name")
-@click.option("--timed", is_flag=True, help="As its timer does: not on days left out, nor late.")
+@click.option(
+    "--timed",
+    is_flag=True,
+    help="Run as the timer does: unattended, and neither late nor on a skipped day.",
+)
 def run(name: str, timed: bool) -> None:
-    """Run a schedule's drill now, with you watching. Exit code: that of the drill."""
+    """Run a schedule's drill now, attended. The exit code is that of the drill."""
     from blackstart.model.verdict import Verdict
-    from blackstart.monitoring import notify as telling
+    from blackstart.monitoring import notify
     from blackstart.monitoring.message import compose
 
-    held = read(scheduled.files(name)[0])
+    stored = read_schedule(systemd.unit_files(unit_name(name))[0])
     now = datetime.now(UTC)
     if timed:
-        pause = held.paused(now.astimezone().date())
+        pause = stored.pause_on(now.astimezone().date())
         if pause is not None:
-            click.echo(f"{name}: no drill today ({pause})")
-            schedule_result.save(held, f"no drill on that day ({pause})")
+            click.echo(f"{name}: the drill is skipped today (--except {pause})")
+            save_outcome(stored, f"skipped (--except {pause})")
             return
-        since = now - timedelta(seconds=LATE_S + held.jitter_s)
-        if not systemd.was_due(held.calendar, since, now):
+        earliest = now - timedelta(seconds=MAX_DELAY_S + stored.jitter_s)
+        if not systemd.elapsed_between(stored.calendar, earliest, now):
             missed = f"{name}: {MISSED}"
-            _note_missed(held, name, now, MISSED)
-            schedule_result.save(held, _outcome(Unproven.exit_code))
-            telling.tell(load(Path(held.inventory)), compose(Verdict.UNPROVEN, held.site, missed))
+            _record_missed_run(stored, now, MISSED)
+            save_outcome(stored, _describe_exit_code(Unproven.exit_code))
+            inventory = load(Path(stored.inventory))
+            notify.send_with_heartbeat(inventory, compose(Verdict.UNPROVEN, stored.site, missed))
             raise Unproven(missed)
-    os.chdir(held.directory)
-    drills = telling.drills_in(held.words)
-    before = telling.journals_in(drills)
-    code = run_to_its_end(held.command(sys.executable, unattended=timed))
+    os.chdir(stored.directory)
+    drills = notify.drills_in(stored.words)
+    before = notify.journals_in(drills)
+    code = run_to_its_end(stored.drill_command(sys.executable, unattended=timed))
     if timed:
-        schedule_result.save(held, _outcome(code))
-    if timed and telling.journals_in(drills) == before:
-        why = f"it ended before any drill began, with exit code {code}"
-        _note_missed(held, name, now, why)
+        save_outcome(stored, _describe_exit_code(code))
+    if timed and notify.journals_in(drills) == before:
+        reason = f"the run ended with exit code {code} before any drill started"
+        _record_missed_run(stored, now, reason)
     sys.exit(code)
 
 
-def _note_missed(held: Schedule, name: str, seen: datetime, why: str) -> None:
-    """Keep it beside the drills; what cannot be kept is printed, and people are told anyway."""
+def _record_missed_run(stored: Schedule, noticed: datetime, reason: str) -> None:
+    """Record a missed run beside the drills. Errors are printed, so that it is still notified."""
     from blackstart.monitoring.notify import drills_in
     from blackstart.reports.history.record import Missed, note_missed
 
-    missed = Missed(schedule=name, seen=seen, why=why)
+    missed = Missed(schedule=stored.name, seen=noticed, why=reason)
     try:
-        note_missed(Path(held.directory, drills_in(held.words)), held.site, missed)
+        note_missed(Path(stored.directory, drills_in(stored.words)), stored.site, missed)
     except OSError as error:
-        click.echo(f"no record is kept of it: {error}", err=True)
+        click.echo(f"could not record the missed run: {error}", err=True)

@@ -1,7 +1,7 @@
-"""The Kubernetes API of a k3s cluster: verified TLS, a bearer token, several servers.
+"""Read the Kubernetes API of a k3s cluster over verified TLS, failing over between servers.
 
-Three paths are read. Any server answers for the whole cluster while a majority is up, so one that
-is down, is starting, or has lost its datastore, is skipped for the next.
+While a majority is up, any server can answer for the whole cluster. A server that is down, is
+starting, or has lost its datastore is therefore skipped.
 """
 
 from __future__ import annotations
@@ -28,27 +28,29 @@ from blackstart.pace import paced
 T = TypeVar("T")
 
 CONNECT_S = paced(5.0)
-"""Includes the TLS handshake."""
+"""The timeout for a connection, including the TLS handshake."""
 READ_S = paced(5.0)
 CALL_S = paced(10.0)
 RETRY_PAUSES_S = (paced(0.5), paced(1.0), paced(1.5))
-"""Between the attempts after a refusal that may be temporary."""
-_OUR_FAULT, _SERVERS_FAULT = range(400, 500), range(500, 600)
+"""The pauses between attempts after an error that may be temporary."""
+_CLIENT_ERRORS, _SERVER_ERRORS = range(400, 500), range(500, 600)
 _MAY_BE_TEMPORARY = (HTTPStatus.FORBIDDEN, HTTPStatus.TOO_MANY_REQUESTS)
-"""A starting apiserver answers 403 to a valid token until it has loaded the roles."""
+"""An apiserver that is starting returns 403 for a valid token until it has loaded the roles."""
 _BUSY = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
 class _TryAgain(Exception):
-    """A refusal that may be temporary; ``error`` is raised if it lasts."""
+    """An HTTP error that may be temporary; ``error`` is raised if it persists."""
 
     def __init__(self, error: DriverError) -> None:
         super().__init__(error)
         self.error = error
 
 
-def _attempts(deadline: float) -> Iterator[None]:
-    """Yield at once, and again after each pause that ends before ``deadline``."""
+def _attempts_until(deadline: float) -> Iterator[None]:
+    """Yield once for each attempt: immediately, then after each pause that ends before
+    ``deadline``.
+    """
     yield
     for pause_s in RETRY_PAUSES_S:
         if time.monotonic() + pause_s >= deadline:
@@ -58,7 +60,7 @@ def _attempts(deadline: float) -> Iterator[None]:
 
 
 class K3sServers:
-    """The API of one cluster, through any server that answers. Thread-safe."""
+    """A thread-safe client that reads one cluster's API from any server that responds."""
 
     def __init__(
         self,
@@ -69,11 +71,13 @@ class K3sServers:
         identity: ssl.SSLContext | None = None,
         source: str = "",
     ) -> None:
-        """``servers`` maps names to address and port. ``token`` may be empty with an ``identity``,
-        which has a client certificate. ``source`` is where token and CA were declared, if not in
-        the inventory.
+        """Create the client. Raises ``UsageError`` for a missing CA file or a malformed token.
 
-        Raises ``UsageError`` when the CA file does not exist, or a header cannot carry the token.
+        Args:
+            servers: The address and port of each server, by name.
+            token: The bearer token; it may be empty if ``identity`` is given.
+            identity: A TLS context with a client certificate.
+            source: Where the token and CA came from, if not from the inventory; used in errors.
         """
         if token or identity is None:
             header_word(token, "the token of k3s")
@@ -95,27 +99,31 @@ class K3sServers:
         self._order = list(servers)
 
     def version(self) -> str:
-        """The cluster's version, such as ``v1.33.6+k3s1``. Raises as ``nodes`` does."""
-        return self._ask_around("/version/", _version)
+        """Return the cluster's version, such as ``v1.33.6+k3s1``. Raises the same errors as
+        ``nodes``.
+        """
+        return self._get_from_any_server("/version/", _parse_version)
 
     def nodes(self) -> tuple[K3sNode, ...]:
-        """Every node, by name; after ``CALL_S`` seconds no further server is asked.
+        """Return all nodes, sorted by name. No further server is tried after ``CALL_S`` seconds.
 
-        Not from a cache: without a resource version the answer needs the datastore's quorum
-        (Kubernetes API concepts, "Resource versions"), so that an isolated server cannot return
-        stale data. Raises ``Unreachable`` or ``TimedOut`` when no server answered, ``Rejected``
-        with the API's own message when a refusal outlasts the retries.
+        The request has no resource version, so it needs the datastore's quorum (Kubernetes API
+        concepts, "Resource versions") and an isolated server cannot return stale data. Raises
+        ``Unreachable`` or ``TimedOut`` if no server responds, and ``Rejected`` with the API's
+        message if the request is still refused after the retries.
         """
-        return self._ask_around("/api/v1/nodes", _nodes)
+        return self._get_from_any_server("/api/v1/nodes", _parse_nodes)
 
     def failing(self, server: str) -> tuple[str, ...]:
-        """The checks that one server fails at ``/readyz``; none means that it is ready.
+        """Return the ``/readyz`` checks that a server fails; the result is empty if it is ready.
 
-        Raises ``DriverError`` without an answer.
+        Raises ``DriverError`` if the server does not respond.
         """
-        for _ in _attempts(time.monotonic() + CALL_S):
+        for _ in _attempts_until(time.monotonic() + CALL_S):
             try:
-                return self._ask(server, "/readyz", _failing, ill=True)
+                return self._get_from_server(
+                    server, "/readyz", _parse_failed_checks, parse_5xx=True
+                )
             except _TryAgain as refusal:
                 error = refusal.error
         raise error
@@ -125,23 +133,23 @@ class K3sServers:
         for api in self._apis.values():
             api.close()
 
-    def _ask_around(self, path: str, read: Callable[[Answer], T]) -> T:
-        """Return the answer of the first server that gives one, and prefer that server from now on.
+    def _get_from_any_server(self, path: str, read: Callable[[Answer], T]) -> T:
+        """Request a path from each server until one responds, and try that one first from now on.
 
-        The servers that refused are tried again after each pause. Their refusal is raised only if
-        no server has answered by then.
+        Servers that refused the request are retried after each pause. Their error is raised only
+        if no server has responded by then.
         """
         deadline = time.monotonic() + CALL_S
         failures: dict[str, DriverError] = {}
         with self._lock:
             pending = list(self._order)
-        for _ in _attempts(deadline):
+        for _ in _attempts_until(deadline):
             refusing = []
             for server in pending:
                 if time.monotonic() >= deadline:
                     break
                 try:
-                    answer = self._ask(server, path, read)
+                    answer = self._get_from_server(server, path, read)
                 except _TryAgain as refusal:
                     failures[server] = refusal.error
                     refusing.append(server)
@@ -162,8 +170,10 @@ class K3sServers:
         lost.because = common(failure.because for failure in failures.values())
         raise lost
 
-    def _ask(self, server: str, path: str, read: Callable[[Answer], T], *, ill: bool = False) -> T:
-        """Send one request and parse the response; with ``ill``, a 5xx response too.
+    def _get_from_server(
+        self, server: str, path: str, read: Callable[[Answer], T], *, parse_5xx: bool = False
+    ) -> T:
+        """Send one request and parse the response; with ``parse_5xx``, also a server error.
 
         Raises ``_TryAgain`` or ``DriverError``.
         """
@@ -171,31 +181,35 @@ class K3sServers:
         try:
             answer = self._apis[server].ask("GET", path, bounds)
             if answer.status in _MAY_BE_TEMPORARY:
-                raise _TryAgain(self._refusal(server, answer))
-            if answer.status != HTTPStatus.OK and not (ill and answer.status in _SERVERS_FAULT):
-                raise self._refusal(server, answer)
+                raise _TryAgain(self._http_error(server, answer))
+            if answer.status != HTTPStatus.OK and not (
+                parse_5xx and answer.status in _SERVER_ERRORS
+            ):
+                raise self._http_error(server, answer)
             return read(answer)
         except (Unreachable, TimedOut) as error:
-            said = str(error).removeprefix(f"{server}: ")
-            fix = f"on it: systemctl status k3s; {command_line('doctor')} asks it again"
-            error.because = Cause(server, f"{server} does not answer (k3s: {said})", fix)
+            reason = str(error).removeprefix(f"{server}: ")
+            fix = f"on {server}: systemctl status k3s; then test it with: {command_line('doctor')}"
+            error.because = Cause(server, f"{server} does not respond (k3s: {reason})", fix)
             raise
         except ValidationError as error:
             first = error.errors(include_url=False)[0]
-            words = ": ".join([*filter(None, [".".join(map(str, first["loc"]))]), first["msg"]])
-            raise Rejected(f"{server}: the answer is not the API's JSON: {words}") from None
+            text = ": ".join([*filter(None, [".".join(map(str, first["loc"]))]), first["msg"]])
+            raise Rejected(f"{server}: the response is not Kubernetes API JSON: {text}") from None
 
-    def _refusal(self, server: str, answer: Answer) -> DriverError:
-        """The meaning of an answer, with the API's own message where there is one."""
+    def _http_error(self, server: str, answer: Answer) -> DriverError:
+        """Return the exception for an HTTP error response, with the API's message if it has one."""
         kind = (
-            Rejected if answer.status in _OUR_FAULT and answer.status not in _BUSY else Unreachable
+            Rejected
+            if answer.status in _CLIENT_ERRORS and answer.status not in _BUSY
+            else Unreachable
         )
-        words = f"{server}: {answer.status} {_own_words(answer)}"
+        text = f"{server}: {answer.status} {_error_message(answer)}"
         if answer.status == HTTPStatus.UNAUTHORIZED:
-            words += f"; the {self._login} is wrong or has expired, see {self._source}"
+            text += f"; the {self._login} is wrong or has expired, see {self._source}"
         elif answer.status == HTTPStatus.FORBIDDEN:
-            words += "; docs/k3s.md says what its role needs"
-        return kind(words)
+            text += "; see docs/k3s.md for the permissions that the account needs"
+        return kind(text)
 
 
 class _Version(BaseModel):
@@ -238,16 +252,16 @@ class _Nodes(BaseModel):
     items: tuple[_Node, ...]
 
 
-def _version(answer: Answer) -> str:
+def _parse_version(answer: Answer) -> str:
     return _Version.model_validate_json(answer.body).git_version
 
 
-def _nodes(answer: Answer) -> tuple[K3sNode, ...]:
+def _parse_nodes(answer: Answer) -> tuple[K3sNode, ...]:
     listed = _Nodes.model_validate_json(answer.body).items
-    return tuple(sorted((_node(item) for item in listed), key=lambda node: node.name))
+    return tuple(sorted((_convert_node(item) for item in listed), key=lambda node: node.name))
 
 
-def _failing(answer: Answer) -> tuple[str, ...]:
+def _parse_failed_checks(answer: Answer) -> tuple[str, ...]:
     if answer.status == HTTPStatus.OK:
         return ()
     lines = answer.text.splitlines()
@@ -255,17 +269,17 @@ def _failing(answer: Answer) -> tuple[str, ...]:
     return tuple(failed) or (f"{answer.status} {''.join(lines[:1])}",)
 
 
-def _node(item: _Node) -> K3sNode:
+def _convert_node(item: _Node) -> K3sNode:
     conditions = (item.status.conditions if item.status else None) or ()
     addresses = (item.status.addresses if item.status else None) or ()
     found = next((condition for condition in conditions if condition.type == "Ready"), None)
     full = any(item.type == "DiskPressure" and item.status == "True" for item in conditions)
-    words = [found.reason, found.message] if found else ["no condition Ready"]
+    parts = [found.reason, found.message] if found else ["the node has no Ready condition"]
     labels = (label.partition("/") for label in item.metadata.labels or ())
     return K3sNode(
         name=item.metadata.name,
         ready=found is not None and found.status == "True",
-        why=": ".join(word for word in words if word) or "no reason given",
+        why=": ".join(part for part in parts if part) or "no reason given",
         addresses=tuple(sorted(item.address for item in addresses if item.type == "InternalIP")),
         cordoned=bool(item.spec and item.spec.unschedulable),
         full=full,
@@ -273,8 +287,8 @@ def _node(item: _Node) -> K3sNode:
     )
 
 
-def _own_words(answer: Answer) -> str:
-    """The message of the API's Status object, or the reason phrase."""
+def _error_message(answer: Answer) -> str:
+    """Return the message of the API's Status object, or else the HTTP reason phrase."""
     try:
         status = answer.json()
     except ValueError:

@@ -1,8 +1,8 @@
-"""Logins of a kubeconfig, the file that kubectl uses and that k3s writes as ``k3s.yaml``.
+"""Read credentials from a kubeconfig, the file that kubectl uses and k3s writes as ``k3s.yaml``.
 
-Only the CA and the login are taken from it. Where the servers are, the inventory says: ``k3s.yaml``
-names 127.0.0.1, and kubectl one server of several. A login by a program (``exec``) is refused: it
-would run with every question, could wait for a person, and is made for clouds.
+Only the CA and the credentials are used. The servers' addresses come from the inventory, because
+``k3s.yaml`` has 127.0.0.1 and a kubeconfig names only one of several servers. Credential plugins
+(``exec``) are rejected: they would run for every request, and may wait for user input.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from blackstart.redaction import remember
 
 MAX_BYTES = 1 << 20
 DEFAULT_PORT = 443
-_UNUSABLE = {
-    "exec": "logs in by running a program, which is not done here",
-    "auth-provider": "logs in by an auth-provider, which kubectl no longer has",
-    "username": "logs in by a password, which Kubernetes no longer accepts",
+_UNSUPPORTED_LOGINS = {
+    "exec": "logs in by running a program (exec), which blackstart does not support",
+    "auth-provider": "logs in with an auth-provider, which kubectl no longer supports",
+    "username": "logs in with a password, which Kubernetes no longer accepts",
 }
 _NO_LOGIN = "has neither a token nor a client certificate"
 
@@ -37,9 +37,9 @@ Entry = Mapping[str, object]
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """How to log in as one context does. ``source`` names it, for errors.
+    """The credentials of one kubeconfig context; ``source`` names the context in error messages.
 
-    There is a token, or an ``identity`` with a client certificate, or both.
+    It has a token, or an ``identity`` with a client certificate, or both.
     """
 
     source: str
@@ -52,9 +52,9 @@ class Login:
 
 
 Checked = Callable[[Path, bool], Path]
-"""Returns a file that is there and, if the second argument says so, only its owner may read.
+"""A function that returns a path after checking that it exists, or raises ``UsageError``.
 
-Raises ``UsageError``.
+If its second argument is true, it also checks that other users cannot read the file.
 """
 
 
@@ -66,49 +66,51 @@ def read_login(
     checked: Checked,
     directory: Path,
 ) -> Login:
-    """The login of ``context`` in the kubeconfig at ``path``.
+    """Read the credentials of ``context`` from the kubeconfig at ``path``.
 
-    Without a context it is that of the declared ``servers``, so that ``kubectl config use-context``
-    changes nothing here; if none has their address, the current one. A CA that is written in the
-    kubeconfig becomes a file in ``directory``. Raises ``UsageError`` for what cannot be used.
+    The default is the context that points to one of ``servers``, so ``kubectl config use-context``
+    has no effect; if there is none, the current context. An embedded CA is written to a file in
+    ``directory``. Raises ``UsageError`` if the credentials cannot be used.
     """
     kubeconfig = _Kubeconfig(path)
-    name = kubeconfig.chosen(context, servers)
-    chosen = kubeconfig.entry("context", name)
-    cluster = kubeconfig.entry("cluster", _text(chosen, "cluster"))
-    user = kubeconfig.entry("user", _text(chosen, "user"))
+    name = kubeconfig.choose_context(context, servers)
+    chosen = kubeconfig.find_entry("context", name)
+    cluster = kubeconfig.find_entry("cluster", _string_value(chosen, "cluster"))
+    user = kubeconfig.find_entry("user", _string_value(chosen, "user"))
     source = f"context '{name}' in {path}"
-    files = _Files(source, path.parent, directory, checked)
-    ca = files.of(cluster, "certificate-authority")
+    files = _CredentialFiles(source, path.parent, directory, checked)
+    ca = files.file_for(cluster, "certificate-authority")
     if ca is None:
-        remedy = "add the cluster's own: /var/lib/rancher/k3s/server/tls/server-ca.crt"
+        remedy = "add the cluster's CA: /var/lib/rancher/k3s/server/tls/server-ca.crt"
         raise UsageError(f"{source} has no certificate-authority; {remedy}")
-    token = _text(user, "token")
-    if not token and (named := files.named(user, "tokenFile", private=True)):
-        token = _read(named).strip()
+    token = _string_value(user, "token")
+    if not token and (named := files.referenced_file(user, "tokenFile", private=True)):
+        token = _read_text(named).strip()
     if token:
         remember(token)
-    identity = _identity(files, user)
+    identity = _load_client_certificate(files, user)
     if not token and identity is None:
-        why = next((words for key, words in _UNUSABLE.items() if key in user), _NO_LOGIN)
-        raise UsageError(f"{source} {why}; make a token for an account of its own: docs/k3s.md")
+        why = next(
+            (problem for key, problem in _UNSUPPORTED_LOGINS.items() if key in user), _NO_LOGIN
+        )
+        raise UsageError(f"{source} {why}; create a service account token as in docs/k3s.md")
     return Login(source, ca, token, identity)
 
 
 @dataclass(frozen=True, slots=True)
-class _Files:
-    """The files of one context: named relative to the kubeconfig, or written in it."""
+class _CredentialFiles:
+    """The credential files of one context, given by a path or embedded in the kubeconfig."""
 
     source: str
     base: Path
     directory: Path
     checked: Checked
 
-    def of(self, entry: Entry, key: str, *, private: bool = False) -> Path | None:
-        """The file with a setting's data, which come before its path as in kubectl."""
-        data = _text(entry, f"{key}-data")
+    def file_for(self, entry: Entry, key: str, *, private: bool = False) -> Path | None:
+        """Return a file with the content of ``key``. As in kubectl, embedded data overrides a path."""
+        data = _string_value(entry, f"{key}-data")
         if not data:
-            return self.named(entry, key, private=private)
+            return self.referenced_file(entry, key, private=private)
         made = self.directory / key
         made.touch(mode=0o600)
         try:
@@ -117,95 +119,98 @@ class _Files:
             raise UsageError(f"{self.source}: {key}-data is not base64; copy it again") from None
         return made
 
-    def named(self, entry: Entry, key: str, *, private: bool) -> Path | None:
-        """The file that a setting names."""
-        name = _text(entry, key)
+    def referenced_file(self, entry: Entry, key: str, *, private: bool) -> Path | None:
+        """Return the file whose path is the value of ``key``, relative to the kubeconfig."""
+        name = _string_value(entry, key)
         return self.checked(self.base / name, private) if name else None
 
 
-def _identity(files: _Files, user: Entry) -> ssl.SSLContext | None:
-    """A TLS context with the user's certificate, if there is one."""
-    certificate = files.of(user, "client-certificate")
+def _load_client_certificate(files: _CredentialFiles, user: Entry) -> ssl.SSLContext | None:
+    """Return a TLS context with the user's client certificate, or ``None`` if there is none."""
+    certificate = files.file_for(user, "client-certificate")
     if certificate is None:
         return None
-    context = create_urllib3_context()  # it trusts nobody yet, unlike the standard library's
+    # Unlike the standard library's default context, this one trusts no CA yet.
+    context = create_urllib3_context()
     try:
-        key = files.of(user, "client-key", private=True)
-        # With a password, so that OpenSSL does not ask for one at the terminal.
+        key = files.file_for(user, "client-key", private=True)
+        # The empty password keeps OpenSSL from prompting on the terminal.
         context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError as error:
-        words = f"{files.source}: its client certificate and key do not work: {error.reason}"
-        raise UsageError(f"{words}; copy the file again") from None
+        problem = f"{files.source}: the client certificate and key are not usable: {error.reason}"
+        raise UsageError(f"{problem}; copy the file again") from None
     finally:
         (files.directory / "client-key").unlink(missing_ok=True)
     return context
 
 
 class _Kubeconfig:
-    """A kubeconfig whose entries may have any shape."""
+    """A parsed kubeconfig file that tolerates malformed entries."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         try:
-            # All scalars as text: a token may look like a number.
-            document = YAML(typ="base", pure=True).load(_read(path))
+            # Load all scalars as strings, because a token may look like a number.
+            document = YAML(typ="base", pure=True).load(_read_text(path))
         except (YAMLError, ValueError, OverflowError, RecursionError):
-            document = None  # the error would quote the file, and so a secret
+            document = None  # The parser's error would quote the file, which contains secrets.
         if not isinstance(document, Mapping) or "contexts" not in document:
-            raise UsageError(f"{path} is not a kubeconfig; `kubectl config view` shows one")
+            raise UsageError(f"{path} is not a kubeconfig; `kubectl config view` shows the format")
         self._document: Entry = document
 
-    def chosen(self, context: str | None, servers: Collection[tuple[str, int]]) -> str:
-        """The name of the context to use."""
+    def choose_context(self, context: str | None, servers: Collection[tuple[str, int]]) -> str:
+        """Return the name of the context to use. Raises ``UsageError`` if it is missing or
+        ambiguous.
+        """
         names = [name for name, _ in self._entries("context")]
         if context is not None:
             if context not in names:
                 raise UsageError(
                     f"{self._path} has no context '{context}', only {', '.join(names) or 'none'}; "
-                    "correct `context:` of k3s"
+                    "correct `context:` under `k3s:` in the inventory"
                 )
             return context
-        current = _text(self._document, "current-context")
-        ours = [name for name in names if self._endpoint(name) in servers]
-        fitting = ours or [name for name in names if name == current] or names
-        if len(fitting) != 1 and current not in fitting:
+        current = _string_value(self._document, "current-context")
+        matching = [name for name in names if self._server_endpoint(name) in servers]
+        candidates = matching or [name for name in names if name == current] or names
+        if len(candidates) != 1 and current not in candidates:
             raise UsageError(
-                f"{self._path} has the contexts {', '.join(fitting) or 'none'}; name the one of "
-                "this cluster: `context:` of k3s"
+                f"{self._path} has the contexts {', '.join(candidates) or 'none'}; select this "
+                "cluster's with `context:` under `k3s:` in the inventory"
             )
-        return current if current in fitting else fitting[0]
+        return current if current in candidates else candidates[0]
 
-    def entry(self, kind: str, name: str) -> Entry:
-        """A context, cluster or user by its name. Raises ``UsageError`` when there is none."""
+    def find_entry(self, kind: str, name: str) -> Entry:
+        """Return a context, cluster or user by name. Raises ``UsageError`` if there is none."""
         for known, entry in self._entries(kind):
             if known == name:
                 return entry
-        raise UsageError(f"{self._path} has no {kind} '{name}', which it names itself; add it")
+        raise UsageError(f"{self._path} refers to the {kind} '{name}' but does not define it")
 
     def _entries(self, kind: str) -> Iterator[tuple[str, Entry]]:
         listed = self._document.get(f"{kind}s")
         for item in listed if isinstance(listed, list) else ():
             entry = item.get(kind) if isinstance(item, Mapping) else None
             if isinstance(entry, Mapping):
-                yield _text(item, "name"), entry
+                yield _string_value(item, "name"), entry
 
-    def _endpoint(self, context: str) -> tuple[str, int] | None:
-        """Address and port of a context's server; ``None`` when a name stands there."""
+    def _server_endpoint(self, context: str) -> tuple[str, int] | None:
+        """Return the IP address and port of a context's server, or ``None`` if it has a host name."""
         clusters = dict(self._entries("cluster"))
-        cluster = clusters.get(_text(self.entry("context", context), "cluster"), {})
+        cluster = clusters.get(_string_value(self.find_entry("context", context), "cluster"), {})
         try:
-            url = urlsplit(_text(cluster, "server"))
+            url = urlsplit(_string_value(cluster, "server"))
             return str(ip_address(url.hostname or "")), url.port or DEFAULT_PORT
         except ValueError:
             return None
 
 
-def _text(entry: Entry, key: str) -> str:
+def _string_value(entry: Entry, key: str) -> str:
     value = entry.get(key)
     return value if isinstance(value, str) else ""
 
 
-def _read(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         with path.open("rb") as file:
             content = file.read(MAX_BYTES + 1)

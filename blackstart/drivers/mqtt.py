@@ -1,4 +1,4 @@
-"""Publishes messages to an MQTT broker through paho-mqtt."""
+"""Publish messages to an MQTT broker with paho-mqtt."""
 
 from __future__ import annotations
 
@@ -12,25 +12,27 @@ from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.pace import paced
 from blackstart.redaction import without_secrets
 
-BOUND_S = paced(20.0)
-"""For the connection and all messages together."""
+TIMEOUT_S = paced(20.0)
+"""The timeout for connecting and publishing all messages."""
 PORTS = {"mqtt": 1883, "mqtts": 8883}
 
 
 def publish(url: str, messages: Mapping[str, Any]) -> None:
-    """Publish each message as JSON without secrets; the broker keeps the last of each topic.
+    """Publish each message as retained JSON under its topic, with secrets removed.
 
-    ``url`` is ``mqtt://`` or, with TLS and a verified certificate, ``mqtts://USER:PASSWORD@HOST``.
-    Raises ``DriverError``, and ``ModuleNotFoundError`` without paho-mqtt.
+    ``url`` is ``mqtt://USER:PASSWORD@HOST``, or ``mqtts://`` for TLS with a verified certificate.
+    Raises ``DriverError``, or ``ModuleNotFoundError`` if paho-mqtt is not installed.
     """
-    import paho.mqtt.publish  # noqa: F401, PLC0415 - an optional package: told before anything else
+    import paho.mqtt.publish  # noqa: F401, PLC0415 - fail early if it is missing
 
-    answer = gather({url: lambda: _publish(url, messages)}, workers=1, timeout_s=BOUND_S)[url]
+    answer = gather(
+        {url: lambda: _connect_and_publish(url, messages)}, workers=1, timeout_s=TIMEOUT_S
+    )[url]
     if isinstance(answer, DriverError):
         raise answer
 
 
-def _publish(url: str, messages: Mapping[str, Any]) -> None:
+def _connect_and_publish(url: str, messages: Mapping[str, Any]) -> None:
     from paho.mqtt import MQTTException  # noqa: PLC0415
     from paho.mqtt.publish import multiple  # noqa: PLC0415
 
@@ -39,11 +41,9 @@ def _publish(url: str, messages: Mapping[str, Any]) -> None:
         port = broker.port or PORTS[broker.scheme]
         host = broker.hostname or ""
     except (ValueError, KeyError) as error:
-        raise Rejected(
-            "this is not a URL of a broker; write mqtt://HOST or mqtts://HOST"
-        ) from error
+        raise Rejected("invalid MQTT broker URL; write mqtt://HOST or mqtts://HOST") from error
     user = {"username": unquote(broker.username or ""), "password": unquote(broker.password or "")}
-    # Its types ask for a file of certificates; without one, the system's own are used.
+    # paho's type hints require a CA file, but without one it uses the system's CAs.
     access: Mapping[str, Any] = {
         "auth": user if user["username"] else None,
         "tls": {} if broker.scheme == "mqtts" else None,
@@ -59,6 +59,6 @@ def _publish(url: str, messages: Mapping[str, Any]) -> None:
             **access,
         )
     except MQTTException as error:
-        raise Rejected(f"the broker refused: {error}") from error
+        raise Rejected(f"the MQTT broker refused the connection or a message: {error}") from error
     except (OSError, ValueError) as error:
-        raise Unreachable(f"the broker does not answer: {error}") from error
+        raise Unreachable(f"the MQTT broker does not respond: {error}") from error

@@ -1,7 +1,6 @@
-"""Sends messages to people through Apprise, and signs of life to a monitor.
+"""Send notifications through Apprise, and heartbeats to a monitoring service.
 
-A message that is not delivered is reported and never raised: the drill is over by then, and its
-result stands.
+Failed deliveries are returned, never raised, so that they cannot change the result of a run.
 """
 
 from __future__ import annotations
@@ -18,27 +17,27 @@ from blackstart.pace import paced
 from blackstart.redaction import mask
 
 ATTEMPTS, PAUSE_S = 3, 5.0
-ANSWER_S = paced(20.0)
-BOUND_S = ATTEMPTS * (ANSWER_S + PAUSE_S) + paced(30.0)
-"""For all messages together, each with its attempts."""
+REQUEST_TIMEOUT_S = paced(20.0)
+TOTAL_TIMEOUT_S = ATTEMPTS * (REQUEST_TIMEOUT_S + PAUSE_S) + paced(30.0)
+"""The timeout for all deliveries together, including their retries."""
 
 
 def send(urls: Mapping[str, str], title: str, body: str, *, good: bool) -> Mapping[str, str]:
-    """Send a message, without secrets, to each Apprise URL; returns why some did not get it.
+    """Send a message, with secrets masked, to each Apprise URL; return the errors by URL name.
 
-    Raises ``ModuleNotFoundError`` without Apprise.
+    Raises ``ModuleNotFoundError`` if Apprise is not installed.
     """
-    import apprise  # noqa: F401, PLC0415 - an optional package: told before anything is tried
+    import apprise  # noqa: F401, PLC0415 - fail early if it is missing
 
     title, body = mask(title), mask(body)
-    calls = {name: partial(_send, url, title, body, good) for name, url in urls.items()}
-    return _failures(gather(calls, workers=8, timeout_s=BOUND_S))
+    calls = {name: partial(_send_to_url, url, title, body, good) for name, url in urls.items()}
+    return _error_messages(gather(calls, workers=8, timeout_s=TOTAL_TIMEOUT_S))
 
 
-def service_of(url: str) -> str:
-    """The kind of service behind an Apprise URL, without anything else of the URL.
+def service_name(url: str) -> str:
+    """Return the name of the service behind an Apprise URL, such as ntfy, or else ``unknown``.
 
-    ``unknown`` for one that Apprise does not know. Raises ``ModuleNotFoundError`` without Apprise.
+    The name contains no part of the URL. Raises ``ModuleNotFoundError`` without Apprise.
     """
     import apprise  # noqa: PLC0415
 
@@ -46,25 +45,31 @@ def service_of(url: str) -> str:
     return str(found.service_name) if found else "unknown"
 
 
-def alive(urls: Mapping[str, str]) -> Mapping[str, str]:
-    """Ask each URL once: a monitor that hears nothing tells its owner. Returns as ``send``."""
-    calls = {name: partial(_ask, url) for name, url in urls.items()}
-    return _failures(gather(calls, workers=8, timeout_s=BOUND_S))
+def ping_monitors(urls: Mapping[str, str]) -> Mapping[str, str]:
+    """Request the URL of each heartbeat monitor; return the errors by URL name."""
+    calls = {name: partial(_ping_monitor, url) for name, url in urls.items()}
+    return _error_messages(gather(calls, workers=8, timeout_s=TOTAL_TIMEOUT_S))
 
 
-def _failures(answers: Mapping[str, DriverError | None]) -> Mapping[str, str]:
-    return {name: str(error) for name, error in answers.items() if error is not None}
+def _error_messages(results: Mapping[str, DriverError | None]) -> Mapping[str, str]:
+    return {name: str(error) for name, error in results.items() if error is not None}
 
 
-def _send(url: str, title: str, body: str, good: bool) -> None:
-    """Apprise escapes plain text where a service wants HTML; it sends no empty body."""
+def _send_to_url(url: str, title: str, body: str, good: bool) -> None:
+    """Send plain text to one URL. Apprise escapes it for services that expect HTML.
+
+    Apprise sends no empty body, so the title is repeated then.
+    """
     import apprise  # noqa: PLC0415
 
     sender = apprise.Apprise(asset=apprise.AppriseAsset(async_mode=False))
     if not sender.add(url):
-        raise Rejected("this is not a URL that Apprise knows; see its list of services")
+        raise Rejected("Apprise does not recognise this URL; see Apprise's list of services")
+    for service in sender:  # some services reject a long message, however often it is retried
+        if service.overflow_mode == apprise.OverflowMode.UPSTREAM:
+            service.overflow_mode = apprise.OverflowMode.TRUNCATE
     kind = apprise.NotifyType.SUCCESS if good else apprise.NotifyType.FAILURE
-    _until_true(
+    _retry_until_true(
         lambda: bool(
             sender.notify(
                 title=title,
@@ -76,25 +81,25 @@ def _send(url: str, title: str, body: str, good: bool) -> None:
     )
 
 
-def _ask(url: str) -> None:
-    def asked() -> bool:
+def _ping_monitor(url: str) -> None:
+    def request_succeeds() -> bool:
         try:
-            return httpx.get(url, timeout=ANSWER_S).is_success
+            return httpx.get(url, timeout=REQUEST_TIMEOUT_S).is_success
         except httpx.InvalidURL as error:
-            raise Rejected("this is not a URL") from error
+            raise Rejected("the heartbeat URL is not a valid URL") from error
         except httpx.HTTPError:
             return False
 
-    _until_true(asked)
+    _retry_until_true(request_succeeds)
 
 
-def _until_true(act: Callable[[], bool]) -> None:
-    """Raises ``Rejected`` when it is not true after the last attempt."""
+def _retry_until_true(attempt: Callable[[], bool]) -> None:
+    """Call ``attempt`` until it returns true. Raises ``Rejected`` if it never does."""
     retrying = Retrying(
         retry=retry_if_result(lambda done: not done),
         stop=stop_after_attempt(ATTEMPTS),
         wait=wait_fixed(PAUSE_S),
         retry_error_callback=lambda _: False,
     )
-    if not retrying(act):
-        raise Rejected(f"not delivered in {ATTEMPTS} attempts")
+    if not retrying(attempt):
+        raise Rejected(f"delivery failed after {ATTEMPTS} attempts")

@@ -1,0 +1,8 @@
+"""Run blackstart unattended, and publish its results.
+
+- ``watch/``: the nightly ``verify`` (``blackstart watch``).
+- ``schedule``, ``schedule_result``: unattended drills (``blackstart schedule``).
+- ``systemd``: the timers that start both.
+- ``notify``, ``message``: notifications through Apprise, and the heartbeat.
+- ``publish``: the status page, ``metrics`` for Prometheus, and ``home_assistant``.
+"""

@@ -1,4 +1,4 @@
-"""A site as a device of Home Assistant: discovery messages and one state, for an MQTT broker."""
+"""Build the MQTT messages that present a site as a Home Assistant device."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from blackstart.reports.findings.table import overdue
 from blackstart.reports.history.record import History
 
 DISCOVERY = "homeassistant"
-"""The prefix under which Home Assistant looks for devices, unless it is configured otherwise."""
-Text = dict[str, Any]
-ENTITIES: Mapping[str, tuple[str, str, Text]] = {
-    "problem": ("binary_sensor", "Needs a look", {"device_class": "problem"}),
+"""Home Assistant's default topic prefix for MQTT discovery."""
+Payload = dict[str, Any]
+ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
+    "problem": ("binary_sensor", "Needs attention", {"device_class": "problem"}),
     "drill": (
         "sensor",
         "Last drill",
@@ -32,19 +32,19 @@ ENTITIES: Mapping[str, tuple[str, str, Text]] = {
     "verify": ("sensor", "Last verify", {"device_class": "enum", "options": list(DECISIONS)}),
     "overdue": ("sensor", "Findings overdue", {"state_class": "measurement"}),
 }
-"""By its key in the state: the kind of entity, its name, and what else Home Assistant asks."""
+"""The platform, display name and further configuration of each entity, by its state key."""
 
 
 def messages(
     inventory: Inventory, history: History, book: Book, decided: Decided | None, today: date
-) -> Mapping[str, Text]:
-    """All messages by topic, the discovery first."""
-    state = _state(inventory, history, book, decided, today)
+) -> Mapping[str, Payload]:
+    """Return the payloads by topic: the discovery messages first, then the state."""
+    state = _state_payload(inventory, history, book, decided, today)
     topic = f"blackstart/{inventory.site}/state"
-    return {**dict(_discovery(inventory.site, topic)), topic: state}
+    return {**dict(_discovery_messages(inventory.site, topic)), topic: state}
 
 
-def _discovery(site: str, topic: str) -> Iterator[tuple[str, Text]]:
+def _discovery_messages(site: str, topic: str) -> Iterator[tuple[str, Payload]]:
     node = f"blackstart_{site}"
     for key, (kind, name, more) in ENTITIES.items():
         yield (
@@ -62,17 +62,17 @@ def _discovery(site: str, topic: str) -> Iterator[tuple[str, Text]]:
         )
 
 
-def _state(
+def _state_payload(
     inventory: Inventory, history: History, book: Book, decided: Decided | None, today: date
-) -> Text:
-    """``None`` is an unknown state there."""
+) -> Payload:
+    """Return the value of each entity; Home Assistant shows ``None`` as unknown."""
     last = max((line.last for line in history.lines), key=lambda it: it.started, default=None)
     passed = max((line.proven for line in history.lines if line.proven), default=None)
     late = len(overdue(book, inventory, today))
     no_go = decided is not None and decided.decision == "no-go"
-    wrong = late > 0 or no_go or history.verdict is Verdict.FAIL
+    has_problem = late > 0 or no_go or history.verdict is Verdict.FAIL
     return {
-        "problem": "ON" if wrong else "OFF",
+        "problem": "ON" if has_problem else "OFF",
         "drill": last.verdict.value if last else None,
         "reason": last.reason if last else None,
         "recovery": last.recovery_s if last else None,

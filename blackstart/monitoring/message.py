@@ -1,4 +1,4 @@
-"""The message about a run of drills: the decision and its cause first, consequences counted."""
+"""Compose the notification about a run of drills, with the verdict and its cause first."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from blackstart.reports.drill.gist import MOST, cause
 from blackstart.reports.drill.summary import Summary, summary_of
 
 TITLE, LINE = 150, 300
-"""Characters: a notification shows no more, and some services take no more."""
+"""The maximum lengths of a title and of a line; some services reject longer ones."""
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """What people are told, in plain text."""
+    """A notification in plain text."""
 
     verdict: Verdict
     title: str
@@ -29,49 +29,49 @@ def message(
     more: Collection[str] = (),
     slower: Collection[str] = (),
 ) -> Message:
-    """One message for all drills of a run; ``more`` are lines about the site at its end.
+    """Compose one notification for all drills of a run, with the worst result first.
 
-    ``slower`` has the recoveries that took longer than usual, a line for each.
-
-    Raises ``LookupError`` without a drill.
+    ``slower`` has a line for each recovery that took longer than usual, and ``more`` has lines
+    about the site, which come last. Raises ``LookupError`` if there are no drills.
     """
-    told = sorted(
+    by_verdict = sorted(
         ((recorded, summary_of(recorded)) for recorded in drills),
         key=lambda item: [Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS].index(item[1].verdict),
     )
-    first, summary = told[0]
-    verdict = worst(item.verdict for _, item in told)
-    others = f" (and {len(told) - 1} more drills)" if len(told) > 1 else ""
+    first, summary = by_verdict[0]
+    verdict = worst(item.verdict for _, item in by_verdict)
+    others = f" (and {len(by_verdict) - 1} more drills)" if len(by_verdict) > 1 else ""
     lines: list[str] = []
-    for recorded, item in told:
-        lines += _drill(recorded, item)
+    for recorded, item in by_verdict:
+        lines += _describe_drill(recorded, item)
     late = ", slower than usual" if slower and verdict is Verdict.PASS else ""
-    simulated = "SIMULATED, nothing real is proven: " if summary.simulated else ""
-    said = f"{simulated}{summary.scenario}: {cause(first, summary)}{late}{others}"
+    simulated = "SIMULATED, proves nothing about the site: " if summary.simulated else ""
+    headline = f"{simulated}{summary.scenario}: {cause(first, summary)}{late}{others}"
     lines += (f"slower: {item}" for item in slower)
-    return compose(verdict, site, said, [*lines, *more])
+    return compose(verdict, site, headline, [*lines, *more])
 
 
-def compose(verdict: Verdict, site: str, decision: str, lines: Sequence[str] = ()) -> Message:
-    """A message with its texts shortened."""
-    title = _short(f"{verdict.upper()} {site}: {decision}", TITLE)
-    return Message(verdict, title, "\n".join(_short(line, LINE) for line in lines))
+def compose(verdict: Verdict, site: str, headline: str, lines: Sequence[str] = ()) -> Message:
+    """Build a notification, shortening the title and each line to the maximum length."""
+    title = shorten(f"{verdict.upper()} {site}: {headline}", TITLE)
+    return Message(verdict, title, "\n".join(shorten(line, LINE) for line in lines))
 
 
-def _drill(recorded: Recorded, summary: Summary) -> Iterator[str]:
+def _describe_drill(recorded: Recorded, summary: Summary) -> Iterator[str]:
     simulated = "SIMULATED " if summary.simulated else ""
     yield f"{summary.verdict.upper()} {simulated}{summary.scenario}: {cause(recorded, summary)}"
     if summary.open_faults:
-        yield f"  put it back: {recorded.command_line('recover')}"
+        yield f"  to revert the fault: {recorded.command_line('recover')}"
     if summary.verdict is not Verdict.PASS:
-        wrong = summary.of_verdict(summary.verdict)
-        for item in wrong[:MOST]:
+        problems = summary.of_verdict(summary.verdict)
+        for item in problems[:MOST]:
             yield f"  {item.name} [{item.target}]: {item.reason}"
-        if len(wrong) > MOST:
-            yield f"  and {len(wrong) - MOST} more"
+        if len(problems) > MOST:
+            yield f"  and {len(problems) - MOST} more"
     yield f"  evidence: {recorded.directory}"
 
 
-def _short(text: str, most: int) -> str:
+def shorten(text: str, max_length: int) -> str:
+    """Join the text into one line, and truncate it with an ellipsis if it is too long."""
     text = text.replace("\n", "; ")
-    return text if len(text) <= most else f"{text[: most - 1]}…"
+    return text if len(text) <= max_length else f"{text[: max_length - 1]}…"

@@ -1,7 +1,7 @@
-"""Drills, findings and the last ``verify`` as metrics for the textfile collector of node_exporter.
+"""Format drills, findings and ``verify`` results for the textfile collector of node_exporter.
 
-Names and units follow the conventions of Prometheus: base units, points in time instead of ages
-(``time() - METRIC`` is the age now), and a series of 0 or 1 for each verdict.
+Names and units follow the conventions of Prometheus: base units, timestamps instead of ages
+(``time() - METRIC`` gives the age), and one series of 0 or 1 for each verdict.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from blackstart.reports.findings.table import overdue
 from blackstart.reports.history.record import History, Line
 
 DECISIONS = ("go", "no-go", "unproven")
-"""The words of ``verify`` for its verdict."""
+"""The values of ``decision`` in the JSON output of ``verify``."""
 Labels = Mapping[str, str]
 
 
 @dataclass
 class Gauge:
-    """One metric: its name, what it says, and its series."""
+    """A Prometheus gauge with its name, help text and series."""
 
     name: str
     about: str
@@ -35,18 +35,21 @@ class Gauge:
     def __str__(self) -> str:
         lines = [f"# HELP {self.name} {self.about}", f"# TYPE {self.name} gauge"]
         for labels, value in self.series:
-            named = ",".join(f'{key}="{_escaped(text)}"' for key, text in labels.items())
+            named = ",".join(f'{key}="{_escape_label(text)}"' for key, text in labels.items())
             lines.append(f"{self.name}{{{named}}} {value!r}")
         return "\n".join(lines) + "\n"
 
 
-def _escaped(text: str) -> str:
+def _escape_label(text: str) -> str:
     return text.replace("\\", "\\\\").replace("\n", "\\n").replace('"', '\\"')
 
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """The last decision of ``verify``, and for which act; ``cause`` is what is first against it."""
+    """The latest decision of ``verify``.
+
+    ``act`` is the operation that it was for, and ``cause`` is the first problem against a GO.
+    """
 
     act: str
     decision: str
@@ -54,10 +57,10 @@ class Decided:
     cause: str = ""
 
 
-def last_decision(kept: Path) -> Decided | None:
-    """The decision in a file that ``verify`` keeps; ``None`` without a readable one."""
+def last_decision(file: Path) -> Decided | None:
+    """Read the decision that ``verify`` stored; return ``None`` if it is missing or damaged."""
     try:
-        document = json.loads(kept.read_bytes())
+        document = json.loads(file.read_bytes())
         at = datetime.fromisoformat(document["taken_at"])
         first: dict[str, Any] = next(iter(document.get("findings", ())), {})
         cause = "" if document["decision"] == DECISIONS[0] else str(first.get("problem", ""))
@@ -69,30 +72,30 @@ def last_decision(kept: Path) -> Decided | None:
 def metrics(
     inventory: Inventory, history: History, book: Book, decided: Decided | None, today: date
 ) -> str:
-    """All metrics of a site, as text; those without a series are left out."""
+    """Return a site's metrics in the Prometheus text format, omitting those without a series."""
     site = {"site": inventory.site}
     late = overdue(book, inventory, today)
-    found = [
-        *_drills(site, history.lines),
+    gauges = [
+        *_drill_gauges(site, history.lines),
         Gauge(
             "blackstart_findings_open",
-            "Findings that no later run has shown green.",
+            "The number of findings that have not passed in a later run.",
             [(site, len(book.open))],
         ),
         Gauge(
             "blackstart_findings_overdue",
-            "Open findings past their date when this was written.",
+            "The number of findings that were overdue when this file was written.",
             [(site, len(late))],
         ),
         Gauge(
             "blackstart_findings_next_due_timestamp_seconds",
-            "When the next open finding is or became overdue.",
-            [(site, at) for at in _next_due(book, inventory, today)],
+            "When the finding with the earliest due date becomes or became overdue.",
+            [(site, at) for at in _next_overdue_timestamp(book, inventory, today)],
         ),
     ]
     if decided is not None:
         act = {**site, "act": decided.act}
-        found += [
+        gauges += [
             Gauge(
                 "blackstart_verify_decision",
                 "1 for the decision of the last verify.",
@@ -100,24 +103,24 @@ def metrics(
             ),
             Gauge(
                 "blackstart_verify_last_run_timestamp_seconds",
-                "When verify ran last.",
+                "When verify last ran.",
                 [(act, decided.at.timestamp())],
             ),
         ]
-    return "".join(str(gauge) for gauge in found if gauge.series)
+    return "".join(str(gauge) for gauge in gauges if gauge.series)
 
 
-def _drills(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
+def _drill_gauges(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
     verdict = Gauge("blackstart_drill_verdict", "1 for the verdict of the last drill.")
     recovery = Gauge(
         "blackstart_drill_recovery_seconds",
-        "Until everything was back for good in the last drill.",
+        "The time until everything had recovered in the last drill.",
     )
-    budget = Gauge("blackstart_drill_budget_seconds", "Within which everything must be back.")
-    last = Gauge("blackstart_drill_last_run_timestamp_seconds", "When the last drill began.")
+    budget = Gauge("blackstart_drill_budget_seconds", "The time allowed for recovery.")
+    last = Gauge("blackstart_drill_last_run_timestamp_seconds", "When the last drill started.")
     proven = Gauge(
         "blackstart_drill_last_pass_timestamp_seconds",
-        "When the last drill that passed began; 0 without one.",
+        "When the last drill that passed started; 0 if none has passed.",
     )
     for line in lines:
         labels = {
@@ -137,8 +140,8 @@ def _drills(site: Labels, lines: Iterable[Line]) -> tuple[Gauge, ...]:
     return verdict, recovery, budget, last, proven
 
 
-def _next_due(book: Book, inventory: Inventory, today: date) -> tuple[float, ...]:
-    """The end of the earliest due day of an open finding that is not set aside."""
+def _next_overdue_timestamp(book: Book, inventory: Inventory, today: date) -> tuple[float, ...]:
+    """Return when the next open, unaccepted finding becomes overdue; empty if none has a date."""
     days = [
         item.due
         for item in book.open

@@ -1,8 +1,8 @@
-"""Tells people how unattended drills ended."""
+"""Send notifications and heartbeats to the destinations under the inventory's ``notify:`` key."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -27,22 +27,27 @@ from blackstart.safety.place import machine_directory
 from blackstart.secrets import resolve
 
 DRILLS = Path("reports/drills")
-UNKNOWN, MONITOR = "unknown", "monitor of signs of life"
+UNKNOWN, MONITOR = "unknown", "heartbeat monitor"
 
 
 @dataclass(frozen=True, slots=True)
 class Delivery:
-    """A message to one service, by its kind; ``why`` it did not arrive is empty when it did."""
+    """The result of sending to one destination.
+
+    Attributes:
+        service: The kind of service, such as ntfy.
+        error: Why the delivery failed; empty if it succeeded.
+    """
 
     service: str
-    why: str = ""
+    error: str = ""
 
 
 @contextmanager
 def told(inventory: Inventory, pytest_args: Sequence[str]) -> Iterator[None]:
-    """Tell how the drills made within the block ended, also when it is interrupted.
+    """Send one notification about the drills that ran in the block, even if it is interrupted.
 
-    The journal of each drill says who was told. Nothing is told without ``--unattended``.
+    The deliveries are recorded in each drill's journal. Nothing is sent without ``--unattended``.
     """
     if inventory.notify is None or "--unattended" not in pytest_args:
         yield
@@ -52,114 +57,126 @@ def told(inventory: Inventory, pytest_args: Sequence[str]) -> Iterator[None]:
     try:
         yield
     finally:
-        recorded = tuple(_new(inventory, journals_in(drills) - before))
-        said = _about(inventory, drills, recorded)
-        at = datetime.now(UTC)
-        _note(recorded, said, at, tell(inventory, said))
+        recorded = tuple(_read_drills_of_site(inventory, journals_in(drills) - before))
+        summary = _summarize_drills(inventory, drills, recorded)
+        sent_at = datetime.now(UTC)
+        _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
 
 
-def _new(inventory: Inventory, found: Collection[Path]) -> Iterator[Recorded]:
-    """The drills of this site among these journals; another site may have its own beside them."""
-    for journal in sorted(found):
+def _read_drills_of_site(
+    inventory: Inventory, journal_files: Collection[Path]
+) -> Iterator[Recorded]:
+    """Yield this site's drills; other sites may store theirs in the same directory."""
+    for journal in sorted(journal_files):
         with suppress(JournalError):
             recorded = read_directory(journal.parent)
             if recorded.begin.data["site"] == inventory.site:
                 yield recorded
 
 
-def _note(
-    recorded: Sequence[Recorded], said: Message, at: datetime, deliveries: Sequence[Delivery]
+def _record_deliveries(
+    recorded: Sequence[Recorded], sent: Message, at: datetime, deliveries: Sequence[Delivery]
 ) -> None:
-    """Write into each drill's journal who was told; neither an address nor a secret is in it."""
-    to = [
-        {"service": item.service, "arrived": not item.why, "why": item.why} for item in deliveries
-    ]
-    sent = at.isoformat(timespec="seconds")
+    """Append the deliveries to each drill's journal, without addresses or secrets."""
+    to = [{"service": it.service, "arrived": not it.error, "why": it.error} for it in deliveries]
+    when = at.isoformat(timespec="seconds")
     for item in recorded:
         try:
             leases = machine_directory()
-            add(item.directory, SystemClock(), leases, TOLD, sent=sent, title=said.title, to=to)
+            add(item.directory, SystemClock(), leases, TOLD, sent=when, title=sent.title, to=to)
         except (BlackstartError, OSError) as error:
-            click.echo(f"{item.directory} does not say who was told: {error}", err=True)
+            click.echo(f"could not record the notification in {item.directory}: {error}", err=True)
 
 
 def drills_in(pytest_args: Sequence[str]) -> Path:
-    """Where the drills of a call of pytest are kept."""
-    for word, following in pairwise((*pytest_args, "")):
-        if word.startswith("--drills="):
-            return Path(word.partition("=")[2])
-        if word == "--drills":
+    """Return the directory that ``--drills`` names in pytest's arguments, or the default."""
+    for argument, following in pairwise((*pytest_args, "")):
+        if argument.startswith("--drills="):
+            return Path(argument.partition("=")[2])
+        if argument == "--drills":
             return Path(following)
     return DRILLS
 
 
 def journals_in(drills: Path) -> frozenset[Path]:
-    """The journals that are there; none where the directory cannot be read."""
+    """Return the journal files in a directory of drills; none if it cannot be read."""
     with suppress(JournalError):
         return frozenset(journals(drills))
     return frozenset()
 
 
-def _about(inventory: Inventory, drills: Path, recorded: Sequence[Recorded]) -> Message:
-    """One message about all new drills."""
+def _summarize_drills(inventory: Inventory, drills: Path, recorded: Sequence[Recorded]) -> Message:
     late, _ = kept(inventory, drills)
     lines = [f"overdue: {item}" for item in shortened(late)]
     if not recorded:
-        said = "no drill was made; run the same command by hand to see why"
-        return compose(Verdict.UNPROVEN, inventory.site, said, lines)
+        headline = "no drill was run; run the same command by hand to see why"
+        return compose(Verdict.UNPROVEN, inventory.site, headline, lines)
     names = {item.directory.name for item in recorded}
-    return message(inventory.site, recorded, lines, tuple(_slower(inventory, drills, names)))
+    slower = tuple(_describe_slow_recoveries(inventory, drills, names))
+    return message(inventory.site, recorded, lines, slower)
 
 
-def _slower(inventory: Inventory, drills: Path, new: Collection[str]) -> Iterator[str]:
+def _describe_slow_recoveries(
+    inventory: Inventory, drills: Path, drill_names: Collection[str]
+) -> Iterator[str]:
     for line in history(inventory, drills, datetime.now(UTC).date()).lines:
-        if line.decided.drill in new:
+        if line.decided.drill in drill_names:
             for item in line.slower:
                 took, usual = format_duration(item.took_s), format_duration(item.usual_s)
-                yield f"{line.scenario}: {item.subject} after {took}, usually {usual}"
+                yield f"{line.scenario}: {item.subject} recovered in {took}, usually {usual}"
 
 
-def tell(inventory: Inventory, told: Message) -> tuple[Delivery, ...]:
-    """Send a message to everyone the inventory names, and the sign of life.
-
-    What could not be sent is printed, never raised.
-    """
+def send_with_heartbeat(inventory: Inventory, notification: Message) -> tuple[Delivery, ...]:
+    """Send a message to all destinations, then the heartbeat. Errors are printed, never raised."""
     if inventory.notify is None:
         return ()
-    from blackstart.drivers.notify import alive, send, service_of
-
-    def sending(urls: Mapping[str, str]) -> Mapping[str, str]:
-        return send(urls, told.title, told.body, good=told.verdict is Verdict.PASS)
-
-    monitor = filter(None, [inventory.notify.alive])
-    return (
-        *_deliver(inventory.notify.to, sending, service_of),
-        *_deliver(monitor, alive, lambda _: MONITOR),
-    )
+    deliveries = send_message(inventory.notify.to, notification)
+    return (*deliveries.values(), *send_heartbeat(inventory.notify.alive))
 
 
-def _deliver(
-    references: Iterator[str] | Sequence[str],
-    act: Callable[[Mapping[str, str]], Mapping[str, str]],
-    service_of: Callable[[str], str],
-) -> Iterator[Delivery]:
+def send_message(references: Iterable[str], notification: Message) -> dict[str, Delivery]:
+    """Send a message to the Apprise URL behind each reference, and return each one's result.
+
+    Errors are printed, never raised.
+    """
+    from blackstart.drivers.notify import send, service_name
+
+    def send_to(urls: Mapping[str, str]) -> Mapping[str, str]:
+        good = notification.verdict is Verdict.PASS
+        return send(urls, notification.title, notification.body, good=good)
+
+    return _deliver_to_references(references, send_to, service_name)
+
+
+def send_heartbeat(reference: str | None) -> tuple[Delivery, ...]:
+    """Request the URL of the heartbeat monitor, if there is one. Errors are printed."""
+    from blackstart.drivers.notify import ping_monitors
+
+    references = [reference] if reference else []
+    return tuple(_deliver_to_references(references, ping_monitors, lambda _: MONITOR).values())
+
+
+def _deliver_to_references(
+    references: Iterable[str],
+    send_to: Callable[[Mapping[str, str]], Mapping[str, str]],
+    service_name: Callable[[str], str],
+) -> dict[str, Delivery]:
     urls: dict[str, str] = {}
     services: dict[str, str] = {}
-    failed: dict[str, str] = {}
+    errors: dict[str, str] = {}
     for reference in references:
         services[reference] = UNKNOWN
         try:
             urls[reference] = resolve(reference, None).get_secret_value()
         except BlackstartError as error:
-            failed[reference] = str(error)
+            errors[reference] = str(error)
     try:
-        services |= {reference: service_of(url) for reference, url in urls.items()}
-        failed |= act(urls) if urls else {}
+        services |= {reference: service_name(url) for reference, url in urls.items()}
+        errors |= send_to(urls) if urls else {}
     except ModuleNotFoundError as error:
-        failed |= dict.fromkeys(urls, str(not_installed(error) or error))
-    for reference, why in failed.items():
-        click.echo(f"NOT TOLD, {reference}: {why}", err=True)
-    for reference, service in services.items():
-        # The reason may name a file of the owner's, which a reviewer need not know.
-        unread = reference not in urls
-        yield Delivery(service, "its URL cannot be read" if unread else failed.get(reference, ""))
+        errors |= dict.fromkeys(urls, str(not_installed(error) or error))
+    for reference, reason in errors.items():
+        click.echo(f"could not notify {reference}: {reason}", err=True)
+    # Deliveries end up in evidence packs, which should not name the user's secret files.
+    errors |= dict.fromkeys(services.keys() - urls.keys(), "the URL could not be read")
+    return {it: Delivery(service, errors.get(it, "")) for it, service in services.items()}

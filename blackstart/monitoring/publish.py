@@ -28,15 +28,15 @@ from blackstart.secrets import resolve
 from blackstart.ui.output import put
 
 READABLE = 0o644
-"""Another user runs the collector; the metrics name scenarios and targets."""
+"""The mode of the metrics file, which the collector reads as another user."""
 
 PRIVATE = 0o600
-"""The page and the log of ``verify`` describe the site's weaknesses."""
+"""The mode of the status page and the ``verify`` log, which show the site's weaknesses."""
 
 
 def write(inventory: Inventory, drills: Path, file: Path) -> None:
     """Write the metrics atomically. Raises ``OSError`` or ``BlackstartError``."""
-    put(metrics(*_known(inventory, drills)), file, mode=READABLE)
+    put(metrics(*_load_results(inventory, drills)), file, mode=READABLE)
 
 
 def write_page(
@@ -45,9 +45,9 @@ def write_page(
     file: Path,
     inventory_files: Mapping[str, str] | None = None,
 ) -> None:
-    """Write the status page of these sites atomically. Raises as ``write``.
+    """Write the status page atomically. Raises ``OSError`` or ``BlackstartError``.
 
-    ``inventory_files`` has the inventories of other sites than that of this run, by site.
+    ``inventory_files`` maps each additional site to its inventory file, for printed commands.
     """
     from blackstart.reports.history.page import page
 
@@ -90,30 +90,35 @@ def log_verification(inventory: Inventory, document: Mapping[str, Any]) -> None:
         private_directory(file.parent)
         put(log.model_dump_json(indent=1) + "\n", file, mode=PRIVATE)
 
-    _try("this run is missing from the status page's history", append)
+    _run_or_print_error("could not add this run to the status page's history", append)
 
 
 def tell_declared(inventory: Inventory, drills: Path) -> None:
     """Publish to the destinations in the inventory. Errors are printed, never raised."""
     if inventory.metrics is not None:
         file = Path(inventory.metrics).expanduser()
-        _try("metrics are not written", lambda: write(inventory, drills, file))
+        _run_or_print_error("could not write the metrics", lambda: write(inventory, drills, file))
     if inventory.page is not None:
         shown = Path(inventory.page).expanduser()
-        _try("the page is not written", lambda: write_page([inventory], drills, shown))
+        _run_or_print_error(
+            "could not write the status page", lambda: write_page([inventory], drills, shown)
+        )
     reference = inventory.mqtt
     if reference is not None:
-        _try(f"{reference} is not told", lambda: _publish(inventory, drills, reference))
+        _run_or_print_error(
+            f"could not publish to {reference}",
+            lambda: _publish_to_mqtt(inventory, drills, reference),
+        )
 
 
-def _publish(inventory: Inventory, drills: Path, reference: str) -> None:
+def _publish_to_mqtt(inventory: Inventory, drills: Path, reference: str) -> None:
     from blackstart.drivers.mqtt import publish
 
     url = resolve(reference, None).get_secret_value()
-    publish(url, messages(*_known(inventory, drills)))
+    publish(url, messages(*_load_results(inventory, drills)))
 
 
-def _known(
+def _load_results(
     inventory: Inventory, drills: Path
 ) -> tuple[Inventory, History, Book, Decided | None, date]:
     today = datetime.now(UTC).date()
@@ -122,10 +127,10 @@ def _known(
     return inventory, past, current(drills, inventory.site), decided, today
 
 
-def _try(failed: str, act: Callable[[], None]) -> None:
+def _run_or_print_error(failure: str, action: Callable[[], None]) -> None:
     try:
-        act()
+        action()
     except (BlackstartError, OSError) as error:
-        click.echo(f"{failed}: {error}", err=True)
+        click.echo(f"{failure}: {error}", err=True)
     except ModuleNotFoundError as error:
-        click.echo(f"{failed}: {not_installed(error) or error}", err=True)
+        click.echo(f"{failure}: {not_installed(error) or error}", err=True)

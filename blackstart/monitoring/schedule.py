@@ -1,7 +1,7 @@
-"""A drill on a schedule, as a service and a timer of systemd.
+"""Define scheduled drills, and store each one as a systemd service and timer.
 
-The service's own file holds the whole schedule, in a section that systemd ignores: there is no
-second place that could say something else.
+The service file contains the whole schedule, in a section that systemd ignores, so there is no
+second copy that could disagree with it.
 """
 
 from __future__ import annotations
@@ -11,39 +11,39 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator
 from datetime import date
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
 from blackstart.errors import UsageError
 from blackstart.invocation import command_line
+from blackstart.model.inventory import Inventory
 from blackstart.monitoring import systemd
 
 PREFIX = "blackstart-"
 SECTION = "[X-Blackstart]"
 _KEY = "Schedule="
-STOP_S = 1800
-"""How long systemd waits for a drill to roll back before it kills it."""
-LATE_S = 600.0
-"""A run may begin this many seconds after its time and its jitter; then it counts as missed."""
+STOP_TIMEOUT_S = 1800
+"""How long systemd lets a drill revert its faults before it kills the drill."""
+MAX_DELAY_S = 600.0
+"""A run that starts more than this after its time and its jitter counts as missed."""
 NAME = r"[a-z0-9][a-z0-9-]{0,40}"
 
 
-def _one_line(text: str) -> str:
+def _require_one_line(text: str) -> str:
     if not text.isprintable():
-        raise ValueError("it has a line break or another control character")
+        raise ValueError("the value contains a line break or another control character")
     return text
 
 
-Text = Annotated[str, AfterValidator(_one_line)]
+SingleLine = Annotated[str, AfterValidator(_require_one_line)]
 
 
 class Pause(BaseModel):
-    """Days without drills, both included."""
+    """A range of days on which no drill runs, including the first and the last."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -51,60 +51,59 @@ class Pause(BaseModel):
     last: date
 
     @classmethod
-    def of(cls, text: str) -> Pause:
-        """From ``2026-12-24`` or ``2026-12-24..2027-01-06``. Raises ``ValueError``."""
+    def parse(cls, text: str) -> Pause:
+        """Parse ``2026-12-24`` or ``2026-12-24..2027-01-06``. Raises ``ValueError``."""
         first, dots, last = text.partition("..")
-        found = cls(
+        pause = cls(
             first=date.fromisoformat(first), last=date.fromisoformat(last if dots else first)
         )
-        if found.last < found.first:
-            raise ValueError(f"{text}: it ends before it begins")
-        return found
+        if pause.last < pause.first:
+            raise ValueError(f"the range {text} ends before it begins")
+        return pause
 
     def __str__(self) -> str:
         return f"{self.first}..{self.last}" if self.first != self.last else f"{self.first}"
 
 
 class Schedule(BaseModel):
-    """When a drill runs by itself. ``calendar`` is in systemd's words (systemd.time(7)).
+    """A drill that runs unattended at set times.
 
-    ``directory`` is where it runs and writes its reports; ``words`` go to ``blackstart drill``.
+    Attributes:
+        directory: The working directory, in which the drill writes its reports.
+        calendar: A calendar expression of systemd.time(7).
+        words: Further arguments for ``blackstart drill``.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     name: Annotated[str, Field(pattern=f"^{NAME}$")]
     site: str
-    inventory: Text
-    directory: Text
-    calendar: Text
+    inventory: SingleLine
+    directory: SingleLine
+    calendar: SingleLine
     jitter_s: Annotated[int, Field(ge=0, le=86400)] = 0
     pauses: tuple[Pause, ...] = ()
-    words: tuple[Text, ...] = ()
+    words: tuple[SingleLine, ...] = ()
 
-    @property
-    def unit(self) -> str:
-        """The name of its units, without a suffix."""
-        return f"{PREFIX}{self.name}"
+    def pause_on(self, day: date) -> Pause | None:
+        """Return the pause that includes this day, if any."""
+        return next((it for it in self.pauses if it.first <= day <= it.last), None)
 
-    def paused(self, today: date) -> Pause | None:
-        """The pause that includes this day."""
-        return next((it for it in self.pauses if it.first <= today <= it.last), None)
-
-    def command(self, python: str, *, unattended: bool = True) -> list[str]:
-        """The drill itself."""
-        own = [f"--inventory={self.inventory}", f"--arm={self.site}", *self.words]
-        return [python, "-P", "-m", "blackstart", "drill", *own, *["--unattended"] * unattended]
+    def drill_command(self, python: str, *, unattended: bool = True) -> list[str]:
+        """Return the command line that runs the drill."""
+        options = [f"--inventory={self.inventory}", f"--arm={self.site}", *self.words]
+        return [python, "-P", "-m", "blackstart", "drill", *options, *["--unattended"] * unattended]
 
 
 def service(schedule: Schedule, python: str, state: str = "") -> str:
-    """The service's file. SIGTERM goes to the drill alone, which rolls back first.
+    """Return the text of the service file.
 
-    ``state`` is the directory of locks and halts, where it is not the usual one.
+    systemd sends SIGTERM only to the main process, so that the drill can revert its faults.
+    ``state`` is the directory of locks and halts, if it is not the default one.
     """
-    environment = f"Environment={_quoted(f'BLACKSTART_STATE={state}')}\n" if state else ""
+    environment = f"Environment={systemd.quote(f'BLACKSTART_STATE={state}')}\n" if state else ""
     return f"""\
-# Written by blackstart schedule add; taken away by: blackstart schedule remove {schedule.name}
+# Written by blackstart schedule add. To remove it: blackstart schedule remove {schedule.name}
 [Unit]
 Description=blackstart drill {schedule.name} on {schedule.site}
 After=network-online.target
@@ -112,45 +111,24 @@ Wants=network-online.target
 
 [Service]
 Type=oneshot
-WorkingDirectory={_percent(schedule.directory)}
-{environment}ExecStart={_quoted(python)} -P -m blackstart schedule run {schedule.name} --timed
+WorkingDirectory={systemd.escape_specifiers(schedule.directory)}
+{environment}ExecStart={systemd.quote(python)} -P -m blackstart schedule run {schedule.name} --timed
 KillMode=mixed
-TimeoutStopSec={STOP_S}
+TimeoutStopSec={STOP_TIMEOUT_S}
 
 {SECTION}
 {_KEY}{schedule.model_dump_json()}
 """
 
 
-def timer(schedule: Schedule) -> str:
-    """The timer's file. A missed run is started late, so that it can be told (``is_late``)."""
-    return f"""\
-[Unit]
-Description=Time for the blackstart drill {schedule.name} on {schedule.site}
-
-[Timer]
-OnCalendar={_percent(schedule.calendar)}
-RandomizedDelaySec={schedule.jitter_s}
-Persistent=true
-
-[Install]
-WantedBy=timers.target
-"""
+def format_timer(schedule: Schedule) -> str:
+    """Return the text of the timer file. A missed run is started late, only to report the miss."""
+    description = f"Timer for the scheduled drill {schedule.name} on {schedule.site}"
+    return systemd.format_timer(description, schedule.calendar, schedule.jitter_s)
 
 
-def _percent(text: str) -> str:
-    """``%`` begins a specifier in a unit's file."""
-    return text.replace("%", "%%")
-
-
-def _quoted(word: str) -> str:
-    """A word in a unit's file (systemd.syntax(7))."""
-    escaped = word.replace("\\", "\\\\").replace('"', '\\"')
-    return _percent(f'"{escaped}"' if re.search(r"[^\w@%+=:,./-]", word) else escaped)
-
-
-def read(file: Path) -> Schedule:
-    """The schedule in a service's file. Raises ``UsageError``."""
+def read_schedule(file: Path) -> Schedule:
+    """Read the schedule from a service file. Raises ``UsageError``."""
     name = file.stem.removeprefix(PREFIX)
     try:
         lines = file.read_text("utf-8").splitlines()
@@ -159,83 +137,65 @@ def read(file: Path) -> Schedule:
             f"there is no schedule '{name}'; see: {command_line('schedule list')}"
         ) from error
     except (OSError, UnicodeDecodeError) as error:
-        raise UsageError(f"{file}: cannot be read: {error}") from error
-    held = [line.removeprefix(_KEY) for line in lines if line.startswith(_KEY)]
+        raise UsageError(f"{file} could not be read: {error}") from error
+    values = [line.removeprefix(_KEY) for line in lines if line.startswith(_KEY)]
     try:
-        return Schedule.model_validate(json.loads(held[-1]))
+        return Schedule.model_validate(json.loads(values[-1]))
     except (IndexError, ValueError, ValidationError) as error:
         raise UsageError(
-            f"{file}: this is not a schedule of this version; remove it with: "
+            f"{file} is damaged or was written by another version of blackstart; remove it with: "
             + command_line(f"schedule remove {shlex.quote(name)}")
         ) from error
 
 
-def cron_line(schedule: Schedule, python: str) -> str:
-    """The command for cron(8), where there is no systemd."""
-    drill = shlex.join(schedule.command(python)).replace("%", "\\%")
-    return f"cd {shlex.quote(schedule.directory)} && {drill}"
+def cron_command(directory: str, command: list[str]) -> str:
+    """Return a command for a crontab entry, for machines without systemd."""
+    return f"cd {shlex.quote(directory)} && {shlex.join(command)}".replace("%", "\\%")
 
 
-def shell_references(values: Sequence[str]) -> tuple[str, ...]:
-    """References to variables of a shell, which a service does not have."""
-    return tuple(dict.fromkeys(item for item in values if re.fullmatch(r"env:\w+", item)))
-
-
-def files(name: str) -> tuple[Path, Path]:
-    """The service and the timer of a schedule. Raises ``UsageError`` for what cannot be a name."""
-    if "/" in name:
+def reject_environment_secrets(inventory: Inventory) -> None:
+    """Raise ``UsageError`` if the inventory has ``env:`` secrets, which a timer cannot resolve."""
+    texts = _strings_in(inventory.model_dump(mode="json"))
+    if references := dict.fromkeys(it for it in texts if re.fullmatch(r"env:\w+", it)):
         raise UsageError(
-            f"{name!r} is not a name of a schedule; see: {command_line('schedule list')}"
+            f"a systemd timer cannot read your shell's variables: {', '.join(references)}; put "
+            "each secret in a file that only you can read, and write file:/path in the inventory"
         )
-    stem = systemd.directory() / f"{PREFIX}{name}"
-    return stem.with_name(f"{stem.name}.service"), stem.with_name(f"{stem.name}.timer")
 
 
-def install(wanted: Schedule) -> None:
-    """Write both units and start the timer; nothing is left of them when that fails.
+def _strings_in(value: Any) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict | list):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _strings_in(item)
 
-    Raises ``UsageError`` for a name that is taken, ``Unproven`` with systemd's own words.
-    """
-    units = files(wanted.name)
-    if any(map(os.path.lexists, units)):
+
+def unit_name(name: str) -> str:
+    """Return the systemd unit name of a schedule. Raises ``UsageError`` for an invalid name."""
+    if "/" in name or "@" in name:
         raise UsageError(
-            f"there is a schedule '{wanted.name}' already; give this one another name, or first: "
-            + command_line(f"schedule remove {wanted.name}")
+            f"{name!r} is not a valid schedule name; see: {command_line('schedule list')}"
+        )
+    return f"{PREFIX}{name}"
+
+
+def list_timer_files() -> list[Path]:
+    """Return the timer files of all scheduled drills, without those of the nightly watch."""
+    timers = systemd.unit_directory().glob(f"{PREFIX}*.timer")
+    return sorted(file for file in timers if "@" not in file.name)
+
+
+def install_schedule(schedule: Schedule) -> None:
+    """Install and start the timer of a schedule.
+
+    Raises ``UsageError`` if the name is taken, and ``Unproven`` if systemd reports an error.
+    """
+    unit = unit_name(schedule.name)
+    if systemd.is_installed(unit):
+        raise UsageError(
+            f"the schedule '{schedule.name}' already exists; choose another name, or first run: "
+            + command_line(f"schedule remove {schedule.name}")
         )
     state = os.environ.get("BLACKSTART_STATE", "")
-    texts = service(wanted, sys.executable, state), timer(wanted)
-    try:
-        for file, text in zip(units, texts, strict=True):
-            file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text(text, "utf-8")
-        systemd.systemctl("daemon-reload")
-        _forget_runs(wanted.name)  # of units that were deleted by hand
-        systemd.systemctl("enable", "--now", units[1].name)
-    except BaseException:
-        take_away(wanted.name)
-        raise
-
-
-def take_away(name: str) -> None:
-    """Stop the timer and remove both units. A drill that runs goes on to its end."""
-    units = files(name)
-    systemd.systemctl("disable", "--now", units[1].name, check=False)
-    _forget_runs(name)
-    for file in units:
-        file.unlink(missing_ok=True)
-    systemd.systemctl("daemon-reload", check=False)
-
-
-def _forget_runs(name: str) -> None:
-    """Drop what outlasts the units: the stamp of ``Persistent=``, and a failed state.
-
-    With an old stamp, a new timer of that name would start at once for a run that it never missed.
-    """
-    service_file, timer_file = files(name)
-    if systemd.systemctl("clean", "--what=state", timer_file.name, check=False).returncode != 0:
-        # That command needs D-Bus, which small installations lack.
-        own = os.environ.get("XDG_DATA_HOME") or "~/.local/share"
-        stamps = Path("/var/lib" if os.geteuid() == 0 else own).expanduser() / "systemd/timers"
-        with suppress(OSError):
-            (stamps / f"stamp-{timer_file.name}").unlink()
-    systemd.systemctl("reset-failed", service_file.name, check=False)
+    systemd.install_timer(unit, service(schedule, sys.executable, state), format_timer(schedule))

@@ -1,4 +1,4 @@
-"""How the last timed run of a schedule ended. systemd forgets that at each boot."""
+"""Store the result of a schedule's last timed run, which systemd forgets at each boot."""
 
 from __future__ import annotations
 
@@ -19,33 +19,33 @@ class _LastRun(Record):
     outcome: str
 
 
-def save(schedule: Schedule, outcome: str) -> None:
-    """Replace the record; a failure to write it is printed and stops nothing."""
-    file = _file(schedule)
+def save_outcome(schedule: Schedule, outcome: str) -> None:
+    """Replace the stored result. Errors are printed, never raised."""
+    file = _result_file(schedule)
     try:
         private_directory(file.parent)
         write_private(file, _LastRun(written=datetime.now(UTC), outcome=outcome).model_dump_json())
     except OSError as error:
-        click.echo(f"the result of {schedule.name} is not recorded: {error}", err=True)
+        click.echo(f"could not save the result of schedule {schedule.name}: {error}", err=True)
 
 
 def outcome_since(schedule: Schedule, triggered: datetime) -> str | None:
-    """The recorded outcome; ``None`` without one, and for that of an earlier run."""
+    """Return the stored result, or ``None`` if there is none or it is older than ``triggered``."""
     try:
-        record = _LastRun.model_validate_json(_file(schedule).read_bytes())
+        record = _LastRun.model_validate_json(_result_file(schedule).read_bytes())
     except (OSError, ValidationError):
         return None
     return record.outcome if record.written >= triggered else None
 
 
-def forget(schedule: Schedule) -> None:
-    """Remove the record, and its directory with the last one."""
+def delete_outcome(schedule: Schedule) -> None:
+    """Delete the stored result, and its directory if that is then empty."""
     with suppress(OSError):
-        _file(schedule).unlink()
-        _file(schedule).parent.rmdir()
+        _result_file(schedule).unlink()
+        _result_file(schedule).parent.rmdir()
 
 
-def _file(schedule: Schedule) -> Path:
+def _result_file(schedule: Schedule) -> Path:
     from blackstart.monitoring.notify import drills_in
 
     reports = Path(schedule.directory, drills_in(schedule.words)).parent

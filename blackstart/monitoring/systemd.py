@@ -1,4 +1,7 @@
-"""Services and timers of systemd on this machine."""
+"""Install, query and remove systemd timers on this machine.
+
+Root uses the system's service manager; any other user uses their own (``systemctl --user``).
+"""
 
 from __future__ import annotations
 
@@ -6,99 +9,195 @@ import os
 import re
 import subprocess
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.errors import Unproven, UsageError
 from blackstart.pace import paced
 
-ANSWER_S = paced(30.0)
-BOOTED = Path("/run/systemd/system")
-"""Exists only where systemd runs (sd_booted(3))."""
+TIMEOUT_S = paced(30.0)
+RUNTIME_DIRECTORY = Path("/run/systemd/system")
+"""This directory exists only if systemd is running (sd_booted(3))."""
 
 
-def directory() -> Path:
-    """Where the units are."""
+def is_running() -> bool:
+    """Return whether systemd manages this machine."""
+    return RUNTIME_DIRECTORY.is_dir()
+
+
+def unit_directory() -> Path:
+    """Return the directory for the current user's unit files."""
     if os.geteuid() == 0:
         return Path("/etc/systemd/system")
     return Path(os.environ.get("XDG_CONFIG_HOME") or "~/.config").expanduser() / "systemd/user"
 
 
-def next_after(answer: str) -> datetime:
-    """The time in an answer of ``systemd-analyze calendar``. Raises ``ValueError`` without one.
+def unit_files(unit: str) -> tuple[Path, Path]:
+    """Return the paths of the service and the timer for a unit name without a suffix."""
+    return unit_directory() / f"{unit}.service", unit_directory() / f"{unit}.timer"
 
-    It has the local time, and a line with UTC unless the zone never differs from that, whatever
-    the zone is called (GMT, -00).
+
+def is_installed(unit: str) -> bool:
+    """Return whether a service or timer file with this name exists."""
+    return any(map(os.path.lexists, unit_files(unit)))
+
+
+def escape_specifiers(text: str) -> str:
+    """Escape ``%``, which starts a specifier in a unit file."""
+    return text.replace("%", "%%")
+
+
+def quote(word: str) -> str:
+    """Quote one word for a unit file (systemd.syntax(7))."""
+    escaped = word.replace("\\", "\\\\").replace('"', '\\"')
+    return escape_specifiers(f'"{escaped}"' if re.search(r"[^\w@%+=:,./-]", word) else escaped)
+
+
+def quote_argument(word: str) -> str:
+    """Quote an argument of ``ExecStart=``, in which ``$`` would expand a variable."""
+    return quote(word.replace("$", "$$"))
+
+
+def format_timer(description: str, calendar: str, jitter_s: int = 0) -> str:
+    """Return the text of a timer file. A run that was missed is started at the next boot."""
+    return f"""\
+[Unit]
+Description={description}
+
+[Timer]
+OnCalendar={escape_specifiers(calendar)}
+RandomizedDelaySec={jitter_s}
+Persistent=true
+
+[Install]
+WantedBy=timers.target
+"""
+
+
+def install_timer(unit: str, service_text: str, timer_text: str) -> None:
+    """Write a service and its timer, and start the timer. Remove both if that fails.
+
+    Raises ``Unproven`` with systemd's error message.
     """
-    line = re.search(r"\(in UTC\): (.+)", answer) or re.search(
-        r"Next elapse: (.+ (UTC|UCT|GMT|[+-]00))$", answer, re.MULTILINE
+    files = unit_files(unit)
+    try:
+        for file, text in zip(files, (service_text, timer_text), strict=True):
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text(text, "utf-8")
+        systemctl("daemon-reload")
+        _reset_unit_state(unit)  # earlier units of this name may have been deleted by hand
+        systemctl("enable", "--now", files[1].name)
+    except BaseException:
+        remove_timer(unit)
+        raise
+
+
+def remove_timer(unit: str) -> None:
+    """Stop a timer and delete it and its service. A service that is running is left to finish."""
+    files = unit_files(unit)
+    systemctl("disable", "--now", files[1].name, check=False)
+    _reset_unit_state(unit)
+    for file in files:
+        file.unlink(missing_ok=True)
+    systemctl("daemon-reload", check=False)
+
+
+def _reset_unit_state(unit: str) -> None:
+    """Delete the timer's ``Persistent=`` timestamp and the service's failed state.
+
+    Both outlive the unit files. With an old timestamp, a new timer of the same name would start
+    immediately to catch up on a run that it never missed.
+    """
+    if systemctl("clean", "--what=state", f"{unit}.timer", check=False).returncode != 0:
+        # That command needs D-Bus, which minimal installations lack.
+        data = os.environ.get("XDG_DATA_HOME") or "~/.local/share"
+        stamps = Path("/var/lib" if os.geteuid() == 0 else data).expanduser() / "systemd/timers"
+        with suppress(OSError):
+            (stamps / f"stamp-{unit}.timer").unlink()
+    systemctl("reset-failed", f"{unit}.service", check=False)
+
+
+def parse_next_elapse(output: str) -> datetime:
+    """Parse the next time from the output of ``systemd-analyze calendar``.
+
+    The output has the local time, and a separate line in UTC unless the time zone always equals
+    UTC, whatever its name (GMT, -00). Raises ``ValueError`` if there is no next time.
+    """
+    line = re.search(r"\(in UTC\): (.+)", output) or re.search(
+        r"Next elapse: (.+ (UTC|UCT|GMT|[+-]00))$", output, re.MULTILINE
     )
     if line is None:
-        raise ValueError(answer.strip() or "no answer")
-    return utc_time(line[1])
+        raise ValueError(output.strip() or "systemd-analyze printed nothing")
+    return _parse_utc_timestamp(line[1])
 
 
-def utc_time(text: str) -> datetime:
-    """A timestamp of systemd that is known to be in UTC. Raises ``ValueError``."""
+def _parse_utc_timestamp(text: str) -> datetime:
     return datetime.fromisoformat(" ".join(text.split()[1:3])).replace(tzinfo=UTC)
 
 
-def last_trigger(unit: str) -> datetime | None:
-    """When a timer last started its service; after a boot, its first start if it never did."""
-    done = _asked([*control(), "show", "--property=LastTriggerUSec", "--value", unit], TZ="UTC")
+def last_trigger_time(timer: str) -> datetime | None:
+    """Return when a timer last started its service.
+
+    After a reboot, a timer that never fired reports the time at which it was first started.
+    """
+    command = [*systemctl_prefix(), "show", "--property=LastTriggerUSec", "--value", timer]
     try:
-        return utc_time(done.stdout)
+        return _parse_utc_timestamp(_run_command(command, TZ="UTC").stdout)
     except ValueError:
         return None
 
 
-def following(calendar: str, after: datetime) -> datetime:
-    """The next time of a calendar expression. Raises ``UsageError`` for one that has none."""
-    words = ["systemd-analyze", "calendar", f"--base-time=@{after.timestamp():.0f}", "--", calendar]
-    done = _asked(words)
+def next_elapse(calendar: str, after: datetime) -> datetime:
+    """Return the next time that matches a calendar expression. Raises ``UsageError`` if none."""
+    base = f"--base-time=@{after.timestamp():.0f}"
+    result = _run_command(["systemd-analyze", "calendar", base, "--", calendar])
     try:
-        return next_after(done.stdout)
+        return parse_next_elapse(result.stdout)
     except ValueError as error:
-        said = (done.stderr or str(error)).strip()
+        reason = (result.stderr or str(error)).strip()
         raise UsageError(
-            f"--on {calendar!r}: {said}; write it as systemd.time(7) has it, such as 'Sat 03:00'"
+            f"--on {calendar!r}: {reason}; use the format of systemd.time(7), such as 'Sat 03:00'"
         ) from error
 
 
-def was_due(calendar: str, since: datetime, now: datetime) -> bool:
-    """Whether a schedule had a time between the two. Raises ``UsageError`` for no calendar."""
+def elapsed_between(calendar: str, start: datetime, end: datetime) -> bool:
+    """Return whether a calendar expression matches any time between ``start`` and ``end``.
+
+    Raises ``UsageError`` for an invalid expression.
+    """
     try:
-        return following(calendar, since) <= now
-    except UsageError:  # a single time that has passed never comes again
-        following(calendar, datetime.fromtimestamp(0, UTC))
+        return next_elapse(calendar, start) <= end
+    except UsageError:  # a single date in the past is valid, but has no next time
+        next_elapse(calendar, datetime.fromtimestamp(0, UTC))
         return False
 
 
-def shown(unit: str, *names: str) -> Mapping[str, str]:
-    """Properties of a unit; those without a value are left out. Raises ``Unproven``."""
-    answer = systemctl("show", f"--property={','.join(names)}", unit).stdout
-    pairs = (line.partition("=") for line in answer.splitlines())
+def read_properties(unit: str, *names: str) -> Mapping[str, str]:
+    """Return the named properties of a unit, omitting empty ones. Raises ``Unproven``."""
+    output = systemctl("show", f"--property={','.join(names)}", unit).stdout
+    pairs = (line.partition("=") for line in output.splitlines())
     return {name: value for name, _, value in pairs if value not in {"", "n/a"}}
 
 
-def control() -> list[str]:
-    """systemctl(1) for the manager that these units belong to."""
+def systemctl_prefix() -> list[str]:
+    """Return ``systemctl``, followed by ``--user`` unless this process is root."""
     return ["systemctl"] if os.geteuid() == 0 else ["systemctl", "--user"]
 
 
-def systemctl(*words: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-    """Raises ``Unproven`` with systemd's own words, without ``check`` only when it is not there."""
-    done = _asked([*control(), *words])
-    if check and done.returncode != 0:
-        raise Unproven(f"systemctl {' '.join(words)}: {done.stderr.strip()}")
-    return done
+def systemctl(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+    """Run systemctl. Raises ``Unproven`` if it cannot be run or, with ``check``, if it fails."""
+    result = _run_command([*systemctl_prefix(), *arguments])
+    if check and result.returncode != 0:
+        raise Unproven(f"systemctl {' '.join(arguments)} failed: {result.stderr.strip()}")
+    return result
 
 
-def _asked(words: list[str], **variables: str) -> subprocess.CompletedProcess[str]:
+def _run_command(command: list[str], **variables: str) -> subprocess.CompletedProcess[str]:
     environment = {**os.environ, "LC_ALL": "C", **variables}
     try:
         return subprocess.run(
-            words, capture_output=True, text=True, timeout=ANSWER_S, check=False, env=environment
+            command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False, env=environment
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise Unproven(f"{words[0]}: {error}") from error
+        raise Unproven(f"could not run {command[0]}: {error}") from error

@@ -54,7 +54,7 @@ def test_a_timer_begins_the_drill_that_nobody_watches(host: Machine) -> None:
     assert said.rstrip().endswith(": unproven"), said
     assert said.startswith("soon: lab, *:*:0/20; next ")
     assert blackstart(host, added)[0] == 2, "the name is taken"
-    assert blackstart(host, "remove soon") == (0, "soon: taken away\n")
+    assert blackstart(host, "remove soon") == (0, "removed the schedule soon\n")
     assert blackstart(host, "list")[1].startswith("there is no schedule")
     assert list((host.disk / "units").rglob("*soon*")) == []
     assert blackstart(host, "remove soon")[0] == 2
@@ -106,7 +106,10 @@ def test_a_timer_that_is_off_is_told(host: Machine) -> None:
     assert host.run("any", "systemctl stop blackstart-yearly.timer", timeout_s=30).ok
     code, said = blackstart(host, "list")
     assert code == 1
-    assert "ITS TIMER IS OFF, so it never runs: systemctl start blackstart-yearly.timer" in said
+    assert (
+        "THE TIMER IS STOPPED, so the drill will not run: systemctl start blackstart-yearly.timer"
+        in said
+    )
     assert blackstart(host, "remove yearly")[0] == 0
 
 
@@ -122,7 +125,7 @@ def test_a_single_time_that_has_passed_is_told_as_missed(host: Machine) -> None:
     unit = host.disk / "units/blackstart-once.service"
     unit.write_text(unit.read_text().replace(soon, "2026-01-01 00:00:00 UTC"))
     code, said = blackstart(host, "run once --timed")
-    assert (code, "its time passed while this machine was off" in said) == (3, True), said
+    assert (code, "time passed while this machine was off" in said) == (3, True), said
     unit.write_text(unit.read_text().replace("2026-01-01 00:00:00 UTC", "Sat 25:00"))
     code, said = blackstart(host, "run once --timed")
     assert (code, "--on 'Sat 25:00': " in said) == (2, True), said
@@ -135,5 +138,5 @@ def test_a_missed_run_is_told_and_not_made_up_for(host: Machine) -> None:
     assert blackstart(host, "add monthly --inventory site.yaml --on 'yearly'")[0] == 0
     code, said = blackstart(host, "run monthly --timed")
     assert code == 3
-    assert "its time passed while this machine was off; no drill was made" in said
+    assert "time passed while this machine was off, so no drill was run" in said
     assert blackstart(host, "remove monthly")[0] == 0

@@ -189,7 +189,8 @@ def test_ten_drills_are_told_as_they_were(post: Post) -> None:
     assert titles == [
         usual,
         usual,
-        "UNPROVEN lab: missed: its time passed while this machine was off; no drill was made",
+        "UNPROVEN lab: missed: the scheduled time passed while this machine was off, "
+        "so no drill was run",
         usual + SLOW,
         usual + SLOW,
         f"UNPROVEN lab: {DRILL}: NOT PUT BACK: guest-stop on app1",
@@ -201,7 +202,7 @@ def test_ten_drills_are_told_as_they_were(post: Post) -> None:
         for line in json.loads((post.home / "told.json").read_text())["drills"]
     }
     assert verdicts[DRILL] == ["pass"] * 7 + ["unproven"]
-    assert "its time passed while this machine was off" in (post.home / "page.html").read_text()
+    assert "time passed while this machine was off" in (post.home / "page.html").read_text()
     code, said = post.run("recover --inventory site.yaml")
     assert code == 0, said
     assert post.run(f"evidence {post.newest()} -o pack.zip")[0] == 0

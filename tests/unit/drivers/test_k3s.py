@@ -125,7 +125,7 @@ FORBIDDEN = (
         (
             answers.refusal(403, FORBIDDEN),
             Rejected,
-            f"one: 403 {FORBIDDEN}; docs/k3s.md says what its role needs",
+            f"one: 403 {FORBIDDEN}; see docs/k3s.md for the permissions that the account needs",
         ),
         (
             answers.refusal(500, "etcdserver: request timed out"),
@@ -169,7 +169,7 @@ def test_what_is_no_list_of_nodes_is_rejected(body: bytes, api: K3sServers, node
     node.answers[NODES] = Reply(body=body)
     error = refused(api)
     assert isinstance(error, Rejected)
-    assert str(error).startswith("one: the answer is not the API's JSON: ")
+    assert str(error).startswith("one: the response is not Kubernetes API JSON: ")
     assert "\n" not in str(error)
 
 

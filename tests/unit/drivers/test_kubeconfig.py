@@ -211,7 +211,7 @@ def test_the_context_of_the_declared_servers(
 
 def test_contexts_that_cannot_be_told_apart_are_named(tmp_path: Path) -> None:
     path = written(tmp_path, current="", a={"token": "t"}, b={"token": "t"})
-    assert "has the contexts a, b; name the one of this cluster" in refusal(path)
+    assert "has the contexts a, b; select this cluster's" in refusal(path)
     assert "has no context 'c', only a, b" in refusal(path, "c")
     assert login(path, "b").token == "t"
 
@@ -220,8 +220,8 @@ def test_contexts_that_cannot_be_told_apart_are_named(tmp_path: Path) -> None:
     ("user", "words"),
     [
         ({"exec": {"command": "aws", "args": ["eks"]}}, "logs in by running a program"),
-        ({"auth-provider": {"name": "oidc"}}, "logs in by an auth-provider"),
-        ({"username": "admin", "password": "hunter22"}, "logs in by a password"),
+        ({"auth-provider": {"name": "oidc"}}, "logs in with an auth-provider"),
+        ({"username": "admin", "password": "hunter22"}, "logs in with a password"),
         ({}, "has neither a token nor a client certificate"),
     ],
 )
@@ -230,7 +230,7 @@ def test_a_login_of_another_kind_is_refused_with_a_way_out(
 ) -> None:
     said = refusal(written(tmp_path, home=user))
     assert f"{words}" in said
-    assert said.endswith("make a token for an account of its own: docs/k3s.md")
+    assert said.endswith("create a service account token as in docs/k3s.md")
     assert "hunter22" not in said
 
 
@@ -242,8 +242,8 @@ def test_a_login_of_another_kind_is_refused_with_a_way_out(
         (lambda text: text.replace("contexts:", "contexts: ["), "is not a kubeconfig"),
         (lambda text: text.replace("certificate-authority-data: ", "x: "), "no certificate-auth"),
         (lambda text: text.replace("authority-data: ", "authority-data: ä"), "is not base64"),
-        (lambda text: text.replace("client-key-data: ", "client-key-data: AAAA"), "do not work"),
-        (lambda text: text.replace("cluster: default", "cluster: gone"), "has no cluster 'gone'"),
+        (lambda text: text.replace("client-key-data: ", "client-key-data: AAAA"), "are not usable"),
+        (lambda text: text.replace("cluster: default", "cluster: gone"), "the cluster 'gone' but"),
         (lambda text: text.replace("- context:", "- other:"), "has the contexts none"),
         (lambda text: text + " " * (1 << 20), "is larger than 1 MiB"),
     ],
@@ -266,7 +266,7 @@ def test_a_key_with_a_password_is_refused_and_nobody_is_asked_for_it(
     )
     data = {"ca": b"a CA", "certificate": certificate, "key": locked}
     path.write_text(K3S_YAML.format(**{name: encoded(value) for name, value in data.items()}))
-    assert "do not work" in refusal(path)
+    assert "are not usable" in refusal(path)
 
 
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-8-sig"])

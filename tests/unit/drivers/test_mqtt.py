@@ -125,7 +125,7 @@ def test_a_broker_that_cannot_be_told_ends_nothing(
         with pytest.raises(Unreachable):
             mqtt.publish(url, {"a": {}})
     said = capsys.readouterr().err
-    assert "is not told: the broker does not answer" in said
+    assert "the MQTT broker does not respond" in said
     assert "hunter2" not in said
 
 
@@ -136,6 +136,6 @@ def test_what_is_no_broker_is_told(url: str) -> None:
 
 
 def test_a_broker_that_says_nothing_has_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(mqtt, "BOUND_S", 0.3)
+    monkeypatch.setattr(mqtt, "TIMEOUT_S", 0.3)
     with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(DriverError):
         mqtt.publish(f"mqtt://127.0.0.1:{silent.getsockname()[1]}", {"a": {}})

@@ -234,7 +234,7 @@ def test_what_cannot_be_written_is_told_and_ends_nothing(
     monitoring.tell_declared(rack, tmp_path)
     wanted = rack.model_copy(update={"metrics": str(tmp_path / "missing/home.prom")})
     monitoring.tell_declared(wanted, tmp_path)
-    assert capsys.readouterr().err.startswith("metrics are not written: ")
+    assert capsys.readouterr().err.startswith("could not write the metrics: ")
 
 
 def test_a_site_without_a_run_has_no_series_of_drills(rack: Inventory, tmp_path: Path) -> None:

@@ -122,7 +122,7 @@ def test_a_message_is_delivered_and_a_monitor_asked(
     receiver.refusing = 1  # it is tried again
     given = Notify(to=to, alive=f"file:{tmp_path / 'alive'}")
     odd = "<b>a_b*c</b>"
-    telling.tell(
+    telling.send_with_heartbeat(
         site.model_copy(update={"notify": given}), compose(Verdict.FAIL, "home", odd, ["line"])
     )
     (_, first), (_, sent), (how, _) = receiver.got
@@ -133,8 +133,8 @@ def test_a_message_is_delivered_and_a_monitor_asked(
         "failure",
     )
     said = capsys.readouterr().err
-    assert said.count("NOT TOLD") == 2
-    assert "not a URL that Apprise knows" in said
+    assert said.count("could not notify") == 2
+    assert "Apprise does not recognise this URL" in said
     assert "s3cret" not in said
 
 
@@ -143,10 +143,11 @@ def test_who_cannot_be_reached_is_told_and_the_drill_goes_on(
 ) -> None:
     receiver.refusing = 99
     assert notify.send({"a": receiver.url("json")}, "t", "b", good=True) == {
-        "a": "not delivered in 3 attempts"
+        "a": "delivery failed after 3 attempts"
     }
     assert (
-        notify.alive({"a": receiver.url("http"), "b": "http://[::bad"})["b"] == "this is not a URL"
+        notify.ping_monitors({"a": receiver.url("http"), "b": "http://[::bad"})["b"]
+        == "the heartbeat URL is not a valid URL"
     )
 
 
@@ -175,7 +176,7 @@ def test_only_runs_that_nobody_watches_are_told(receiver: Receiver, tmp_path: Pa
         raise KeyboardInterrupt
     titles = [sent["title"] for _, sent in receiver.got]
     assert titles[0] == entry.data["title"]
-    assert titles[1].startswith("UNPROVEN rack: no drill was made")
+    assert titles[1].startswith("UNPROVEN rack: no drill was run")
 
 
 def late_finding(drills: Path, site: str) -> None:
@@ -195,7 +196,9 @@ def test_overdue_findings_are_told_at_the_end_of_a_drill(tmp_path: Path) -> None
     late_finding(drills, site.site)
     with pytest.MonkeyPatch.context() as patched:
         told: list[Message] = []
-        patched.setattr(telling, "tell", lambda _, message: told.append(message) or ())
+        patched.setattr(
+            telling, "send_with_heartbeat", lambda _, message: told.append(message) or ()
+        )
         given = site.model_copy(update={"notify": Notify()})
         with telling.told(given, [f"--drills={drills}", "--unattended"]):
             make(drills, Story(node="pve2"), 2)

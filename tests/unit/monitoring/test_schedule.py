@@ -17,10 +17,10 @@ from blackstart.monitoring import schedule_result, systemd
 from blackstart.monitoring.schedule import (
     Pause,
     Schedule,
-    cron_line,
-    read,
+    cron_command,
+    format_timer,
+    read_schedule,
     service,
-    timer,
 )
 from blackstart.reports.history.record import missed_runs
 
@@ -37,7 +37,7 @@ def odd(tmp_path: Path) -> Schedule:
         directory=str(directory),
         calendar="Sat 03:00",
         jitter_s=900,
-        pauses=(Pause.of("2026-12-24..2027-01-06"), Pause.of("2027-05-01")),
+        pauses=(Pause.parse("2026-12-24..2027-01-06"), Pause.parse("2027-05-01")),
         words=("-k", ODD),
     )
 
@@ -50,8 +50,8 @@ def test_a_schedule_is_read_back_and_systemd_has_no_objection(tmp_path: Path) ->
     python.chmod(0o755)
     units = tmp_path / "blackstart-weekly.service", tmp_path / "blackstart-weekly.timer"
     units[0].write_text(service(wanted, str(python), str(tmp_path / ODD)))
-    units[1].write_text(timer(wanted))
-    assert read(units[0]) == wanted
+    units[1].write_text(format_timer(wanted))
+    assert read_schedule(units[0]) == wanted
     if shutil.which("systemd-analyze") is None:
         pytest.skip("no systemd-analyze to ask: apt install systemd")
     done = subprocess.run(
@@ -66,7 +66,10 @@ def test_a_schedule_is_read_back_and_systemd_has_no_objection(tmp_path: Path) ->
 
 
 def test_a_line_for_cron_keeps_every_word(tmp_path: Path) -> None:
-    line = cron_line(odd(tmp_path), "printf '%s\\n' #").replace("\\%", "%")
+    wanted = odd(tmp_path)
+    line = cron_command(wanted.directory, wanted.drill_command("printf '%s\\n' #")).replace(
+        "\\%", "%"
+    )
     shown = subprocess.run(
         ["sh", "-c", line.replace("'printf '\"'\"'%s\\n'\"'\"' #'", "printf '%s\\n'")],
         capture_output=True,
@@ -88,32 +91,32 @@ def test_a_line_for_cron_keeps_every_word(tmp_path: Path) -> None:
     ],
 )
 def test_a_pause_has_both_its_days(tmp_path: Path, day: str, paused: bool) -> None:
-    assert (odd(tmp_path).paused(date.fromisoformat(day)) is not None) is paused
+    assert (odd(tmp_path).pause_on(date.fromisoformat(day)) is not None) is paused
 
 
 @pytest.mark.parametrize("text", ["2027-01-06..2026-12-24", "christmas", "2026-12-24..", "..", ""])
 def test_what_is_no_pause_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r"\S"):
-        Pause.of(text)
+        Pause.parse(text)
 
 
 def test_the_next_time_in_any_zone() -> None:
     at_home = "    Next elapse: Sat 2026-12-26 03:00:00 CET\n"
     at_home += "       (in UTC): Sat 2026-12-26 02:00:00 UTC\n"
-    assert systemd.next_after(at_home) == datetime(2026, 12, 26, 2, tzinfo=UTC)
+    assert systemd.parse_next_elapse(at_home) == datetime(2026, 12, 26, 2, tzinfo=UTC)
     in_utc = "    Next elapse: Sat 2026-12-26 03:00:00 UTC\n       From now: 5 days left\n"
-    assert systemd.next_after(in_utc) == datetime(2026, 12, 26, 3, tzinfo=UTC)
+    assert systemd.parse_next_elapse(in_utc) == datetime(2026, 12, 26, 3, tzinfo=UTC)
     with pytest.raises(ValueError, match="never"):
-        systemd.next_after("    Next elapse: never\n")
+        systemd.parse_next_elapse("    Next elapse: never\n")
 
 
 def test_a_damaged_schedule_names_its_file_and_the_remedy(tmp_path: Path) -> None:
     for text in ("", "Schedule={", 'Schedule={"name": "x"}', "Schedule=[]"):
         (tmp_path / "blackstart-x.service").write_text(text)
         with pytest.raises(UsageError, match="blackstart schedule remove x"):
-            read(tmp_path / "blackstart-x.service")
+            read_schedule(tmp_path / "blackstart-x.service")
     with pytest.raises(UsageError, match="there is no schedule 'y'"):
-        read(tmp_path / "blackstart-y.service")
+        read_schedule(tmp_path / "blackstart-y.service")
 
 
 @pytest.mark.parametrize(
@@ -138,7 +141,7 @@ def test_what_is_no_schedule_is_refused_before_anything_is_written(
 def test_a_timer_has_no_shell(tmp_path: Path) -> None:
     words = ["schedule", "add", "weekly", "--on", "Sat"]
     done = CliRunner().invoke(blackstart, [*words, "--inventory", "inventory/example-homelab.yaml"])
-    assert "does not have the variables of your shell: env:PVE_TOKEN" in str(done.exception)
+    assert "cannot read your shell's variables: env:PVE_TOKEN" in str(done.exception)
 
 
 def test_a_run_that_ends_before_any_drill_is_on_record(
@@ -148,14 +151,14 @@ def test_a_run_that_ends_before_any_drill_is_on_record(
     wanted = odd(tmp_path).model_copy(update={"jitter_s": 0, "pauses": ()})
     (tmp_path / "blackstart-weekly.service").write_text(service(wanted, "python"))
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(systemd, "directory", lambda: tmp_path)
-    monkeypatch.setattr(systemd, "following", lambda _, since: since)
+    monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
+    monkeypatch.setattr(systemd, "next_elapse", lambda _, since: since)
     monkeypatch.setattr(cli_schedule, "run_to_its_end", lambda _: 2)
     for words in (["--timed"], []):
         done = CliRunner().invoke(blackstart, ["schedule", "run", "weekly", *words])
         assert done.exit_code == 2
     (missed,) = missed_runs(Path(wanted.directory, "reports/drills"), "home")
-    assert missed.why == "it ended before any drill began, with exit code 2"
+    assert missed.why == "the run ended with exit code 2 before any drill started"
 
 
 @pytest.mark.parametrize(
@@ -167,7 +170,7 @@ def test_a_zone_that_never_differs_from_utc_has_any_name(
     if shutil.which("systemd-analyze") is None:
         pytest.skip("no systemd-analyze to ask: apt install systemd")
     monkeypatch.setenv("TZ", zone)
-    due = systemd.following("Sat 03:00", datetime(2026, 12, 24, tzinfo=UTC))
+    due = systemd.next_elapse("Sat 03:00", datetime(2026, 12, 24, tzinfo=UTC))
     assert due == datetime(2026, 12, 26, hour, tzinfo=UTC)
 
 
@@ -186,17 +189,17 @@ def test_a_status_of_0_alone_is_not_a_pass(
     result: str, status: str, recorded: str | None, outcome: str
 ) -> None:
     shown = {"Result": result, "ExecMainStatus": status}
-    assert cli_schedule._last("Sat", shown, recorded) == f"last Sat: {outcome}"
+    assert cli_schedule._describe_last_run("Sat", shown, recorded) == f"last Sat: {outcome}"
 
 
 def test_a_day_that_is_left_out_is_recorded_as_that_and_for_that_run_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    always = Pause.of("2000-01-01..2999-01-01")
+    always = Pause.parse("2000-01-01..2999-01-01")
     wanted = odd(tmp_path).model_copy(update={"pauses": (always,)})
     (tmp_path / "blackstart-weekly.service").write_text(service(wanted, "python"))
-    monkeypatch.setattr(systemd, "directory", lambda: tmp_path)
+    monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
     began = datetime.now(UTC)
     assert CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"]).exit_code == 0
-    assert schedule_result.outcome_since(wanted, began) == f"no drill on that day ({always})"
+    assert schedule_result.outcome_since(wanted, began) == f"skipped (--except {always})"
     assert schedule_result.outcome_since(wanted, began + timedelta(days=7)) is None
