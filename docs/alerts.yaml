@@ -10,11 +10,11 @@ groups:
         expr: blackstart_drill_verdict{verdict="unproven"} == 1
         for: 7d
         annotations:
-          summary: "{{ $labels.site }}: {{ $labels.scenario }} has proven nothing for a week"
+          summary: "{{ $labels.site }}: {{ $labels.scenario }} has been unproven for a week"
       - alert: RecoveryTooSlow
         expr: blackstart_drill_recovery_seconds > blackstart_drill_budget_seconds
         annotations:
-          summary: "{{ $labels.site }}: {{ $labels.scenario }} was back only after its budget (RTO)"
+          summary: "{{ $labels.site }}: {{ $labels.scenario }} missed its recovery time objective"
       - alert: ProofTooOld
         expr: time() - blackstart_drill_last_pass_timestamp_seconds > 90 * 86400
         annotations:
@@ -22,8 +22,20 @@ groups:
       - alert: FindingOverdue
         expr: time() > blackstart_findings_next_due_timestamp_seconds
         annotations:
-          summary: "{{ $labels.site }}: a finding should have been mended by now"
+          summary: "{{ $labels.site }}: a finding is overdue"
       - alert: VerifyNoGo
         expr: blackstart_verify_decision{decision="no-go"} == 1
         annotations:
-          summary: "{{ $labels.site }}: no go for {{ $labels.act }}"
+          summary: "{{ $labels.site }}: NO-GO for {{ $labels.act }}"
+      - alert: WatchNoGo
+        expr: blackstart_watch_decision{decision="no-go"} == 1
+        annotations:
+          summary: "{{ $labels.site }}: the nightly watch decided NO-GO"
+      - alert: WatchMissed
+        expr: time() > blackstart_watch_deadline_timestamp_seconds
+        annotations:
+          summary: "{{ $labels.site }}: the nightly watch missed a run"
+      - alert: WatchCannotNotify
+        expr: blackstart_watch_undelivered_notifications > 0
+        annotations:
+          summary: "{{ $labels.site }}: the nightly watch could not deliver a notification"

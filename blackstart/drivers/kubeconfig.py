@@ -107,7 +107,7 @@ class _CredentialFiles:
     checked: Checked
 
     def file_for(self, entry: Entry, key: str, *, private: bool = False) -> Path | None:
-        """Return a file with the content of ``key``. As in kubectl, embedded data overrides a path."""
+        """Return a file with the content of ``key``; embedded data overrides a path."""
         data = _string_value(entry, f"{key}-data")
         if not data:
             return self.referenced_file(entry, key, private=private)
@@ -195,7 +195,7 @@ class _Kubeconfig:
                 yield _string_value(item, "name"), entry
 
     def _server_endpoint(self, context: str) -> tuple[str, int] | None:
-        """Return the IP address and port of a context's server, or ``None`` if it has a host name."""
+        """Return the IP address and port of a context's server; ``None`` for a host name."""
         clusters = dict(self._entries("cluster"))
         cluster = clusters.get(_string_value(self.find_entry("context", context), "cluster"), {})
         try:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from datetime import date
+from datetime import UTC, date, datetime
 from typing import Any
 
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring.metrics import DECISIONS, Decided
+from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.table import overdue
 from blackstart.reports.history.record import History
@@ -33,20 +34,41 @@ ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
     "overdue": ("sensor", "Findings overdue", {"state_class": "measurement"}),
 }
 """The platform, display name and further configuration of each entity, by its state key."""
+WATCH_ENTITIES: Mapping[str, tuple[str, str, Payload]] = {
+    "watch": ("sensor", "Nightly watch", {"device_class": "enum", "options": list(DECISIONS)}),
+    "watch_deadline": ("sensor", "Watch deadline", {"device_class": "timestamp"}),
+}
+"""The additional entities of a site that has a nightly watch."""
 
 
-def messages(
-    inventory: Inventory, history: History, book: Book, decided: Decided | None, today: date
+def messages(  # noqa: PLR0913 - one parameter per source of results
+    inventory: Inventory,
+    history: History,
+    book: Book,
+    decided: Decided | None,
+    today: date,
+    *,
+    watch: WatchState | None = None,
 ) -> Mapping[str, Payload]:
     """Return the payloads by topic: the discovery messages first, then the state."""
     state = _state_payload(inventory, history, book, decided, today)
+    state |= dict.fromkeys(WATCH_ENTITIES)  # they remain in Home Assistant after watch disable
+    entities = dict(ENTITIES)
+    if watch is not None:
+        entities |= WATCH_ENTITIES
+        state["watch"] = DECISION_WORDS[watch.verdict or Verdict.UNPROVEN]
+        state["watch_deadline"] = watch.deadline.isoformat() if watch.deadline else None
+        if watch.verdict is Verdict.FAIL or watch.list_malfunctions(datetime.now(UTC)):
+            state["problem"] = "ON"
     topic = f"blackstart/{inventory.site}/state"
-    return {**dict(_discovery_messages(inventory.site, topic)), topic: state}
+    return {**dict(_discovery_messages(inventory.site, topic, entities)), topic: state}
 
 
-def _discovery_messages(site: str, topic: str) -> Iterator[tuple[str, Payload]]:
+def _discovery_messages(
+    site: str, topic: str, entities: Mapping[str, tuple[str, str, Payload]]
+) -> Iterator[tuple[str, Payload]]:
     node = f"blackstart_{site}"
-    for key, (kind, name, more) in ENTITIES.items():
+    for key, (kind, name, more) in entities.items():
         yield (
             f"{DISCOVERY}/{kind}/{node}/{key}/config",
             {

@@ -15,6 +15,7 @@ from typing import Any
 
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
+from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
 from blackstart.reports.findings.book import Book
 from blackstart.reports.findings.table import overdue
 from blackstart.reports.history.record import History, Line
@@ -107,6 +108,36 @@ def metrics(
                 [(act, decided.at.timestamp())],
             ),
         ]
+    return "".join(str(gauge) for gauge in gauges if gauge.series)
+
+
+def watch_metrics(watch: WatchState | None) -> str:
+    """Return the metrics of a site's nightly watch; empty if it has never run."""
+    if watch is None or watch.verdict is None or watch.last_run is None:
+        return ""
+    site, decision = {"site": watch.site}, DECISION_WORDS[watch.verdict]
+    gauges = (
+        Gauge(
+            "blackstart_watch_decision",
+            "1 for the decision of the nightly watch, which includes the latest twins.",
+            [({**site, "decision": it}, float(it == decision)) for it in DECISIONS],
+        ),
+        Gauge(
+            "blackstart_watch_last_run_timestamp_seconds",
+            "When the nightly watch last ran.",
+            [(site, watch.last_run.timestamp())],
+        ),
+        Gauge(
+            "blackstart_watch_deadline_timestamp_seconds",
+            "The time after which the next run of the nightly watch counts as missed.",
+            [(site, watch.deadline.timestamp())] if watch.deadline else [],
+        ),
+        Gauge(
+            "blackstart_watch_undelivered_notifications",
+            "The number of notifications that are waiting to be sent again.",
+            [(site, len(watch.outbox))],
+        ),
+    )
     return "".join(str(gauge) for gauge in gauges if gauge.series)
 
 

@@ -12,11 +12,13 @@ import click
 from blackstart.directories import VERIFIED
 from blackstart.errors import BlackstartError, UsageError, not_installed
 from blackstart.model.inventory import Inventory
+from blackstart.model.verdict import Verdict
 from blackstart.monitoring.home_assistant import messages
-from blackstart.monitoring.metrics import Decided, last_decision, metrics
+from blackstart.monitoring.metrics import Decided, last_decision, metrics, watch_metrics
+from blackstart.monitoring.watch.state import WatchState, read_state, state_file
 from blackstart.reports.findings.book import Book, current
 from blackstart.reports.history.record import History, history
-from blackstart.reports.history.status import Status
+from blackstart.reports.history.status import Headline, Status
 from blackstart.reports.history.verifications import (
     log_file,
     read_log,
@@ -36,7 +38,13 @@ PRIVATE = 0o600
 
 def write(inventory: Inventory, drills: Path, file: Path) -> None:
     """Write the metrics atomically. Raises ``OSError`` or ``BlackstartError``."""
-    put(metrics(*_load_results(inventory, drills)), file, mode=READABLE)
+    put(render_metrics(inventory, drills), file, mode=READABLE)
+
+
+def render_metrics(inventory: Inventory, drills: Path) -> str:
+    """Return the site's metrics as text. Raises ``OSError`` or ``BlackstartError``."""
+    watch, _ = _read_watch_state(inventory.site)
+    return metrics(*_load_results(inventory, drills)) + watch_metrics(watch)
 
 
 def write_page(
@@ -49,6 +57,13 @@ def write_page(
 
     ``inventory_files`` maps each additional site to its inventory file, for printed commands.
     """
+    put(render_page(inventories, drills, inventory_files), file, mode=PRIVATE)
+
+
+def render_page(
+    inventories: Iterable[Inventory], drills: Path, inventory_files: Mapping[str, str] | None = None
+) -> str:
+    """Return the status page as HTML; the arguments are those of ``write_page``."""
     from blackstart.reports.history.page import page
 
     now, files = datetime.now(UTC), inventory_files or {}
@@ -56,7 +71,7 @@ def write_page(
         read_status(it, history(it, drills, now.date()), drills, files.get(it.site))
         for it in inventories
     ]
-    put(page(sites, now), file, mode=PRIVATE)
+    return page(sites, now)
 
 
 def read_status(
@@ -77,8 +92,22 @@ def read_status(
         from blackstart.power.page import file_of, predicted_failure
 
         power = predicted_failure(file_of(drills, inventory.site))
-    today = datetime.now(UTC).date()
-    return Status(inventory, past, book, verified, errors, drills, today, power, inventory_file)
+    now = datetime.now(UTC)
+    watch, watch_error = _read_watch_state(inventory.site)
+    errors += [watch_error] if watch_error else []
+    malfunctions = watch.list_malfunctions(now) if watch else []
+    notices = [Headline(Verdict.UNPROVEN, "UNPROVEN", *it) for it in malfunctions]
+    return Status(
+        inventory, past, book, verified, errors, drills, now.date(), power, inventory_file, notices
+    )
+
+
+def _read_watch_state(site: str) -> tuple[WatchState | None, str]:
+    """Return the state of the site's nightly watch, if any, and the error in reading it."""
+    try:
+        return read_state(site), ""
+    except (UsageError, OSError) as error:
+        return None, str(error)
 
 
 def log_verification(inventory: Inventory, document: Mapping[str, Any]) -> None:
@@ -94,12 +123,15 @@ def log_verification(inventory: Inventory, document: Mapping[str, Any]) -> None:
 
 
 def tell_declared(inventory: Inventory, drills: Path) -> None:
-    """Publish to the destinations in the inventory. Errors are printed, never raised."""
+    """Publish to the destinations in the inventory. Errors are printed, never raised.
+
+    A site with a nightly watch gets a status page even without ``page:``, beside the watch's state.
+    """
     if inventory.metrics is not None:
         file = Path(inventory.metrics).expanduser()
         _run_or_print_error("could not write the metrics", lambda: write(inventory, drills, file))
-    if inventory.page is not None:
-        shown = Path(inventory.page).expanduser()
+    if inventory.page is not None or state_file(inventory.site).exists():
+        shown = status_page_file(inventory)
         _run_or_print_error(
             "could not write the status page", lambda: write_page([inventory], drills, shown)
         )
@@ -111,11 +143,17 @@ def tell_declared(inventory: Inventory, drills: Path) -> None:
         )
 
 
+def status_page_file(inventory: Inventory) -> Path:
+    """Return the inventory's ``page:`` file, or else the default one of the nightly watch."""
+    return Path(inventory.page or state_file(inventory.site).with_suffix(".html")).expanduser()
+
+
 def _publish_to_mqtt(inventory: Inventory, drills: Path, reference: str) -> None:
     from blackstart.drivers.mqtt import publish
 
     url = resolve(reference, None).get_secret_value()
-    publish(url, messages(*_load_results(inventory, drills)))
+    watch, _ = _read_watch_state(inventory.site)
+    publish(url, messages(*_load_results(inventory, drills), watch=watch))
 
 
 def _load_results(

@@ -18,7 +18,8 @@ from blackstart.loader.inventory import load
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import publish as monitoring
-from blackstart.monitoring.metrics import Gauge, last_decision, metrics
+from blackstart.monitoring.metrics import Gauge, last_decision, metrics, watch_metrics
+from blackstart.monitoring.watch.state import WatchState
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.book import Book, current
 from blackstart.reports.history.record import history
@@ -80,7 +81,10 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     document = {"act": "reboot:pve1", "decision": "no-go", "taken_at": "2026-02-01T00:00:00+00:00"}
     (folder / "rack.json").write_text(json.dumps(document))
     past = history(rack, folder / "drills", TODAY)
-    return metrics(rack, past, book, last_decision(folder / "rack.json"), TODAY)
+    ran = datetime(2026, 2, 1, tzinfo=UTC)
+    watch = WatchState(site="rack", verdict=Verdict.FAIL, last_run=ran, deadline=ran)
+    decided = last_decision(folder / "rack.json")
+    return metrics(rack, past, book, decided, TODAY) + watch_metrics(watch)
 
 
 def test_each_drill_has_its_verdict_recovery_and_last_proof(text: str) -> None:
@@ -111,7 +115,7 @@ def test_findings_and_the_last_verify(text: str) -> None:
 def test_names_follow_the_conventions(text: str) -> None:
     """Base units, no type in a name, and none of the endings that other types have."""
     for name in parsed(text):
-        assert re.fullmatch(r"blackstart_(drill|findings|verify)_[a-z_]+", name)
+        assert re.fullmatch(r"blackstart_(drill|findings|verify|watch)_[a-z_]+", name)
         assert not re.search(r"_(total|count|sum|bucket|gauge|ms|minutes|hours|days)$", name)
 
 

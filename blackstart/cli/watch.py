@@ -1,0 +1,353 @@
+"""``blackstart watch``: run ``verify`` every night, and notify when the result changes."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+
+from blackstart.cli.options import INVENTORY
+from blackstart.errors import BlackstartError, Unproven, UsageError
+from blackstart.invocation import command_line, module_command
+from blackstart.loader.inventory import load
+from blackstart.model.inventory import Inventory
+from blackstart.model.subjects import hosts_with_login
+from blackstart.model.verdict import Verdict
+from blackstart.monitoring import publish, systemd
+from blackstart.monitoring.message import Message
+from blackstart.monitoring.notify import DRILLS, send_message
+from blackstart.monitoring.schedule import cron_command, reject_environment_secrets
+from blackstart.monitoring.watch.fingerprint import Fingerprint, read_fingerprints
+from blackstart.monitoring.watch.run import RunOptions, run_watch
+from blackstart.monitoring.watch.state import (
+    DECISION_WORDS,
+    DIRECTORY,
+    DamagedState,
+    WatchState,
+    lock_state,
+    read_state,
+    state_file,
+)
+from blackstart.monitoring.watch.timer import install_watch_timer, installed_directory, watch_unit
+from blackstart.monitoring.watch.timing import DEFAULT_TIME, due_and_deadline, format_time, next_run
+from blackstart.monitoring.watch.twins import ALWAYS, POLICIES
+from blackstart.secrets import resolve
+from blackstart.signals import child_environment, interrupting, run_to_its_end
+from blackstart.ui.output import console
+from blackstart.ui.terminal import count, print_line
+
+F = TypeVar("F", bound=Callable[..., Any])
+CLOCK_POLL_S = 30.0
+"""How often ``serve`` reads the clock, which may jump when the machine is suspended."""
+SCHEDULE = click.option(
+    "--on",
+    "calendar",
+    default=DEFAULT_TIME,
+    show_default=True,
+    metavar="TIME",
+    help="When to run: a local time of day, or a systemd.time(7) expression such as 'Mon 05:00'.",
+)
+
+
+def _add_twin_options(command: F) -> F:
+    options = (
+        click.option(
+            "--twin",
+            type=click.Choice(POLICIES),
+            is_flag=False,
+            flag_value=ALWAYS,
+            help="Also boot a twin of each node: in every run (--twin alone), once a week, or "
+            "when the node's kernel, packages or /etc have changed.",
+        ),
+        click.option("--twin-limit", metavar="SIZE", help="Passed to verify --twin."),
+        click.option("--twin-cache", metavar="DIR", help="Passed to verify --twin."),
+    )
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+@click.group()
+def watch() -> None:
+    """Run verify every night, and notify when the result changes.
+
+    Each run updates the status page, the metrics and Home Assistant. A notification goes to the
+    inventory's "notify:" destinations only if the decision changed, a finding is new, fixed or
+    overdue, or a run was missed. The watch only reads from your hosts.
+    """
+
+
+@watch.command()
+@INVENTORY
+@SCHEDULE
+@_add_twin_options
+def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
+    """Install a systemd timer for the watch, and verify the site once as the baseline.
+
+    Results are stored below the current directory. Run this again to change the options.
+
+    \b
+      blackstart watch enable --inventory home.yaml
+      blackstart watch enable --inventory home.yaml --on 05:00 --twin weekly,changed
+    """
+    file = Path(inventory_file).absolute()
+    inventory = _load_real_site(file)
+    command = _build_run_command(file, calendar, twin)
+    reject_environment_secrets(inventory)
+    _check_destinations(inventory)
+    if not systemd.is_running():
+        raise UsageError(
+            f"this machine does not run systemd; use {command_line('watch serve')}, or have cron "
+            f"run this at {calendar}: {cron_command(str(Path.cwd()), command)}"
+        )
+    _enter_watch_directory(inventory.site)
+    install_watch_timer(inventory.site, calendar, command)
+    # The timer has neither an ssh agent nor a terminal, so the baseline must work without them.
+    environment = child_environment()
+    environment.pop("SSH_AUTH_SOCK", None)
+    subprocess.run([*command, "--baseline"], env=environment, stdin=subprocess.DEVNULL, check=False)
+    _print("enabled", f"{watch_unit(inventory.site)}.timer; results are stored in {Path.cwd()}")
+    _print("page", str(publish.status_page_file(inventory).absolute()))
+    if os.geteuid() != 0:
+        _print("note", "the timer stops when you log out; to keep it on: loginctl enable-linger")
+    if inventory.notify is None or not inventory.notify.to:
+        _print("note", "no notifications will be sent: add notify: to the inventory")
+    else:
+        _print("next", command_line("watch test", inventory=file))
+
+
+@watch.command()
+@INVENTORY
+@click.option(
+    "--on",
+    "calendar",
+    metavar="TIME",
+    help="The schedule on which cron starts this command, so that a missed run is noticed.",
+)
+@_add_twin_options
+@click.option("--baseline", is_flag=True, hidden=True)
+def run(inventory_file: str, calendar: str | None, baseline: bool, **twin: str | None) -> None:
+    """Run the watch once, now: verify, notify about changes, and publish the results.
+
+    Exit code 0: go; 1: no-go; 2: the inventory or the command line has an error; 3: unproven.
+    """
+    file = Path(inventory_file).absolute()
+    twin_options = _check_twin_options(twin)
+    if calendar is not None:
+        due_and_deadline(calendar, datetime.now(UTC))
+    try:
+        inventory = load(file)
+    except UsageError:
+        inventory = None  # run_watch reports this to the destinations of the previous run
+    if inventory is not None:
+        _reject_rack(inventory)
+        _enter_watch_directory(inventory.site)
+    options = RunOptions(file, calendar, twin["twin"], twin_options, baseline)
+    result = run_watch(options, _read_site_fingerprints)
+    if result.notification is not None:
+        _print("changes", f"{result.notification.title}\n{result.notification.body}")
+    elif not baseline:
+        _print("changes", "none since the previous run, so there is no new notification")
+    _print_state(result.state)
+    verdict = result.state.verdict or Verdict.UNPROVEN
+    sys.exit(UsageError.exit_code if inventory is None else verdict.exit_code)
+
+
+@watch.command()
+@INVENTORY
+def status(inventory_file: str) -> None:
+    """Show the last and the next run, and whether the watch itself is working.
+
+    Exit code 0: the watch is working, whatever it decided; 1: its timer is stopped, a run was
+    missed, verify could not run, or a notification is undelivered; 3: it has not run yet.
+    """
+    site = load(Path(inventory_file)).site
+    _enter_watch_directory(site)
+    stopped = False
+    if systemd.is_installed(watch_unit(site)):
+        timer = f"{watch_unit(site)}.timer"
+        stopped = systemd.read_properties(timer, "ActiveState").get("ActiveState") != "active"
+        if stopped:
+            _print("problem", f"the timer {timer} is stopped, so the watch will not run", "red")
+            _print("fix", shlex.join([*systemd.systemctl_prefix(), "enable", "--now", timer]))
+    state = read_state(site)
+    if state is None:
+        raise Unproven(
+            f"no watch of {site} has run in {Path.cwd()}; start one: {command_line('watch enable')}"
+        )
+    _print_state(state)
+    sys.exit(int(stopped or bool(state.list_malfunctions(datetime.now(UTC)))))
+
+
+@watch.command(name="test")
+@INVENTORY
+def send_test(inventory_file: str) -> None:
+    """Send a test notification. The exit code is 1 if a destination did not accept it."""
+    inventory = load(Path(inventory_file))
+    if inventory.notify is None or not inventory.notify.to:
+        raise UsageError("the inventory has no destination; add notify: as in docs/watch.md")
+    title = f"TEST {inventory.site}: notifications from blackstart work"
+    results = send_message(inventory.notify.to, Message(Verdict.PASS, title, "This is a test."))
+    for reference, delivery in results.items():
+        if not delivery.error:
+            _print("sent", f"a test notification to {reference} ({delivery.service})")
+    sys.exit(int(any(it.error for it in results.values())))
+
+
+@watch.command()
+@INVENTORY
+def disable(inventory_file: str) -> None:
+    """Remove the watch's timer and state. The findings and the history of verify are kept."""
+    inventory = load(Path(inventory_file))
+    site, unit = inventory.site, watch_unit(inventory.site)
+    _enter_watch_directory(site)
+    if not systemd.is_installed(unit) and not state_file(site).exists():
+        raise UsageError(f"the watch of {site} is not enabled for this user")
+    with lock_state(site):
+        if systemd.is_installed(unit):
+            systemd.remove_timer(unit)
+        with suppress(DamagedState):
+            for queued in (read_state(site) or WatchState(site=site)).outbox:
+                _print("not sent", f"{queued.title}\n{queued.body}", "yellow")
+        for suffix in (".json", ".html", ".lock"):
+            (DIRECTORY / f"{site}{suffix}").unlink(missing_ok=True)
+    publish.tell_declared(inventory, DRILLS)
+    _print("disabled", f"the watch of {site}")
+
+
+@watch.command()
+@INVENTORY
+@SCHEDULE
+@_add_twin_options
+@click.option(
+    "--listen",
+    default="127.0.0.1:8080",
+    show_default=True,
+    metavar="ADDRESS:PORT",
+    help="Where to serve the status page. There is no login.",
+)
+@click.option(
+    "--allow-host",
+    multiple=True,
+    metavar="NAME",
+    help="A host name by which the page may be requested, besides localhost and IP addresses.",
+)
+def serve(
+    inventory_file: str, calendar: str, listen: str, allow_host: tuple[str, ...], **twin: str | None
+) -> None:
+    """Run the watch in the foreground and serve the status page, as in a container.
+
+    This needs no systemd. It verifies the site at startup and then on schedule. The paths are /
+    (the status page), /metrics and /health.
+    """
+    from blackstart.monitoring.watch.server import serving_status
+
+    file = Path(inventory_file).absolute()
+    inventory = _load_real_site(file)
+    command = _build_run_command(file, calendar, twin)
+    _check_destinations(inventory)
+    _enter_watch_directory(inventory.site)
+    with lock_state(inventory.site):
+        pass  # fail now, not at night, if the directory is not writable
+    with (
+        interrupting(),
+        suppress(KeyboardInterrupt),
+        serving_status(listen, file, allow_host) as url,
+    ):
+        _print("serving", f"the status page of {inventory.site} at {url}")
+        while True:
+            run_to_its_end(command)
+            _sleep_until(next_run(calendar, datetime.now(UTC)))
+
+
+def _sleep_until(moment: datetime) -> None:
+    while (remaining_s := (moment - datetime.now(UTC)).total_seconds()) > 0:
+        time.sleep(min(remaining_s, CLOCK_POLL_S))
+
+
+def _load_real_site(file: Path) -> Inventory:
+    inventory = load(file)
+    _reject_rack(inventory)
+    return inventory
+
+
+def _reject_rack(inventory: Inventory) -> None:
+    if inventory.rack is not None:
+        raise UsageError(
+            "the watch is for your own site, not for the practice rack; name yours with --inventory"
+        )
+
+
+def _enter_watch_directory(site: str) -> None:
+    """Change to the working directory of the site's timer, so that all commands share one state."""
+    directory = installed_directory(site)
+    if directory is not None and directory.is_dir():
+        os.chdir(directory)
+
+
+def _check_twin_options(twin: Mapping[str, str | None]) -> tuple[str, ...]:
+    """Validate the twin's options, and return those for ``verify``. Raises ``UsageError``."""
+    from blackstart.cli.verify_twin import take_twin_options
+
+    take_twin_options({**twin, "shell": False})
+    cache = twin["twin_cache"] and Path(twin["twin_cache"]).expanduser().absolute()
+    values = {"--twin-limit": twin["twin_limit"], "--twin-cache": cache}
+    return tuple(f"{option}={value}" for option, value in values.items() if value)
+
+
+def _build_run_command(file: Path, calendar: str, twin: Mapping[str, str | None]) -> list[str]:
+    """Validate the options, and return the command of each scheduled run. Raises ``UsageError``."""
+    due_and_deadline(calendar, datetime.now(UTC))
+    policy = [f"--twin={twin['twin']}"] if twin["twin"] else []
+    options = [f"--inventory={file}", f"--on={calendar}", *policy, *_check_twin_options(twin)]
+    return module_command("blackstart", "watch", "run", *options)
+
+
+def _check_destinations(inventory: Inventory) -> None:
+    """Raise an error now for a destination that could never be notified. Nothing is sent."""
+    from blackstart.drivers.notify import service_name
+
+    if inventory.notify is not None:
+        for reference in inventory.notify.to:
+            if service_name(resolve(reference, None).get_secret_value()) == "unknown":
+                raise UsageError(f"{reference} does not contain a URL that Apprise recognises")
+        if inventory.notify.alive is not None:
+            resolve(inventory.notify.alive, None)
+
+
+def _read_site_fingerprints(inventory: Inventory) -> Mapping[str, Fingerprint]:
+    """Read the fingerprints of a site's hosts; login problems are left for ``verify`` to report."""
+    from blackstart.access import ssh_runner
+
+    with suppress(BlackstartError), ssh_runner(inventory) as runner:
+        return read_fingerprints(runner, hosts_with_login(inventory))
+    return {}
+
+
+def _print_state(state: WatchState) -> None:
+    if state.verdict is not None and state.last_run is not None:
+        word = DECISION_WORDS[state.verdict].upper()
+        failed = sum(it.verdict is Verdict.FAIL for it in state.problems)
+        when = format_time(state.last_run)
+        _print("watch", f"{word} for {state.site} on {when}, with {count(failed, 'open finding')}")
+    for host, twin in state.twins.items():
+        if twin.booted is None:
+            _print("twin", f"the last attempt booted no twin of {host}; the next run tries again")
+        else:
+            _print("twin", f"a twin of {host} was last booted on {format_time(twin.booted)}")
+    for summary, detail in state.list_malfunctions(datetime.now(UTC)):
+        _print("problem", f"{summary}. {detail}", "red")
+    _print("next run", format_time(state.due) if state.due else "none is scheduled")
+
+
+def _print(label: str, text: str, style: str = "") -> None:
+    print_line(console(None), label, text, style)

@@ -1,0 +1,124 @@
+"""Compare the findings of this run with those that the watch has already reported."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import date
+
+from blackstart.model.finding import Finding, Severity
+from blackstart.model.inventory import Acceptance
+from blackstart.model.verdict import Verdict
+
+_MEASUREMENT = re.compile(
+    r"\b[0-9a-f]{12,}\b"  # the ID of a container or a boot
+    r"|\b(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)\b"
+    r"|(?<![\w./@:-])(?!\d+\.\d+\.\d+\.\d+)-?\d[\w.:+-]*"  # a number, but not a name or an address
+    r"(?: ?(?:%|[KMGT]i?B|(?:second|minute|min|hour|day|week|month|year|time|ms|s|h)s?)(?!\w))?"
+)
+
+
+@dataclass
+class Comparison:
+    """The differences between the findings that were reported before and those of this run.
+
+    Attributes:
+        problems: The findings to remember as reported.
+        changed: Failures that replace a different failure of the same check and target.
+        gone: Earlier failures whose check no longer runs or no longer applies.
+        readable: Findings that were unproven and can be checked again.
+        accepted: Earlier findings that the inventory now accepts; they cause no notification.
+    """
+
+    problems: list[Finding] = field(default_factory=list)
+    new: list[Finding] = field(default_factory=list)
+    changed: list[Finding] = field(default_factory=list)
+    unproven: list[Finding] = field(default_factory=list)
+    fixed: list[Finding] = field(default_factory=list)
+    gone: list[Finding] = field(default_factory=list)
+    readable: list[Finding] = field(default_factory=list)
+    accepted: list[Finding] = field(default_factory=list)
+
+    @property
+    def has_news(self) -> bool:
+        """Whether any finding appeared, changed or was resolved."""
+        return any((self.new, self.changed, self.unproven, self.fixed, self.gone, self.readable))
+
+
+def mask_measurements(text: str) -> str:
+    """Replace numbers, dates and IDs, so that "91% full" and "92% full" compare equal."""
+    return _MEASUREMENT.sub("#", text)
+
+
+def compare_findings(
+    reported: Sequence[Finding],
+    findings: Sequence[Finding],
+    accept: Sequence[Acceptance],
+    today: date,
+) -> Comparison:
+    """Classify each finding as new, fixed or unchanged since it was ``reported``.
+
+    A failure that cannot be checked in this run is neither fixed now nor new when it reappears.
+    """
+    current = [it for it in findings if _is_reportable(it) and not it.accepted_by(accept, today)]
+    before, now = set(map(_signature, reported)), set(map(_signature, current))
+    appeared = [it for it in current if _signature(it) not in before]
+    newly_failing = {it.key for it in appeared if it.verdict is Verdict.FAIL}
+    result, replaced = Comparison(problems=current), set()
+    for old in (it for it in reported if _signature(it) not in now):
+        same_key = [it for it in findings if it.key == old.key]
+        if old.accepted_by(accept, today):
+            result.accepted.append(old)
+        elif old.verdict is Verdict.UNPROVEN:
+            if not same_key and _is_hidden(old, same_key, findings):
+                result.problems.append(old)
+            else:
+                result.readable.append(old)
+        elif old.key in newly_failing:
+            replaced.add(old.key)
+        elif _is_hidden(old, same_key, findings):
+            result.problems.append(old)
+        elif any(it.not_applicable is None for it in same_key):
+            result.fixed.append(old)
+        else:
+            result.gone.append(old)
+    for finding in appeared:
+        if finding.verdict is Verdict.UNPROVEN:
+            result.unproven.append(finding)
+        else:
+            (result.changed if finding.key in replaced else result.new).append(finding)
+    return result
+
+
+def _is_reportable(finding: Finding) -> bool:
+    """Return whether a finding is a failure, or an unproven check that could block a reboot."""
+    if finding.verdict is Verdict.UNPROVEN:
+        return finding.severity is Severity.CRITICAL
+    return finding.verdict is Verdict.FAIL
+
+
+def _signature(finding: Finding) -> tuple[str, ...]:
+    """Return what identifies a problem across runs.
+
+    One check can fail for several reasons on one target, so a failure includes its text. The reason
+    for an unproven result varies from run to run (timed out, refused) and is ignored.
+    """
+    text = mask_measurements(finding.problem) if finding.verdict is Verdict.FAIL else ""
+    return *finding.key, finding.verdict, finding.severity, text
+
+
+def _is_hidden(old: Finding, same_key: Sequence[Finding], findings: Sequence[Finding]) -> bool:
+    """Return whether this run could not check an earlier finding.
+
+    If a host is down, the checks of the guests and services that were discovered on it are absent
+    rather than unproven.
+    """
+    if same_key:
+        return any(it.verdict is Verdict.UNPROVEN for it in same_key)
+    names = {old.target, *old.touches}
+    return any(
+        it.check == old.check or (it.because is not None and it.because.name in names)
+        for it in findings
+        if it.verdict is Verdict.UNPROVEN
+    )

@@ -1,0 +1,161 @@
+"""Compose the notification about what changed since the watch's previous run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from blackstart.invocation import command_line
+from blackstart.model.act import REBOOT, Act
+from blackstart.model.finding import Finding, Severity
+from blackstart.model.inventory import Inventory
+from blackstart.model.printable import printable
+from blackstart.model.verdict import Verdict
+from blackstart.monitoring.message import LINE, TITLE, Message, shorten
+from blackstart.monitoring.watch.compare import Comparison, mask_measurements
+from blackstart.monitoring.watch.fingerprint import Fingerprint, describe_changes
+from blackstart.monitoring.watch.state import DECISION_WORDS, WatchState
+from blackstart.monitoring.watch.timing import format_time
+from blackstart.monitoring.watch.twins import is_twin_finding
+
+MAX_ITEMS = 5
+"""How many findings, hosts or changes of one kind are listed; the rest are counted."""
+
+
+@dataclass
+class News:
+    """What one run found out, apart from the new state.
+
+    Attributes:
+        overdue: A line for each finding that has become overdue.
+        notices: Sentences about the watch itself, such as a missed run.
+        host_changes: Lines that say what changed on the affected hosts.
+    """
+
+    findings: Comparison = field(default_factory=Comparison)
+    overdue: list[str] = field(default_factory=list)
+    notices: list[str] = field(default_factory=list)
+    host_changes: list[str] = field(default_factory=list)
+
+
+def compose_notification(before: WatchState, after: WatchState, news: News) -> Message | None:
+    """Return the notification about a run, or ``None`` if nothing changed."""
+    verdict, previous = after.verdict or Verdict.UNPROVEN, before.verdict or Verdict.PASS
+    new_error = mask_measurements(after.error) != mask_measurements(before.error)
+    compared = news.findings
+    if verdict is previous and not any((compared.has_news, news.overdue, news.notices, new_error)):
+        return None
+    lines = [f"The watch could not run verify: {after.error}"] if after.error else []
+    lines += _list_findings("New", compared.new, with_fix=True)
+    lines += _list_findings("Changed", compared.changed, with_fix=True)
+    if verdict is Verdict.FAIL and previous is not verdict:
+        announced = (*compared.new, *compared.changed)
+        blockers = (it for it in compared.problems if _is_blocker(it) and it not in announced)
+        lines += _list_findings("Still open", blockers, with_fix=True)
+    lines += _list_findings("Could not check", compared.unproven)
+    lines += _list_findings("Fixed", compared.fixed)
+    lines += _list_findings("No longer applies", compared.gone)
+    lines += _list_findings("Accepted in the inventory", compared.accepted)
+    lines += _limit([f"Overdue: {it}" for it in news.overdue])
+    lines += _list_findings("Checked again, was unproven", compared.readable)
+    lines += ["The watch can run verify again"] * bool(before.error and not after.error)
+    lines += news.notices
+    word = DECISION_WORDS[verdict].upper()
+    result = f"The result is {'still ' * (verdict is before.verdict)}{word}"
+    if before.verdict not in (None, verdict):
+        result += f"; it was {DECISION_WORDS[previous].upper()}"
+    title = f"{word} {after.site}: {lines[0] if lines else result}"
+    lines += [f"{result}.", *news.host_changes]
+    body = [printable(it if it.startswith("  ") else shorten(it, LINE)) for it in lines]
+    if verdict is not Verdict.PASS or compared.new:
+        command = command_line("verify", inventory=after.inventory)
+        twin = " --twin" * any(map(is_twin_finding, compared.problems))
+        body.append(f"Details: {command}{twin}")
+    return Message(verdict, shorten(printable(title), TITLE), "\n".join(body))
+
+
+def _is_blocker(finding: Finding) -> bool:
+    return finding.verdict is Verdict.FAIL and finding.severity is Severity.CRITICAL
+
+
+def _list_findings(label: str, findings: Iterable[Finding], *, with_fix: bool = False) -> list[str]:
+    """Return a line for each finding, critical ones first; those with one cause share a line."""
+    by_text: dict[str, Finding] = {}
+    for finding in sorted(findings, key=lambda it: it.severity is not Severity.CRITICAL):
+        text = finding.because.problem if finding.because else finding.problem
+        if finding.because is None and finding.target not in text:
+            text = f"{finding.target}: {text}"
+        by_text.setdefault(text, finding)
+    lines = []
+    for text, finding in list(by_text.items())[:MAX_ITEMS]:
+        lines.append(f"{label}{' (warning)' * (finding.severity is Severity.WARNING)}: {text}")
+        fix = (finding.because.fix if finding.because else "") or finding.fix
+        if with_fix and fix and len(fix) <= LINE and "\n" not in fix:  # never cut a command
+            lines.append(f"  fix: {fix}")
+    if len(by_text) > MAX_ITEMS:
+        lines.append(f"  and {len(by_text) - MAX_ITEMS} more")
+    return lines
+
+
+def _limit(items: Sequence[str]) -> list[str]:
+    rest = len(items) - MAX_ITEMS
+    return [*items[:MAX_ITEMS], *[f"and {rest} more"] * (rest > 0)]
+
+
+def affects_host(finding: Finding, host: str, inventory: Inventory) -> bool:
+    """Return whether a finding is about a host or about something that its reboot takes down."""
+    if host in inventory.nodes:
+        return finding.is_touched_by(Act(kind=REBOOT, node=host).touches(inventory))
+    return finding.is_touched_by(frozenset({host}))
+
+
+def describe_host_changes(
+    inventory: Inventory, before: WatchState, now: Mapping[str, Fingerprint], compared: Comparison
+) -> list[str]:
+    """Describe what changed on the hosts that have a new or a fixed finding.
+
+    A host with a new finding is compared with its last good run. A host that has only fixes, or
+    has never had a good run, is compared with the previous run.
+    """
+    worse = (*compared.new, *compared.changed, *compared.unproven)
+    better = (*compared.fixed, *compared.gone)
+    hosts = [host for host in now if host in before.latest]
+
+    def hosts_of(findings: Iterable[Finding]) -> Iterator[str]:
+        for finding in findings:
+            direct = [it for it in hosts if finding.is_touched_by(frozenset({it}))]
+            yield from direct or (it for it in hosts if affects_host(finding, it, inventory))
+
+    got_worse = dict.fromkeys(hosts_of(worse))
+    affected = list(got_worse | dict.fromkeys(hosts_of(better)))
+    if worse and not got_worse:  # a finding about the whole site: any change may be its cause
+        got_worse = dict.fromkeys(it for it in hosts if now[it].digest != before.latest[it].digest)
+        affected = list(got_worse | dict.fromkeys(affected))
+    lines: list[str] = []
+    for host in affected[:MAX_ITEMS]:
+        good = before.good.get(host) if host in got_worse else None
+        lines += _describe_host(host, good, before.latest[host], now[host])
+    if len(affected) > MAX_ITEMS:
+        lines.append(f"Changes on {len(affected) - MAX_ITEMS} more hosts are not listed.")
+    return lines
+
+
+def _describe_host(
+    host: str, good: Fingerprint | None, previous: Fingerprint, now: Fingerprint
+) -> Iterator[str]:
+    """Yield the changes on one host, with those since the previous run first."""
+    baseline = good or previous
+    since = f"since the {'last good' if good else 'previous'} run ({format_time(baseline.at)})"
+    changes, recent = describe_changes(baseline, now), describe_changes(previous, now)
+    complete = baseline.is_complete and now.is_complete
+    if any(changes.values()):
+        yield f"Changed on {host} {since}:"
+    elif complete:
+        yield f"The kernel, packages and /etc of {host} have not changed {since}."
+    for part, items in changes.items():
+        if items:
+            newest = set(recent[part])
+            ordered = sorted(items, key=newest.__contains__, reverse=True)
+            yield f"  {part}: {', '.join(shorten(it, TITLE) for it in _limit(ordered))}"
+    if not complete:
+        yield f"Some of the kernel, packages and /etc of {host} could not be compared."

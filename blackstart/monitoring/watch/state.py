@@ -1,0 +1,158 @@
+"""Store what the watch needs between runs, in ``reports/watch/SITE.json``."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from datetime import datetime
+from pathlib import Path
+
+from pydantic import AwareDatetime, Field
+
+from blackstart.directories import VERIFIED
+from blackstart.errors import Unproven, UsageError
+from blackstart.model.finding import Finding
+from blackstart.model.inventory import Notify
+from blackstart.model.observed import Record
+from blackstart.model.verdict import Verdict
+from blackstart.monitoring.watch.fingerprint import Fingerprint
+from blackstart.monitoring.watch.timing import format_time
+from blackstart.safety.private import private_directory, write_private
+
+FORMAT = 1
+DIRECTORY = VERIFIED.parent / "watch"
+DECISION_WORDS = {Verdict.PASS: "go", Verdict.FAIL: "no-go", Verdict.UNPROVEN: "unproven"}
+
+
+class DamagedState(UsageError):
+    """The watch's state file cannot be parsed."""
+
+
+class TwinResult(Record):
+    """The latest twin findings of one host.
+
+    Attributes:
+        booted: When a twin of the host was last booted; ``None`` if the last attempt booted none.
+        digest: The digest of the host's fingerprint at that time.
+    """
+
+    booted: AwareDatetime | None = None
+    digest: str = ""
+    findings: tuple[Finding, ...] = ()
+
+
+class QueuedMessage(Record):
+    """A notification that has not yet reached every destination.
+
+    ``delivered`` has the references of the destinations that it has reached.
+    """
+
+    at: AwareDatetime
+    verdict: Verdict
+    title: str
+    body: str
+    delivered: tuple[str, ...] = ()
+
+
+class WatchState(Record):
+    """Everything that the watch remembers about one site.
+
+    Attributes:
+        inventory: The absolute path of the inventory.
+        notify: The inventory's destinations, used when the inventory no longer loads.
+        calendar: The schedule; ``None`` if the watch has only been run by hand.
+        deadline: The time after which the run that is ``due`` counts as missed.
+        verdict: The last run's decision, including earlier twin results.
+        error: Why the last run could not run ``verify``; empty if it could.
+        problems: The failed and unproven findings that have already been reported.
+        overdue: The ID and due date of each overdue finding that has already been reported.
+        latest: Each host's most recent fingerprint.
+        good: Each host's fingerprint from the last run in which it had no critical finding.
+    """
+
+    format: int = Field(default=FORMAT, ge=1, le=FORMAT)
+    site: str
+    inventory: str = ""
+    notify: Notify | None = None
+    calendar: str | None = None
+    due: AwareDatetime | None = None
+    deadline: AwareDatetime | None = None
+    last_run: AwareDatetime | None = None
+    verdict: Verdict | None = None
+    error: str = ""
+    problems: tuple[Finding, ...] = ()
+    overdue: tuple[str, ...] = ()
+    twins: dict[str, TwinResult] = Field(default_factory=dict)
+    latest: dict[str, Fingerprint] = Field(default_factory=dict)
+    good: dict[str, Fingerprint] = Field(default_factory=dict)
+    outbox: tuple[QueuedMessage, ...] = ()
+
+    def describe_missed_run(self, now: datetime) -> str:
+        """Return a sentence about the scheduled run that was missed; empty if none was."""
+        if self.due is None or self.deadline is None or now <= self.deadline:
+            return ""
+        return f"The watch missed its run on {format_time(self.due)}"
+
+    def list_malfunctions(self, now: datetime) -> list[tuple[str, str]]:
+        """Return a summary and a detail for each way in which the watch itself is not working."""
+        malfunctions = []
+        if missed := self.describe_missed_run(now):
+            malfunctions.append((missed, "The results may be out of date."))
+        if self.error:
+            malfunctions.append(("The watch could not run verify", self.error))
+        if self.outbox:
+            detail = f"{len(self.outbox)} in the queue; the oldest is: {self.outbox[0].title}"
+            malfunctions.append(("The watch could not deliver a notification", detail))
+        return malfunctions
+
+
+def state_file(site: str) -> Path:
+    """Return the path of a site's state file."""
+    return DIRECTORY / f"{site}.json"
+
+
+def read_state(site: str) -> WatchState | None:
+    """Read a site's state; return ``None`` if the watch has never run.
+
+    Raises ``DamagedState``, ``UsageError`` for a newer format, or ``OSError``.
+    """
+    file = state_file(site)
+    try:
+        content = file.read_bytes()
+        if json.loads(content)["format"] > FORMAT:
+            raise UsageError(f"{file} was written by a newer version of blackstart; upgrade it")
+        return WatchState.model_validate_json(content)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except (ValueError, LookupError, TypeError) as error:
+        raise DamagedState(f"{file} is damaged; the next run of the watch replaces it") from error
+
+
+def find_site_of_inventory(inventory_file: Path) -> str | None:
+    """Return the site that was last watched with this inventory file, without loading the file."""
+    for file in sorted(DIRECTORY.glob("*.json"), key=lambda it: it.stat().st_mtime, reverse=True):
+        with suppress(UsageError, OSError):
+            state = read_state(file.stem)
+            if state is not None and state.inventory == str(inventory_file):
+                return state.site
+    return None
+
+
+def write_state(state: WatchState) -> None:
+    """Write a site's state atomically. Raises ``OSError``."""
+    private_directory(DIRECTORY)
+    write_private(state_file(state.site), state.model_dump_json(exclude_none=True) + "\n")
+
+
+@contextmanager
+def lock_state(site: str) -> Iterator[None]:
+    """Lock a site's state for the block. Raises ``Unproven`` if another run holds the lock."""
+    private_directory(DIRECTORY)
+    with state_file(site).with_suffix(".lock").open("a") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Unproven(f"the watch of {site} is already running; wait for it to end") from None
+        yield
