@@ -1,0 +1,182 @@
+"""The k3s driver against a real kube-apiserver and etcd, set up with the commands of docs/k3s.md.
+
+The responses are also compared with the constants and schemas that the rack's stand-in is held to.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+import requests
+
+from blackstart.collect.k3s import look_at_k3s
+from blackstart.drivers.k3s import K3sServers
+from blackstart.drivers.kubeconfig import read_login
+from blackstart.drivers.tls import TlsLook
+from blackstart.errors import Rejected, TimedOut, Unreachable
+from tests.contract.k3s_apiserver import ADMIN_TOKEN, START_S, control_plane
+from tests.contract.k3s_cluster import await_that
+from tests.contract.test_k3s_standin import (
+    CANNOT_LIST,
+    NODE_LIST,
+    UNAUTHORIZED,
+    VERSION_INFO,
+    fits,
+)
+from tests.unit.drivers.sshd import free_port
+from tests.unit.drivers.tls_server import Authority
+
+MANUAL = Path(__file__).parents[2] / "docs/k3s.md"
+TIMES = dict.fromkeys(("lastHeartbeatTime", "lastTransitionTime"), "2026-01-01T00:00:00Z")
+pytestmark = pytest.mark.timeout(600)
+
+
+def node(name, address, ready, *, roles=(), cordoned=False, disk_pressure="False"):
+    reason = {"True": "KubeletReady", "Unknown": "NodeStatusUnknown"}[ready]
+    labels = {f"node-role.kubernetes.io/{role}": "true" for role in roles}
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": name, "labels": labels},
+        "spec": {"unschedulable": cordoned},
+        "status": {
+            "conditions": [
+                {"type": "DiskPressure", "status": disk_pressure, **TIMES},
+                {"type": "Ready", "status": ready, "reason": reason, **TIMES},
+            ],
+            "addresses": [
+                {"type": "InternalIP", "address": address},
+                {"type": "Hostname", "address": name},
+            ],
+        },
+    }
+
+
+NODES = [
+    node("k3s1", "127.0.0.1", "True", roles=("etcd", "control-plane")),
+    node("k3s2", "192.0.2.72", "Unknown"),
+    node("k3s3", "2001:db8::73", "True", cordoned=True, disk_pressure="True"),
+]
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory):
+    with control_plane(tmp_path_factory.mktemp("apiserver")) as running:
+        listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": NODES})
+        running.kubectl("create", "--validate=false", "-f", "-", stdin=listed)
+        yield running
+
+
+@pytest.fixture(scope="module")
+def token(plane):
+    """The token that the manual's commands create."""
+    text = MANUAL.read_text().replace("\\\n", "")
+    commands = re.findall(r"^    kubectl (.*)", text, re.MULTILINE)
+    return [plane.kubectl(*shlex.split(it)) for it in commands][-1]
+
+
+def get(plane, path, token):
+    return requests.get(
+        f"https://127.0.0.1:{plane.port}{path}",
+        headers={"Authorization": f"Bearer {token}"} if token else {},
+        verify=str(plane.authority.ca),
+        timeout=30,
+    )
+
+
+def test_the_manuals_account_can_read_all_facts(plane, token):
+    with plane.api(token) as api:
+        facts = look_at_k3s(api, TlsLook(), timeout_s=60)
+    reported = json.loads(plane.kubectl("version", "-o", "json"))["serverVersion"]["gitVersion"]
+    assert facts.version.value == reported
+    assert [
+        (it.name, it.ready, it.why, it.addresses, it.roles, it.cordoned, it.full)
+        for it in facts.nodes.value
+    ] == [
+        ("k3s1", True, "KubeletReady", ("127.0.0.1",), ("control-plane", "etcd"), False, False),
+        ("k3s2", False, "NodeStatusUnknown", ("192.0.2.72",), (), False, False),
+        ("k3s3", True, "KubeletReady", ("2001:db8::73",), (), True, True),
+    ]
+    server = facts.servers["k3s1"]
+    assert (server.failing.value, server.verified.value) == ((), True)
+    assert server.carried.value == ("127.0.0.1",)
+
+
+@pytest.mark.parametrize("path", ["/api/v1/pods", "/api/v1/secrets", "/metrics"])
+def test_the_manuals_account_can_read_nothing_else(plane, token, path):
+    assert get(plane, path, token).status_code == 403
+
+
+def test_the_real_responses_fit_the_schemas_of_the_stand_in(plane, token):
+    assert fits(NODE_LIST, get(plane, "/api/v1/nodes", token).json()) == []
+    assert fits(VERSION_INFO, get(plane, "/version", token).json()) == []
+    for path in ("/api/v1/nodes", "/readyz", "/version"):
+        assert get(plane, path, None).json() == UNAUTHORIZED
+
+
+def test_a_wrong_token_is_rejected(plane):
+    with plane.api("wrong") as api:
+        with pytest.raises(Rejected, match="k3s1: 401 Unauthorized; the token is wrong"):
+            api.nodes()
+        with pytest.raises(Rejected, match="401"):
+            api.failing("k3s1")
+
+
+def test_an_account_without_the_role_reads_health_but_no_nodes(plane, monkeypatch):
+    monkeypatch.setattr("blackstart.drivers.k3s.RETRY_PAUSES_S", ())
+    plane.kubectl("create", "namespace", "b")
+    plane.kubectl("-n", "b", "create", "serviceaccount", "lind")
+    with plane.api(plane.kubectl("-n", "b", "create", "token", "lind")) as api:
+        assert api.failing("k3s1") == ()
+        with pytest.raises(Rejected, match=re.escape(f"k3s1: 403 {CANNOT_LIST}")):
+            api.nodes()
+
+
+@pytest.mark.parametrize("kind", ["token", "certificate"])
+def test_a_kubeconfig_written_by_kubectl_logs_in(plane, token, kind, tmp_path):
+    credentials = [f"--token={token}"]
+    if kind == "certificate":
+        pem = plane.authority.issue(tmp_path)  # its common name, and so the user, is "endpoint"
+        credentials = [f"--client-certificate={pem}", f"--client-key={pem}", "--embed-certs"]
+        plane.kubectl(
+            *shlex.split("create clusterrolebinding tls --clusterrole=blackstart --user=endpoint")
+        )
+    servers = {"k3s1": ("127.0.0.1", plane.port)}
+    file = plane.write_kubeconfig(f"{kind}.yaml", *credentials)
+    login = read_login(file, None, servers.values(), checked=lambda it, _: it, directory=tmp_path)
+    api = K3sServers(servers, token=login.token, ca=login.ca, identity=login.identity)
+    try:
+        assert [it.name for it in api.nodes()] == ["k3s1", "k3s2", "k3s3"]
+    finally:
+        api.close()
+
+
+def test_a_server_that_is_down_is_skipped(plane, token):
+    with plane.api(token, down=free_port()) as api:
+        assert len(api.nodes()) == len(NODES)
+        with pytest.raises(Unreachable):
+            api.failing("down")
+
+
+def test_a_server_with_another_ca_is_not_trusted(plane, token, tmp_path):
+    other = Authority.make(tmp_path, "other CA")
+    api = K3sServers({"k3s1": ("127.0.0.1", plane.port)}, token=token, ca=other.ca)
+    with pytest.raises(Unreachable, match="certificate verify failed"):
+        api.nodes()
+    api.close()
+
+
+def test_without_etcd_the_server_is_not_ready_and_lists_no_stale_nodes(plane, token, monkeypatch):
+    """This stops etcd for good, so it is the last test of the module."""
+    with plane.api(token) as api:
+        assert len(api.nodes()) == len(NODES)
+    plane.stop("etcd")
+    with plane.api(ADMIN_TOKEN) as api:
+        await_that(lambda: any("etcd" in it for it in api.failing("k3s1")), START_S)
+        monkeypatch.setattr("blackstart.drivers.k3s.READ_S", 1.0)
+        with pytest.raises((Unreachable, TimedOut)):
+            api.nodes()
