@@ -1,0 +1,72 @@
+"""The commands of docs/install.md, run with the real uv and pipx.
+
+They download packages, so they run only if ``BLACKSTART_TEST_INSTALL`` is set.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests import wheel
+
+EXAMPLE_URL = "https://git.example.org/blackstart"
+COMMANDS = re.findall(
+    r"^    ((?:uv tool|pipx) install .*)",
+    (wheel.ROOT / "docs/install.md").read_text(),
+    re.MULTILINE,
+)
+IDS = [f"{it.split()[0]}-{'git' if EXAMPLE_URL in it else 'clone'}" for it in COMMANDS]
+
+
+def test_the_manual_has_both_installers_with_both_sources():
+    assert sorted(IDS) == ["pipx-clone", "pipx-git", "uv-clone", "uv-git"]
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.skipif(
+    not os.environ.get("BLACKSTART_TEST_INSTALL"),
+    reason="downloads packages: set BLACKSTART_TEST_INSTALL=1",
+)
+@pytest.mark.parametrize("command", COMMANDS, ids=IDS)
+def test_the_installed_command_verifies_a_host_without_the_source(command: str, tmp_path: Path):
+    if shutil.which(installer := command.partition(" ")[0]) is None:
+        pytest.skip(f"needs {installer}: pip install {installer}")
+    clone, programs, work = tmp_path / "clone", tmp_path / "bin", tmp_path / "work"
+    environment = wheel.environment() | {
+        "UV_TOOL_DIR": str(tmp_path / "tools"),
+        "UV_TOOL_BIN_DIR": str(programs),
+        "UV_PYTHON": sys.executable,
+        "UV_PYTHON_DOWNLOADS": "never",
+        "PIPX_HOME": str(tmp_path / "tools"),
+        "PIPX_BIN_DIR": str(programs),
+        "PIPX_MAN_DIR": str(tmp_path / "man"),
+    }
+
+    def run(arguments, directory, codes=(0,)):
+        done = subprocess.run(
+            arguments, cwd=directory, env=environment, capture_output=True, text=True, check=False
+        )
+        assert done.returncode in codes, done.stdout + done.stderr
+        return done.stdout
+
+    run(["git", "clone", "--quiet", "--depth=1", wheel.ROOT.as_uri(), clone], tmp_path)
+    work.mkdir()
+    arguments = shlex.split(command.replace(EXAMPLE_URL, clone.as_uri()))
+    run(arguments, work if EXAMPLE_URL in command else clone)
+    shutil.rmtree(clone)
+
+    run([programs / "blackstart", "verify", "localhost", "--json=decision.json"], work, (0, 1, 3))
+    findings = json.loads((work / "decision.json").read_text())["findings"]
+    assert any(it["verdict"] == "pass" and "not_applicable" not in it for it in findings)
+    python = (programs / "blackstart").resolve().with_name("python")
+    script = "import apprise, paho.mqtt, blackstart.cli.watch as it; print(it.__file__)"
+    assert run([python, "-c", script], work).startswith(str(tmp_path / "tools"))
