@@ -178,8 +178,8 @@ def test_datasets_are_mounted_at_boot(host: str, host_boots: HostBoots) -> None:
         raise Unproven(f"cannot tell whether {', '.join(scripts)} mounts {wrong[0].source} at boot")
     expect(
         not wrong,
-        "ZFS datasets that were mounted by hand will not be mounted at boot: "
-        f"{', '.join(item.source for item in wrong)}",
+        f"ZFS dataset {', '.join(item.source for item in wrong)} will not be mounted at boot: it "
+        "has canmount=noauto",
         evidence=(facts.unmounted_datasets.source, facts.mounted.source),
         fix="; ".join(f"zfs set canmount=on {quote(item.source)}" for item in wrong),
     )
@@ -295,7 +295,7 @@ def test_nothing_serves_from_a_login(host: str, host_boots: HostBoots) -> None:
         raise Unproven(f"cannot tell whether {', '.join(maybe)} starts {description} at boot")
     boot.expect(
         not found.left,
-        f"servers that were started by hand will not start at boot: {description}",
+        f"started by hand, and will not start at boot: {description}",
         fix="write a systemd unit for each server with [Install] WantedBy=multi-user.target, and "
         "enable it",
     )
@@ -336,8 +336,7 @@ def test_settings_are_written(host: str, host_boots: HostBoots) -> None:
         found = tuple(it for it in found if it.kind != "card" or it.text in unwritten)
     expect(
         not found,
-        "settings that were made by hand and not saved will be lost at the next boot: "
-        f"{'; '.join(item.text for item in found)}",
+        f"set by hand, and lost at the next boot: {'; '.join(item.text for item in found)}",
         evidence=facts.unwritten.source,
         fix="; ".join(
             dict.fromkeys(

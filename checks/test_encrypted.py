@@ -220,8 +220,7 @@ def test_no_encrypted_volume_waits_for_a_person(host: str, host_boots: HostBoots
             )
         expect(
             False,
-            "encrypted volumes that were unlocked by hand and are not in crypttab will stay "
-            f"locked at boot: {names}",
+            f"{names} will stay locked at boot: unlocked by hand, and not in crypttab",
             evidence=(*cited(host, [line for line, _ in by_hand]), facts.crypttab.source),
             fix="add the volume to /etc/crypttab, with nofail and a key that is available at boot",
         )

@@ -242,8 +242,8 @@ def test_network_mount_is_not_required(
     wrong = [line for line, source in sources.items() if mounting.is_from_network(source)]
     boot.expect(
         not wrong,
-        "network mounts are required at boot, so the boot hangs or fails if their server is "
-        f"down: {', '.join(line.path for line in wrong)}",
+        f"the boot requires {', '.join(line.path for line in wrong)}, so it hangs or fails if the "
+        "file server is down",
         lines=wrong,
         fix=mounting.remedy(wrong, boot.facts),
         touches=_inventory_mount_names(inventory, host, wrong),
@@ -379,7 +379,7 @@ def test_disk_is_named_by_what_it_is(host: str, host_boots: HostBoots) -> None:
     found += [f"{entry.name} uses {entry.device}" for entry in locked]
     expect(
         not found,
-        f"device names may refer to other disks after a reboot: {'; '.join(found)}",
+        f"{'; '.join(found)}, and such a name may be a different disk after a reboot",
         evidence=cited(host, (*lines, *locked)),
         fix="replace the device name with UUID=..., as shown by: lsblk -o NAME,UUID,LABEL",
     )
@@ -415,7 +415,7 @@ def test_required_device_is_there(host: str, host_boots: HostBoots) -> None:
     ]
     expect(
         not wrong,
-        "the next boot will wait for a device that does not exist: "
+        "the boot would wait for a missing device: "
         f"{', '.join(f'{spec} ({line.path})' for line, spec in wrong)}",
         evidence=(*cited(host, (line for line, _ in wrong)), facts.devices.source),
         fix="correct the fstab line (for swap with a random key, use /dev/mapper/NAME), or add "

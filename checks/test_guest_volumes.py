@@ -271,8 +271,8 @@ def test_devices_are_passed_through_by_a_lasting_name(
             moving.append(f"{key} {host}")
     expect(
         not moving,
-        f"{guest} uses device names that may change after a reboot or a hardware change: "
-        f"{', '.join(moving)}",
+        f"{guest} uses {', '.join(moving)}, which may be a different device after a reboot or a "
+        "hardware change",
         evidence=where_configured(proxmox, row),
         fix="use the name in /dev/disk/by-id, /dev/dri/by-path or /dev/serial/by-id; map PCI and "
         f"USB devices (Datacenter > Resource Mappings), then qm set {row.vmid} --KEY mapping=NAME",

@@ -355,8 +355,7 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
     ]
     expect(
         not wrong,
-        "interfaces that are up now will stay down after a reboot: "
-        f"{', '.join(stanza.name for stanza in wrong)}",
+        f"up now, but will stay down after a reboot: {', '.join(stanza.name for stanza in wrong)}",
         evidence=cited(host, wrong),
         fix="; ".join(dict.fromkeys(map(_interface_autostart_fix, wrong))),
     )
@@ -364,8 +363,8 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boots: HostBoots) -
     gone = [stanza for stanza in passing if stanza.fate == "gone"]
     expect(
         not gone,
-        "interfaces are configured only under /run, which is emptied at boot: "
-        f"{', '.join(it.name for it in gone)}",
+        f"the configuration of {', '.join(it.name for it in gone)} exists only under /run, which "
+        "is emptied at boot",
         evidence=cited(host, gone),
         fix="; ".join(dict.fromkeys(map(_persist_config_fix, gone))),
     )
@@ -475,8 +474,8 @@ def test_bridge_ports_are_pinned(machine: str, host_boots: HostBoots) -> None:
     loose = sorted(it for it in (ports & hardware) - pinned if not FIXED.fullmatch(it))
     expect(
         not loose,
-        "NIC names in a bridge or bond are not pinned, and may change with new hardware or a new "
-        f"kernel: {', '.join(loose)}",
+        f"the NIC name of bridge or bond port {', '.join(loose)} is not pinned, and may change "
+        "with new hardware or a new kernel",
         evidence=(facts.pinned_names.source, facts.interfaces.source),
         fix=_pin_nic_names_fix(loose, facts),
     )

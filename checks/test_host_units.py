@@ -334,8 +334,8 @@ def test_no_unit_file_waits_for_a_reload(host: str, host_boots: HostBoots) -> No
     stale = [unit.name for unit in boot.units if unit.stale]
     boot.expect(
         not stale,
-        "unit files changed and were not reloaded, so a reboot would apply untested changes: "
-        f"{_format_name_list(stale)}",
+        f"{_format_name_list(stale)} changed on disk without a reload, so a reboot would apply "
+        "untested changes",
         fix="systemctl daemon-reload, then restart the changed services and check that they work",
     )
 

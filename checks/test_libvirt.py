@@ -176,8 +176,8 @@ def test_images_are_on_the_host_itself(
     names = dict.fromkeys(domain.name for domain, _ in remote)
     expect(
         not remote,
-        f"{', '.join(names)} would stay off if network storage is not up when libvirt starts: "
-        f"{', '.join(path for _, path in remote)}",
+        f"{', '.join(names)} would start from {', '.join(path for _, path in remote)}, and stay "
+        "off if that network storage is not up yet",
         evidence=(asked.disks.source, mounts.source),
         fix="with the guest off, copy the image to a local disk and update its path "
         f"({_virsh_edit_commands(inventory, libvirt_host, [it for it, _ in remote])}); or start "

@@ -304,8 +304,9 @@ def test_no_mount_hangs(host: str, host_boots: HostBoots) -> None:
     wrong = [path for path in shares if value_of(facts.content).get(path) == "no answer"]
     expect(
         not wrong,
-        "a network mount does not respond, so a shutdown may wait many minutes to unmount it: "
-        + ", ".join(f"{path} ({shares[path]})" for path in wrong),
+        "no response from "
+        + ", ".join(f"{path} ({shares[path]})" for path in wrong)
+        + ", so a shutdown may wait many minutes to unmount it",
         evidence=facts.content.source,
         fix="bring the server back before this host goes down; if both must go down, shut down "
         "this host first",

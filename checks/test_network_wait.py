@@ -74,7 +74,7 @@ def _expect_network_wait(
         names = [IFUPDOWN_WAITER]
     expect(
         bool(waiting),
-        f"nothing waits for the network at boot, so these may start too early: {', '.join(who)}",
+        f"{', '.join(who)} may start too early: nothing waits for the network at boot",
         evidence=(*(f"ssh {host}: {line}" for line in evidence), facts.units.source),
         fix=_network_wait_fix(names[0] if names else "", facts),
     )

@@ -122,8 +122,8 @@ def test_thin_pools_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
     }
     expect(
         not full,
-        f"LVM thin pools are nearly full on {hypervisor}, which can damage their volumes: "
-        f"{', '.join(full.values())}",
+        f"LVM thin pool nearly full on {hypervisor}: {', '.join(full.values())}; a full pool can "
+        "damage its volumes",
         evidence=pools.source,
         fix="; ".join(
             f"lvextend -L +SIZE {it}, or lvextend --poolmetadatasize +SIZE {it}" for it in full
@@ -186,9 +186,10 @@ def test_directory_store_on_a_mount_says_so(
     ]
     expect(
         not silent,
-        f"if a mount fails, {hypervisor} would write to the empty directory, because "
-        "is_mountpoint is not set for storage "
-        + ", ".join(f"{store.name} ({store.path} is on {at})" for store, at in silent),
+        "storage "
+        + ", ".join(f"{store.name} ({store.path} is on {at})" for store, at in silent)
+        + f" lacks is_mountpoint, so {hypervisor} would write to an empty directory if the mount "
+        "fails",
         evidence=(proxmox.stores.source, host.mounts.source),
         fix="; ".join(f"pvesm set {it.name} --is_mountpoint {quote(at)}" for it, at in silent),
     )
@@ -232,8 +233,9 @@ def test_no_store_comes_from_a_guest(
                 behind[store.name] = serving[server]
     expect(
         not behind,
-        f"{hypervisor} uses storage that guests serve, so it is missing when guests start at boot: "
-        + ", ".join(f"{store} from {guest}" for store, guest in behind.items()),
+        f"{hypervisor} gets "
+        + ", ".join(f"storage {store} from guest {guest}" for store, guest in behind.items())
+        + ", so that storage is missing when guests start at boot",
         evidence=tuple(sources),
         fix="serve the storage from a machine that starts without the cluster",
         touches=tuple(behind.values()),
@@ -272,8 +274,9 @@ def test_network_store_is_known_without_a_resolver(
     boot = host_boots.get(hypervisor)
     expect(
         not unknown,
-        f"{hypervisor} needs DNS at boot, when DNS may still be down, to resolve "
-        + ", ".join(f"{server} for storage {named[server]}" for server in unknown),
+        f"{hypervisor} must resolve "
+        + ", ".join(f"{server} for storage {named[server]}" for server in unknown)
+        + " at boot, when DNS may still be down",
         evidence=(proxmox.stores.source, names.source),
         fix=f"add the name to /etc/hosts on {hypervisor} (the server of an existing storage "
         "cannot be changed)",
