@@ -1,4 +1,4 @@
-"""The public names of ``blackstart``, for scenarios and an owner's own faults."""
+"""The public names of ``blackstart``, for scenarios and custom faults."""
 
 from blackstart.drill import Drill
 from blackstart.errors import Unproven
@@ -9,6 +9,7 @@ from blackstart.faults.cpu_load import load_cpu
 from blackstart.faults.disk import fill_disk
 from blackstart.faults.guest_reboot import reboot_guest
 from blackstart.faults.guest_stop import stop_guest
+from blackstart.faults.hard_reset import hard_reset
 from blackstart.faults.image_sync import ImportEnd, sync_images
 from blackstart.faults.lease_renewal import everyone_renews, renew_lease
 from blackstart.faults.memory import memory_share, memory_until_oom
@@ -80,6 +81,7 @@ __all__ = [
     "files_restored",
     "fill_disk",
     "guests_boot",
+    "hard_reset",
     "has_booted",
     "hosts_return",
     "kill_service",

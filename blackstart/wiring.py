@@ -49,6 +49,7 @@ from blackstart.drivers.power import PreferredPower
 from blackstart.drivers.practice_ups import RackUps
 from blackstart.drivers.reachability import Reachability
 from blackstart.drivers.redfish import Controller, RedfishPower
+from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsLook
 from blackstart.errors import DriverError
@@ -287,8 +288,14 @@ def _maas_api(inventory: Inventory, references: _References, closing: ExitStack)
 def _power(
     inventory: Inventory, references: _References, endpoints: Mapping[str, Endpoint]
 ) -> PowerControl:
-    """Every node's management controllers; Redfish is preferred."""
-    return PreferredPower((RedfishPower(_controllers(inventory, references)), IpmiPower(endpoints)))
+    """Return the driver for all BMCs and power switches. Redfish is preferred to IPMI."""
+    bmcs = (RedfishPower(_controllers(inventory, references)), IpmiPower(endpoints))
+    switches = [
+        create_switch(name, node.power_switch, references.text)
+        for name, node in inventory.nodes.items()
+        if node.power_switch is not None
+    ]
+    return PreferredPower(bmcs, switches)
 
 
 def _rack_ups(inventory: Inventory, references: _References) -> RackUps | None:

@@ -1,4 +1,4 @@
-"""Power through whichever protocol a machine's management controllers speak."""
+"""Chooses the driver that controls a machine's power: Redfish, IPMI or a power switch."""
 
 from __future__ import annotations
 
@@ -14,102 +14,109 @@ T = TypeVar("T")
 
 
 class PreferredPower:
-    """``PowerControl`` by the first driver whose controller answers and offers what is asked.
+    """A ``PowerControl`` that uses the first driver whose BMC responds and offers the operation.
 
-    A refusal is an answer, and so is another certificate than the expected one: the next protocol
-    would then speak to a stranger too. A command is sent through one driver only, which has
-    answered a question before: a command without an answer may have been carried out. Only one that
-    was not offered, and so not carried out, goes to the next.
+    A refusal does not lead to the next driver. Neither does an unexpected certificate, because the
+    next protocol would talk to the same untrusted device. A command is sent through only one
+    driver, which has just answered a query, because a command without a response may still have
+    been carried out. It goes to the next driver only if the first does not offer it.
+
+    A power switch is used only for a host without a BMC: it knows the state of the outlet, and not
+    that of the machine. ``by_protocol`` gives access to both.
     """
 
-    def __init__(self, drivers: Sequence[PowerControl]) -> None:
-        """The preferred one first."""
+    def __init__(
+        self, drivers: Sequence[PowerControl], switches: Sequence[PowerControl] = ()
+    ) -> None:
+        """Take the BMC drivers in order of preference, and the power switches."""
         self._drivers = tuple(drivers)
+        self._switches = tuple(switches)
 
     def supports(self, host: str) -> bool:
-        """Whether the inventory names any controller for this host."""
-        return bool(self._of(host))
+        """Return whether the inventory declares a BMC or a power switch for this host."""
+        return bool(self._drivers_for(host))
 
     def by_protocol(self, host: str) -> Mapping[str, PowerControl]:
-        """The drivers for this host, by protocol; the preferred one first."""
+        """Return this host's drivers by protocol, in order of preference."""
         return {
-            name: alone
-            for driver in self._drivers
-            for name, alone in driver.by_protocol(host).items()
+            protocol: single
+            for driver in (*self._drivers, *self._switches)
+            for protocol, single in driver.by_protocol(host).items()
         }
 
     def state(self, host: str) -> PowerState:
-        """``on`` or ``off``."""
-        return self._first(host, lambda driver: driver.state(host))
+        """Return whether the power is on or off."""
+        return self._query(host, lambda driver: driver.state(host))
 
     def power_cycle(self, host: str) -> None:
-        """Cut the power and restore it by one command."""
-        self._command(host, lambda driver: driver.power_cycle(host))
+        """Cut the power and restore it with one command."""
+        self._send_command(host, lambda driver: driver.power_cycle(host))
 
     def back_on_by(self, host: str) -> BackOn:
-        """What can switch the machine on again."""
-        return self._first(host, lambda driver: driver.back_on_by(host))
+        """Return whether a timer or a second command would switch the machine on again."""
+        return self._query(host, lambda driver: driver.back_on_by(host))
 
     def off_for(self, host: str, seconds: float) -> None:
-        """Cut the power; the controller restores it after ``seconds``."""
-        self._command(host, lambda driver: driver.off_for(host, seconds))
+        """Cut the power, and have the device's timer restore it after ``seconds``."""
+        self._send_command(host, lambda driver: driver.off_for(host, seconds))
 
     def off(self, host: str) -> None:
-        """Cut the power until ``power_on``."""
-        self._command(host, lambda driver: driver.off(host))
+        """Cut the power until ``power_on`` is called."""
+        self._send_command(host, lambda driver: driver.off(host))
 
     def power_on(self, host: str) -> None:
-        """Switch on; no error when it is on already."""
-        self._command(host, lambda driver: driver.power_on(host))
+        """Switch the power on. Does nothing if it is already on."""
+        self._send_command(host, lambda driver: driver.power_on(host))
 
     def restore_policy(self, host: str) -> str:
-        """What the machine does when mains power returns."""
-        return self._first(host, lambda driver: driver.restore_policy(host))
+        """Return what the machine does when mains power returns, as a Redfish value."""
+        return self._query(host, lambda driver: driver.restore_policy(host))
 
-    def _of(self, host: str) -> list[PowerControl]:
-        return [driver for driver in self._drivers if driver.supports(host)]
+    def _drivers_for(self, host: str) -> list[PowerControl]:
+        bmcs = [driver for driver in self._drivers if driver.supports(host)]
+        return bmcs or [switch for switch in self._switches if switch.supports(host)]
 
-    def _command(self, host: str, act: Callable[[PowerControl], None]) -> None:
-        """Send a command through the first driver that answers a question and offers it."""
-        known, failures = self._of(host), list[DriverError]()
-        for driver in known:
+    def _send_command(self, host: str, command: Callable[[PowerControl], None]) -> None:
+        """Send a command through the first driver that responds to a query and offers it."""
+        drivers, failures = self._drivers_for(host), list[DriverError]()
+        for driver in drivers:
             try:
-                if len(known) > 1:  # without an alternative it is not asked first
-                    _greet(driver, host)
+                if len(drivers) > 1:  # Without an alternative, the query would decide nothing.
+                    _require_response(driver, host)
             except Untrusted:
                 raise
             except (Unreachable, TimedOut) as error:
                 failures.append(error)
                 continue
             try:
-                act(driver)
+                command(driver)
                 return
             except NotOffered as error:
                 failures.append(error)
-        raise _none(host, failures)
+        raise _combine_failures(host, failures)
 
-    def _first(self, host: str, ask: Callable[[PowerControl], T]) -> T:
+    def _query(self, host: str, query: Callable[[PowerControl], T]) -> T:
         failures: list[DriverError] = []
-        for driver in self._of(host):
+        for driver in self._drivers_for(host):
             try:
-                return ask(driver)
+                return query(driver)
             except Untrusted:
                 raise
             except (Unreachable, TimedOut, NotOffered) as error:
                 failures.append(error)
-        raise _none(host, failures)
+        raise _combine_failures(host, failures)
 
 
-def _greet(driver: PowerControl, host: str) -> None:
-    """Raises ``DriverError`` when its controller is silent. A refusal is an answer."""
+def _require_response(driver: PowerControl, host: str) -> None:
+    """Raise ``DriverError`` if the BMC does not respond. A refusal counts as a response."""
     with suppress(Rejected):
         driver.state(host)
 
 
-def _none(host: str, failures: Sequence[DriverError]) -> DriverError:
-    """Why no driver did it."""
+def _combine_failures(host: str, failures: Sequence[DriverError]) -> DriverError:
+    """Return one error that explains why every driver failed."""
     if not failures:
-        return Rejected(f"{host}: the inventory names no management controller")
+        return Rejected(f"{host}: the inventory declares no BMC or power switch")
     if len(failures) > 1 and all(isinstance(it, NotOffered) for it in failures):
         return NotOffered("; ".join(map(str, failures)))
     failure = combine_errors(failures)

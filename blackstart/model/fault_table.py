@@ -1,7 +1,7 @@
 """The table of faults: what each applies to, and its effects on the rest of the site.
 
-Guards, judgements and the inventory ask this table and never compare names. A new fault is its own
-file and its row here; an owner's own fault registers its row.
+Guards, judgements and the inventory look up this table and never compare fault names. A new fault
+needs a module and a row here. A custom fault registers its own row.
 """
 
 from __future__ import annotations
@@ -14,26 +14,30 @@ from pydantic import AfterValidator
 from pydantic_core import PydanticKnownError
 
 Kind = Literal["nodes", "guests"]
-Need = Literal["out-of-band", "mounts", "shares", "compose", "ssh"]
-"""What the inventory must declare of a target before a fault can be done to it."""
+Need = Literal["out-of-band", "power-control", "mounts", "shares", "compose", "ssh"]
+"""What the inventory must declare for a fault's target. ``out-of-band`` is a BMC;
+``power-control`` is a BMC or a power switch."""
 
 
 @dataclass(frozen=True, slots=True)
 class FaultKind:
-    """One row of the table.
+    """The properties of one kind of fault: a row of the table.
 
-    ``module`` is the full name of its module, if that has ``CHANGES`` of its own: a journal may
-    contain these and their undo. ``steps`` names further classes of changes and undo actions.
-
-    ``reboots``: the machines that it takes down boot again. ``takes_all_down``: every machine of
-    the site goes down, each with its own consent. ``stays_off``: only the harness is sure to switch
-    its node on again, so a person must attend. ``kills``: on a node, the kernel kills a guest
-    for want of memory. ``beside``: it breaks nothing, and restores beside the running site.
-    ``cuts_network``: its changes always do, so a node without a controller needs a waiver.
-    ``fencing``: whether high availability may respond by resetting the node; with ``orderly`` the
-    node closes its watchdog first. ``reverted_by`` names the function that reverts it for a target;
-    without one, the actions of its plan do. ``runs`` is what an owner's own fault runs.
-    ``stops_guest``: its target is a guest that is shut down or rebooted.
+    Attributes:
+        module: The fault's module, if it defines ``CHANGES`` that a journal may contain.
+        steps: Further classes of changes and undo actions that a journal may contain.
+        reboots: The machines that the fault takes down boot again.
+        takes_all_down: Every machine of the site goes down, and each must consent.
+        kills: On a node, the kernel's OOM killer ends a guest.
+        beside: The fault breaks nothing; it restores backups beside the running site.
+        cuts_network: The fault disrupts the network, so a node without a BMC needs a waiver.
+        fencing: Whether high availability may respond by resetting the node. With ``orderly``,
+            the node closes its watchdog first.
+        reverted_by: The function that returns the fault's reverter for a target. Without one, the
+            undo actions of the plan revert the fault.
+        runs: The commands of a custom fault.
+        stays_off: Only blackstart is sure to switch the node on again, so a person must attend.
+        stops_guest: The target is a guest that is shut down or rebooted.
     """
 
     applies_to: tuple[Kind, ...]
@@ -61,11 +65,14 @@ SHIPPED: Mapping[str, FaultKind] = {
         _NODE, reboots=True, fencing="orderly", reverted_by="blackstart.faults.reboot:reboot"
     ),
     "power-cut": FaultKind(
-        _NODE, needs="out-of-band", reboots=True, reverted_by="blackstart.faults.reboot:power_cut"
+        _NODE, needs="power-control", reboots=True, reverted_by="blackstart.faults.reboot:power_cut"
+    ),
+    "hard-reset": FaultKind(
+        _NODE, reboots=True, reverted_by="blackstart.faults.hard_reset:hard_reset"
     ),
     "cold-start": FaultKind(
         _NODE,
-        needs="out-of-band",
+        needs="power-control",
         reboots=True,
         takes_all_down=True,
         reverted_by="blackstart.faults.cold_start:cold_start",
@@ -138,30 +145,31 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
 }
 UNKNOWN = FaultKind(_HOST)
-"""The row of an unknown fault: a journal may name one of another version."""
+"""The row for an unknown fault, which a journal of another version may name."""
 
 YIELDING = frozenset(
     {"service-kill", "cpu-load", "packet-loss", "nas-cut-off", "ups-shutdown", "power-history"}
+    | {"hard-reset"}
 )
-"""Owners could give these names to their own faults before we did; theirs takes the place."""
+"""Built-in fault names that a custom fault may reuse. The custom fault then takes precedence."""
 
 _own: dict[str, FaultKind] = {}
 
 
 def faults() -> Mapping[str, FaultKind]:
-    """Every fault by name: the shipped ones, then the owner's."""
+    """Return every fault by name: the built-in faults, then the custom ones."""
     return {**SHIPPED, **_own}
 
 
 def kind_of(name: str) -> FaultKind:
-    """The row of a fault; the most cautious one for an unknown name."""
+    """Return the row of a fault, or the most cautious row if the name is unknown."""
     return faults().get(name, UNKNOWN)
 
 
 def add(name: str, kind: FaultKind) -> None:
-    """Add the row of an owner's own fault. Raises ``ValueError`` for a name that is taken.
+    """Register a custom fault. Raises ``ValueError`` if its name is taken.
 
-    The same fault may come again: a module can be imported under two names.
+    Registering the same fault twice is allowed, because a module can be imported under two names.
     """
     if name in SHIPPED and name not in YIELDING:
         raise ValueError(f"'{name}' is a fault that blackstart ships; give yours another name")
@@ -170,11 +178,11 @@ def add(name: str, kind: FaultKind) -> None:
     _own[name] = kind
 
 
-def _known(name: str) -> str:
+def _check_fault_name(name: str) -> str:
     known = faults()
     if name not in known:
         raise PydanticKnownError("literal_error", {"expected": ", ".join(map(repr, known))})
     return name
 
 
-FaultName = Annotated[str, AfterValidator(_known)]
+FaultName = Annotated[str, AfterValidator(_check_fault_name)]

@@ -121,8 +121,8 @@ class FenceAgent(Part):
     """
 
     agent: Annotated[str, AfterValidator(_check_agent)]
-    options: dict[Identifier, OptionValue] = {}
-    secrets: dict[Identifier, Reference] = {}
+    options: dict[Identifier, OptionValue] = Field(default={})
+    secrets: dict[Identifier, Reference] = Field(default={})
 
     @model_validator(mode="after")
     def _check_option_names(self) -> "FenceAgent":
@@ -157,7 +157,7 @@ class PowerCommands(Part):
     off: ShellLine
     on: ShellLine
     status: ShellLine
-    secrets: dict[Identifier, Reference] = {}
+    secrets: dict[Identifier, Reference] = Field(default={})
 
     @property
     def hosts(self) -> tuple[str, ...]:

@@ -1,11 +1,14 @@
-"""Whether the harness can reach the target during the fault: out of band and by network."""
+"""Guards that blackstart can reach the target during a fault: by network and by power control."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from ipaddress import ip_address
 
+from blackstart.drivers.switches.base import switch_of
 from blackstart.errors import DriverError
+from blackstart.faults.outlets import SWITCHES
 from blackstart.model.census import is_undeclared
 from blackstart.model.circumstances import Here
 from blackstart.model.families import Ip, canonical
@@ -16,135 +19,139 @@ from blackstart.safety.guards.base import Pass, Request, Said, unseen
 
 
 class OutOfBandProven:
-    """A fault that needs the management controller requires an answer from it first."""
+    """Requires a response from the BMC or power switch, if the fault depends on it."""
 
     name = "out-of-band"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse when a controller is not declared, does not answer, or reports off."""
+        """Refuse if the BMC or power switch is not declared, does not respond or reports off."""
         plan = request.plan
         if not plan.needs_out_of_band:
-            return Pass("it is not needed")
+            return Pass("this fault needs no BMC or power switch")
         for host in plan.nodes_down or (plan.target,):
-            wrong = self._wrong(request, host)
-            if wrong is not None:
-                # Only a change of the network needs a controller and takes no node down.
-                cut = f"; {self.name} is the only way in when the network of {host} is cut"
-                return wrong if plan.nodes_down else f"{wrong}{cut}"
+            problem = self._find_problem(request, host)
+            if problem is not None:
+                # Only a network change needs a BMC without taking a node down.
+                cut = f"; a BMC is the only way in if the network of {host} is cut"
+                return problem if plan.nodes_down else f"{problem}{cut}"
         return None
 
-    def _wrong(self, request: Request, host: str) -> str | None:
-        power = request.site.power
-        if not power.supports(host):
-            return f"{host} declares no management controller (out_of_band, ipmi)"
+    def _find_problem(self, request: Request, host: str) -> str | None:
+        power, device = request.site.power, "BMC"
+        node = request.site.inventory.nodes.get(host)
+        has_only_switch = node is not None and node.power_switch and not node.controllers
+        if host in request.plan.parameters.get(SWITCHES, ()):
+            power, device = switch_of(power, host), "power switch"
+        elif has_only_switch or not power.supports(host):
+            return f"{host} declares no BMC (`out_of_band:` or `ipmi:`)"
         try:
             state = power.state(host)
         except DriverError as error:
-            return f"the management controller of {host} does not answer: {error}"
-        return None if state == "on" else f"the controller says that {host} is {state}"
+            return f"the {device} of {host} could not be read: {error}"
+        return (
+            None if state == "on" else f"the {device} of {host} reports that the power is {state}"
+        )
 
 
 class OwnPathSurvives:
-    """The harness must not run on what it breaks, nor reach it through that.
+    """Requires that blackstart neither runs on nor connects through what the fault takes down.
 
-    It uses addresses, so a resolver may go down, unless a management controller is declared by name
-    and every name server goes down with the fault.
+    blackstart connects by address, so name servers may go down. The exception is a BMC, or a power
+    switch without a timer, that is declared by name.
     """
 
     name = "own-path"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse when the harness, or a gateway it needs, is within the blast radius."""
+        """Refuse if this machine, or a gateway that it needs, is within the blast radius."""
         seen = request.site.circumstances.here()
         if seen.value is None:
             return unseen("the network of this machine", seen)
-        here, falling = seen.value, _addresses(request)
+        here, falling = seen.value, _names_going_down(request)
         return (
-            self._runs_on(request, here)
-            or self._jumps_through(request)
-            or self._through(request.site.inventory, here, falling)
-            or self._by_name(request, here, falling)
-            or self._written_to(request, here)
-            or Pass(f"from {', '.join(map(str, here.addresses)) or 'nowhere'}, by address")
+            self._check_own_machine(request, here)
+            or self._check_jump_hosts(request)
+            or self._check_gateways(request.site.inventory, here, falling)
+            or self._check_bmc_names(request, here, falling)
+            or _check_switch_paths(request, here, falling)
+            or self._check_journal_directories(request, here)
+            or Pass(f"blackstart connects from {', '.join(map(str, here.addresses)) or 'nowhere'}")
         )
 
-    def _runs_on(self, request: Request, here: Here) -> str | None:
-        elsewhere = "run the harness on a machine that the fault does not touch"
+    def _check_own_machine(self, request: Request, here: Here) -> str | None:
+        elsewhere = "run blackstart on a machine that the fault does not affect"
         inventory = request.site.inventory
         for name in (*request.touched, *sorted(request.expected_down)):
             declared = inventory.nodes.get(name) or inventory.guests[name]
             if declared.address in here.addresses:
-                return f"the harness runs on {name} itself ({declared.address}); {elsewhere}"
+                return f"blackstart runs on {name} itself ({declared.address}); {elsewhere}"
             facts = request.facts.hosts.get(name)
             if facts is not None and facts.boot_id.value == here.boot_id:
-                return f"the harness runs in a container of {name} (same kernel); {elsewhere}"
+                return f"blackstart runs in a container of {name} (same kernel); {elsewhere}"
         return None
 
-    def _jumps_through(self, request: Request) -> str | None:
-        """Refuse a fault that takes down a jump host: nothing behind it could be seen or undone."""
+    def _check_jump_hosts(self, request: Request) -> str | None:
+        """Refuse a fault that takes down a jump host, because that would prevent its undo."""
         inventory, circumstances = request.site.inventory, request.site.circumstances
         hops = _jump_hosts(inventory)
         cut_off = {request.plan.target} if request.plan.needs_out_of_band else set()
-        of_all = _of_all(inventory)
-        lost = sorted((request.expected_down | cut_off) & of_all.keys())
+        by_name = _addresses_by_name(inventory)
+        lost = sorted((request.expected_down | cut_off) & by_name.keys())
         if not hops or not lost:
             return None
         # The inventory may name a jump host by its outside address, and a node by its inside one.
-        behind = [it for it in hosts_with_login(inventory) if _jumps_of(inventory, it)]
+        behind = [it for it in hosts_with_login(inventory) if _jump_chain_of(inventory, it)]
         for host, source in circumstances.login_sources(behind).items():
             if source.value is None:
                 return unseen(f"the jump host of {host}", source)
             if not ip_address(source.value).is_loopback:
                 hops.setdefault(source.value, host)
         for name in lost:
-            for known_as in (str(of_all[name]), name, f"{name}.{inventory.domain}"):
+            for known_as in (str(by_name[name]), name, f"{name}.{inventory.domain}"):
                 if known_as in hops:
-                    return _loses_jump_host(name, "is", known_as, hops[known_as])
-        addresses = [it for it in hops if (ip := _address(it)) and not ip.is_loopback]
+                    return _describe_lost_jump_host(name, "is", known_as, hops[known_as])
+        addresses = [it for it in hops if (ip := _parse_address(it)) and not ip.is_loopback]
         with_login = [it for it in lost if inventory.ssh_of(it) is not None]
         for name, carried in circumstances.carried(with_login, addresses).items():
             if carried.value is None:
                 return unseen(f"whether {name} runs a jump host", carried)
             for address in carried.value:
-                return _loses_jump_host(name, "is or runs", address, hops[address])
+                return _describe_lost_jump_host(name, "is or runs", address, hops[address])
         return None
 
-    def _through(self, inventory: Inventory, here: Here, falling: dict[Ip, str]) -> str | None:
+    def _check_gateways(
+        self, inventory: Inventory, here: Here, falling: dict[Ip, str]
+    ) -> str | None:
         for name, address in _first_hops(inventory):
             try:
                 gateway = here.gateway_to(address)
             except LookupError as error:
-                return f"{error} ({name}); give it one"
+                return f"{error} ({name}); add a route"
             if gateway in falling:
                 return (
-                    f"the way to {name} leads through {falling[gateway]} ({gateway}), which goes "
-                    f"down; run the harness in the same network as {name}"
+                    f"the route to {name} leads through {falling[gateway]} ({gateway}), which goes "
+                    f"down; run blackstart in the same network as {name}"
                 )
         return None
 
-    def _by_name(self, request: Request, here: Here, falling: dict[Ip, str]) -> str | None:
+    def _check_bmc_names(self, request: Request, here: Here, falling: dict[Ip, str]) -> str | None:
         if not request.plan.needs_out_of_band:
             return None
-        hosts = [_controllers(request.site.inventory, node) for node in request.plan.nodes_down]
-        # One that is declared by address is reached without a resolver.
-        names = [found[0] for found in hosts if found and not any(map(_address, found))]
-        left = [
-            it
-            for it in map(_address, here.resolvers)
-            if it and not it.is_loopback and not (it.version == 6 and it.is_link_local)
-        ]
-        if names and all(resolver in falling for resolver in left):
+        hosts = [_bmc_hosts(request.site.inventory, node) for node in request.plan.nodes_down]
+        # A BMC that is declared by address needs no name server.
+        names = [found[0] for found in hosts if found and not any(map(_parse_address, found))]
+        if names and not _has_surviving_resolver(here, falling):
             return (
-                f"the management controller {names[0]} is asked by name, and no name server "
-                "is known to stay; write its address into out_of_band.url"
+                f"the BMC {names[0]} is declared by name, and no name server "
+                "is known to stay up; write its address into out_of_band.url"
             )
         return None
 
-    def _written_to(self, request: Request, here: Here) -> str | None:
-        """A journal on a store that goes away would hang, and with it every renewal and revert."""
+    def _check_journal_directories(self, request: Request, here: Here) -> str | None:
+        """Refuse a journal on storage that goes down: writing it would block the revert."""
         going = {*request.expected_down, *request.touched}
-        of_all = _of_all(request.site.inventory)
-        staying = {str(address) for name, address in of_all.items() if name not in going}
+        by_name = _addresses_by_name(request.site.inventory)
+        staying = {str(address) for name, address in by_name.items() if name not in going}
         for path in (request.terms.drills, request.terms.directory, request.terms.leases):
             try:
                 server = here.server_of(path.resolve())
@@ -152,13 +159,67 @@ class OwnPathSurvives:
                 return f"{error}; give --drills a local directory"
             if server is not None and server not in staying:
                 return (
-                    f"{path} is on a file system of {server}, which is not known to stay; "
+                    f"{path} is on a file system of {server}, which is not known to stay up; "
                     "give --drills and XDG_STATE_HOME local directories"
                 )
         return None
 
 
-def _jumps_of(inventory: Inventory, host: str) -> tuple[JumpHost, ...]:
+def _has_surviving_resolver(here: Here, falling: dict[Ip, str]) -> bool:
+    return any(
+        it and not (it.is_loopback or (it.version == 6 and it.is_link_local) or it in falling)
+        for it in map(_parse_address, here.resolvers)
+    )
+
+
+def _check_switch_paths(request: Request, here: Here, falling: dict[Ip, str]) -> str | None:
+    """Refuse a switch without a timer that could not be reached to restore the power."""
+    parameters, inventory = request.plan.parameters, request.site.inventory
+    for node in parameters.get(SWITCHES, ()):
+        switch = inventory.nodes[node].power_switch
+        if switch is None or parameters["back_on_by"][node] == "timer":
+            continue
+        lost = [name for name in switch.reached_through or () if name in request.expected_down]
+        lost += (it for host in switch.hosts for it in _lost_hops(inventory, here, falling, host))
+        if lost:
+            return (
+                f"the power switch of {node} has no timer and is reached through {lost[0]}, which "
+                "goes down with this fault, so nothing could restore the power; use a plug with "
+                "a timer, or reach the switch another way"
+            )
+    return None
+
+
+def _lost_hops(
+    inventory: Inventory, here: Here, falling: dict[Ip, str], host: str
+) -> Iterator[str]:
+    """Yield what goes down among the things that a connection to an address or name needs."""
+    literal, name = _parse_address(host), host.lower().rstrip(".")
+    addresses = [literal] if literal else list(_declared_addresses(inventory, name))
+    for address in addresses:
+        if address in falling:
+            yield falling[address]
+        for virtual in inventory.virtual_addresses.values():
+            if virtual.address == address and set(virtual.held_by) <= set(falling.values()):
+                yield ", ".join(virtual.held_by)
+        with suppress(LookupError):  # Without a route, the switch has already failed to respond.
+            if not address.is_loopback and (gateway := here.gateway_to(address)) in falling:
+                yield f"the gateway {falling[gateway]}"
+    if literal is None and name != "localhost" and not _has_surviving_resolver(here, falling):
+        yield f"the name server that resolves {host}"
+
+
+def _declared_addresses(inventory: Inventory, name: str) -> Iterator[Ip]:
+    """Yield the addresses that the inventory gives for a host name."""
+    for machine, address in _addresses_by_name(inventory).items():
+        aliases = inventory.guests[machine].names if machine in inventory.guests else ()
+        if name in (machine, f"{machine}.{inventory.domain}", f"{machine}.local", *aliases):
+            yield address
+    if inventory.dns is not None and name in inventory.dns.names:
+        yield from inventory.dns.names[name].addresses
+
+
+def _jump_chain_of(inventory: Inventory, host: str) -> tuple[JumpHost, ...]:
     access = inventory.ssh_of(host)
     return access.jump if access is not None else ()
 
@@ -168,56 +229,56 @@ def _jump_hosts(inventory: Inventory) -> dict[str, str]:
     return {
         canonical(hop.address.lower()): host
         for host in hosts_with_login(inventory)
-        for hop in _jumps_of(inventory, host)
+        for hop in _jump_chain_of(inventory, host)
     }
 
 
-def _loses_jump_host(name: str, relation: str, jump: str, behind: str) -> str:
+def _describe_lost_jump_host(name: str, relation: str, jump: str, behind: str) -> str:
     return (
         f"{name} goes down, and {relation} the jump host ({jump}) through which {behind} is "
-        f"reached; run the harness where it reaches {behind} directly, or use another jump host"
+        f"reached; run blackstart where it reaches {behind} directly, or use another jump host"
     )
 
 
 def _first_hops(inventory: Inventory) -> Iterator[tuple[str, Ip]]:
     """Yield the endpoints that this machine itself connects to: a jump host replaces its hosts."""
     behind = behind_jump_hosts(inventory)
-    for name, address in _asked(inventory):
+    for name, address in _endpoints(inventory):
         if str(address) not in behind:
             yield name, address
-        elif jump := _address(_jumps_of(inventory, behind[str(address)])[0].address):
+        elif jump := _parse_address(_jump_chain_of(inventory, behind[str(address)])[0].address):
             yield f"the jump host of {name}", jump
 
 
-def _addresses(request: Request) -> dict[Ip, str]:
-    """Names of what goes down, by address."""
-    of_all = _of_all(request.site.inventory)
-    return {address: name for name, address in of_all.items() if name in request.expected_down}
+def _names_going_down(request: Request) -> dict[Ip, str]:
+    """Map the address of each node and guest that goes down to its name."""
+    by_name = _addresses_by_name(request.site.inventory)
+    return {address: name for name, address in by_name.items() if name in request.expected_down}
 
 
-def _of_all(inventory: Inventory) -> dict[str, Ip]:
+def _addresses_by_name(inventory: Inventory) -> dict[str, Ip]:
     nodes = {name: node.address for name, node in inventory.nodes.items()}
     return nodes | {name: guest.address for name, guest in inventory.guests.items()}
 
 
-def _asked(inventory: Inventory) -> Iterator[tuple[str, Ip]]:
-    """Every endpoint that a drill uses, by address."""
+def _endpoints(inventory: Inventory) -> Iterator[tuple[str, Ip]]:
+    """Yield the name and address of every endpoint that a drill contacts."""
     for name, node in inventory.nodes.items():
         yield name, node.address
-        for controller in map(_address, _controllers(inventory, name)):
+        for controller in map(_parse_address, _bmc_hosts(inventory, name)):
             if controller is not None:
-                yield f"the controller of {name}", controller
+                yield f"the BMC of {name}", controller
     for name, guest in inventory.guests.items():
         if not is_undeclared(guest):  # a drill never contacts those
             yield name, guest.address
 
 
-def _controllers(inventory: Inventory, node: str) -> tuple[str, ...]:
-    """The hosts of a node's management controllers, the preferred one first."""
+def _bmc_hosts(inventory: Inventory, node: str) -> tuple[str, ...]:
+    """Return the addresses or names of a node's BMCs, the preferred one first."""
     return tuple(access.host for access in inventory.nodes[node].controllers.values())
 
 
-def _address(text: str) -> Ip | None:
+def _parse_address(text: str) -> Ip | None:
     try:
         return ip_address(text)
     except ValueError:

@@ -1,4 +1,4 @@
-"""A drill that nobody watches must have passed before, with a person watching."""
+"""The guard that lets a drill run without a person only after it has passed with one."""
 
 from __future__ import annotations
 
@@ -7,35 +7,38 @@ from pathlib import Path
 from blackstart.errors import JournalError
 from blackstart.model.verdict import Verdict
 from blackstart.safety.guards.base import Pass, Request, Said
+from blackstart.safety.guards.switches import require_proven_switches
 from blackstart.safety.journal import journals, read
 
 NEEDED = 3
-"""Attended passes of the same scenario on the same target."""
+"""How often a scenario must pass on a target, with a person watching, before it runs unattended."""
 
 
 class Practised:
-    """An unattended drill must repeat one that has passed three times while a person watched."""
+    """Requires three watched passes of an unattended drill, and one attended use of a switch."""
 
     name = "practised"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse an unattended drill with fewer attended passes on record."""
+        """Refuse a drill whose scenario or power switch has too few passes on record."""
         terms = request.terms
+        if refusal := require_proven_switches(request):
+            return refusal
         if not terms.unattended:
-            return Pass("a person watches")
+            return Pass("a person is watching")
         passed = attended_passes(terms.drills, request.site.inventory.site, terms.scenario)
         if passed >= NEEDED:
-            return Pass(f"it has passed {NEEDED} times while a person watched")
+            return Pass(f"this drill has passed {NEEDED} times while a person watched")
         return (
             f"{terms.scenario} has passed {passed} of {NEEDED} times while a person watched; "
-            f"run it without --unattended, and stay with it"
+            f"run it without --unattended, and watch it"
         )
 
 
 def attended_passes(drills: Path, site: str, scenario: str) -> int:
-    """How often it has passed while a person watched; counting ends at ``NEEDED``.
+    """Count the passes of a scenario while a person watched, up to ``NEEDED``.
 
-    A damaged journal proves no pass. Raises ``JournalError`` when the directory cannot be read.
+    A damaged journal does not count. Raises ``JournalError`` if the directory cannot be read.
     """
     passed = 0
     for journal in reversed(tuple(journals(drills))):
