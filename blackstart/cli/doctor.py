@@ -36,7 +36,7 @@ def doctor(inventory_file: str, output: Path | None) -> None:
     taken_at = datetime.now(UTC).isoformat(timespec="seconds")
     with contact(inventory, rack_secrets=secrets) as contacts:
         things = examine(contacts)
-    show(console(output), inventory.site, things, as_typed(inventory_file))
+    show(console(output), inventory, things, as_typed(inventory_file))
     if output is not None:
         text = json.dumps(document(inventory.site, taken_at, things), indent=2)
         put(f"{text}\n", output)

@@ -1,4 +1,4 @@
-"""The drivers of every endpoint of an inventory, each by itself."""
+"""The drivers with which ``doctor`` tests each endpoint of an inventory separately."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from blackstart.model.inventory import Inventory
 
 @dataclass(frozen=True, slots=True)
 class Contacts:
-    """Only declared endpoints are set."""
+    """One driver for each kind of endpoint. An API that is not declared is ``None``."""
 
     inventory: Inventory
     runner: CommandRunner
     power: PowerControl
     names: NameLookup
     hypervisors: Mapping[str, Question]
-    """The question to each endpoint of a hypervisor's API, by its name."""
+    """The test of each hypervisor API endpoint, by the endpoint's name."""
     maas: MaasApi | None
     k3s: K3sApi | None
     privilege: Callable[[str], Privilege] | None = None

@@ -1,73 +1,101 @@
-"""Which endpoints are reachable, for the terminal and as JSON: the verdict, then one line each."""
+"""Formats the results of ``doctor`` for the terminal and as JSON."""
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from rich.console import Console
-from rich.text import Text
 
 from blackstart.invocation import program
+from blackstart.model.inventory import Inventory
 from blackstart.model.reach import Reach, State, verdict_of
 from blackstart.model.verdict import Verdict
+from blackstart.ui.terminal import Line, print_lines
 
-LABEL_WIDTH = 10
 _ORDER = (State.WRONG, State.AWAY, State.CLOSED, State.REACHED)
-_COUNTED = {
+_COUNT_LABELS = {
     State.WRONG: "wrong or refused",
     State.AWAY: "not reached",
     State.CLOSED: "closed by the inventory",
     State.REACHED: "reached",
 }
-_STYLES = {
+_STATE_STYLES = {
     State.WRONG: "bold red",
     State.AWAY: "bold yellow",
     State.CLOSED: "",
     State.REACHED: "green",
 }
-_DECIDED = {
+_VERDICT_STYLES = {
     Verdict.PASS: "bold green",
     Verdict.FAIL: "bold red",
     Verdict.UNPROVEN: "bold yellow",
 }
-Line = tuple[str, str, str]
-"""The label to search for, the text, the style."""
 
 
 def document(site: str, taken_at: str, things: Sequence[Reach]) -> Mapping[str, Any]:
-    """All of it as plain data."""
+    """Return the verdict and every endpoint's result as data for JSON."""
     return {
         "site": site,
         "taken_at": taken_at,
         "verdict": verdict_of(things).value,
-        "things": [item.model_dump(mode="json") for item in in_order(things)],
+        "things": [item.model_dump(mode="json") for item in _sort_by_urgency(things)],
     }
 
 
-def in_order(things: Sequence[Reach]) -> tuple[Reach, ...]:
-    """Sorted by urgency."""
-    return tuple(sorted(things, key=lambda item: _ORDER.index(item.state)))
+def show(console: Console, inventory: Inventory, things: Sequence[Reach], file: str) -> None:
+    """Print the verdict, the results and the next command. ``file`` is the inventory's path."""
+    print_lines(console, _format_lines(inventory, things, file))
 
 
-def show(console: Console, site: str, things: Sequence[Reach], inventory: str) -> None:
-    """Print it without folding lines, so that commands can be copied."""
-    for label, text, style in lines(site, things, inventory):
-        begin = Text(f"{label:<{LABEL_WIDTH}}", style=style)
-        console.print(Text.assemble(begin, text), soft_wrap=True)
+def _sort_by_urgency(things: Sequence[Reach]) -> list[Reach]:
+    return sorted(things, key=lambda item: _ORDER.index(item.state))
 
 
-def lines(site: str, things: Sequence[Reach], inventory: str) -> Iterator[Line]:
-    """What to print, in order; ``inventory`` is the file, for the next command."""
+def _format_lines(inventory: Inventory, things: Sequence[Reach], file: str) -> Iterator[Line]:
     verdict = verdict_of(things)
-    numbers = {state: sum(item.state is state for item in things) for state in _ORDER}
-    counted = ", ".join(f"{numbers[state]} {_COUNTED[state]}" for state in _ORDER if numbers[state])
-    yield verdict.value.upper(), f"{site}: {counted or 'nothing is declared'}", _DECIDED[verdict]
-    for item in in_order(things):
-        yield item.state.value, f"{item.thing}: {item.said}", _STYLES[item.state]
-        if item.fix:
-            yield "", f"  fix: {item.fix}", ""
-    # What is away or refuses hides only its own part: verify says what that is.
-    asked = "doctor" if verdict is Verdict.FAIL else "verify"
-    yield "next", f"{program()} {asked} --inventory {shlex.quote(inventory)}", ""
+    counts = {state: sum(item.state is state for item in things) for state in _ORDER}
+    summary = ", ".join(f"{counts[it]} {_COUNT_LABELS[it]}" for it in _ORDER if counts[it])
+    headline = f"{inventory.site}: {summary or 'nothing is declared'}"
+    yield verdict.value.upper(), headline, _VERDICT_STYLES[verdict]
+    for group in _group_by_cause(inventory, _sort_by_urgency(things)):
+        yield from _format_group(inventory, group)
+    # An unreachable endpoint hides only some checks, and verify reports which.
+    command = "doctor" if verdict is Verdict.FAIL else "verify"
+    yield "next", f"{program()} {command} --inventory {shlex.quote(file)}", ""
+
+
+def _group_by_cause(inventory: Inventory, things: Sequence[Reach]) -> list[list[Reach]]:
+    """Group the failures whose messages differ only in the name and address of their host."""
+    groups: dict[object, list[Reach]] = {}
+    for index, item in enumerate(things):
+        has_failed = item.state in (State.WRONG, State.AWAY)
+        key = (item.state, _without_host(inventory, item, item.said)) if has_failed else index
+        groups.setdefault(key, []).append(item)
+    return list(groups.values())
+
+
+def _format_group(inventory: Inventory, group: Sequence[Reach]) -> Iterator[Line]:
+    """Yield one cause with each distinct fix, followed by the other endpoints that it affects."""
+    first, *others = group
+    yield first.state.value, f"{first.thing}: {first.said}", _STATE_STYLES[first.state]
+    fixes: dict[str, str] = {}
+    for item in group:
+        if item.fix and item.fix not in item.said:
+            fixes.setdefault(_without_host(inventory, item, item.fix), item.fix)
+    for fix in fixes.values():
+        yield "", f"  fix: {fix}", ""
+    if others:
+        yield "", f"  the same applies to: {', '.join(item.thing for item in others)}", ""
+
+
+def _without_host(inventory: Inventory, item: Reach, text: str) -> str:
+    """Return a text without the name and address of the host that an endpoint belongs to."""
+    name = item.thing.rpartition(" ")[2]
+    host = inventory.nodes.get(name) or inventory.guests.get(name)
+    if host is None:
+        return text
+    either = f"{re.escape(name)}|{re.escape(str(host.address))}"
+    return re.sub(rf"(?<![\w-])(?:{either})(?![\w-])", "", text)

@@ -21,6 +21,7 @@ from blackstart.drivers.maas.api import MaasApi
 from blackstart.drivers.reach import Question, failed, reached, wrong
 from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.drivers.sudo import Privilege
+from blackstart.drivers.switches.base import Switch, switch_of
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.closed import is_seen_by_clients, without_login
 from blackstart.model.inventory import Inventory, SshAccess
@@ -28,16 +29,16 @@ from blackstart.model.reach import Reach, State
 from blackstart.model.ssh_access import ssh_command
 from blackstart.pace import paced
 
-# --- Management controllers, name servers, and whether this machine can ask for DHCP.
+# --- BMCs, power switches, name servers, and whether this machine can send DHCP requests.
 
-ASK_FLAGS = 0x8913
-"""SIOCGIFFLAGS (netdevice(7))."""
+SIOCGIFFLAGS = 0x8913
+"""The ioctl that reads the flags of an interface (netdevice(7))."""
 UP_AND_RUNNING = 0x1 | 0x40
-_REFUSES = ": REFUSED"
+_DNS_REFUSED = ": REFUSED"
 
 
 def controller(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...]:
-    """A node's management controller: it answers in this protocol, and accepts the login."""
+    """Test that a node's BMC responds in this protocol and accepts the login."""
     thing = f"{protocol} {node}"
     try:
         state = contacts.power.by_protocol(node)[protocol].state(node)
@@ -52,77 +53,98 @@ def controller(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...
     return (reached(thing, f"the machine is {state}"),)
 
 
+def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
+    """Test that a node's power switch responds and is on, and report whether it has a timer."""
+    switch, declared = switch_of(contacts.power, node), contacts.inventory.nodes[node].power_switch
+    thing, key = f"{switch.kind} {node}", f"nodes.{node}.power_switch"
+    if declared is not None and declared.by_hand:
+        return (reached(thing, "you pull the plug, so drills need a terminal and --attended"),)
+    try:
+        switch.identify()
+        state = switch.state(node)
+        has_timer = state == "on" and switch.back_on_by(node) == "timer"
+    except DriverError as error:
+        return (failed(thing, error, f"check that the switch has power and network; see {key}"),)
+    if state == "off":
+        rescue = declared.on_by_hand(node) if declared is not None else ""
+        fix = f"{rescue}  # or, if {node} is running, this is the wrong outlet: correct {key}"
+        return (wrong(thing, f"{switch.label} is off", fix),)
+    if has_timer:
+        return (reached(thing, "the outlet is on, and has a timer that restores the power"),)
+    return (reached(thing, "the outlet is on; it has no timer, so drills need --attended"),)
+
+
 def name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
-    """A name server: any answer will do, except a refusal of our queries."""
+    """Test that a name server responds. Any response but REFUSED is accepted."""
     thing, dns = f"dns {server}", contacts.inventory.dns
     assert dns is not None
     name = next(iter(dns.names), contacts.inventory.domain)
     seen = contacts.names.ask(str(dns.servers[server].address), name)
     if not seen.known:
         return (Reach(thing=thing, state=State.AWAY, said=f"{seen.source}: {seen.error}"),)
-    if seen.source.endswith(_REFUSES):
-        fix = "let this machine ask: allow-query of BIND, the interface settings of Pi-hole"
+    if seen.source.endswith(_DNS_REFUSED):
+        fix = "allow queries from this machine (BIND: allow-query; Pi-hole: interface settings)"
         return (wrong(thing, seen.source, fix),)
     return (reached(thing, seen.source),)
 
 
 def interfaces(inventory: Inventory) -> tuple[str, ...]:
-    """The interfaces of this machine on which DHCP is asked."""
+    """Return the interfaces of this machine on which DHCP requests are sent."""
     return tuple(sorted({server.interface for server in inventory.dhcp.values()}))
 
 
 def cards() -> dict[str, bool]:
-    """This machine's interfaces, and whether each is up.
+    """Return this machine's interfaces, and whether each is up.
 
-    In the present network namespace: /sys/class/net may show another's.
+    The kernel is queried directly, because /sys/class/net may show another network namespace.
     """
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asked:
-        return {name: _is_up(asked, name) for _, name in socket.if_nameindex()}
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        return {name: _is_up(sock, name) for _, name in socket.if_nameindex()}
 
 
-def _is_up(asked: socket.socket, name: str) -> bool:
-    answer = fcntl.ioctl(asked, ASK_FLAGS, struct.pack("16sh14x", name.encode(), 0))
+def _is_up(sock: socket.socket, name: str) -> bool:
+    answer = fcntl.ioctl(sock, SIOCGIFFLAGS, struct.pack("16sh14x", name.encode(), 0))
     flags = struct.unpack("16sH14x", answer)[1]
     return bool(flags & UP_AND_RUNNING == UP_AND_RUNNING)
 
 
 def dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> tuple[Reach, ...]:
-    """Whether this machine can ask for DHCP there; nothing is sent."""
+    """Test that this machine can send DHCP requests on an interface, without sending one."""
     thing, found = f"dhcp {name}", cards() if found is None else found
     if name not in found:
         there = ", ".join(sorted(found))
-        fix = "correct `interface:` in dhcp of the inventory"
-        return (wrong(thing, f"this machine has no interface {name}, but {there}", fix),)
+        fix = "correct `interface:` under `dhcp:` in the inventory"
+        return (wrong(thing, f"this machine has no interface {name} (it has {there})", fix),)
     if not found[name]:
-        return (wrong(thing, f"{name} of this machine is down", f"ip link set {name} up"),)
+        return (wrong(thing, f"this machine's {name} is down", f"ip link set {name} up"),)
     try:
         Wire(name).open().close()
     except OSError as error:
-        fix = f"find the program that uses it: ss -ulpn sport = :{CLIENT_PORT}"
+        fix = f"find the program that uses the port: ss -ulpn sport = :{CLIENT_PORT}"
         if error.errno in (errno.EPERM, errno.EACCES):
-            fix = f"run it as root, or with CAP_NET_BIND_SERVICE, for UDP port {CLIENT_PORT}"
-        return (wrong(thing, f"this machine cannot ask there: {error.strerror}", fix),)
+            fix = f"run blackstart as root or with CAP_NET_BIND_SERVICE, for UDP port {CLIENT_PORT}"
+        return (wrong(thing, f"this machine cannot send DHCP requests: {error.strerror}", fix),)
     return (reached(thing, f"UDP port {CLIENT_PORT} can be used"),)
 
 
 # --- Hosts by ssh, with one login each, because sshd penalises repeated failures.
 
 LOGIN_S = paced(25.0)
-ROOT_SEES = "drills and some facts (arrays, pools, dhcpd.conf) need root"
+NEEDS_ROOT = "drills and some facts (arrays, pools, dhcpd.conf) need root"
 SET_PASSWORD = "; sudo needs a password: run this on a terminal, or set `sudo_password:` in `ssh:`"  # noqa: S105
 
 
 def declared(inventory: Inventory) -> tuple[str, ...]:
-    """Nodes, and guests with ``ssh: true``."""
+    """Return the names of all nodes, and of the guests with ``ssh: true``."""
     return (*inventory.nodes, *(name for name, guest in inventory.guests.items() if guest.ssh))
 
 
 def look(contacts: Contacts, host: str) -> tuple[Reach, ...]:
-    """Test one host."""
+    """Test the ssh login to one host, its privileges, and its hypervisor's command line."""
     thing, access = f"ssh {host}", contacts.inventory.ssh_of(host)
     if access is None:
         said = (
-            "`ssh: none`: what only the host shows is not seen; `ssh:` with a user and a key does"
+            "`ssh: none`: nothing can be read on this host; to check it, give `ssh:` a user and key"
         )
         if is_seen_by_clients(contacts.inventory, host):
             said = "`ssh: none`: verify judges this NAS by what its clients mount"
@@ -130,10 +152,10 @@ def look(contacts: Contacts, host: str) -> tuple[Reach, ...]:
     try:
         login = look_at_login(contacts.runner, host, timeout_s=LOGIN_S)
     except KeyRefused as error:
-        fix = _copy_id(contacts.inventory, host, access)
-        return (failed(thing, error, f"{fix}{_way_out(contacts.inventory, host)}"),)
+        fix = _key_install_command(contacts.inventory, host, access)
+        return (failed(thing, error, f"{fix}{_suggest_no_login(contacts.inventory, host)}"),)
     except DriverError as error:
-        return (failed(thing, error, _way_out(contacts.inventory, host).removeprefix("  # or, ")),)
+        return (failed(thing, error, _suggest_no_login(contacts.inventory, host).removeprefix("  # or, ")),)
     privilege = contacts.privilege(host) if contacts.privilege else Privilege.NONE
     if privilege is Privilege.WRONG_PASSWORD:
         fix = "correct the secret that `sudo_password:` refers to"
@@ -142,15 +164,15 @@ def look(contacts: Contacts, host: str) -> tuple[Reach, ...]:
     if not login.root and not login.journal and host in contacts.inventory.nodes:
         fix = f"usermod -aG systemd-journal {shlex.quote(access.user)}  # on {host}"
         return (wrong(thing, f"{access.user} may not read the kernel's journal", fix),)
-    whom = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
+    identity = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
     if not login.root:
         why = SET_PASSWORD if privilege is Privilege.NEEDS_PASSWORD else ""
-        whom = f"{access.user}, who is not root: {ROOT_SEES}{why}"
-    return (reached(thing, f"as {whom}"), *_hypervisor(contacts, host, access.user))
+        identity = f"{access.user}, who is not root: {NEEDS_ROOT}{why}"
+    return (reached(thing, f"as {identity}"), *_check_hypervisor(contacts, host, access.user))
 
 
-def _hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reach]:
-    """Whether the hypervisor's command line answers on a node whose guests it controls."""
+def _check_hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reach]:
+    """Test the hypervisor's command line on a node whose guests are controlled over ssh."""
     driver = ssh_driver_of(contacts.inventory, host)
     if driver is None:
         return
@@ -166,15 +188,15 @@ def _hypervisor(contacts: Contacts, host: str, user: str) -> Iterator[Reach]:
         yield reached(thing, greeting)
 
 
-def _way_out(inventory: Inventory, host: str) -> str:
-    """What to declare of a NAS without a login, behind a command."""
+def _suggest_no_login(inventory: Inventory, host: str) -> str:
+    """Return a shell comment that suggests ``ssh: none`` for a NAS, or an empty string."""
     node = inventory.nodes.get(host)
     is_nas = node is not None and node.role == "nas"
     return f"  # or, {without_login(host)}" if is_nas else ""
 
 
-def _copy_id(inventory: Inventory, host: str, access: SshAccess) -> str:
-    """The command that installs a key, for a user who can log in already."""
+def _key_install_command(inventory: Inventory, host: str, access: SshAccess) -> str:
+    """Return the command that installs the key, for a user who can already log in."""
     address = (inventory.nodes.get(host) or inventory.guests[host]).address
     scheme, _, path = (access.key or "").partition(":")
     key = ["-i", path] if scheme == "file" else []
@@ -184,31 +206,31 @@ def _copy_id(inventory: Inventory, host: str, access: SshAccess) -> str:
     return shlex.join(["ssh-copy-id", *key, *port, f"{access.user}@{address}"])
 
 
-# --- The APIs of MAAS and k3s: reachable, and with the rights that facts need.
+# --- The APIs of MAAS and k3s: they must respond, and grant the permissions that checks need.
 
 ADMINISTRATOR = (
     "maas createadmin --username blackstart --email blackstart@example.net && "
-    "maas apikey --username blackstart  # on MAAS; its key into `key:`"
+    "maas apikey --username blackstart  # run on MAAS, and store the key for `key:`"
 )
 NODE_READER = (
     "kubectl -n kube-system create serviceaccount blackstart && "
     "kubectl create clusterrole blackstart --verb=list --resource=nodes && "
     "kubectl create clusterrolebinding blackstart --clusterrole=blackstart "
     "--serviceaccount=kube-system:blackstart && "
-    "kubectl -n kube-system create token blackstart --duration=2160h  # into `token:`"
+    "kubectl -n kube-system create token blackstart --duration=2160h  # store it for `token:`"
 )
-_CALLERS_FAULT = (" 401 ", " 403 ")
+_AUTH_STATUSES = (" 401 ", " 403 ")
 
 
 def maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
-    """MAAS, and whether the key's owner sees everything."""
+    """Test that MAAS responds, and that the API key belongs to an administrator."""
     thing = "maas"
     try:
         administrator = maas_answers.administrator(api.get("users/", op="whoami"))
     except DriverError as error:
         return (failed(thing, error),)
     if not administrator:
-        said = "the key's owner is not an administrator: MAAS leaves out most and does not say so"
+        said = "the API key's owner is not an administrator, so MAAS silently omits most data"
         return (wrong(thing, said, ADMINISTRATOR),)
     readable = inventory.maas is not None and inventory.maas.url.startswith("http:")
     warning = "; over http:// every host on the network can read the key"
@@ -216,27 +238,27 @@ def maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
 
 
 def k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
-    """One server of k3s."""
+    """Test that one k3s server responds, and report whether it is ready."""
     thing = f"k3s {server}"
     try:
         failing = api.failing(server)
     except DriverError as error:
-        return (failed(thing, error, _reader(error)),)
-    ill = f"and is not ready: {', '.join(failing)}" if failing else "and is ready"
-    return (reached(thing, f"answers {ill}"),)
+        return (failed(thing, error, _permission_fix(error)),)
+    readiness = f"and is not ready: {', '.join(failing)}" if failing else "and is ready"
+    return (reached(thing, f"responds {readiness}"),)
 
 
 def k3s_nodes(api: K3sApi) -> tuple[Reach, ...]:
-    """Whether the token may list the cluster's nodes."""
+    """Test that the k3s token may list the cluster's nodes."""
     try:
         nodes = api.nodes()
     except DriverError as error:
-        return (failed("k3s nodes", error, _reader(error)),)
-    return (reached("k3s nodes", f"{len(nodes)} are listed"),)
+        return (failed("k3s nodes", error, _permission_fix(error)),)
+    return (reached("k3s nodes", f"nodes listed: {len(nodes)}"),)
 
 
-def _reader(error: DriverError) -> str:
-    refused = isinstance(error, Rejected) and any(code in str(error) for code in _CALLERS_FAULT)
+def _permission_fix(error: DriverError) -> str:
+    refused = isinstance(error, Rejected) and any(code in str(error) for code in _AUTH_STATUSES)
     return NODE_READER if refused else ""
 
 
@@ -247,33 +269,37 @@ DEADLINE_S = paced(60.0)
 
 
 def examine(contacts: Contacts, *, deadline_s: float = DEADLINE_S) -> tuple[Reach, ...]:
-    """All results, within ``deadline_s`` seconds; an endpoint without an answer is away."""
-    looks = _looks(contacts)
-    answers = gather(looks, workers=max(WORKERS, 1), timeout_s=deadline_s)
-    return tuple(item for thing, answer in answers.items() for item in _said(thing, answer))
+    """Test every endpoint within ``deadline_s`` seconds. One that is late counts as away."""
+    tests = _endpoint_tests(contacts)
+    answers = gather(tests, workers=max(WORKERS, 1), timeout_s=deadline_s)
+    return tuple(item for thing, answer in answers.items() for item in _as_results(thing, answer))
 
 
-def _said(thing: str, answer: tuple[Reach, ...] | DriverError) -> tuple[Reach, ...]:
+def _as_results(thing: str, answer: tuple[Reach, ...] | DriverError) -> tuple[Reach, ...]:
     return (failed(thing, answer),) if isinstance(answer, DriverError) else answer
 
 
-def _looks(contacts: Contacts) -> Mapping[str, Question]:
+def _endpoint_tests(contacts: Contacts) -> Mapping[str, Question]:
     inventory = contacts.inventory
-    looks: dict[str, Question] = {}
+    tests: dict[str, Question] = {}
     for host in declared(inventory):
-        looks[f"ssh {host}"] = partial(look, contacts, host)
-    looks |= contacts.hypervisors
+        tests[f"ssh {host}"] = partial(look, contacts, host)
+    tests |= contacts.hypervisors
     if contacts.maas is not None:
-        looks["maas"] = partial(maas, inventory, contacts.maas)
+        tests["maas"] = partial(maas, inventory, contacts.maas)
     if contacts.k3s is not None:
         for server in contacts.k3s.servers:
-            looks[f"k3s {server}"] = partial(k3s_server, contacts.k3s, server)
-        looks["k3s nodes"] = partial(k3s_nodes, contacts.k3s)
+            tests[f"k3s {server}"] = partial(k3s_server, contacts.k3s, server)
+        tests["k3s nodes"] = partial(k3s_nodes, contacts.k3s)
     for node in inventory.nodes:
-        for protocol in contacts.power.by_protocol(node):
-            looks[f"{protocol} {node}"] = partial(controller, contacts, node, protocol)
+        for protocol, driver in contacts.power.by_protocol(node).items():
+            tests[f"{protocol} {node}"] = (
+                partial(check_power_switch, contacts, node)
+                if isinstance(driver, Switch)
+                else partial(controller, contacts, node, protocol)
+            )
     for server in inventory.dns.servers if inventory.dns else ():
-        looks[f"dns {server}"] = partial(name_server, contacts, server)
+        tests[f"dns {server}"] = partial(name_server, contacts, server)
     for interface in interfaces(inventory):
-        looks[f"dhcp {interface}"] = partial(dhcp_interface, interface)
-    return looks
+        tests[f"dhcp {interface}"] = partial(dhcp_interface, interface)
+    return tests
