@@ -114,8 +114,8 @@ class PowerLossWatch:
         if passed < self._planned_off_s(host) + LATE_S:
             return None
         return (
-            f"{host} is still off {passed:.0f} s after its power was cut for {self._planned_off_s(host):.0f} s: "
-            "its BMC did not switch it on again"
+            f"{host} is still off {passed:.0f} s after its power was cut for "
+            f"{self._planned_off_s(host):.0f} s: its BMC did not switch it on again"
         )
 
     def _name_restorer(self, host: str) -> str:

@@ -55,7 +55,7 @@ def require_proven_switches(request: Request) -> str | None:
 
 
 def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
-    """Return whether a power cut of this node through this switch has passed, and none failed since.
+    """Return whether a power cut of the node through this switch passed, and none failed since.
 
     The first such drill was attended, because this guard refuses any other. A cold start proves
     nothing about one switch, because all nodes go down, but its failure withdraws the proof. So
