@@ -1,0 +1,93 @@
+"""Power drills on a simulated site whose nodes have power switches and no BMC."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import count
+
+from blackstart.drill import Drill
+from blackstart.drill.rollback import Recovering
+from blackstart.drivers.power import PreferredPower
+from blackstart.invariants import everything_well
+from blackstart.model.inventory import Consent
+from blackstart.model.power_switch import PowerSwitch
+from blackstart.safety.journal import read
+from blackstart.safety.open_faults import open_faults
+from blackstart.safety.terms import Terms
+from blackstart.simulation.drivers import SimulatedPower
+from blackstart.simulation.failure_modes import Lies
+from blackstart.simulation.switches import SimulatedSwitch
+from blackstart.simulation.world import World
+from tests.simulation.site import site_of
+from tests.unit.faults.dark_site import whole
+
+SHELLY = {"shelly": {"address": "10.0.0.40"}}
+FENCE = {"fence": {"agent": "fence_apc", "options": {"ip": "10.0.0.41"}}}
+BY_HAND = {"by_hand": True}
+
+
+def switched_inventory(switch, bmcs=()):
+    """Return the site with this switch on every node, and a BMC only on the nodes in ``bmcs``."""
+    inventory = whole()
+    reset = {"hard-reset": Consent.model_validate({"until": "2099-12-31"})}
+    nodes = {
+        name: node.model_copy(
+            update={
+                "power_switch": PowerSwitch.model_validate(switch) if switch else None,
+                "out_of_band": node.out_of_band if name in bmcs else None,
+                "may_break": node.may_break | reset,
+            }
+        )
+        for name, node in inventory.nodes.items()
+    }
+    return inventory.model_copy(update={"nodes": nodes})
+
+
+class Lab:
+    """Runs drills one after another in one world. Keywords are the world's failure modes."""
+
+    def __init__(self, root, switch=SHELLY, *, inventory=None, **lies):
+        self.root, self.notes, self._numbers = root, [], count(1)
+        self.world = World(inventory or switched_inventory(switch), Lies(**lies))
+        self.site = site_of(self.world)
+
+    def use_switch(self, driver):
+        """Replace the simulated switch of one node."""
+        others = (SimulatedSwitch(self.world, it) for it in self.world.nodes if it != driver.node)
+        power = PreferredPower([SimulatedPower(self.world)], [driver, *others])
+        self.site = replace(self.site, power=power)
+
+    def note(self, text):
+        self.notes.append(text)
+
+    def phase_begin(self, *_):
+        pass
+
+    phase_end = drill_end = phase_begin
+
+    def run(self, fault, *, attended=True):
+        drills = self.root / "drills"
+        self.directory = drills / f"{next(self._numbers):02}"
+        terms = Terms(
+            "test", 600.0, "lab", self.directory, drills, self.root / "leases", attended=attended
+        )
+        drill = Drill(self.site, terms, self)
+        with drill.fault(fault):
+            drill.recovers(*everything_well(drill.inventory))
+
+    def recover(self):
+        return Recovering(self.site, self.root / "drills", self.root / "leases", self.note).run()
+
+    def step(self, name):
+        return read(self.directory / "journal.jsonl").of(name)[-1].data
+
+    def sent(self, command):
+        return [host for host, sent in self.world.commands if sent == command]
+
+    @property
+    def open_faults(self):
+        return open_faults(self.root / "drills", "lab")
+
+    @property
+    def nodes_down(self):
+        return [name for name in self.world.nodes if not self.world.node_up(name)]
