@@ -1,4 +1,4 @@
-"""A disk fills up: do its services go on, and is everything healthy once there is space again?"""
+"""A disk fills up: do the guest's services survive, and recover once there is space again?"""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""A guest stops hard, like after a power cut: is it complete again once it runs?
+"""A guest stops hard, as in a power cut: does it recover fully once it is started?
 
-The second drill is based on an owner's outage: after a hard stop Docker had lost all its
-containers. The data was there, but restart policies had no effect; only applying the Compose
-definitions again helped. A site passes when it does that by itself at boot.
+The second drill reproduces a real outage in which Docker lost all its containers after a hard stop.
+The data survived, but restart policies had no effect, and only applying the Compose definitions
+again helped. A site passes if it does that by itself at boot.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ DOWN_S = 10
 
 @pytest.mark.drill(fault="guest-stop", budget="8m")
 def test_guest_stop(drill: Drill, willing_guest: str) -> None:
-    """A guest that lost its power is complete again once it is started."""
+    """A guest that was stopped hard recovers fully once it is started."""
     with drill.fault(stop_guest(willing_guest)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(DOWN_S)
@@ -24,7 +24,7 @@ def test_guest_stop(drill: Drill, willing_guest: str) -> None:
 
 @pytest.mark.drill(fault="containers-lost", serving="compose", budget="10m")
 def test_containers_lost(drill: Drill, willing_guest: str) -> None:
-    """A site whose container records were lost in a hard stop redeploys them by itself."""
+    """A guest that lost its Docker containers in a hard stop redeploys them by itself."""
     projects = (
         name for name, item in drill.inventory.compose.items() if item.guest == willing_guest
     )

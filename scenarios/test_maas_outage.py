@@ -8,14 +8,14 @@ from blackstart import DHCP, DNS, MAAS, Drill, everything_well, others_resolve, 
 from blackstart.checking import longest_lease_s
 
 MARGIN_S = 30.0
-"""By then a lease renewed at the last moment has ended, and its client has noticed."""
+"""Extra seconds, so that even a freshly renewed lease expires and its client notices."""
 DNS_AWAY_S = 60.0
-"""Longer than any client waits, and long enough to ask for every declared name."""
+"""Longer than any client's timeout, and long enough to query every declared name."""
 
 
 @pytest.mark.drill(fault="service-stop", serving="dhcp", budget="10m")
 def test_dhcp_away_for_longer_than_a_lease(drill: Drill, willing_guest: str) -> None:
-    """Every lease ends meanwhile; once DHCP is back, every guest has its old address again."""
+    """DHCP is down until every lease has expired; afterwards each guest gets its old address."""
     with drill.fault(stop_service(willing_guest, *DHCP, *MAAS)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(longest_lease_s(drill.before, willing_guest) + MARGIN_S)

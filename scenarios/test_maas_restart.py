@@ -1,8 +1,8 @@
-"""MAAS restarts, in four ways: does every guest get its old address when it asks?
+"""MAAS restarts in four ways: does every guest get its old address when it renews?
 
-At each start of its DHCP server MAAS discards every host entry that was made at run time (outage of
-July 2025). That has no effect until a client asks, so here every client that has opted in
-(``lease-renewal``) renews; ``blackstart addresses`` predicts which ones would move.
+Whenever its DHCP server starts, MAAS discards the host entries that were added at run time. That
+has no effect until a client renews, so these drills make every guest that consents to
+``lease-renewal`` renew. ``blackstart addresses`` predicts which guests would change address.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from blackstart import (
 
 @pytest.mark.drill(fault="service-restart", serving="maas", budget="10m")
 def test_maas_restart(drill: Drill, willing_guest: str) -> None:
-    """All of MAAS is restarted: regions, racks, DHCP and DNS."""
+    """Guests keep their addresses when all of MAAS restarts: region, rack, DHCP and DNS."""
     renewals = everyone_renews(drill.inventory)
     with drill.fault(restart_service(willing_guest, *MAAS), *renewals):
         drill.recovers(*everything_well(drill.inventory))
@@ -32,7 +32,7 @@ def test_maas_restart(drill: Drill, willing_guest: str) -> None:
 
 @pytest.mark.drill(fault="guest-reboot", serving="maas", budget="12m")
 def test_maas_guest_reboot(drill: Drill, willing_guest: str) -> None:
-    """The guest that MAAS runs in is rebooted by its hypervisor."""
+    """Guests keep their addresses when the guest that runs MAAS is rebooted."""
     renewals = everyone_renews(drill.inventory)
     with drill.fault(reboot_guest(willing_guest), *renewals):
         drill.recovers(*everything_well(drill.inventory))
@@ -40,7 +40,7 @@ def test_maas_guest_reboot(drill: Drill, willing_guest: str) -> None:
 
 @pytest.mark.drill(fault="service-restart", serving="dhcp", budget="10m")
 def test_dhcp_restart(drill: Drill, willing_guest: str) -> None:
-    """DHCP host entries are purged, then every guest renews: only MAAS' dhcpd is restarted."""
+    """Guests keep their addresses when a restart of dhcpd discards its run-time host entries."""
     renewals = everyone_renews(drill.inventory)
     with drill.fault(restart_service(willing_guest, *DHCP, *MAAS), *renewals):
         drill.recovers(*everything_well(drill.inventory))
@@ -48,7 +48,7 @@ def test_dhcp_restart(drill: Drill, willing_guest: str) -> None:
 
 @pytest.mark.drill(fault="service-restart", serving="dns", budget="10m")
 def test_dns_restart(drill: Drill, willing_guest: str) -> None:
-    """Only a name server is restarted: every name resolves again, and leases go on."""
+    """After a DNS server restarts, every name resolves again and leases are still renewed."""
     renewals = everyone_renews(drill.inventory)
     with drill.fault(restart_service(willing_guest, *DNS, *MAAS), *renewals):
         drill.recovers(*everything_well(drill.inventory))
@@ -56,6 +56,6 @@ def test_dns_restart(drill: Drill, willing_guest: str) -> None:
 
 @pytest.mark.drill(fault="lease-renewal", budget="6m")
 def test_lease_renewal(drill: Drill, willing_guest: str) -> None:
-    """A real client renews its lease: a mere offer does not give a guest its address."""
+    """A guest that renews its DHCP lease keeps its address, which an offer alone does not show."""
     with drill.fault(renew_lease(willing_guest)):
         drill.recovers(*everything_well(drill.inventory))

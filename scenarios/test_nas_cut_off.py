@@ -10,12 +10,12 @@ import pytest
 from blackstart import Drill, everything_well, nas_cut_off
 
 AWAY_S = 20
-"""Longer than a short interruption, shorter than users would wait."""
+"""Seconds without the NAS: more than a brief glitch, less than users would wait."""
 
 
 @pytest.mark.drill(fault="nas-cut-off", serving="mounts", budget="8m", optional=True)
 def test_node_loses_its_shares(drill: Drill, node: str) -> None:
-    """A node's mounts hang, and answer again; its guests survive."""
+    """A node's mounts hang and then respond again, and its guests survive."""
     with drill.fault(nas_cut_off(node)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(AWAY_S)
@@ -23,7 +23,7 @@ def test_node_loses_its_shares(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="nas-cut-off", serving="mounts", budget="8m", optional=True)
 def test_guest_loses_its_shares(drill: Drill, willing_guest: str) -> None:
-    """A guest's mounts hang, and answer again; so do the services that use them."""
+    """A guest's mounts hang and then respond again, and so do the services that use them."""
     with drill.fault(nas_cut_off(willing_guest)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(AWAY_S)

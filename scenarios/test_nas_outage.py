@@ -1,7 +1,7 @@
-"""A NAS goes away under its clients: do they wait without harm, and recover?
+"""A NAS becomes unavailable: do its clients wait without damage, and then recover?
 
-Programs on the mounts wait; they must not fail, and no snapshot of the site may hang with them.
-Every host and guest stays up: only mounts from the NAS are affected.
+Programs that use the mounts must wait rather than fail, and reading the site's state must not hang
+with them. Every host and guest stays up; only mounts from the NAS are affected.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from blackstart import (
 )
 
 AWAY_S = 20
-"""Longer than a short interruption, shorter than users would wait."""
+"""Seconds without the NAS: more than a brief glitch, less than users would wait."""
 SNAPSHOT_S = 60
-"""The bound of a snapshot of the site, even with dead mounts."""
+"""The most seconds that reading the site's state may take, even with hung mounts."""
 
 
 def nobody_hangs(drill: Drill, plan: Plan) -> None:
-    """A snapshot of the site is possible while the NAS is down, and shows that it is."""
+    """Assert that the site's state can be read while the NAS is down, and shows the outage."""
     if drill.terms.plan_only:
         return
     clock = drill.site.clock
@@ -49,7 +49,7 @@ def nobody_hangs(drill: Drill, plan: Plan) -> None:
 
 
 def boots_without_it(drill: Drill, client: str) -> None:
-    """The boot of a client ends within its budget, although the NAS is away."""
+    """Assert that a client finishes booting within its budget although the NAS is down."""
     if drill.terms.plan_only:
         return
     budget_s = drill.inventory.nodes[client].boot_budget
@@ -61,7 +61,7 @@ def boots_without_it(drill: Drill, client: str) -> None:
 
 @pytest.mark.drill(fault="nas-stop", budget="8m")
 def test_nas_stops(drill: Drill, node: str) -> None:
-    """The NFS server is stopped and started: its clients hang, and continue by themselves."""
+    """The NFS server is stopped and started; its clients hang and then continue by themselves."""
     with drill.fault(nas_stop(node)) as plan:
         drill.hold(AWAY_S)
         nobody_hangs(drill, plan)
@@ -70,7 +70,7 @@ def test_nas_stops(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="nas-block", budget="8m")
 def test_nas_is_cut_off(drill: Drill, node: str) -> None:
-    """Packets to the NFS server vanish, as behind a broken switch: no client gives up."""
+    """Packets to the NFS server are dropped, as by a broken switch, and no client gives up."""
     with drill.fault(nas_block(node)) as plan:
         drill.hold(AWAY_S)
         nobody_hangs(drill, plan)
@@ -79,7 +79,7 @@ def test_nas_is_cut_off(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="nas-stale", budget="8m")
 def test_nas_handles_go_stale(drill: Drill, node: str) -> None:
-    """The server runs without its exports: stale handles become valid again by themselves."""
+    """The NFS exports are removed and restored; stale handles become valid again by themselves."""
     with drill.fault(nas_stale(node)) as plan:
         drill.hold(AWAY_S)
         nobody_hangs(drill, plan)
@@ -88,7 +88,7 @@ def test_nas_handles_go_stale(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="nas-block", budget="12m")
 def test_nas_is_away_while_a_client_boots(drill: Drill, node: str) -> None:
-    """A client is rebooted meanwhile: its boot ends without the NAS, which it mounts later."""
+    """A client that reboots while the NAS is down finishes booting, and mounts the NAS later."""
     clients = [it.host for it in drill.inventory.mounts.values() if it.server == node]
     booting = next((host for host in clients if host in drill.inventory.nodes), None)
     if booting is None:

@@ -1,6 +1,7 @@
-"""A host is gone for good: do its guests come back on the others, from backups, in time?
+"""A host is lost for good: can its guests be restored from backups on the others in time?
 
-The host is only taken for gone, and runs on: what others cannot read does not count.
+The host keeps running. The drill only pretends that it is gone, and uses no backup that the other
+hosts cannot read.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from blackstart import (
 
 @pytest.mark.drill(fault="rehearsal", budget="15m")
 def test_node_lost(drill: Drill, rehearsal_turn: Turn) -> None:
-    """Its guests serve on another host, within their budgets; what they lose is said."""
+    """The lost host's guests serve from another host within budget; data loss is reported."""
     rehearsal = rehearse(rehearsal_turn)
     asked = CopiesAsked(drill.site, rehearsal)
     with drill.fault(rehearsal):

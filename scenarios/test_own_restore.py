@@ -1,4 +1,4 @@
-"""A backup is restored by its owner's own command (restic, borg, a dump): is it worth anything?"""
+"""A backup is restored with your own command (restic, borg, a dump): is the result usable?"""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from blackstart import Drill, FilesAsked, everything_well, files_restored, resto
 
 @pytest.mark.drill(fault="restore", budget="5m")
 def test_own_restore(drill: Drill, declared_restore: str) -> None:
-    """What it restores is whole and recent, and the running site does not notice."""
+    """The restored files are complete and recent, and the running site is unaffected."""
     restoring = restore_files(drill.inventory, declared_restore)
     asked = FilesAsked(drill.site, restoring)
     with drill.fault(restoring):

@@ -1,4 +1,4 @@
-"""A node's uplink is bad for a while: is everything healthy once it is good again?"""
+"""A node's uplink degrades for a while: is everything healthy once it is back to normal?"""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ BAD_S = 30
 
 @pytest.mark.drill(fault="packet-loss", budget="6m", optional=True)
 def test_uplink_loses_packets(drill: Drill, node: str) -> None:
-    """One packet in ten is lost, as over a damaged cable."""
+    """The site recovers after a node loses 10% of its packets, as over a damaged cable."""
     with drill.fault(lose_packets(node, "10%")):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(BAD_S)
@@ -20,7 +20,7 @@ def test_uplink_loses_packets(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="packet-loss", budget="6m", optional=True)
 def test_uplink_is_slow(drill: Drill, node: str) -> None:
-    """Every packet is 100 ms late, as on a saturated link; the node's kernel needs netem."""
+    """The site recovers after a node's packets are delayed by 100 ms; this needs netem."""
     with drill.fault(lose_packets(node, "0%", delay_ms=100)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(BAD_S)

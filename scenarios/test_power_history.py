@@ -1,6 +1,7 @@
-"""The mains fail and return, at a good moment or a bad one: does every machine come back by itself?
+"""Mains power fails and returns at various moments: does every machine come back by itself?
 
-These run on the rack alone, whose UPS takes orders. Budgets count from the end of the history.
+These drills run only on the rack, whose UPS can be scripted. Budgets count from the last power
+event.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ on_the_rack = pytest.mark.drill(
 
 @on_the_rack
 def test_clean_power_cycle(drill: Drill, whole_site: str) -> None:
-    """Every machine stops, the UPS cuts its outlets, and the mains bring everything back."""
+    """Every machine shuts down, the UPS cuts its outlets, and mains power restarts everything."""
     history = (mains_fail(), battery_low(after_s=5), mains_return(once_dark=True, after_s=5))
     with drill.fault(power_history(whole_site, *history)):
         drill.recovers(*everything_well(drill.inventory))
@@ -24,7 +25,7 @@ def test_clean_power_cycle(drill: Drill, whole_site: str) -> None:
 
 @on_the_rack
 def test_mains_return_too_early(drill: Drill, whole_site: str) -> None:
-    """The shutdown cannot be called off any more, and the UPS never loses its mains again."""
+    """Everything restarts although mains power returns after the shutdown has begun."""
     history = (mains_fail(), battery_low(after_s=5), mains_return(while_stopping="pve1"))
     with drill.fault(power_history(whole_site, *history)):
         drill.recovers(*everything_well(drill.inventory))
@@ -32,7 +33,7 @@ def test_mains_return_too_early(drill: Drill, whole_site: str) -> None:
 
 @on_the_rack
 def test_mains_fail_again(drill: Drill, whole_site: str) -> None:
-    """The mains are back for a moment in the middle of the shutdown."""
+    """Everything restarts although mains power returns briefly in the middle of the shutdown."""
     history = (
         mains_fail(),
         battery_low(after_s=5),
@@ -46,6 +47,6 @@ def test_mains_fail_again(drill: Drill, whole_site: str) -> None:
 
 @on_the_rack
 def test_short_outage(drill: Drill, whole_site: str) -> None:
-    """The battery bridges it: nothing has a reason to stop."""
+    """The UPS battery bridges a 45 s outage, and nothing shuts down."""
     with drill.fault(power_history(whole_site, mains_fail(), mains_return(after_s=45))):
         drill.recovers(*everything_well(drill.inventory))

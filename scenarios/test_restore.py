@@ -1,4 +1,4 @@
-"""Guests are restored beside the running site: do they boot, and serve what they are there for?"""
+"""Guests are restored next to the running site: do the copies boot and provide their services?"""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from blackstart import (
 
 @pytest.mark.drill(fault="rehearsal", budget="15m")
 def test_restore(drill: Drill, rehearsal_turn: Turn) -> None:
-    """Copies of guests are as the inventory promises, and the running site does not notice."""
+    """Restored copies of guests match the inventory, and the running site is unaffected."""
     rehearsal = rehearse(rehearsal_turn)
     asked = CopiesAsked(drill.site, rehearsal)
     with drill.fault(rehearsal):

@@ -13,7 +13,7 @@ from blackstart import COROSYNC, DOCKER, LIBVIRT, Drill, everything_well, restar
 
 @pytest.mark.drill(fault="service-restart", serving="compose", budget="5m")
 def test_docker_restart(drill: Drill, willing_guest: str) -> None:
-    """Every container runs again, by its restart policy, after its engine was restarted."""
+    """After Docker restarts, every container's restart policy starts it again."""
     with drill.fault(restart_service(willing_guest, *DOCKER)):
         drill.recovers(*everything_well(drill.inventory))
 
@@ -27,6 +27,6 @@ def test_corosync_restart(drill: Drill, node: str) -> None:
 
 @pytest.mark.drill(fault="service-restart", serving="libvirt", budget="3m")
 def test_libvirt_restart(drill: Drill, node: str) -> None:
-    """Guests run on while libvirt is restarted under them."""
+    """Guests keep running while libvirt is restarted."""
     with drill.fault(restart_service(node, *LIBVIRT)):
         drill.recovers(*everything_well(drill.inventory))

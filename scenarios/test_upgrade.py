@@ -1,4 +1,4 @@
-"""Tonight's upgrade is tried on copies first: do they come back after it?"""
+"""Pending upgrades are tried on restored copies of guests: do the copies work afterwards?"""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from blackstart import (
 
 @pytest.mark.drill(fault="rehearsal", budget="15m", optional=True)
 def test_upgrade(drill: Drill, rehearsal_turn: Turn) -> None:
-    """Upgraded and rebooted copies are as promised, and the running site does not notice."""
+    """Upgraded and rebooted copies are healthy, and the running site is unaffected."""
     copies = CopiesUpgraded(drill, rehearsal_turn)
     with copies, drill.fault(copies.rehearsal):
         drill.recovers(

@@ -7,12 +7,12 @@ import pytest
 from blackstart import Drill, everything_well, ups_shutdown
 
 OFF_S = 10
-"""Long enough for disks to stop and for the controller to accept the next command."""
+"""Seconds to stay off: enough for disks to stop and for the BMC to accept another command."""
 
 
 @pytest.mark.drill(fault="ups-shutdown", budget="8m", serving="ups", optional=True)
 def test_ups_shutdown(drill: Drill, node: str) -> None:
-    """The node's own shutdown command gets it off; switched on again, it brings all guests back."""
+    """The node's UPS shutdown command powers it off; switched on, it brings all guests back."""
     with drill.fault(ups_shutdown(node)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(OFF_S)

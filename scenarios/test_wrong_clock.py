@@ -8,12 +8,12 @@ from blackstart import Drill, everything_well, step_clock
 
 WRONG_S = 30
 BACK_S = -600
-"""Back, not ahead: ahead, timers that become due would run."""
+"""The step in seconds. It is backwards, because a step forwards would trigger timers."""
 
 
 @pytest.mark.drill(fault="clock-step", budget="5m")
 def test_clock_goes_back(drill: Drill, node: str) -> None:
-    """Ten minutes back: new certificates and tokens are not valid yet."""
+    """The site survives a clock set ten minutes back, which makes new certificates invalid."""
     with drill.fault(step_clock(node, BACK_S)):
         drill.recovers(*everything_well(drill.inventory))
         drill.hold(WRONG_S)

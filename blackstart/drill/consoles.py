@@ -68,7 +68,7 @@ class Consoles:
         self._began_at = self._looked_at = self.clock.monotonic()
 
     def aborts(self) -> DrillAborted | None:
-        """Return the error that aborts the drill if a boot is stuck; that always fails the drill."""
+        """Return the error that aborts the drill if a boot is stuck; that fails the drill."""
         for host, machine in self._stopped():
             machine.told = True
             return DrillAborted(Reason.BOOT_STOPPED, host, _reason(host, machine), harm=True)

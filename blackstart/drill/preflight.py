@@ -381,7 +381,7 @@ class Admission:
         return replace(plan, deadman=DeadMan(name[:60], plan.undo_host or plan.target, lease_s))
 
     def _show(self, plan: Plan) -> None:
-        """Display a plan's blast radius, ending, predictions, dead-man timer and rescue commands."""
+        """Display a plan's blast radius, ending, predictions, timer and rescue commands."""
         radius = ", ".join(plan.blast_radius) or "nothing"
         data = {"fault": plan.fault, "target": plan.target, "radius": radius}
         self.log.note(Note(f"blast radius: {radius}", NoteKind.BLAST_RADIUS, **data))

@@ -130,7 +130,7 @@ class Run:
         return conditions
 
     def _arm(self, plan: Plan) -> Condition:
-        """Arm the dead-man timer, keep renewing it, and return an abort condition for its firing."""
+        """Arm the dead-man timer, keep renewing it, and return a check for its firing."""
         deadman = plan.deadman
         assert deadman is not None
         self._log.write("deadman.arming", id=deadman.id, host=deadman.host)
@@ -275,7 +275,7 @@ class Run:
         self._log.note(Note(text, NoteKind.SCENARIO))
 
     def leave(self) -> None:
-        """Report the unreverted fault and its rescue commands when a second signal forces an exit."""
+        """Report the unreverted fault and its rescue commands on a forced exit."""
         plan, self._planned = self._plan, False
         self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
         self._log.note(

@@ -154,7 +154,7 @@ def answer(question: Callable[[], object]) -> bool:
 
 
 def not_a_question(value: object) -> str:
-    """Return an error message if a ``hold_until`` condition is not callable, else an empty string."""
+    """Return an error message if a ``hold_until`` condition is not callable, else ``""``."""
     if callable(value):
         return ""
     return f"the condition must be a function, not {value!r}; pass the function itself, without ()"
@@ -418,7 +418,7 @@ class Foresight:
             yield from ((call.lineno, said) for said in found)
 
     def _known(self, nodes: Sequence[ast.expr]) -> tuple[list[object], list[Problem], bool]:
-        """Evaluate arguments; return their values, their problems, and whether all were evaluated."""
+        """Evaluate arguments; return their values and problems, and whether all were evaluated."""
         values: list[object] = []
         wrong: list[Problem] = []
         whole = True

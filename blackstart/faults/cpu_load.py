@@ -67,7 +67,7 @@ class CpuLoad(HostFault):
     name: str = "cpu-load"
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """Return a step with one busy loop per processor. Raises ``Rejected`` if there are too few."""
+        """Return a step with one busy loop per processor. Raises ``Rejected`` if too few exist."""
         answer = self.read(site, PROCESSORS).strip()
         if not answer.isdecimal() or int(answer) < (self.processors or 1):
             raise Rejected(f"{self.target} has too few processors: {PROCESSORS} prints {answer!r}")

@@ -105,7 +105,7 @@ class DiskFill(HostFault):
         return {"free_mib": self._space(site)[1]}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Confirm that free space has dropped; some file systems do not reserve unwritten blocks."""
+        """Confirm that free space has dropped; not all file systems reserve empty blocks."""
         (fill,) = plan.parameters["changes"]
         before_mib, (_, free_mib) = int(plan.prior["free_mib"]), self._space(site)
         said = (

@@ -164,7 +164,7 @@ class FillMemory(Change):
         return f"{Unmount(path=self.path).proof()} && command -v systemd-run >/dev/null"
 
     def command(self) -> str:
-        """Return the command that mounts the tmpfs and fills it in the background for up to 600 s."""
+        """Return the command that mounts the tmpfs and starts a unit that fills it."""
         # systemd expands $ in a unit's command line before the shell sees it; $$ is its $
         # (systemd.service(5)). systemd-run's --expand-environment=no is newer than Debian 12.
         quoted = shlex.quote(writer(self.path, self.mib).replace("$", "$$"))

@@ -55,7 +55,7 @@ class DropPort(Change):
     port: Annotated[int, Field(ge=1, le=65535)]
 
     def cuts_network(self) -> bool:
-        """Return ``False``: interfaces and routes stay, and the dead-man timer deletes the table."""
+        """Return ``False``: interfaces and routes stay, and the undo deletes the table."""
         return False
 
     def possible(self) -> str:

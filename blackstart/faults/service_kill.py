@@ -38,7 +38,7 @@ class KillMainProcess(Change):
         return f"[ \"$(systemctl show --property=MainPID --value '{self.unit}')\" -gt 0 ]"
 
     def command(self) -> str:
-        """Return the kill command. systemd 252 renamed the option to --kill-whom, but accepts both."""
+        """Return the kill command. systemd 252 calls the option --kill-whom, but accepts both."""
         return f"systemctl kill --signal=KILL --kill-who=main '{self.unit}'"
 
     def undo(self) -> tuple[Undo, ...]:

@@ -49,7 +49,9 @@ def simulated_answers() -> Answers:
 @cache
 def kinds(base: type[Step]) -> Mapping[str, type[Step]]:
     """Return every allowed subclass of ``Change`` or ``Undo``, keyed by its name in journals."""
-    named = (resolve_name(name) for row in SHIPPED.values() for name in row.steps)
+    named: Iterable[type[Step]] = (
+        resolve_name(name) for row in SHIPPED.values() for name in row.steps
+    )
     classes = (it for it in (*SHARED, *named, *map(type, examples())) if issubclass(it, base))
     return {str(it.model_fields["kind"].default): it for it in classes}
 

@@ -1,4 +1,4 @@
-"""Invariants: conditions that must hold after a drill, one for each file, as pure functions."""
+"""Invariants: conditions that must hold after a drill. Each module has one, as a pure function."""
 
 from blackstart.invariants.addresses_stable import addresses_stable
 from blackstart.invariants.boot_order_as_predicted import boot_order_as_predicted

@@ -1,8 +1,8 @@
-"""Every guest has its address: MAC, address, DNS and certificate agree, also with before.
+"""The ``addresses-stable`` invariant: every guest keeps its MAC and IP address.
 
-The four sources are the guest's own agent, the declaration, every DNS server, and the certificate
-that peers verify: in past outages one was right while another was not. Virtual addresses belong to
-no single guest: ``virtual-addresses-held`` judges them.
+Four sources must agree: the guest's agent, the inventory, every DNS server, and the certificate
+that peers verify. Any one of them can be right while another is wrong. Virtual addresses belong to
+no single guest, and are checked by ``virtual-addresses-held``.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ from blackstart.model.virtual_addresses import without_virtual
 
 @dataclass(frozen=True, slots=True)
 class AddressesStable(ForEachDeclared[Guest]):
-    """For every declared guest that is meant to run."""
+    """Checks the address, DNS names and certificates of every guest that should be running."""
 
     name: str = "addresses-stable"
     kind = "running guest"
 
     def targets(self, inventory: Inventory) -> Mapping[str, Guest]:
-        """The guests that are meant to run."""
+        """Return the guests that should be running."""
         return {name: guest for name, guest in inventory.guests.items() if guest.running}
 
     def examine(self, findings: Findings, evidence: Evidence, name: str, guest: Guest) -> str:
-        """A disagreement names both sides and their sources."""
+        """Compare a guest's address across all sources, reporting both sides of any mismatch."""
         before, after = (
             without_virtual(evidence.inventory, it) for it in (evidence.before, evidence.after)
         )
@@ -44,7 +44,7 @@ class AddressesStable(ForEachDeclared[Guest]):
     def _was(
         self, findings: Findings, facts: SiteFacts, name: str, guest: Guest
     ) -> tuple[str, ...] | None:
-        """The addresses of the guest's MAC before the fault, if they were as declared."""
+        """Return the addresses of the guest's NIC before the fault, noting an existing mismatch."""
         interfaces = findings.before(_interfaces(facts, name), f"the NICs of {name}")
         if interfaces is None:
             return None
@@ -63,7 +63,7 @@ class AddressesStable(ForEachDeclared[Guest]):
         declared: tuple[str, Guest],
         was: tuple[str, ...] | None,
     ) -> tuple[str, ...]:
-        """The present addresses of the guest's MAC; empty when they were not read."""
+        """Check and return the current addresses of the guest's NIC; empty if unreadable."""
         name, guest = declared
         observed = _interfaces(facts, name)
         interfaces = findings.after(observed, f"the NICs of {name}")
@@ -87,7 +87,7 @@ class AddressesStable(ForEachDeclared[Guest]):
         return addresses
 
     def _names(self, findings: Findings, evidence: Evidence, guest: Guest) -> list[str]:
-        """Every server must resolve the guest's names to its address."""
+        """Check that every DNS server resolves the guest's names to its address."""
         dns = evidence.inventory.dns
         declared = [
             name
@@ -128,7 +128,7 @@ class AddressesStable(ForEachDeclared[Guest]):
     def _left_behind(
         self, findings: Findings, before: SiteFacts, key: str, now: tuple[str, ...]
     ) -> None:
-        """After a move, peers refuse the guest's old certificate at its new address."""
+        """Report a failure if the guest's certificate does not cover its new address."""
         seen = before.certificates.get(key)
         carried = seen.addresses.value if seen is not None else None
         if seen is not None and carried is not None and not set(carried) & set(now):
@@ -162,7 +162,7 @@ def _interfaces(facts: SiteFacts, name: str) -> Observed[dict[str, tuple[str, ..
 
 
 def _addresses(interfaces: dict[str, tuple[str, ...]], guest: Guest) -> tuple[str, ...]:
-    """The addresses of its card, of the same family as the declared one."""
+    """Return the addresses of the guest's NIC that are in the declared address's family."""
     cards = interfaces.items()
     found = [item for key, items in cards if key.lower() == guest.mac for item in items]
     return alike((address.partition("/")[0] for address in found), guest.address)
@@ -173,5 +173,5 @@ def _list(items: tuple[str, ...]) -> str:
 
 
 def addresses_stable() -> AddressesStable:
-    """Every guest keeps its MAC and address; DNS and certificates agree."""
+    """Require that every guest keeps its MAC and IP address, and DNS and certificates agree."""
     return AddressesStable()

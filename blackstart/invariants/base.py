@@ -1,7 +1,7 @@
-"""The interface of an invariant, and its input.
+"""The ``Invariant`` protocol and the evidence that it is given.
 
-A checker is a pure function of a history with three results, as in Jepsen: it reads nothing and
-waits for nothing, so that it can be run again on an old drill's files.
+As in Jepsen, an invariant is a pure function of the recorded history with three possible results.
+It reads nothing and waits for nothing, so it can be run again on an old drill's files.
 """
 
 from __future__ import annotations
@@ -18,42 +18,45 @@ from blackstart.model.verdict import Judgement
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """Everything known about a drill when it is judged. Times are seconds on the drill's clock."""
+    """Everything recorded about a drill. Times are seconds on the drill's monotonic clock."""
 
     inventory: Inventory
-    """What the owner declared."""
+    """The site's inventory."""
     fault: str
     """The name of the fault."""
     target: str
-    """Its target."""
+    """The node, guest or site that the fault was applied to."""
     blast_radius: tuple[str, ...]
-    """What was expected to go down."""
+    """The names of everything that was expected to go down."""
     before: SiteFacts
-    """The facts from before the fault."""
+    """The site's facts before the fault."""
     during: tuple[Series, ...]
-    """The answers of every probe, from before the fault until the end."""
+    """The samples of every probe, from before the fault until the end of the drill."""
     after: SiteFacts
-    """The facts after recovery."""
+    """The site's facts after recovery."""
     began_at: float
     """When the fault was injected."""
     ended_at: float
     """When the wait for recovery ended."""
     hold_s: float
-    """How long good answers must last to count as recovered."""
+    """The hold time: how long probes must keep succeeding to count as recovered."""
     withheld_s: float = 0.0
-    """How long the fault was held on purpose: no budget counts that."""
+    """How long the fault was deliberately kept active; budgets do not count this time."""
     later_s: Mapping[str, float] = field(default_factory=dict)
-    """What is added to that for single subjects (``node/nas1``)."""
+    """Extra time that budgets do not count, for individual subjects such as ``node/nas1``."""
     rebooted: frozenset[str] = frozenset()
-    """Nodes that were rebooted by the faults that followed the first."""
+    """The nodes that follow-up faults rebooted."""
 
 
 class Invariant(Protocol):
-    """One condition. No targets, missing facts or no samples are ``unproven``, never a pass."""
+    """A condition that must hold after a drill.
+
+    Missing targets, facts or samples make the result ``unproven``, never a pass.
+    """
 
     @property
     def name(self) -> str:
-        """The name shown in terminal and report."""
+        """The invariant's name in terminal output and reports."""
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """At least one judgement, one for each target."""
+        """Evaluate the evidence and return one judgement per target, and at least one."""

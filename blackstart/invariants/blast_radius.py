@@ -1,7 +1,7 @@
-"""What a fault may take down, and what else went down while the fault was held.
+"""Decide what a fault may take down, and find outages outside that blast radius.
 
-The time for which a fault is held on purpose counts for no budget, but only within the blast
-radius: everything else is measured by its own outage.
+Budgets exclude the time for which a fault is deliberately held, but only inside the blast radius.
+Everything else is measured by its full outage.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from blackstart.model.samples import Outage, Series, longest_silence_s, outages
 from blackstart.model.subjects import guest_behind
 
 HICCUP_S = 10.0
-"""Seconds without an answer that a busy host may have."""
+"""Seconds for which a busy host may fail to respond without that counting as an outage."""
 
 
 def may_fall(evidence: Evidence, full_name: str) -> bool:
-    """Whether a subject is in the blast radius, or depends on something that is.
+    """Return whether a subject is in the blast radius, or depends on something that is.
 
-    Without the DHCP server every lease may expire, and a subject that is on no declared host may
-    depend on anything.
+    If the DHCP server is affected, any lease may expire. A subject on no declared host may depend
+    on anything.
     """
     inventory, radius = evidence.inventory, {evidence.target, *evidence.blast_radius}
     if full_name in radius or radius & _lease_givers(inventory):
@@ -45,7 +45,7 @@ def _lease_givers(inventory: Inventory) -> frozenset[str]:
 
 
 def _lives_on(inventory: Inventory, guest: str, item: str) -> bool:
-    """Whether an item of the blast radius is a mount or a Compose project of a guest."""
+    """Return whether a blast radius entry is a mount or Compose project on this guest."""
     kind, _, name = item.partition("/")
     if kind == "mount":
         return inventory.mounts[name].host == guest
@@ -53,7 +53,7 @@ def _lives_on(inventory: Inventory, guest: str, item: str) -> bool:
 
 
 def longest_outage(series: Series, evidence: Evidence) -> Outage | None:
-    """The longest outage of one probe between injection and the end of the wait."""
+    """Return a probe's longest outage between injection and the end of the recovery wait."""
     began, ended = evidence.began_at, evidence.ended_at
     asked = [sample for sample in series.samples if began <= sample.at <= ended]
     found = outages(asked, longest_silence_s(series.period_s))
@@ -61,7 +61,7 @@ def longest_outage(series: Series, evidence: Evidence) -> Outage | None:
 
 
 def outages_outside_radius(evidence: Evidence) -> Iterator[tuple[str, float]]:
-    """Hosts outside the blast radius that went down while the fault was held, with seconds."""
+    """Yield each host outside the blast radius that went down during the hold, and the seconds."""
     if evidence.withheld_s <= 0:
         return
     for series in evidence.during:

@@ -1,7 +1,7 @@
-"""The site comes back as its boot graph predicts: in the same order and time.
+"""The ``boot-order-as-predicted`` invariant: recovery matches the boot graph's order and times.
 
-This judges the prediction, not the site: a service that answers before something that it supposedly
-needs shows that the graph is wrong, and then its cycles and points of failure are unreliable.
+This tests the prediction, not the site. A service that responds before its supposed dependency
+shows that the graph is wrong, and so are the cycles and single points of failure derived from it.
 """
 
 from __future__ import annotations
@@ -18,15 +18,16 @@ from blackstart.model.samples import Series, distrust, longest_silence_s
 from blackstart.model.verdict import Judgement
 
 FACTOR, GRACE_S = 2.0, 60.0
-"""How far beyond the predicted time still counts as predicted: speed varies between boots, and
-budgets judge what is too slow."""
+"""A boot matches the prediction up to this multiple of its time plus these seconds. Boot speed
+varies, and it is the budgets that decide what is too slow.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Came:
-    """Bounds of the recovery in seconds since power on: last bad answer, first good answer.
+    """When a part came back: between its last failed and first successful probe.
 
-    ``margin_s`` is the error that sampling alone can cause.
+    Times are seconds since power returned. ``margin_s`` is the possible sampling error.
     """
 
     lower_s: float
@@ -36,13 +37,13 @@ class Came:
 
 @dataclass(frozen=True, slots=True)
 class BootOrderAsPredicted:
-    """For one prediction, made before the fault."""
+    """Compares a drill's recovery with a boot prediction made before the fault."""
 
     prediction: Prediction
     name: str = "boot-order-as-predicted"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement for each stage with a probed part; one for the parts that never start."""
+        """Return a judgement per probed boot stage, and one for parts predicted not to start."""
         seen = _Seen(self.prediction.graph, evidence)
         late = {
             part: seconds
@@ -108,7 +109,7 @@ class BootOrderAsPredicted:
 
 
 def _near(graph: BootGraph, part: str) -> frozenset[str]:
-    """A part, and those of its needs that are only steps towards it: its start, its store."""
+    """Return a part plus its intermediate dependencies, such as its start step or its storage."""
     found, left = {part}, [part]
     while left:
         for link in graph.needs[left.pop()]:
@@ -134,14 +135,17 @@ def _time(findings: Findings, item: Expected, came: Came) -> None:
 
 @dataclass(slots=True)
 class _Seen:
-    """What the probes saw of each part; a part without a probe is up when its needs are."""
+    """Derives from the probe samples when each part of the boot graph came back.
+
+    A part without a probe is assumed to be up when its dependencies are.
+    """
 
     graph: BootGraph
     evidence: Evidence
     _earliest: dict[str, float] = field(default_factory=dict)
 
     def came(self, part: str) -> Came | str | None:
-        """When it came back; ``None`` when it did not, or the reason why that is unknown."""
+        """Return when a part came back, ``None`` if it did not, or a reason why that is unknown."""
         asked = [series for series in self.evidence.during if series.subject == part]
         if not asked:
             return f"{part} was not probed during the drill"
@@ -157,10 +161,10 @@ class _Seen:
         return max(found, key=lambda item: item.upper_s)
 
     def earliest(self, part: str, above: frozenset[str] = frozenset()) -> float:
-        """Seconds before which it was certainly not up; 0 when that is unknown.
+        """Return the seconds after power-on until which a part was certainly down, or 0.
 
-        A single lost question proves nothing, so the sampling error is subtracted. A mount's probe
-        logs in to its host first, so it answers late and proves nothing.
+        The sampling error is subtracted, because a single lost probe proves nothing. Mount probes
+        are ignored, because they must log in to the host first and so succeed late.
         """
         if part in above:
             return 0.0
@@ -195,5 +199,5 @@ def _came(series: Series, evidence: Evidence) -> Came | str | None:
 
 
 def boot_order_as_predicted(prediction: Prediction) -> BootOrderAsPredicted:
-    """Everything comes back in the predicted order, except what was predicted never to start."""
+    """Require that everything comes back in the predicted order, or not at all if so predicted."""
     return BootOrderAsPredicted(prediction)

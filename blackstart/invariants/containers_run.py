@@ -1,8 +1,7 @@
-"""The same Compose services run as before, with their restart policy and their data.
+"""The ``containers-run`` invariant: Compose services keep running, with the same policy and data.
 
-After a hard stop an engine may have lost all containers while every bind-mounted volume is intact:
-no data is lost, but nothing starts by itself. An engine starts only what its restart policy covers,
-never ``no`` (Docker, "Start containers automatically").
+After a hard stop Docker may have lost all containers while every bind mount is intact, so no data
+is lost but nothing starts. Docker also never starts a container whose restart policy is ``no``.
 """
 
 from __future__ import annotations
@@ -19,19 +18,19 @@ from blackstart.model.inventory import ComposeProject, Inventory
 
 @dataclass(frozen=True, slots=True)
 class ContainersRun(ForEachDeclared[ComposeProject]):
-    """For every declared Compose project."""
+    """Checks the containers and the sentinel file of every declared Compose project."""
 
     name: str = "containers-run"
     kind = "Compose project"
 
     def targets(self, inventory: Inventory) -> Mapping[str, ComposeProject]:
-        """The Compose projects."""
+        """Return the declared Compose projects."""
         return inventory.compose
 
     def examine(
         self, findings: Findings, evidence: Evidence, name: str, project: ComposeProject
     ) -> str:
-        """Its containers and its sentinel must be as before."""
+        """Check that a project's containers and its sentinel file are the same as before."""
         before, after = evidence.before.compose.get(name), evidence.after.compose.get(name)
         what, kept = f"the containers of {name}", f"the sentinel file {project.sentinel}"
         was = findings.before(before.containers if before else None, what)
@@ -107,5 +106,5 @@ def _count(service: str, containers: tuple[tuple[Container, ...], ...]) -> str:
 
 
 def containers_run() -> ContainersRun:
-    """Every Compose project runs the same services on the same data."""
+    """Require that every Compose project runs the same services on the same data as before."""
     return ContainersRun()

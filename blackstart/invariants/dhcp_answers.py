@@ -1,7 +1,7 @@
-"""Every declared DHCP server offers addresses again within its budget, and no other server does.
+"""The ``dhcp-answers`` invariant: declared DHCP servers offer addresses again, and no others do.
 
-Two servers that do not know of each other can give one address to two clients. Where the inventory
-allows it (``lease: true``), a lease was also given and renewed: an offer does not bind a server.
+Two uncoordinated servers can give one address to two clients. With ``lease: true`` in the
+inventory, a test lease must also be granted and renewed, because an offer does not commit a server.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ from blackstart.model.subjects import subject
 
 @dataclass(frozen=True, slots=True)
 class DhcpAnswers(ForEachDeclared[DhcpServer]):
-    """For every declared DHCP server."""
+    """Checks that every declared DHCP server serves again within its budget."""
 
     name: str = "dhcp-answers"
     kind = "DHCP server"
 
     def targets(self, inventory: Inventory) -> Mapping[str, DhcpServer]:
-        """The DHCP servers."""
+        """Return the declared DHCP servers."""
         return inventory.dhcp
 
     def examine(self, findings: Findings, evidence: Evidence, name: str, server: DhcpServer) -> str:
-        """It must offer in time, and no undeclared server may."""
+        """Check that the server offers addresses in time, and that no undeclared server does."""
         declared = {
             str(item.address)
             for item in evidence.inventory.dhcp.values()
@@ -88,5 +88,5 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
 
 
 def dhcp_answers() -> DhcpAnswers:
-    """Every declared DHCP server offers (and gives) again in its budget, and no other does."""
+    """Require that every declared DHCP server serves again within its budget, and no other does."""
     return DhcpAnswers()

@@ -1,7 +1,7 @@
-"""All invariants for which the inventory declares something.
+"""Select all the invariants that apply to an inventory.
 
-An invariant without a target proves nothing, so it is left out here; a scenario that names one
-itself requires it.
+An invariant without a target proves nothing, so it is left out here. A scenario that names such an
+invariant explicitly gets an unproven result.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ USAGE = "pass the inventory: everything_well(drill.inventory)"
 
 
 def everything_well(inventory: Inventory) -> tuple[Invariant, ...]:
-    """Every invariant for which the inventory declares something.
+    """Return every standard invariant for which the inventory declares a target.
 
-    Raises ``ScenarioError`` for anything else than an inventory.
+    Raises ``ScenarioError`` if the argument is not an inventory.
     """
     given: object = inventory
     if not isinstance(given, Inventory):

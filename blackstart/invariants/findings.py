@@ -1,7 +1,7 @@
-"""Collects findings about a target, and combines them into a judgement.
+"""Collect an invariant's findings about one target and combine them into a judgement.
 
-A target without findings passes. An unreadable fact is a finding too (``unproven``), so that losing
-a fact never leads to a pass.
+A target without findings passes. An unreadable fact is a finding too (``unproven``), so that
+missing data never leads to a pass.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ from blackstart.model.verdict import Judgement, Verdict, worst
 T = TypeVar("T")
 
 MOST_REASONS = 3
-"""The most reasons in one sentence; the evidence has all of them."""
+"""The most reasons shown in a judgement's summary; its evidence lists all of them."""
 
 
 @dataclass(slots=True)
 class Findings:
-    """Collects what was wrong or unreadable about one target.
+    """Collects the failures and unreadable facts of one target.
 
-    ``ill_before`` is for problems from before the fault: then neither a failure nor a recovery can
-    be attributed to the fault.
+    A problem that existed before the fault (``ill_before``) makes the result unproven, because
+    neither a failure nor a recovery can then be attributed to the fault.
     """
 
     name: str
@@ -38,37 +38,37 @@ class Findings:
     _seen: list[str] = field(default_factory=list)
 
     def failed(self, reason: str) -> None:
-        """The invariant does not hold."""
+        """Record a reason why the invariant does not hold."""
         self._failed.append(reason)
 
     def unproven(self, reason: str) -> None:
-        """Something could not be read."""
+        """Record a reason why the invariant could not be evaluated."""
         self._unproven.append(reason)
 
     def ill_before(self, reason: str) -> None:
-        """The problem existed before the fault."""
+        """Record a problem that already existed before the fault."""
         self._ill_before.append(reason)
 
     def seen(self, line: str) -> None:
-        """A line of evidence that proves nothing by itself."""
+        """Add a line of evidence that does not affect the verdict."""
         self._seen.append(line)
 
     def before(self, observed: Observed[T] | None, what: str) -> T | None:
-        """A fact from before the fault; an unread one makes the target unproven."""
+        """Return the value of a fact from before the fault, noting it if it is unreadable."""
         value = _value(observed)
         if value is None:
             self._ill_before.append(_unread(observed, f"{what} before the fault"))
         return value
 
     def after(self, observed: Observed[T] | None, what: str) -> T | None:
-        """A fact from afterwards; an unread one makes the target unproven."""
+        """Return the value of a fact from after the fault; if unreadable, record it as unproven."""
         value = _value(observed)
         if value is None:
             self._unproven.append(_unread(observed, what))
         return value
 
     def judgement(self, good: str) -> Judgement:
-        """The result of all findings; ``good`` is the reason of a pass."""
+        """Combine the findings into a judgement; ``good`` is the reason given for a pass."""
         if self._ill_before:
             verdict, reasons = Verdict.UNPROVEN, self._ill_before
         elif self._failed:
@@ -88,28 +88,28 @@ class Findings:
 
 
 def nothing_to_judge(name: str, target: str, reason: str) -> tuple[Judgement, ...]:
-    """The unproven judgement for an invariant without targets; no fact was read for it."""
+    """Return the unproven judgement of an invariant that has no targets."""
     verdict = worst(())
     return (Judgement(name=name, target=target, verdict=verdict, reason=reason),)
 
 
 class ForEachDeclared(ABC, Generic[T]):
-    """An invariant with one judgement for each declared thing of a kind."""
+    """Base class of invariants that give one judgement for each inventory entry of some kind."""
 
     name: str
     kind: ClassVar[str]
-    """Ends the sentence "the inventory declares no ..."."""
+    """The kind of target, as it appears in the message "the inventory declares no ..."."""
 
     @abstractmethod
     def targets(self, inventory: Inventory) -> Mapping[str, T]:
-        """What is judged, by name."""
+        """Return the inventory entries to check, keyed by name."""
 
     @abstractmethod
     def examine(self, findings: Findings, evidence: Evidence, name: str, declared: T, /) -> str:
-        """Add what is wrong with one target to its findings; returns the reason for a pass."""
+        """Add one target's problems to ``findings``, and return the reason to give if it passes."""
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement for each target; unproven without any."""
+        """Return one judgement per target, or a single unproven one if there are no targets."""
         judgements = []
         for name, declared in self.targets(evidence.inventory).items():
             findings = Findings(self.name, name)
@@ -119,7 +119,7 @@ class ForEachDeclared(ABC, Generic[T]):
 
 
 class _Unread:
-    """Stands for the facts and samples of a drill that has not begun."""
+    """A placeholder for facts and samples that raises ``LookupError`` when it is used."""
 
     def __getattr__(self, name: str) -> object:
         raise LookupError(name)
@@ -129,9 +129,10 @@ class _Unread:
 
 
 def lacks_targets(invariant: Invariant, inventory: Inventory, target: str) -> str:
-    """Why an invariant of ours will have nothing to judge after a fault on ``target``.
+    """Return why a built-in invariant would have no targets after a fault on ``target``.
 
-    Empty when it has: then it wants to read facts, or has some already.
+    The invariant is run on placeholder evidence. If it tries to read facts or produces evidence, it
+    has targets and the result is an empty string.
     """
     if not type(invariant).__module__.startswith("blackstart."):
         return ""

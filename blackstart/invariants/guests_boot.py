@@ -1,7 +1,7 @@
-"""Every declared guest runs and is booted again, on its node, within its budget.
+"""The ``guests-boot`` invariant: every declared guest boots again on its node within its budget.
 
-Running is not booted: the guest's agent (QEMU) or init (LXC) must answer. If a guest never went
-down although its hypervisor rebooted, its probe measured something else.
+Running is not enough: the guest's agent (QEMU) or init (LXC) must respond. If a guest's probe never
+failed although its hypervisor rebooted, the probe reached some other host.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from blackstart.model.verdict import Judgement
 
 @dataclass(frozen=True, slots=True)
 class GuestsBoot:
-    """For the guests of one node, or of the whole site for ``None``."""
+    """Checks that the guests of ``node``, or of the whole site if ``None``, boot again in time."""
 
     node: str | None = None
     name: str = "guests-boot"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement for each declared guest that is meant to run."""
+        """Return one judgement for each declared guest that should be running."""
         guests = {
             name: guest
             for name, guest in evidence.inventory.guests.items()
@@ -88,5 +88,5 @@ class GuestsBoot:
 
 
 def guests_boot(node: str | None = None) -> GuestsBoot:
-    """Every declared running guest (of ``node``) is back in its budget."""
+    """Require that every guest that should run, on ``node`` if given, boots within its budget."""
     return GuestsBoot(node)

@@ -1,7 +1,7 @@
-"""Every plain host answers again and has ended its boot, within its boot budget (RTO).
+"""The ``hosts-return`` invariant: every plain host finishes booting within its boot budget.
 
-A hypervisor is judged by its guests and a NAS by its mounts. Hosts without either have nothing else
-that shows whether they came back.
+A hypervisor is checked through its guests and a NAS through its mounts. A plain host has neither,
+so it needs a check of its own.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from blackstart.model.inventory import Inventory, Node
 from blackstart.model.subjects import subject
 
 UP = frozenset({"running", "degraded"})
-"""States of systemd after a boot (systemctl(1)). A failed unit is judged as a change."""
+"""The systemd states that mean the boot has finished. A failed unit is reported as a change."""
 
 
 def plain_hosts(inventory: Inventory) -> dict[str, Node]:
-    """The nodes on which no declared guest runs, and from which nothing declared is mounted."""
+    """Return the nodes that have no running declared guest and serve no declared mount."""
     judged = {guest.node for guest in inventory.guests.values() if guest.running}
     judged |= {mount.server for mount in inventory.mounts.values()}
     return {name: node for name, node in inventory.nodes.items() if name not in judged}
@@ -28,17 +28,17 @@ def plain_hosts(inventory: Inventory) -> dict[str, Node]:
 
 @dataclass(frozen=True, slots=True)
 class HostsReturn(ForEachDeclared[Node]):
-    """For every plain host."""
+    """Checks that every host without guests or exports boots again within its budget."""
 
     name: str = "hosts-return"
     kind = "host without guests or exports"
 
     def targets(self, inventory: Inventory) -> Mapping[str, Node]:
-        """The plain hosts."""
+        """Return the nodes without guests or exports."""
         return plain_hosts(inventory)
 
     def examine(self, findings: Findings, evidence: Evidence, name: str, node: Node) -> str:
-        """Its probe counts, and what systemd on it says."""
+        """Check the host's probe against its boot budget, and that systemd finished booting."""
         if evidence.inventory.ssh_of(name) is not None:
             facts = evidence.after.hosts.get(name)
             state = findings.after(
@@ -51,5 +51,5 @@ class HostsReturn(ForEachDeclared[Node]):
 
 
 def hosts_return() -> HostsReturn:
-    """Every host without declared guests is back in its boot budget."""
+    """Require that every host without declared guests is back within its boot budget."""
     return HostsReturn()

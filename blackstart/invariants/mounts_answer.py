@@ -1,7 +1,7 @@
-"""Every declared mount is mounted from its server and answers again, within its budget.
+"""The ``mounts-answer`` invariant: every declared mount responds again within its budget.
 
-A stale or hung mount is still in the table of mounts. A mount that failed at boot leaves an empty
-directory, into which programs then write.
+Being listed is not enough, since a stale or hung mount stays in the mount table. A mount that
+failed at boot leaves an empty directory, into which programs then write.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ from blackstart.model.subjects import mounts_asked, subject
 
 @dataclass(frozen=True, slots=True)
 class MountsAnswer(ForEachDeclared[NfsMount]):
-    """For every declared mount."""
+    """Checks that every declared mount comes from the right server and responds in time."""
 
     name: str = "mounts-answer"
     kind = "mount"
 
     def targets(self, inventory: Inventory) -> Mapping[str, NfsMount]:
-        """The mounts that can be asked."""
+        """Return the declared mounts whose client can be queried."""
         return mounts_asked(inventory)
 
     def examine(self, findings: Findings, evidence: Evidence, name: str, mount: NfsMount) -> str:
-        """It must be the declared export, and answer in time."""
+        """Check that the declared export is mounted and responds within its budget."""
         full_name = subject("mount", name)
         where = f"{mount.path} on {mount.host}"
         was = findings.before(evidence.before.mounts.get(name), where)
@@ -80,7 +80,7 @@ def _wrong(inventory: Inventory, mount: NfsMount, seen: tuple[Mount, ...]) -> It
 
 
 def _names(inventory: Inventory, server: str) -> frozenset[str]:
-    """The names of a server for clients: its own, its address, and its DNS names."""
+    """Return the names by which clients may refer to a server: name, address and DNS names."""
     address = inventory.nodes[server].address
     names = inventory.dns.names.items() if inventory.dns else ()
     full = {name.rstrip(".") for name, declared in names if address in declared.addresses}
@@ -89,5 +89,5 @@ def _names(inventory: Inventory, server: str) -> frozenset[str]:
 
 
 def mounts_answer() -> MountsAnswer:
-    """Every declared mount answers again in its budget, from the same server."""
+    """Require that every declared mount responds again within its budget, from the same server."""
     return MountsAnswer()

@@ -1,7 +1,7 @@
-"""Every declared server resolves every declared name to exactly its declared addresses.
+"""The ``names-resolve`` invariant: every DNS server resolves every declared name as declared.
 
-Each server is asked for each name: otherwise a secondary with an old zone, or a primary that
-refused the new one, would stay hidden behind the other.
+Each server is queried for each name. Otherwise a secondary with an old zone, or a primary that
+rejected the new one, would be hidden by the other server.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from blackstart.model.subjects import subject
 
 @dataclass(frozen=True, slots=True)
 class NamesResolve(ForEachDeclared[NameServer]):
-    """For all servers and all names of the site."""
+    """Checks every declared name on every declared DNS server."""
 
     name: str = "names-resolve"
     kind = "DNS server, or no name to resolve"
 
     def targets(self, inventory: Inventory) -> Mapping[str, NameServer]:
-        """The servers, where there is a name to ask them for."""
+        """Return the declared DNS servers, or none if no names are declared."""
         return inventory.dns.servers if inventory.dns and inventory.dns.names else {}
 
     def examine(self, findings: Findings, evidence: Evidence, name: str, server: NameServer) -> str:
-        """Every name that fails there is reported."""
+        """Check every declared name on one DNS server, and the server's recovery time."""
         dns = evidence.inventory.dns
         assert dns is not None
         for asked, declared in dns.names.items():
@@ -75,5 +75,7 @@ def _list(addresses: set[str] | tuple[str, ...]) -> str:
 
 
 def names_resolve() -> NamesResolve:
-    """Every declared name resolves at every declared server, as declared."""
+    """Require that every declared DNS server resolves every declared name to its declared
+    addresses.
+    """
     return NamesResolve()

@@ -1,9 +1,9 @@
-"""What must never go down stayed up, from the fault to the end, also while a node boots.
+"""The ``never-down`` invariant: each ``never_down`` group kept a member up throughout the drill.
 
-While a fault is held, the stop condition ends the drill at once. A revert is never interrupted, and
-a reboot cannot be undone, so the samples of that time are judged afterwards. Measured on the rack:
-the only DHCP server went down with its hypervisor, the second name server's lease expired
-meanwhile, and for 16 s no name resolved in a drill that otherwise passed.
+While a fault is held, an abort condition ends the drill at once. But a revert is never interrupted
+and a reboot cannot be undone, so the samples from those periods are checked afterwards. For
+example, when the only DHCP server goes down with its hypervisor, the second DNS server's lease can
+expire during the reboot.
 """
 
 from __future__ import annotations
@@ -28,17 +28,17 @@ from blackstart.model.samples import (
 from blackstart.model.verdict import Judgement
 
 Stretch = tuple[float, float]
-"""Begin and end, in seconds on the drill's clock."""
+"""A time interval: its start and end in seconds on the drill's clock."""
 
 
 @dataclass(frozen=True, slots=True)
 class NeverAllDown:
-    """For every group that the inventory declares ``never_down``."""
+    """Checks that no ``never_down`` group had all its members down at once for too long."""
 
     name: str = "never-down"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement for each group; none for a cold start, to which every machine consented."""
+        """Return one judgement per group, or none for a cold start, which stops everything."""
         if kind_of(evidence.fault).takes_all_down:
             return ()
         groups = evidence.inventory.never_down.items()
@@ -84,7 +84,7 @@ class NeverAllDown:
 def _perhaps_down(
     series: Series, asked: Sequence[Sample], began: float, ended: float
 ) -> list[Stretch]:
-    """The longest possible outages: from the last good to the first good answer, and silences."""
+    """Return the intervals in which a subject may have been down, including gaps in the samples."""
     found = [
         (outage.began_at, ended if outage.ended_at is None else outage.ended_at)
         for outage in outages(asked, longest_silence_s(series.period_s))
@@ -93,7 +93,7 @@ def _perhaps_down(
 
 
 def _longest(members: Sequence[Iterable[Stretch]]) -> float:
-    """Seconds of the longest period in which all members were down at once."""
+    """Return the seconds of the longest period in which all members were down at once."""
     if not members:
         return 0.0
     common = _joined(members[0])
@@ -108,10 +108,10 @@ def _longest(members: Sequence[Iterable[Stretch]]) -> float:
 
 
 def _joined(stretches: Iterable[Stretch]) -> list[Stretch]:
-    """The same without overlaps: a silence can continue as an outage."""
+    """Merge overlapping intervals, such as a gap in the samples that continues as an outage."""
     joined: list[Stretch] = []
     for begin, end in sorted(stretches):
-        if joined and begin < joined[-1][1]:  # an answer in between keeps them apart
+        if joined and begin < joined[-1][1]:  # a successful probe in between keeps them apart
             joined[-1] = (joined[-1][0], max(end, joined[-1][1]))
         else:
             joined.append((begin, end))
@@ -119,5 +119,5 @@ def _joined(stretches: Iterable[Stretch]) -> list[Stretch]:
 
 
 def never_all_down() -> NeverAllDown:
-    """Of every group that must never go down, at least one member answered all the time."""
+    """Require that at least one member of every ``never_down`` group responds at all times."""
     return NeverAllDown()

@@ -1,8 +1,8 @@
-"""No hypervisor's kernel has killed a process for want of memory.
+"""The ``nobody-killed`` invariant: no hypervisor's OOM killer has killed a process.
 
-A guest that was killed and started again looks healthy afterwards; only the kernel's data shows the
-kill (outage of July 2025, MAAS killed during an image import). The kernel's counter decides, and
-its log names the process: a journald that is short of memory itself loses lines.
+A guest that was killed and restarted looks healthy afterwards; only the kernel shows the kill. Its
+counter decides the verdict, because journald loses lines when memory is short, and its log names
+the process.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ from blackstart.model.oom import OOM_KILL, killed_guest
 
 @dataclass(frozen=True, slots=True)
 class NobodyKilled(ForEachDeclared[None]):
-    """For every node with declared guests."""
+    """Checks every node with running guests for OOM kills during the drill."""
 
     name: str = "nobody-killed"
     kind = "running guest"
 
     def targets(self, inventory: Inventory) -> Mapping[str, None]:
-        """The nodes with a running guest."""
+        """Return the nodes that have a guest that should be running."""
         return dict.fromkeys(guest.node for guest in inventory.guests.values() if guest.running)
 
     def examine(self, findings: Findings, evidence: Evidence, node: str, _: None) -> str:
-        """A kill is reported with the kernel's line."""
+        """Report each new OOM kill on a node, quoting the kernel's log line."""
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
         same_boot = self._one_boot(findings, node, before, after)
         count = f"the OOM kill count of {node}"
@@ -54,7 +54,7 @@ class NobodyKilled(ForEachDeclared[None]):
     def _one_boot(
         self, findings: Findings, node: str, before: HostFacts | None, after: HostFacts | None
     ) -> bool:
-        """Log and counter restart with each boot, so kills before a reboot are unknown."""
+        """Return whether the node is still in the same boot; a reboot resets the kill records."""
         was = findings.before(before.boot_id if before else None, f"the boot id of {node}")
         now = findings.after(after.boot_id if after else None, f"the boot id of {node}")
         if was is not None and now is not None and was != now:
@@ -63,7 +63,7 @@ class NobodyKilled(ForEachDeclared[None]):
 
 
 def _new_lines(before: HostFacts | None, after: HostFacts | None) -> list[tuple[str, str]]:
-    """Lines of kills since the fault, each with its source."""
+    """Return the OOM kill log lines that are new since the fault, each with its source."""
     if before is None or after is None or before.oom_lines.value is None:
         return []
     old, log = before.oom_lines.value, after.oom_lines
@@ -71,5 +71,5 @@ def _new_lines(before: HostFacts | None, after: HostFacts | None) -> list[tuple[
 
 
 def nobody_killed() -> NobodyKilled:
-    """No guest or other process was killed for want of memory on any hypervisor."""
+    """Require that the OOM killer kills no guest or other process on any hypervisor."""
     return NobodyKilled()

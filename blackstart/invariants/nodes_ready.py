@@ -1,7 +1,7 @@
-"""Every k3s node is ready again at its address, and so is every server's API.
+"""The ``nodes-ready`` invariant: every k3s node and API server is ready at its old address.
 
-A node that moved is not really usable: its peers connect to the address with which it joined, and
-refuse its certificate at any other (outage of July 2025).
+A node whose address changed is not usable. Its peers connect to the address with which it joined,
+and reject its certificate at any other.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ CLUSTER = "k3s"
 
 @dataclass(frozen=True, slots=True)
 class NodesReady:
-    """For the cluster's nodes, and for each declared server."""
+    """Checks the k3s cluster's nodes and each declared k3s server."""
 
     name: str = "nodes-ready"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement for all nodes together, and one for each server."""
+        """Return one judgement for all k3s nodes together, and one for each server."""
         k3s = evidence.inventory.k3s
         if k3s is None:
             site = evidence.inventory.site
@@ -98,5 +98,5 @@ def _list(items: tuple[str, ...]) -> str:
 
 
 def nodes_ready() -> NodesReady:
-    """Every node of the k3s cluster is ready at its address, every server's API too."""
+    """Require that every k3s node is ready at its old address, and every API server is ready."""
     return NodesReady()

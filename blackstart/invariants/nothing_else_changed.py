@@ -1,6 +1,7 @@
-"""Every difference after a drill must be declared: by the act, as volatile, or as tolerated.
+"""The ``nothing-else-changed`` invariant: a drill leaves no unexpected change behind.
 
-The other invariants check specific facts; this one compares all of them.
+Every difference must be an expected effect of the fault, known to be volatile, or tolerated in the
+inventory. The other invariants check specific facts; this one compares all of them.
 """
 
 from __future__ import annotations
@@ -21,13 +22,13 @@ from blackstart.model.virtual_addresses import without_virtual
 
 @dataclass(frozen=True, slots=True)
 class NothingElseChanged:
-    """For the whole site; ``today`` decides which tolerances are in force."""
+    """Compares all facts before and after a drill; ``today`` decides which tolerances apply."""
 
     today: date
     name: str = "nothing-else-changed"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement, for the site."""
+        """Return a single judgement for the whole site."""
         inventory = evidence.inventory
         findings = Findings(self.name, inventory.site)
         found = changes(evidence)
@@ -57,21 +58,21 @@ class NothingElseChanged:
 
 
 def rebooted(evidence: Evidence) -> frozenset[str]:
-    """The hosts that the faults reboot."""
+    """Return the hosts that the drill's faults rebooted."""
     if not kind_of(evidence.fault).reboots:
         return evidence.rebooted
     return frozenset(name for name in evidence.blast_radius if name in evidence.inventory.nodes)
 
 
 def filled(evidence: Evidence) -> frozenset[str]:
-    """The hosts whose kernel the fault causes to kill a guest."""
+    """Return the hosts on which the fault deliberately causes an OOM kill of a guest."""
     killing = kind_of(evidence.fault).kills and evidence.target in evidence.inventory.nodes
     others = set(evidence.blast_radius) - {evidence.target}
     return frozenset({evidence.target}) if killing and others else frozenset()
 
 
 def changes(evidence: Evidence) -> tuple[Difference, ...]:
-    """Every difference after the drill, with the expected effects of the fault marked."""
+    """Return every difference after the drill, with the fault's expected effects marked."""
     was, now = (
         without_virtual(evidence.inventory, facts) for facts in (evidence.before, evidence.after)
     )
@@ -79,14 +80,14 @@ def changes(evidence: Evidence) -> tuple[Difference, ...]:
 
 
 def _without_login(evidence: Evidence) -> tuple[str, ...]:
-    """Every NAS that the fault left alone and that only its clients show."""
+    """Return each unaffected NAS that has no login and is only observed through its clients."""
     inventory, hit = evidence.inventory, {evidence.target, *evidence.blast_radius}
     closed = (name for name in inventory.nodes if is_seen_by_clients(inventory, name))
     return tuple(name for name in closed if hit.isdisjoint({name, subject("node", name)}))
 
 
 def _of_one_meant_off(path: str, inventory: Inventory) -> bool:
-    """Whether a path is about the inside of a guest that is meant to be off."""
+    """Return whether a fact path describes the inside of a guest that is declared as off."""
     steps = path.split("/")
     if len(steps) < 3 or steps[0] != "guests" or steps[2] not in {"booted", "interfaces"}:
         return False
@@ -95,7 +96,7 @@ def _of_one_meant_off(path: str, inventory: Inventory) -> bool:
 
 
 def _remedy(item: Difference) -> str:
-    """Return the remedy for something undeclared that did not come back."""
+    """Return the suggested fix for an undeclared guest or mount that did not come back."""
     if not item.path.startswith("undeclared/"):
         return ""
     if item.path.count("/") > 2:
@@ -107,5 +108,5 @@ def _remedy(item: Difference) -> str:
 
 
 def nothing_else_changed(today: date) -> NothingElseChanged:
-    """No undeclared change anywhere on the site."""
+    """Require that nothing on the site changes except what is expected or tolerated."""
     return NothingElseChanged(today)

@@ -1,7 +1,7 @@
-"""While one name server is down, every other one resolves every declared name.
+"""The ``others-resolve`` invariant: while one DNS server is down, the others resolve every name.
 
-``names-resolve`` judges only the time afterwards, but users notice the outage. A server that merely
-forwards to the one that is down answers from its cache for a while: that is no redundancy.
+``names-resolve`` only checks the state afterwards, but users notice the outage itself. A server
+that merely forwards to the stopped one answers from its cache for a while, which is not redundancy.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from blackstart.model.verdict import Judgement
 
 @dataclass(frozen=True, slots=True)
 class OthersResolve:
-    """For every name server that does not run on the target."""
+    """Checks every DNS server other than the fault's target, for the duration of the hold."""
 
     name: str = "others-resolve"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement for each other server, for the time in which the fault was held."""
+        """Return one judgement for each other DNS server, covering the time the fault was held."""
         dns = evidence.inventory.dns
         servers = dns.servers if dns is not None else {}
         others = {name: it for name, it in servers.items() if it.guest != evidence.target}
@@ -55,7 +55,7 @@ class OthersResolve:
             for sample in series.samples
             if evidence.began_at <= sample.at <= ended_at
         ]
-        # Names are asked in turn, so this many answers mean one for each.
+        # Names are queried in rotation, so this many samples cover every name.
         if len(samples) < len(dns.names):
             findings.unproven(
                 f"{name} was queried only {len(samples)} times in "
@@ -74,7 +74,7 @@ class OthersResolve:
 
 
 def _uncached(series: Series) -> Series:
-    """The same series with cached answers counted as bad: they end with the TTL."""
+    """Return the series with cached answers marked as failures, since they expire with the TTL."""
     samples = (
         sample.model_copy(update={"ok": sample.ok and not sample.detail.startswith(FROM_CACHE)})
         for sample in series.samples
@@ -83,5 +83,5 @@ def _uncached(series: Series) -> Series:
 
 
 def others_resolve() -> OthersResolve:
-    """While the target is down, every other name server answers, within its budget."""
+    """Require that every other DNS server keeps resolving while the target is down."""
     return OthersResolve()

@@ -1,9 +1,9 @@
-"""Recovery time from the samples, as bounds, compared with the budget (RTO).
+"""Compute recovery times from probe samples and compare them with the budget (RTO).
 
-The lower bound ends at the last bad answer, the upper one at the first of the good answers that
-lasted for the hold time. A budget between the two proves nothing, nor does a good answer that did
-not last. Subjects outside the blast radius are measured by their own longest outage, also while the
-fault is held.
+A recovery time is an interval, from the last failed sample to the first of the successful samples
+that lasted for the hold time. The result is unproven if the budget lies inside that interval, or if
+the successes did not last. Subjects outside the blast radius are measured by their longest outage,
+even while the fault is held.
 """
 
 from __future__ import annotations
@@ -19,10 +19,11 @@ from blackstart.model.samples import Outage, Series, distrust, held_since, longe
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
-    """Seconds from injection, without those for which the fault was held on purpose.
+    """Bounds on one probe's recovery time, in seconds since injection, excluding the hold.
 
-    ``upper_s`` is ``None`` until good answers have lasted. ``held_s`` is how long the answers were
-    good at the end, ``None`` when they were not; ``fell``: some answer was bad.
+    ``upper_s`` is ``None`` unless successes lasted for the hold time. ``held_s`` is how long the
+    probe had been succeeding at the end, or ``None`` if it was not. ``fell`` means that a sample
+    failed.
     """
 
     lower_s: float
@@ -34,7 +35,7 @@ class Recovery:
 def recovery(
     series: Series, began_at: float, ended_at: float, hold_s: float, withheld_s: float = 0.0
 ) -> Recovery:
-    """What one probe measured between injection and the end of the wait (drill's clock, s)."""
+    """Compute one probe's recovery time from its samples between ``began_at`` and ``ended_at``."""
     counted_from = began_at + withheld_s
     seen = [sample for sample in series.samples if sample.at <= ended_at]
     failures = [sample.at for sample in seen if not sample.ok and sample.at >= began_at]
@@ -54,7 +55,7 @@ def recovery(
 def within_budget(
     findings: Findings, evidence: Evidence, subject: str, budget_s: float
 ) -> tuple[Recovery, ...]:
-    """Judge every probe of a subject against its budget; returns their recoveries."""
+    """Check every probe of a subject against its budget, and return their recovery times."""
     asked = [series for series in evidence.during if series.subject == subject]
     if not asked:
         findings.unproven(f"{subject} was not probed during the drill")
@@ -118,7 +119,7 @@ def _said(found: Recovery) -> str:
 
 
 def summary(recoveries: tuple[Recovery, ...], budget_s: float) -> str:
-    """The slowest recovery and the budget in words, for the reason of a pass."""
+    """Describe the slowest recovery and the budget, for the reason of a passing judgement."""
     ended = [item for item in recoveries if item.upper_s is not None]
     slowest = (
         _said(max(ended, key=lambda item: item.upper_s or 0.0))

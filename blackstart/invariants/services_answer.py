@@ -1,7 +1,7 @@
-"""Every declared service answers again, within its budget (RTO).
+"""The ``services-answer`` invariant: every declared service responds again within its budget.
 
-A container can run on a booted guest while nothing answers at the service's address; only the
-probes of the service itself show that.
+A container can be running on a booted guest while nothing listens at the service's address. Only
+probing the service itself shows that.
 """
 
 from __future__ import annotations
@@ -18,21 +18,21 @@ from blackstart.model.subjects import subject
 
 @dataclass(frozen=True, slots=True)
 class ServicesAnswer(ForEachDeclared[float]):
-    """For every declared service."""
+    """Checks that every declared service responds again within its budget."""
 
     name: str = "services-answer"
     kind = "service"
 
     def targets(self, inventory: Inventory) -> Mapping[str, float]:
-        """The budget of each service."""
+        """Return the budget of each declared service, keyed by name."""
         return {name: service.budget for name, service in inventory.services.items()}
 
     def examine(self, findings: Findings, evidence: Evidence, name: str, budget_s: float) -> str:
-        """Only its probes count."""
+        """Check the service's probes against its budget."""
         seen = within_budget(findings, evidence, subject("service", name), budget_s)
         return summary(seen, budget_s)
 
 
 def services_answer() -> ServicesAnswer:
-    """Every declared service answers again in its budget."""
+    """Require that every declared service responds again within its budget."""
     return ServicesAnswer()

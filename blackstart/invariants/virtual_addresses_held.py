@@ -1,7 +1,7 @@
-"""Every virtual address is on exactly one of its holders; which one does not matter.
+"""The ``virtual-addresses-held`` invariant: exactly one host has each virtual address.
 
-On none, the service behind it is down; on two at once, they answer in turns (VRRP's "split brain":
-both routers consider themselves master, RFC 5798).
+Any of the declared holders will do. If none has it, the service is down; if two do, they answer
+alternately (VRRP split brain, RFC 5798).
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ from blackstart.model.virtual_addresses import cards_of, plain
 
 @dataclass(frozen=True, slots=True)
 class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
-    """For every virtual address that is on a card."""
+    """Checks that exactly one host holds each virtual address that declares ``held_by``."""
 
     name: str = "virtual-addresses-held"
     kind = "virtual address with `held_by`"
 
     def targets(self, inventory: Inventory) -> Mapping[str, VirtualAddress]:
-        """The addresses that are on a card."""
+        """Return the virtual addresses that declare which hosts may hold them."""
         return {name: it for name, it in inventory.virtual_addresses.items() if it.held_by}
 
     def examine(
         self, findings: Findings, evidence: Evidence, _name: str, declared: VirtualAddress
     ) -> str:
-        """One host must hold it; a move is not a failure."""
+        """Check that exactly one host holds the address; moving to another holder is fine."""
         was, _ = self._holders(findings, evidence.before, declared, after=False)
         now, all_seen = self._holders(findings, evidence.after, declared, after=True)
         if len(was) != 1:
@@ -43,10 +43,7 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
     def _holders(
         self, findings: Findings, facts: SiteFacts, declared: VirtualAddress, *, after: bool
     ) -> tuple[list[str], bool]:
-        """The holders that show the address, and whether all were read:
-
-        an unread one may have it too.
-        """
+        """Return the hosts that have the address, and whether every candidate could be read."""
         read, found, all_seen = findings.after if after else findings.before, [], True
         for name in declared.held_by:
             seen = cards_of(facts, name)
@@ -67,5 +64,5 @@ def _list(names: list[str]) -> str:
 
 
 def virtual_addresses_held() -> VirtualAddressesHeld:
-    """Exactly one of its holders has each virtual address."""
+    """Require that exactly one of its declared holders has each virtual address."""
     return VirtualAddressesHeld()

@@ -1,1 +1,1 @@
-"""Safety: the journal, the guards, the site lock and the dead-man."""
+"""The safety mechanisms of drills: journal, guards, site lock and dead-man timer."""

@@ -1,4 +1,4 @@
-"""What is added to a drill's journal once the drill is over: who was told how it ended."""
+"""Append entries to the journal of a finished drill, such as who was notified."""
 
 from __future__ import annotations
 
@@ -12,14 +12,15 @@ from blackstart.safety.lease import hold
 from blackstart.safety.open_faults import open_in
 
 TOLD = "people.told"
-"""The step that says who was told: by another process, with a clock of its own."""
+"""The journal step that records a notification. Another process writes it, on its own clock."""
 
 
 def add(directory: Path, clock: Clock, leases: Path, step: str, **data: Any) -> None:
-    """Append one step to the journal of a drill that is over.
+    """Append one entry to the journal of a finished drill.
 
-    A drill that was killed, or left a fault, may be continued by ``blackstart recover``, so the
-    site is locked meanwhile. Raises ``Refusal`` while another process has it, and ``JournalError``.
+    If the drill was killed or left a fault open, ``blackstart recover`` may also write to its
+    journal, so the site is locked meanwhile. Raises ``Refusal`` if the site is already locked, or
+    ``JournalError``.
     """
     reading = read(directory / FILE_NAME)
     over = bool(reading.of("drill.end")) and not open_in(reading)

@@ -1,4 +1,4 @@
-"""The chain of a site's drills: each names the one before, so that none can be dropped unseen."""
+"""Link each drill of a site to the previous one, so that a deleted drill can be detected."""
 
 from __future__ import annotations
 
@@ -14,8 +14,10 @@ from blackstart.safety.journal import FILE_NAME, journals, read
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """The place of a drill: its ``number``, and the drill before it with the hash of the last line
-    that its journal had then. Both are empty for the first one, and for one that was unreadable.
+    """A drill's position in its site's chain of drills.
+
+    ``after`` names the previous drill, and ``hash`` is the hash of its last journal entry at the
+    time. Both are empty for the first drill; ``hash`` is also empty if that journal was unreadable.
     """
 
     number: int
@@ -23,12 +25,12 @@ class Link:
     hash: str = ""
 
     def document(self) -> dict[str, Any]:
-        """As it is written into a journal."""
+        """Return the link as the dictionary that is stored in a journal."""
         return asdict(self)
 
 
 def link_of(journal: Path) -> tuple[str, Link] | None:
-    """The site of a drill, and its place; ``None`` for drills of versions without a chain."""
+    """Return a journal's site and chain link, or ``None`` if it has no link."""
     if not journal.is_file():  # reading a pipe would block
         return None
     try:
@@ -40,9 +42,9 @@ def link_of(journal: Path) -> tuple[str, Link] | None:
 
 
 def chain(drills: Path, site: str) -> Iterator[tuple[Path, Link]]:
-    """Every numbered drill of a site, by its directory, in order.
+    """Yield the directory and link of each numbered drill of a site, in order.
 
-    Raises ``JournalError`` when the directory cannot be read.
+    Raises ``JournalError`` if the drills directory cannot be read.
     """
     found = [(journal.parent, link_of(journal)) for journal in journals(drills)]
     own = [(path, place[1]) for path, place in found if place is not None and place[0] == site]
@@ -50,9 +52,9 @@ def chain(drills: Path, site: str) -> Iterator[tuple[Path, Link]]:
 
 
 def following(drills: Path, site: str) -> Link:
-    """The place of the next drill. Call it only while the site is locked.
+    """Return the chain link for a site's next drill. Call this only while the site is locked.
 
-    Raises ``JournalError`` when the directory cannot be read.
+    Raises ``JournalError`` if the drills directory cannot be read.
     """
     earlier = tuple(chain(drills, site))
     if not earlier:

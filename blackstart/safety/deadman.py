@@ -1,10 +1,10 @@
-"""The dead-man: undoes a fault from the target itself when the harness is gone.
+"""The dead-man timer, which undoes a fault on the target itself if blackstart disappears.
 
-It is armed before the fault, and proven to be; the harness renews its lease. A monotonic systemd
-timer (systemd.timer(5)) checks every few seconds: once the lease has expired, or the machine has
-booted again, every undo line runs until its proof succeeds, and then the dead-man removes itself
-completely. It needs only systemd and a POSIX shell. It undoes only our own change: it never reboots
-a host or restarts a running guest.
+It is armed and verified before the fault, and blackstart keeps renewing its lease. A monotonic
+systemd timer (systemd.timer(5)) checks the lease every few seconds. Once the lease has expired or
+the machine has rebooted, it runs every undo command until the undo is confirmed, and then removes
+itself completely. It needs only systemd and a POSIX shell. It undoes only the drill's own change,
+and never reboots a host or restarts a running guest.
 
 Its scripts are on disk before the fault; its lease is in memory.
 """
@@ -24,14 +24,14 @@ from blackstart.pace import paced, paced_seconds
 UNITS = "/etc/systemd/system"
 WANTS = f"{UNITS}/timers.target.wants"
 TICK_S = 3
-"""Each check costs an emulated machine over a second of its processor."""
+"""Seconds between lease checks; each costs an emulated machine over a second of CPU time."""
 ACTION_TIMEOUT_S = paced_seconds(30)
 KILL_AFTER_S = 5
 SERVICE_TIMEOUT_S = paced_seconds(300)
 LOG_TIMEOUT_S = 5
 COMMAND_TIMEOUT_S = paced(20.0)
 RELOAD_TIMEOUT_S = paced(60.0)
-"""For commands that make systemd reload all units: a loaded hypervisor took over 20 s."""
+"""Timeout for commands that may reload systemd, which can take over 20 s on a loaded host."""
 CHECK = """\
 #!/bin/sh
 run={run}
@@ -56,9 +56,12 @@ fi
 say "undo confirmed"
 {remove}
 """
-"""It ends early only while the harness is alive. So nothing before the undo may end the shell, as
-arithmetic on an invalid number does, or a failed redirection of ``:`` (POSIX, 2.8.1). journald may
-be starved: with a full socket the logger would hang."""
+"""The script that the timer runs: exit if the lease is valid, otherwise undo the fault.
+
+Nothing before the undo may terminate the shell, as arithmetic on an invalid number or a failed
+redirection of ``:`` would (POSIX, 2.8.1). ``logger`` has a timeout because it hangs if journald is
+starved.
+"""
 SERVICE = """\
 [Unit]
 Description=Undo the fault of drill {id} if blackstart stops responding
@@ -80,14 +83,14 @@ AccuracySec=200ms
 
 @dataclass(frozen=True, slots=True)
 class DeadMen:
-    """Arms, renews and removes dead-men over a command runner."""
+    """Arms, renews and removes dead-man timers on hosts, through a command runner."""
 
     runner: CommandRunner
 
     def arm(self, deadman: DeadMan, actions: Sequence[Undo]) -> None:
-        """Install the dead-man on its host, without the actions for other hosts, and verify it.
+        """Install and verify a dead-man timer with the undo actions that belong to its host.
 
-        Raises ``DriverError`` when it is not proven armed; then no fault may be injected.
+        Raises ``DriverError`` unless it is confirmed armed; no fault may be injected in that case.
         """
         here = [action for action in actions if action.on(deadman.host) == deadman.host]
         if not here:
@@ -100,7 +103,7 @@ class DeadMen:
             f"chmod 0644 {UNITS}/{timer} {UNITS}/{deadman.unit}.service",
             f"mkdir -p -m 0755 {WANTS}",
             f"ln -sf ../{timer} {WANTS}/{timer}",
-            # After a power cut it must exist and start by itself, so the link must be on disk too.
+            # The timer must start by itself after a power cut, so the link must be on disk too.
             f"sync -f {deadman.home} {UNITS}",
             deadman.renewal(),
             # systemd finds a new unit without a reload. A reload takes a busy hypervisor many
@@ -116,10 +119,10 @@ class DeadMen:
             raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: {said}")
 
     def renew(self, deadman: DeadMan) -> None:
-        """Renew its lease.
+        """Renew a dead-man timer's lease.
 
-        Raises ``Rejected`` when the dead-man has fired, so that the fault may be undone already;
-        another ``DriverError`` when the host does not answer or cannot write the lease.
+        Raises ``Rejected`` if the timer has fired, so that the fault may already be undone, or
+        another ``DriverError`` if the host does not respond or cannot write the lease.
         """
         result = self.runner.run(
             deadman.host, deadman.guarding("true"), timeout_s=COMMAND_TIMEOUT_S
@@ -131,21 +134,23 @@ class DeadMen:
             raise DriverError(f"{deadman.host}: the dead-man timer could not be renewed: {said}")
 
     def disarm(self, deadman: DeadMan) -> tuple[str, ...]:
-        """Remove it, after the revert is proven; safe to repeat. Raises ``DriverError``.
+        """Remove a dead-man timer after a confirmed revert, and return any files or units left.
 
-        Returns what is left of it, which should be nothing.
+        Safe to repeat. Raises ``DriverError``.
         """
-        # An undo that has started meanwhile would write its files again.
+        # Stop the service too, or an undo that has just started would recreate its files.
         stop = f"systemctl --quiet stop {deadman.unit}.timer {deadman.unit}.service 2>/dev/null"
         self.runner.run(deadman.host, f"{stop}; {_removal(deadman)}", timeout_s=RELOAD_TIMEOUT_S)
         return self.traces(deadman.host, deadman.id)
 
     def traces(self, host: str, only: str = "*") -> tuple[str, ...]:
-        """Files and units of dead-men on a host, of one or of all. Raises ``DriverError``."""
+        """List a host's dead-man files and units, for the id ``only`` or all. Raises
+        ``DriverError``.
+        """
         look = (
             f"ls -d {HOME}/{only} {HOME}/{only}.gone {RUN}/{only} {RUN}/{only}.gone "
             f"{UNITS}/{UNIT_PREFIX}{only}.* {WANTS}/{UNIT_PREFIX}{only}.* 2>/dev/null; "
-            # Running or failed units: after a boot systemd lists the others until it reloads.
+            # Only running or failed units: systemd lists the others until it reloads.
             f"systemctl list-units --plain --no-legend '{UNIT_PREFIX}{only}.*' "
             "| cut -d' ' -f1"
         )
@@ -156,7 +161,7 @@ class DeadMen:
 
 
 def files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
-    """The files to install on the target, by path."""
+    """Return the scripts and unit files of a dead-man timer, keyed by their path on the host."""
     check = CHECK.format(
         home=deadman.home,
         run=deadman.run,
@@ -176,7 +181,11 @@ def files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
 
 
 def undo_script(actions: Sequence[Undo]) -> str:
-    """Every undo, each bounded; a failure does not stop the next one. Exits with 0 once proven."""
+    """Return a script that runs every undo action with a timeout, and exits 0 once all are
+    confirmed.
+
+    A failing action does not stop the next one.
+    """
     lines = ["#!/bin/sh", "held=0"]
     bounded = f"timeout --kill-after={KILL_AFTER_S} {ACTION_TIMEOUT_S} sh -c"
     lines += [f"{bounded} {shlex.quote(action.command())}" for action in actions]
@@ -185,7 +194,7 @@ def undo_script(actions: Sequence[Undo]) -> str:
 
 
 def _removal(deadman: DeadMan) -> str:
-    """Removes every trace of it, even when it runs that itself; safe to repeat."""
+    """Return the command that removes a dead-man timer; safe to repeat or to run from the timer."""
     units = f"{deadman.unit}.timer {deadman.unit}.service"
     paths = f"{UNITS}/{deadman.unit}.timer {UNITS}/{deadman.unit}.service"
     # Renamed first, so that a simultaneous renewal has no directory to write to.
@@ -199,19 +208,19 @@ def _removal(deadman: DeadMan) -> str:
     )
 
 
-# --- Renews a dead-man's lease while the drill makes progress, and detects when it has fired.
+# --- Renewal of the lease.
 #
-# A thread renews the lease, and would do so even while the drill hangs. So it checks first that the
-# drill has progressed: a harness that hangs counts as dead.
+# A background thread renews the lease, and would keep doing so if the drill hung. So it first
+# checks that the drill has made progress; a hung drill is treated like a dead one.
 
 RENEWALS_PER_LEASE = 4
 
 
 @dataclass
 class Renewal:
-    """Renews one dead-man; ``trouble`` says why the fault may be undone already.
+    """Renews one dead-man timer's lease while the drill makes progress, and detects firing.
 
-    ``is_hung`` returns whether the drill hangs.
+    ``is_hung`` returns whether the drill has stopped making progress.
     """
 
     deadmen: DeadManControl
@@ -231,9 +240,9 @@ class Renewal:
         return self.deadman.lease_s / RENEWALS_PER_LEASE
 
     def renew(self) -> None:
-        """Renew once, if the drill makes progress.
+        """Renew the lease once, unless the drill has hung.
 
-        An unreachable host is no error until the lease has expired.
+        An unreachable host is not an error until the lease has expired.
         """
         if self.is_hung():
             self._hung = True
@@ -249,7 +258,7 @@ class Renewal:
             self._renewed_at, self._hung = asked_at, False
 
     def trouble(self) -> str | None:
-        """Why the dead-man has fired, or must be assumed to have; ``None`` otherwise."""
+        """Return why the timer has fired or must be assumed to have, or ``None`` if it has not."""
         if self._fired is not None:
             return self._fired
         silent = self.clock.monotonic() - self._renewed_at

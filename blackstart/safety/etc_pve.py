@@ -1,7 +1,7 @@
-"""The copy of ``/etc/pve`` that a drill saves when the inventory declares no backup of it.
+"""Save a copy of ``/etc/pve`` before a drill if the inventory declares no backup of it.
 
-The copy is kept with the drill's evidence, so it has no secrets: key files never leave the node,
-and passwords and notes are removed before anything is written.
+The copy is kept with the drill's evidence, so it contains no secrets: key files never leave the
+node, and passwords and notes are removed before anything is written.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ _BACKUP_KEYS = 'cd {} && for key in priv/storage/*.enc; do [ ! -e "$key" ] || ec
 
 @dataclass(frozen=True, slots=True)
 class EtcPve:
-    """The files of ``/etc/pve`` by relative path, without secrets.
+    """The contents of ``/etc/pve`` by relative path, with secrets removed.
 
-    ``encrypted`` names the storages whose backups need a key that is not among them.
+    ``encrypted`` names the storages whose backups need an encryption key, which the copy omits.
     """
 
     files: Mapping[str, str]

@@ -1,7 +1,7 @@
-"""The guard: an ordered list of checks, each of which can refuse a drill with a reason.
+"""The ordered list of guards, each of which can refuse a drill with a reason.
 
-Fail-closed: an unknown fact refuses. The same code answers ``--plan``, so that a dry run and a real
-one cannot differ (Netflix chaosmonkey, ``term/term.go``).
+Guards fail closed: an unknown fact causes a refusal. ``--plan`` runs the same code, so that a dry
+run and a real run cannot differ (as in Netflix's chaosmonkey).
 """
 
 from __future__ import annotations
@@ -58,20 +58,20 @@ NEVER_WAIVED = frozenset(
     {"armed", "consent", "not-halted", "practised", "nothing-open", "guest-identity", "lease"}
     | {"witness"}
 )
-"""Guards for permission, open faults, the identity of guests and the witness of a cold start."""
+"""The guards that cannot be waived: permission, open faults, guest identity and attendance."""
 
 
 PERMISSIONS = frozenset({"armed", "consent", "window", "etc-pve-backup"})
-"""Guards that ask the owner. A simulated drill says what they would answer, and goes on."""
+"""The guards that require the user's permission. A simulated drill reports them and continues."""
 
 
 def names() -> tuple[str, ...]:
-    """Names of all guards, in their order."""
+    """Return the names of all guards, in the order in which they run."""
     return tuple(guard.name for guard in GUARDS)
 
 
 def check_waivers(waive: Mapping[str, str]) -> None:
-    """Raises ``UsageError`` for an unknown or unwaivable guard, or a missing reason."""
+    """Raise ``UsageError`` if a waiver names an unknown or unwaivable guard, or has no reason."""
     waivable = [name for name in names() if name not in NEVER_WAIVED]
     for name, reason in waive.items():
         if name in NEVER_WAIVED:
@@ -85,7 +85,7 @@ def check_waivers(waive: Mapping[str, str]) -> None:
 
 
 def answers(request: Request, guards: Iterable[Guard] = GUARDS) -> tuple[Answer, ...]:
-    """The answer of every guard, in order; a guard that fails refuses.
+    """Run every guard in order and return the answers; a driver error counts as a refusal.
 
     Raises ``UsageError`` for an invalid waiver.
     """

@@ -1,7 +1,7 @@
-"""The kill switch: a running drill reverts and stops, and no other may start.
+"""The kill switch: make a running drill revert and stop, and prevent new ones from starting.
 
-One file for each site beside its lock, so that it works from any shell of this machine, for every
-user and in any state of the drill's process.
+A halt is one file per site, next to the site's lock. So it works from any shell on this machine,
+for any user, and whatever state the drill's process is in.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ def _file(leases: Path, site: str) -> Path:
 
 
 def halt(leases: Path, site: str, why: str) -> None:
-    """Stop drills of a site until ``resume``; the file is written completely or not at all.
+    """Stop a site's drills until ``resume``, by writing its halt file atomically.
 
-    An existing halt of another user stays. Raises ``UsageError`` when it cannot be written: a
-    running drill then continues.
+    Another user's existing halt is kept. Raises ``UsageError`` if the file cannot be written, in
+    which case a running drill continues.
     """
     path = _file(leases, site)
     now = datetime.now(UTC).isoformat(timespec="seconds")
@@ -35,7 +35,7 @@ def halt(leases: Path, site: str, why: str) -> None:
 
 
 def resume(leases: Path, site: str) -> bool:
-    """Allow drills again; returns whether they were halted. Raises ``UsageError`` on failure."""
+    """Allow drills again, and return whether they were halted. Raises ``UsageError`` on failure."""
     found = False
     for directory in (leases, *earlier_directories(leases)):
         path = _file(directory, site)
@@ -53,9 +53,9 @@ def resume(leases: Path, site: str) -> bool:
 
 
 def halted(leases: Path, site: str) -> str | None:
-    """Who halted drills of this site, when and why; ``None`` when they are not halted.
+    """Describe who halted this site's drills, when and why, or return ``None`` if nobody did.
 
-    An unreadable file counts as a halt.
+    An unreadable halt file counts as a halt.
     """
     said = (_said(_file(directory, site)) for directory in (leases, *earlier_directories(leases)))
     return next((text for text in said if text is not None), None)

@@ -1,9 +1,8 @@
-"""The journal of a drill, its authoritative record: append-only, fsynced, hash-chained.
+"""A drill's journal: its authoritative, append-only, fsynced and hash-chained record.
 
-Each line is a JSON object: ``seq``, ``wall`` (seconds since the epoch), ``at`` (seconds on the
+Each line is a JSON object with ``seq``, ``wall`` (seconds since the epoch), ``at`` (seconds on the
 drill's monotonic clock), ``step``, ``data``, ``prev`` (SHA-256 of the previous line) and ``hash``.
-An incomplete last line (power lost while writing) is reported, and the lines before it stay valid,
-as in krkn and etcd.
+An incomplete last line, as after a power loss, is reported, and the lines before it stay valid.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from blackstart.safety.private import private_directory, private_file, sync_dire
 GENESIS = "0" * 64
 FILE_NAME = "journal.jsonl"
 SIMULATED = "simulated"
-"""True in the first line of a drill whose site existed only in memory."""
+"""The key in a journal's first entry that is true if the drill was simulated."""
 BY_HAND = (
     "revert its faults by hand with the rescue commands in the journal, then move the journal "
     "out of this directory"
@@ -45,13 +44,13 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """A journal as read back; ``torn`` when its last line is incomplete."""
+    """The parsed entries of a journal; ``torn`` means that its last line is incomplete."""
 
     entries: tuple[Entry, ...]
     torn: bool
 
     def of(self, step: str) -> tuple[Entry, ...]:
-        """All entries of one step, in order."""
+        """Return all entries with this step name, in order."""
         return tuple(entry for entry in self.entries if entry.step == step)
 
 
@@ -60,10 +59,10 @@ def _digest(prev: str, body: str) -> str:
 
 
 class Journal:
-    """Writer of one drill's journal. Each ``write`` returns once the entry is on disk."""
+    """Writes one drill's journal. Each ``write`` returns once the entry is on disk."""
 
     def __init__(self, directory: Path, clock: Clock) -> None:
-        """Raises ``JournalError`` when it cannot be written, or an existing one is damaged."""
+        """Open or create the journal. Raises ``JournalError`` if it is unwritable or damaged."""
         self.path = directory / FILE_NAME
         self._clock = clock
         self._prev = GENESIS
@@ -90,10 +89,10 @@ class Journal:
             self._seq = reading.entries[-1].seq + 1
 
     def write(self, step: str, **data: Any) -> Entry:
-        """Append one step and fsync it. Raises ``JournalError`` when the disk refuses.
+        """Append one entry and fsync it. Raises ``JournalError`` if the write fails.
 
-        A line counts once it is completely on disk. The rest of an interrupted one is removed
-        before the next is written, so that the chain stays valid.
+        A partly written line is removed before the next one is written, so that the hash chain
+        stays valid.
         """
         body = {
             "seq": self._seq,
@@ -114,10 +113,7 @@ class Journal:
         return Entry(body["seq"], body["wall"], body["at"], step, data, digest)  # type: ignore[arg-type]
 
     def _append(self, line: bytes) -> int:
-        """The file's length including the line, once on disk.
-
-        A disk may write only a part at once.
-        """
+        """Write a line completely, retrying short writes, and return the new length of the file."""
         if os.fstat(self._fd).st_size != self._length:
             os.ftruncate(self._fd, self._length)
         left = line
@@ -132,9 +128,9 @@ class Journal:
 
 
 def read(path: Path) -> Reading:
-    """Read a journal and verify its chain.
+    """Read a journal and verify its hash chain.
 
-    Raises ``JournalError`` when a line before the last is damaged or the chain is broken.
+    Raises ``JournalError`` if a complete line is damaged or the chain is broken.
     """
     entries: list[Entry] = []
     prev = GENESIS
@@ -158,7 +154,7 @@ def read(path: Path) -> Reading:
 
 
 def _without_hashes(line: bytes, prev: str, digest: str) -> str:
-    """What was hashed, as ``Journal.write`` leaves it in the line."""
+    """Return the text that was hashed: the line without its ``hash`` and ``prev`` fields."""
     before, _, after = line.decode().rpartition(f'"hash": "{digest}", "prev": "{prev}", ')
     return before + after
 
@@ -170,7 +166,7 @@ def _parse(line: bytes, prev: str) -> Entry | None:
         if record.pop("prev") != prev:
             return None
         if _digest(prev, _without_hashes(line, prev, digest)) != digest and (
-            # written anew by another program, with other spaces
+            # the line may have been reformatted by another program
             _digest(prev, json.dumps(record, sort_keys=True)) != digest
         ):
             return None
@@ -180,8 +176,10 @@ def _parse(line: bytes, prev: str) -> Entry | None:
 
 
 def is_simulated(path: Path) -> bool:
-    """Whether a journal says so in its first line, unaltered. Any other counts as a real drill's:
-    it may hide an open fault."""
+    """Return whether a journal's intact first entry marks the drill as simulated.
+
+    A damaged journal counts as real, because it may hide an open fault.
+    """
     if not path.is_file():  # reading a pipe would block
         return False
     try:
@@ -193,11 +191,11 @@ def is_simulated(path: Path) -> bool:
 
 
 def journals(root: Path, *, simulated: bool = False) -> Iterator[Path]:
-    """Every journal of a real drill below a directory, oldest first; one may be no regular file.
+    """Return the journal paths of the real drills in a directory, oldest first.
 
-    All that counts drills begins here, so that a simulated one beside them never counts;
-    ``simulated`` lists those alone. Raises ``JournalError`` when the directory cannot be read; it
-    may be missing before a first drill.
+    With ``simulated``, return those of simulated drills instead; the two are never mixed. A path
+    may not be a regular file. A missing directory has no journals, and an unreadable one raises
+    ``JournalError``.
     """
     try:
         drills = sorted(root.iterdir())

@@ -1,9 +1,8 @@
-"""The lock of a site: one drill at a time; every user can read who has it, since when and why.
+"""The site lock, which allows one drill at a time and shows who holds it, since when and why.
 
-Replays of incidents have their own lock in another directory: each of their drills needs this one.
-
-An operating system lock (flock(2)) on one file for each site, so that it ends with its process in
-any case. It needs no write access to the file, so that another user's lock counts, too.
+It is an flock(2) on one file per site, so it is always released when its process ends. Locking
+needs no write access to the file, so it also works across users. Incident replays have a separate
+lock in another directory, because each of their drills takes this one.
 """
 
 from __future__ import annotations
@@ -30,15 +29,15 @@ from blackstart.safety.place import (
 )
 
 lease_directory = machine_directory
-"""Where the locks of this machine are."""
+"""Return the directory that holds this machine's site locks."""
 
 
 @contextmanager
 def hold(site: str, why: str, clock: Clock, directory: Path, *, stop: str = "") -> Iterator[None]:
-    """Hold the site's lock while the block runs; ``stop`` is the command that ends its holder.
+    """Hold the site's lock during the block; ``stop`` is the command that stops a holder.
 
-    Raises ``Refusal`` at once, naming the holder, when another process has it, and ``UsageError``
-    when the file cannot be made.
+    Raises ``Refusal`` at once, naming the holder, if another process has the lock, and
+    ``UsageError`` if the lock file cannot be created.
     """
     stop = stop or command_line("halt")
     with ExitStack() as held:
@@ -69,9 +68,10 @@ def _locked(held: ExitStack, path: Path, stop: str) -> int:
 
 
 def can_be_held(site: str, directory: Path) -> bool:
-    """Whether the site's lock has a file, or one can be made; without it no drill can run.
+    """Return whether the site's lock file exists or can be created.
 
-    So ``recover`` may go on without the lock on a full or read-only disk.
+    If not, no drill can be running, so ``recover`` may proceed without the lock on a full or
+    read-only disk.
     """
     path = directory / f"{site}.json"
     try:
@@ -83,7 +83,7 @@ def can_be_held(site: str, directory: Path) -> bool:
 
 
 def _note(file: int, text: str) -> None:
-    """Record the holder, if the file is writable; the lock does not depend on it."""
+    """Write the holder's details to the lock file, if it is writable; the lock works anyway."""
     with suppress(OSError):
         os.ftruncate(file, 0)
         os.pwrite(file, text.encode(), 0)

@@ -1,8 +1,8 @@
-"""The list of open drills of this machine, with the place of each journal.
+"""The machine-wide list of open drills, with the path of each one's journal.
 
-A drill is added before it touches anything, so that ``recover`` and the guard find it from every
-directory and for every user, and removed once its journal shows everything closed. An entry without
-a readable journal blocks drills until a person decides.
+A drill is added before it changes anything, so that ``recover`` and the guards find it from any
+directory and for any user. It is removed once its journal shows every fault closed. An entry
+without a readable journal blocks drills until a person removes it.
 """
 
 from __future__ import annotations
@@ -23,13 +23,16 @@ from blackstart.safety.place import no_place, read_shared, who, write_shared
 
 SUFFIX = ".open"
 MOST_SAID = 4000
-"""Characters of the description of a drill whose journal is gone."""
+"""The maximum length of the fault description that an entry stores in case its journal is lost."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listed:
-    """One entry, in its own ``file``, made by the user ``owner`` (a number) at ``made_at`` (seconds
-    since the epoch)."""
+    """An entry in the list of open drills.
+
+    It is stored in ``file``, and was created by the uid ``owner`` at ``made_at`` (Unix time).
+    ``said`` describes the drill's faults and rescue commands.
+    """
 
     file: Path
     owner: int
@@ -39,7 +42,7 @@ class Listed:
 
     @property
     def trouble(self) -> JournalError | None:
-        """Why its journal cannot be read, with the remedy; ``None`` when it can."""
+        """The error, with a fix, if the drill's journal cannot be opened; otherwise ``None``."""
         try:
             os.close(os.open(self.journal, os.O_RDONLY | os.O_NONBLOCK))
         except (FileNotFoundError, NotADirectoryError):
@@ -57,7 +60,7 @@ class Listed:
 
 
 def register(directory: Path, site: str, journal: Path, plans: Iterable[Plan]) -> None:
-    """Add a drill to the list, on disk. Raises ``UsageError`` on failure."""
+    """Add a drill to the list of open drills on disk. Raises ``UsageError`` on failure."""
     whole = journal.absolute()
     said = "; ".join(
         " ".join([f"{plan.fault} on {plan.target}", *(f"[{line}]" for line in plan.rescue)])
@@ -73,7 +76,7 @@ def register(directory: Path, site: str, journal: Path, plans: Iterable[Plan]) -
 
 
 def unregister(listed: Listed) -> None:
-    """Remove a drill from the list; another user's stays where that is not permitted."""
+    """Remove a drill from the list of open drills, unless permissions forbid that."""
     with suppress(OSError):
         listed.file.unlink()
 
@@ -81,9 +84,9 @@ def unregister(listed: Listed) -> None:
 def listed(
     directory: Path, site: str, since: float = 0.0
 ) -> tuple[list[Listed], list[JournalError]]:
-    """The drills of a site on the list, and errors for unreadable entries.
+    """Return a site's entries in the list of open drills, and an error for each unreadable one.
 
-    Without the entries that are older than ``since``: see ``Site.made_at``.
+    Entries older than ``since`` are skipped (see ``Site.made_at``).
     """
     found: list[Listed] = []
     unread: list[JournalError] = []
@@ -114,7 +117,7 @@ def listed(
 
 
 def sites_listed(directory: Path) -> list[str]:
-    """The sites that have a drill on the list."""
+    """Return the names of the sites that have an entry in the list of open drills."""
     return sorted({file.stem.rpartition(".")[0] for file in directory.glob(f"*.*{SUFFIX}")})
 
 

@@ -1,8 +1,8 @@
-"""Finds the faults that journals show as open.
+"""Find the faults that journals show as open.
 
-A fault is open from the moment its plan is on disk until it is closed: reverted, or certainly not
-injected, and without a dead-man. Open faults block the next drill: those below the drills
-directory, and those of every drill on this machine's list.
+A fault is open from the moment its plan is on disk until it is closed, which means reverted or
+certainly never injected, with no dead-man timer left. An open fault blocks the next drill, whether
+its journal is in the drills directory or on this machine's list of open drills.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from blackstart.safety.open_drills import listed, sites_listed, unregister
 PLANNED = "fault.planned"
 CLOSED = "fault.closed"
 PUT_BACK = "recover.begin"
-"""The step with which ``blackstart recover`` continues another process's journal."""
+"""The journal step that marks where ``blackstart recover`` took over from a drill."""
 
 
 @dataclass(frozen=True, slots=True)
 class OpenFault:
-    """A fault that is not closed; ``plan`` is its undo record.
+    """A fault that was planned but never closed; ``plan`` says how to undo it.
 
-    ``listed_by`` is the user (a number) whose entry on the machine's list led to its journal;
-    ``None`` for a journal below the drills directory. ``inventory`` is the file with which its
-    drill was started, where the journal names it.
+    ``listed_by`` is the uid that put its journal on the list of open drills, or ``None`` if the
+    journal is in the drills directory. ``inventory`` is the drill's inventory file, if the journal
+    names it.
     """
 
     journal: Path
@@ -48,7 +48,7 @@ class OpenFault:
 
 
 def open_in(reading: Reading) -> tuple[dict[str, Any], ...]:
-    """Plans that one journal leaves open, newest first."""
+    """Return the raw plans of the faults that one journal leaves open, newest first."""
     waiting: list[dict[str, Any]] = []
     for entry in reading.entries:
         if entry.step == PLANNED:
@@ -61,17 +61,17 @@ def open_in(reading: Reading) -> tuple[dict[str, Any], ...]:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """The open faults in all journals, the newest first; ``unread`` journals may hide more."""
+    """A site's open faults, newest first, and the errors of journals that could not be read."""
 
     open: tuple[OpenFault, ...]
     unread: tuple[JournalError, ...]
 
 
 def survey(drills: Path, site: str, leases: Path | None = None, *, since: float = 0.0) -> Survey:
-    """Every open fault of a site; an unreadable journal does not hide another.
+    """Find every open fault of a site; an unreadable journal does not hide the others.
 
-    Searches below the drills directory and, with ``leases``, on the machine's list. Drills that
-    began before ``since`` do not count: see ``Site.made_at``.
+    This searches the drills directory and, if ``leases`` is given, the list of open drills. Drills
+    that began before ``since`` are ignored (see ``Site.made_at``).
     """
     found: list[OpenFault] = []
     entries, unread = listed(leases, site, since) if leases is not None else ([], [])
@@ -98,14 +98,14 @@ def survey(drills: Path, site: str, leases: Path | None = None, *, since: float 
 
 
 def of_other_sites(drills: Path, site: str, leases: Path) -> dict[str, Survey]:
-    """The survey of every other site that has a drill on this machine's list."""
+    """Return the open faults of every other site on this machine's list of open drills."""
     return {name: survey(drills, name, leases) for name in sites_listed(leases) if name != site}
 
 
 def open_faults(drills: Path, site: str, leases: Path | None = None) -> tuple[OpenFault, ...]:
-    """Every open fault of a site, the newest first, found as by ``survey``.
+    """Return every open fault of a site, newest first.
 
-    Raises ``JournalError`` when a journal is damaged: it may hide an open fault.
+    Raises ``JournalError`` if a journal is damaged, since it may hide an open fault.
     """
     found = survey(drills, site, leases)
     if found.unread:
@@ -114,9 +114,9 @@ def open_faults(drills: Path, site: str, leases: Path | None = None) -> tuple[Op
 
 
 def forget_closed(leases: Path, site: str, since: float = 0.0) -> None:
-    """Remove the drills from the machine's list whose journals show nothing open since then.
+    """Remove the drills with no open fault, or older than ``since``, from the list of open drills.
 
-    An unreadable or missing journal stays on it; nothing is raised.
+    A drill whose journal is missing or unreadable stays on the list. Nothing is raised.
     """
     for entry in listed(leases, site)[0]:
         with suppress(JournalError):
@@ -127,8 +127,10 @@ def forget_closed(leases: Path, site: str, since: float = 0.0) -> None:
 
 
 def _open_at(path: Path, site: str, *, begun: bool, since: float = 0.0) -> Iterator[OpenFault]:
-    """``begun``: the journal must not be empty, as for every drill on the list: an empty one has
-    lost its content."""
+    """Yield the open faults of a site in one journal.
+
+    With ``begun``, the drill is known to have started, so an empty journal is an error.
+    """
     reading = read(path)
     begins = reading.of("drill.begin")
     if not begins and (reading.entries or begun):

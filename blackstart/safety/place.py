@@ -1,8 +1,8 @@
-"""The directory of this machine in which all users share locks, halts and the list of open drills.
+"""The machine-wide state directory, where all users share locks, halts and open drills.
 
-It survives a reboot, and every local user may write there. So no file in it is opened through a
-link or a pipe, and no user can remove another's files (the sticky bit of the directory). Each file
-has a sticky bit as well, so that systemd-tmpfiles(8) does not delete it.
+It survives a reboot, and every local user may write to it. So files in it are never opened through
+a symlink or a pipe, and the directory's sticky bit stops users from removing each other's files.
+Each file has a sticky bit too, so that systemd-tmpfiles(8) does not delete it.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from blackstart.errors import UsageError
 from blackstart.safety.private import as_caller, caller, sync_directory
 
 VARIABLE = "BLACKSTART_STATE"
-DEFAULT = Path("/var/tmp/blackstart")  # noqa: S108 - made and opened with care for that
+DEFAULT = Path("/var/tmp/blackstart")  # noqa: S108 - symlinks and pipes are refused
 MOST_BYTES = 1 << 16
 _CAREFULLY = os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _SHARED = 0o1777
 
 
 def machine_directory() -> Path:
-    """The directory named by ``BLACKSTART_STATE``, or ``/var/tmp/blackstart``.
+    """Return the state directory: ``BLACKSTART_STATE``, or else ``/var/tmp/blackstart``.
 
-    Raises ``UsageError`` for a relative path: it would depend on the current directory.
+    Raises ``UsageError`` for a relative path, which would depend on the current directory.
     """
     given = os.environ.get(VARIABLE)
     if not given:
@@ -40,10 +40,10 @@ def machine_directory() -> Path:
 
 
 def earlier_directories(directory: Path) -> tuple[Path, ...]:
-    """Where earlier versions kept these files, for this user and the one who called sudo.
+    """Return the per-user state directories of older versions, for this user and the sudo caller.
 
-    Only for the machine's own directory, without directories that this user may not search: those
-    belong to another one (su(1) keeps HOME).
+    The result is empty unless ``directory`` is the machine's state directory. Inaccessible
+    directories are omitted, because they belong to another user (su(1) keeps HOME).
     """
     if directory != machine_directory():
         return ()
@@ -59,9 +59,9 @@ def earlier_directories(directory: Path) -> tuple[Path, ...]:
 
 
 def prepare(directory: Path) -> None:
-    """Create it for all users, with its parents, where it is missing.
+    """Create a world-writable sticky directory and its parents, if they are missing.
 
-    Raises ``OSError``, also for a link.
+    Raises ``OSError``, also if the path is a symlink.
     """
     if not directory.parent.exists():
         prepare(directory.parent)
@@ -78,9 +78,9 @@ def prepare(directory: Path) -> None:
 
 
 def open_shared(path: Path) -> int:
-    """A descriptor of a file that all users may write; creates it where it is missing.
+    """Open or create a world-writable file and return its descriptor.
 
-    Read-only where it cannot be written. Raises ``OSError``.
+    The file is opened read-only if it cannot be written. Raises ``OSError``.
     """
     while True:
         with suppress(FileNotFoundError):
@@ -92,7 +92,7 @@ def open_shared(path: Path) -> int:
 
 
 def _open_existing(path: Path) -> int:
-    """Without ``O_CREAT``, which Linux refuses for another user's file (fs.protected_regular)."""
+    """Open a shared file without ``O_CREAT``, which fs.protected_regular refuses across users."""
     try:
         found = os.open(path, os.O_RDWR | _CAREFULLY)
     except FileNotFoundError:
@@ -106,7 +106,7 @@ def _open_existing(path: Path) -> int:
 
 
 def read_shared(path: Path) -> str:
-    """The text of a regular file. Raises ``OSError`` or ``ValueError``."""
+    """Read a shared regular file without following symlinks. Raises ``OSError``, ``ValueError``."""
     with os.fdopen(os.open(path, os.O_RDONLY | _CAREFULLY), "rb") as file:
         if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
             raise OSError(errno.EINVAL, "is not a regular file", str(path))
@@ -114,7 +114,7 @@ def read_shared(path: Path) -> str:
 
 
 def write_shared(path: Path, text: str) -> None:
-    """Write a file that all users may read, completely or not at all. Raises ``OSError``."""
+    """Write a world-readable file atomically. Raises ``OSError``."""
     prepare(path.parent)
     made, name = tempfile.mkstemp(dir=path.parent, prefix=".")
     try:
@@ -132,14 +132,14 @@ def write_shared(path: Path, text: str) -> None:
 
 
 def _spare(file: int, mode: int) -> None:
-    """Set the mode, with the sticky bit where users may set it (not on BSD)."""
+    """Set a file's mode, adding the sticky bit if the system allows it (BSD does not)."""
     os.fchmod(file, mode)
     with suppress(OSError):
         os.fchmod(file, mode | stat.S_ISVTX)
 
 
 def who() -> str:
-    """User and host of this process; in a container a user id may have no name."""
+    """Return ``user@host`` for this process, using the uid if the user has no name."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):
@@ -148,7 +148,7 @@ def who() -> str:
 
 
 def no_place(path: Path, error: OSError) -> str:
-    """The message for a shared file that cannot be written."""
+    """Return the error message for a file in the state directory that cannot be written."""
     return (
         f"cannot write {path}: {error.strerror}; fix that, or set {VARIABLE} to a directory that "
         "all users of this machine can write to"

@@ -1,7 +1,6 @@
-"""Keeps reports private to their owner: files of mode 0600 in directories of mode 0700.
+"""Keep reports private to their owner, with mode 0600 for files and 0700 for directories.
 
-Files that root writes get the owner of their directory; where that is root, the user who called
-sudo.
+A file that root writes gets the owner of its directory or, if that is root, the user who ran sudo.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ FILE, DIRECTORY = 0o600, 0o700
 
 
 class Caller(NamedTuple):
-    """The user who called sudo."""
+    """The user who ran sudo."""
 
     name: str
     uid: int
@@ -25,7 +24,7 @@ class Caller(NamedTuple):
 
 
 def caller() -> Caller | None:
-    """Who called sudo; ``None`` where this process is not root, or root without sudo."""
+    """Return the user who ran sudo, or ``None`` if this process is not root through sudo."""
     given = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_GID", "")
     if os.geteuid() != 0 or not all(part.isdecimal() for part in given):
         return None
@@ -33,7 +32,7 @@ def caller() -> Caller | None:
 
 
 def as_caller(file: int) -> None:
-    """Make the user who called sudo the owner of an open file."""
+    """Give an open file to the user who ran sudo, if there is one."""
     who = caller()
     if who is not None:
         os.fchown(file, who.uid, who.gid)
@@ -41,7 +40,7 @@ def as_caller(file: int) -> None:
 
 @contextmanager
 def for_owner_only() -> Iterator[None]:
-    """Files written by libraries and child processes within the block are private (umask(2))."""
+    """Set the umask during the block, so that libraries and child processes write private files."""
     before = os.umask(0o077)
     try:
         yield
@@ -60,7 +59,7 @@ def private_directory(path: Path) -> None:
 
 
 def private_file(file: int, directory: Path) -> None:
-    """Set mode and owner of an open file in ``directory``; another user's is left unchanged."""
+    """Make an open file in ``directory`` private, unless it belongs to another user."""
     is_directory = stat.S_ISDIR(os.fstat(file).st_mode)
     heir = _heir(directory)
     with suppress(PermissionError):
@@ -70,7 +69,7 @@ def private_file(file: int, directory: Path) -> None:
 
 
 def write_private(path: Path, content: str | bytes) -> None:
-    """Write a file for its owner only, completely or not at all. Raises ``OSError``."""
+    """Write a file atomically, readable only by its owner. Raises ``OSError``."""
     part = path.with_name(f"{path.name}.part")
     part.unlink(missing_ok=True)
     made = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, FILE)
@@ -84,7 +83,7 @@ def write_private(path: Path, content: str | bytes) -> None:
 
 
 def sync_directory(path: Path) -> None:
-    """Write the names in a directory to disk (fsync(2))."""
+    """Flush a directory's entries to disk (fsync(2))."""
     handle = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(handle)
@@ -108,7 +107,7 @@ def keep_private(directory: Path) -> None:
 
 
 def _heir(directory: Path) -> tuple[int, int] | None:
-    """The owner of a new file of root's in this directory; ``None`` without a change."""
+    """Return the uid and gid for a file that root creates in a directory, or ``None`` to keep."""
     if os.geteuid() != 0:
         return None
     found = directory.stat()

@@ -1,4 +1,4 @@
-"""The terms of a drill, and the interface of its observers."""
+"""The options of one drill run, and the interface of drill observers."""
 
 from __future__ import annotations
 
@@ -54,30 +54,30 @@ class Note(str):
 
 
 class DrillObserver(Protocol):
-    """Watches a drill, such as a terminal or a report."""
+    """Receives a drill's progress events, for example to print them or to add them to a report."""
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        """A phase begins."""
+        """Handle the start of a drill phase."""
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """The latest phase has ended; ``detail`` says how."""
+        """Handle the end of the latest phase; ``detail`` is ``done`` or ``interrupted``."""
 
     def note(self, text: str) -> None:
         """Show a progress message. ``Note.of(text).kind`` gives its topic."""
 
     def drill_end(self, directory: Path) -> None:
-        """The drill is over and its journal closed; ``directory`` has all its files."""
+        """Handle the end of a drill, whose journal is closed; its files are in ``directory``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The terms of a drill.
+    """The options and paths of one drill run.
 
-    ``budget_s``: seconds from injection within which every target must be back and have held;
-    ``directory`` is this drill's own, ``drills`` has those of all; ``test`` is pytest's node id,
-    ``environment`` describes the machines in reports; ``waive`` names the guards overruled in this
-    run, each with its reason; ``attended``: a person is beside the machines; ``unattended``: nobody
-    watches this drill at all.
+    ``budget_s`` is the time from injection within which every target must recover. ``directory``
+    holds this drill's files, and ``drills`` is its parent. ``test`` is pytest's node id, and
+    ``environment`` describes the machines for reports. ``waive`` maps each overridden guard to the
+    reason. ``attended`` means that a person is next to the machines, and ``unattended`` that nobody
+    is watching.
     """
 
     scenario: str
@@ -95,6 +95,6 @@ class Terms:
 
 
 def fresh(directory: Path) -> Path:
-    """A directory that does not exist yet, even for two drills in the same second."""
+    """Return the path, with a numeric suffix if needed, so that it does not exist yet."""
     names = (directory.with_name(f"{directory.name}-{turn}") for turn in count(2))
     return next(path for path in chain([directory], names) if not path.exists())

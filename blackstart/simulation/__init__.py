@@ -1,1 +1,1 @@
-"""A site that exists only in memory, for drills on a virtual clock. They prove nothing real."""
+"""An in-memory site for running drills on a virtual clock. They prove nothing about real hosts."""

@@ -1,4 +1,4 @@
-"""Lists what a simulated site has although its inventory does not say so."""
+"""List what the simulation assumes about a site beyond its inventory."""
 
 from __future__ import annotations
 

@@ -14,10 +14,10 @@ EPOCH = 1_800_000_000.0
 
 @dataclass
 class SimulatedClock:
-    """Seconds that pass only in ``sleep``; whoever wants to see time pass subscribes.
+    """A clock that only advances in ``sleep``, calling the ``on_tick`` callbacks as it does.
 
-    While the harness's machine is suspended they pass for the world alone; who wakes up can
-    tell from this clock, as from ``CLOCK_BOOTTIME`` (clock_gettime(2)).
+    While the machine running blackstart is suspended, time passes only for the world. The clock
+    includes that time, like ``CLOCK_BOOTTIME`` (clock_gettime(2)).
     """
 
     lies: Lies
@@ -46,7 +46,7 @@ class SimulatedClock:
                 until += length
 
     def pass_without_harness(self, seconds: float) -> None:
-        """Time goes by for the world alone."""
+        """Advance the world without running the callbacks, as while blackstart is suspended."""
         until = self.now + seconds
         while self.now < until:
             self.now = min(self.now + TICK_S, until)

@@ -1,4 +1,4 @@
-"""Docker on a simulated host: it answers what production code asks of a Compose project."""
+"""Simulate Docker's responses to the commands that faults send about a Compose project."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ MISSING = CommandResult(127, "", "docker: not found")
 
 
 def answer(world: World, host: str, line: str) -> CommandResult | None:
-    """What the engine of a host says; ``None`` for a line that is about no declared project."""
+    """Run a Docker command on a simulated host; return ``None`` if it concerns no known project."""
     for name, project in world.inventory.compose.items():
         asked = lines_of(name, project).get(line)
         if asked is not None:
@@ -56,7 +56,7 @@ def _answer(world: World, host: str, name: str, asked: str) -> CommandResult:
 
 @cache
 def lines_of(name: str, project: ComposeProject) -> Mapping[str, str]:
-    """Every line that is about the project, and what it is."""
+    """Map each command that a fault may send about a Compose project to the operation's name."""
     again = _redeployment(name, project)
     containers = map(read_container, _containers(name, project))
     return {
@@ -80,7 +80,7 @@ def _redeployment(name: str, project: ComposeProject) -> Redeploy:
 
 
 def _containers(name: str, project: ComposeProject) -> tuple[str, ...]:
-    """Each as ``docker inspect`` prints it for ``read_container``."""
+    """Return a line of simulated ``docker inspect`` output for each service of a project."""
     again = _redeployment(name, project)
     return tuple(_container(again, service) for service in again.services)
 

@@ -1,4 +1,4 @@
-"""The drivers' protocols on a simulated world."""
+"""Implementations of the driver protocols for a simulated site."""
 # ruff: noqa: ARG002 - the protocols have more than a simulation needs
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ NOT_SIMULATED = "cannot be simulated"
 
 @dataclass
 class SimulatedRunner:
-    """ssh to the simulated hosts."""
+    """A ``CommandRunner`` that runs commands on simulated hosts instead of over ssh."""
 
     world: World
 
@@ -58,12 +58,12 @@ class SimulatedRunner:
         return script or world.run(host, command)
 
     def forget(self, host: str) -> None:
-        """Nothing to drop: there is no connection."""
+        """Do nothing, since there is no connection to drop."""
 
 
 @dataclass
 class SimulatedPower:
-    """A management controller, honest or not."""
+    """Simulated out-of-band power control, which misbehaves if the world file says so."""
 
     world: World
 
@@ -114,7 +114,7 @@ class SimulatedPower:
 
 @dataclass
 class SimulatedGuests:
-    """The hypervisor's API."""
+    """The simulated hypervisor API for inspecting and rebooting guests."""
 
     world: World
 
@@ -135,7 +135,7 @@ class SimulatedGuests:
         mib = IDLE_MIB
         if guest == world.image_import.guest:
             mib = world.image_import.memory_mib(world.clock.now)
-        # A guest is on from its start, and up only once it has booted.
+        # A guest's uptime counts from its start, but it is only up once it has booted.
         uptime_s = max(world.clock.now - up_at + world.GUEST_S, 0.0)
         return Vitals(running=True, uptime_s=float(int(uptime_s)), memory=mib << 20)
 
@@ -159,7 +159,7 @@ class SimulatedGuests:
 
 @dataclass
 class SimulatedCluster(QuietCluster):
-    """Quorum as the world has it."""
+    """Reports the quorum and the online nodes of the simulated cluster."""
 
     world: World
 
@@ -176,7 +176,7 @@ class SimulatedCluster(QuietCluster):
 
 @dataclass
 class SimulatedProbes:
-    """Probes that see the world as it is at every tick of its clock."""
+    """Probes that sample the simulated site at every tick of its clock."""
 
     world: World
     blind: frozenset[str] = frozenset()
@@ -197,7 +197,7 @@ class SimulatedProbes:
             self._held_since[name] = (now if since is None else since) if samples[-1].ok else None
 
     def _kind(self, subject: str) -> str:
-        """The kind of the real probe, by which reports tell what was asked."""
+        """Return the kind of probe, such as ``icmp``, that a real drill would use for a subject."""
         kind, _, name = subject.partition("/")
         if kind == "service":
             return "tcp" if self.world.inventory.services[name].tcp is not None else "http"
@@ -231,7 +231,7 @@ class SimulatedProbes:
 
 @dataclass
 class SimulatedImages:
-    """``ImageSync`` of the MAAS of a world."""
+    """The ``ImageSync`` driver of a simulated MAAS."""
 
     world: World
 
@@ -249,7 +249,7 @@ class SimulatedImages:
 
     def importing(self) -> bool:
         self._ask()
-        return False  # a lock that may never be seen held
+        return False  # real MAAS may never report a running import either
 
     def last_import(self) -> int:
         self._ask()
@@ -269,7 +269,7 @@ class SimulatedImages:
 
 
 class NoNames:
-    """Single questions to a name server: the facts of a simulated site are taken whole."""
+    """A DNS driver that supports no queries; simulated DNS facts come from the snapshot."""
 
     def ask(self, server: str, name: str, kind: str = "A") -> Observed[tuple[str, ...]]:
         return unseen(NOT_SIMULATED)
@@ -279,7 +279,7 @@ class NoNames:
 
 
 class NoCertificates:
-    """The same for TLS endpoints."""
+    """A TLS driver that supports no queries; simulated certificate facts come from the snapshot."""
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
         return unread(CertificateFacts, "simulation", NOT_SIMULATED)
@@ -287,7 +287,7 @@ class NoCertificates:
 
 @dataclass
 class SimulatedDeadMen:
-    """Dead-men on the simulated hosts; looked for in one thread at a time, for one clock."""
+    """Manages dead-man timers on simulated hosts. A lock protects the clock from threads."""
 
     world: World
     looking: threading.Lock = field(default_factory=threading.Lock)
@@ -331,7 +331,7 @@ class SimulatedDeadMen:
 
 @contextmanager
 def every(clock: SimulatedClock, seconds: float, action: Callable[[], None]) -> Iterator[None]:
-    """``Site.every`` on a simulated clock; never called again from within itself."""
+    """Call ``action`` every ``seconds`` of simulated time during the block, never re-entrantly."""
     due, busy = clock.now + seconds, False
 
     def tick() -> None:
@@ -352,7 +352,7 @@ def every(clock: SimulatedClock, seconds: float, action: Callable[[], None]) -> 
 
 
 def backups(world: World) -> dict[str, Observed[tuple[Volume, ...]]]:
-    """One of each guest, made a day ago; a store's list has other things, too."""
+    """Return a simulated storage listing with a recent backup of each guest, and an ISO image."""
     now, inventory = world.clock.wall(), world.inventory
     found = (
         Volume(
@@ -369,7 +369,7 @@ def backups(world: World) -> dict[str, Observed[tuple[Volume, ...]]]:
 
 
 def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> Site:
-    """A whole site on one world; ``blind`` names subjects that nobody probes."""
+    """Build a ``Site`` with simulated drivers; the subjects in ``blind`` get no probe."""
     inventory = world.inventory
     world.run = Shell(world).run
     return Site(

@@ -1,4 +1,4 @@
-"""What a simulated site can do wrong: each is something a real system once did."""
+"""The failures that a ``--world`` file can give a simulated site, all seen on real systems."""
 
 from __future__ import annotations
 
@@ -42,15 +42,15 @@ def _address(given: str) -> str:
 
 Address = Annotated[str, AfterValidator(_address), WithJsonSchema({"format": "ip"})]
 Seconds = Annotated[float, BeforeValidator(_seconds), Field(ge=0)]
-"""As a number, or with a unit: ``90``, ``90s``, ``5m``."""
+"""A duration, as a number of seconds or with a unit: ``90``, ``90s``, ``5m``."""
 Interval = Annotated[tuple[Seconds, Seconds], AfterValidator(_in_order)]
-"""From and until, since the drill began."""
+"""A start and an end time, in seconds since the drill began."""
 EXAMPLE = "scenarios/worlds/a-guest-stays-off.yaml"
 
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """Marks names that must be known: of the inventory, or of steps in a journal."""
+    """Marks a field whose values must be names in the inventory, or names of journal steps."""
 
     kind: Literal["node", "guest", "host", "subject", "DHCP server", "change", "undo"]
 
@@ -65,127 +65,130 @@ UndoKind = Annotated[str, Named("undo")]
 
 
 class Lies(BaseModel):
-    """What this world does wrong; nothing, by default. Times in seconds since the drill began.
+    """The failures of a simulated site; by default it has none.
 
-    The texts below each field are those of ``docs/simulated.md``.
+    Times are seconds since the drill began. The field docstrings appear in ``docs/simulated.md``.
     """
 
     model_config = ConfigDict(extra="forbid", use_attribute_docstrings=True)
 
     never_returns: frozenset[Guest] = frozenset()
-    """Guests that stay off once they went down."""
+    """Guests that stay off after they go down."""
     never_answers: frozenset[Subject] = frozenset()
-    """What does not answer any more after its node has booted: `service/web`, `dns/dns1`."""
+    """Probed subjects that stop responding after their node reboots: `service/web`, `dns/dns1`."""
     slow: dict[Guest, Seconds] = {}
-    """Guests that take so many seconds to boot, in place of 10."""
+    """Guests that take this many seconds to boot, instead of 10."""
     moves: dict[Guest, Address] = {}
-    """Guests that boot with another address."""
+    """Guests that come back with this address instead of their own."""
     node_moves: dict[Node, Address] = {}
-    """Nodes that boot with another address."""
+    """Nodes that come back with this address instead of their own."""
     never_settles: bool = False
-    """Whether the boot of a node never ends: systemd says `starting`."""
+    """Whether nodes never finish booting, so that systemd keeps reporting `starting`."""
     guests_die: dict[Guest, Seconds] = {}
-    """Guests that end by themselves, and when."""
+    """Guests that crash, and when."""
     partitions: dict[Host, Interval] = {}
-    """Hosts that live on and that the drill cannot reach, from and until."""
+    """Hosts that keep running but are unreachable, with the start and end time."""
     mute_ssh: dict[Host, Interval] = {}
-    """Hosts that answer a ping and no login, from and until."""
+    """Hosts that answer pings but not ssh, with the start and end time."""
     no_redeploy: bool = False
-    """Whether lost containers are not deployed again at boot."""
+    """Whether lost containers are not redeployed at boot."""
     loses_data: Seconds | None = None
-    """When the data of every Compose project is lost: its sentinel is another file then."""
+    """When every Compose project loses its data, which changes its sentinel file."""
 
     purged: dict[Guest, Address] = {}
-    """Guests whose host entry the next start of DHCP loses, and the address they get then."""
+    """Guests whose DHCP host entry is lost when the server restarts, and their new address."""
     no_lease: frozenset[Guest] = frozenset()
-    """Guests to which DHCP gives nothing any more."""
+    """Guests that no longer get a DHCP lease."""
     gives_no_lease: dict[DhcpServer, Seconds] = {}
-    """DHCP servers that from then on offer addresses and give none."""
+    """DHCP servers that still make offers but grant no leases, and from when."""
     maas_refuses: dict[str, Interval] = {}
-    """Reasons for which MAAS gives no answer, from and until."""
+    """Error messages that MAAS returns, with the start and end time."""
     import_swallowed: bool = False
-    """Whether MAAS accepts an import of images and begins none."""
+    """Whether MAAS accepts an image import but never starts it."""
     import_kills: bool = False
-    """Whether an import takes more memory than the hypervisor has."""
+    """Whether an image import exhausts the hypervisor's memory."""
 
     reboot_swallowed: bool = False
-    """Whether a reboot or a shutdown is accepted and does nothing."""
+    """Whether a node accepts a reboot or shutdown command but ignores it."""
     reboot_refused: bool = False
-    """Whether a reboot is refused."""
+    """Whether a node rejects a reboot command."""
     guest_reboot_swallowed: bool = False
-    """The same for a guest that its hypervisor reboots: accepted, and nothing happens."""
+    """Whether a hypervisor accepts a guest reboot but ignores it."""
     guest_reboot_fails: bool = False
-    """Whether the reboot of a guest fails."""
+    """Whether a guest reboot fails with an error."""
     power_swallowed: bool = False
-    """Whether a controller accepts a power cycle and does nothing."""
+    """Whether a BMC accepts a power cycle but ignores it."""
     swallows: frozenset[Node] = frozenset()
-    """Nodes whose controller accepts a power cut for a time and does nothing."""
+    """Nodes whose BMC accepts a timed power cut but ignores it."""
     forgets_timer: frozenset[Node] = frozenset()
-    """Nodes whose controller cuts the power for a time and never switches on again."""
+    """Nodes whose BMC starts a timed power cut but never switches on again."""
     back_on_by: dict[Node, Literal["timer", "command", "nothing"]] = {}
-    """What switches a node on after a power cut: the `timer` of its controller, a `command`, or
-    `nothing`."""
+    """How each node is switched on after a power cut: by its BMC's `timer`, by a `command`, or by
+    `nothing`.
+    """
     stops_in: dict[Node, Seconds] = {}
-    """Nodes that take so many seconds from a shutdown command until they are off, not 20."""
+    """Nodes that take this many seconds to shut down, instead of 20."""
     ignores_alarm: frozenset[Node] = frozenset()
-    """Nodes that the wake alarm of their clock does not switch on."""
+    """Nodes that are not switched on by their real-time clock's wake alarm."""
     ups_flag: frozenset[Node] = frozenset()
-    """Nodes with a flag file, for which their next shutdown would cut the outlets of the UPS."""
+    """Nodes with a leftover power-down flag file, whose next shutdown would cut the UPS outlets."""
     restore_policy: dict[Node, Literal["AlwaysOn", "LastState", "AlwaysOff"]] = {}
-    """What nodes do when their power returns; on a site with a UPS they all start, by default."""
+    """What each node does when its power returns. On a site with a UPS the default is to start."""
     ups_ignores_cut: bool = False
-    """Whether the rack's UPS leaves its outlets on when the mains are back before it cuts them."""
+    """Whether the rack's UPS skips cutting its outlets if mains power returns first."""
     history_swallowed: bool = False
-    """Whether the rack's UPS accepts a power history and plays nothing."""
+    """Whether the rack's UPS accepts a sequence of power events but never plays it."""
     controller_state: Literal["on", "off"] = "on"
-    """What every controller says of its node before the drill."""
+    """The power state that every BMC reports before the drill."""
 
     swallowed: frozenset[ChangeKind] = frozenset()
-    """Kinds of changes that are accepted and do nothing: `stop-unit`, `drop-port`."""
+    """Kinds of changes that are accepted but have no effect: `stop-unit`, `drop-port`."""
     undo_fails: dict[UndoKind, int] = {}
-    """Kinds of undo, and how often each fails first."""
+    """Kinds of undo actions, and how many times each fails before it works."""
     undo_swallowed: frozenset[UndoKind] = frozenset()
-    """Kinds of undo that report success and do nothing."""
+    """Kinds of undo actions that report success but have no effect."""
     stays_down: frozenset[str] = frozenset()
-    """Units that do not come back after a restart."""
+    """systemd units that do not come back after a restart."""
     watched: frozenset[str] = frozenset()
-    """Units that somebody starts again soon after they were stopped."""
+    """systemd units that a watchdog starts again soon after they are stopped."""
     arm_refused: bool = False
-    """Whether no dead-man can be armed."""
+    """Whether arming a dead-man timer fails."""
     arm_swallowed: bool = False
-    """Whether arming a dead-man reports success and does nothing."""
+    """Whether arming a dead-man timer reports success but has no effect."""
     deadman_idle: bool = False
-    """Whether dead-men undo nothing."""
+    """Whether dead-man timers fire without undoing anything."""
 
     unreadable: frozenset[Guest] = frozenset()
     """Guests whose configuration cannot be read."""
     replaced: dict[Guest, Seconds] = {}
-    """Guests whose id belongs to another guest from then on."""
+    """Guests whose id is taken over by another guest, and from when."""
     not_onboot: frozenset[Guest] = frozenset()
     """Guests that are not set to start with their node."""
     config: dict[str, str] = {}
-    """What else is in every guest's configuration: `{lock: backup}`."""
+    """Extra settings in every guest's configuration: `{lock: backup}`."""
     blind: frozenset[Subject] = frozenset()
-    """What nobody probes."""
+    """Subjects that get no probe."""
     quorate: bool = True
     """Whether the cluster has quorum before the drill."""
     votes: int | None = None
-    """Votes of the cluster; without it each node has one, and a quorum device makes them odd."""
+    """The cluster's total votes. By default each node has one, and a quorum device makes the total
+    odd.
+    """
     weights: dict[Node, int] = {}
-    """Nodes with more than one vote."""
+    """Nodes with more than one vote, and how many."""
     quorum_device: Address = "198.51.100.250"
     """The address of the quorum device."""
 
     wall_jumps: tuple[tuple[Seconds, float], ...] = ()
-    """When the clock of the drill's machine jumps, and by how many seconds."""
+    """When the clock of the machine running the drill jumps, and by how many seconds."""
     suspended: tuple[Seconds, Seconds] | None = None
-    """When the drill's machine sleeps, and for how many seconds."""
+    """When the machine running the drill is suspended, and for how many seconds."""
 
 
 def read_lies(path: Path, inventory: Inventory) -> Lies:
-    """What the site of an inventory does wrong, from a file that a person writes.
+    """Load the failures of a simulated site from a ``--world`` file.
 
-    Raises ``DocumentError`` with one line ``FILE:LINE: what is wrong; remedy`` for each problem.
+    Raises ``DocumentError`` with a line ``FILE:LINE: problem; fix`` for each problem.
     """
     try:
         document = read_yaml(text_of(path, f"name a file such as {EXAMPLE}"))
@@ -201,7 +204,7 @@ def read_lies(path: Path, inventory: Inventory) -> Lies:
 
 
 def _unknown(document: Mapping[str, Any], inventory: Inventory) -> Iterator[Problem]:
-    """Names that this site does not have."""
+    """Yield a problem for each name in a world file that the site does not have."""
     known = _known(inventory)
     for key, given in document.items():
         field = Lies.model_fields.get(key)
@@ -228,6 +231,6 @@ def _known(inventory: Inventory) -> Mapping[str, tuple[str, ...]]:
 
 
 def _kind_of(annotation: Any) -> str | None:
-    """The kind of names in a set, or of the keys of a mapping."""
+    """Return the kind of name that a set holds, or that a mapping uses as keys."""
     first = next(iter(get_args(annotation)), None)
     return next((it.kind for it in get_args(first) if isinstance(it, Named)), None)

@@ -1,4 +1,4 @@
-"""What a simulated machine holds that a fault can change: units, memory, exports."""
+"""The state of a simulated host that faults can change: units, memory and exports."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ RETURNS_S = 2.0
 
 @dataclass
 class Unit:
-    """One systemd unit: ``invocation`` counts its starts.
+    """A simulated systemd unit; ``invocation`` counts its starts.
 
-    It is stopped and restarted with the unit that it is ``part_of``.
+    It stops and restarts together with the unit that it is ``part_of``.
     """
 
     active: bool = True
@@ -26,15 +26,15 @@ class Unit:
     returns_at: float | None = None
     part_of: str | None = None
     named: bool = False
-    """Whether only a scenario has named it, so that nobody knows what it serves."""
+    """Whether the unit exists only because a scenario named it, so its purpose is unknown."""
 
 
 @dataclass
 class SimulatedHost:
-    """The state of one machine that answers ssh; memory in MiB.
+    """The state of one simulated node or guest; memory is in MiB.
 
-    ``wiped`` are directories of Compose projects that have lost their containers; a site
-    that is well redeploys them at boot.
+    ``wiped`` has the directories of Compose projects that have lost their containers. A healthy
+    site redeploys them at boot.
     """
 
     inventory: Inventory = field(repr=False, compare=False)
@@ -46,22 +46,22 @@ class SimulatedHost:
     exported: set[Export] = field(default_factory=set)
     declared_exports: frozenset[Export] = frozenset()
     pending: dict[Undo, Change] = field(default_factory=dict)
-    """Each undo that has yet to run, with its change."""
+    """Maps each undo action that has not run yet to the change that it undoes."""
     returning: set[str] = field(default_factory=set)
     redeploys: bool = True
     wiped: set[str] = field(default_factory=set)
     kernel_log: list[str] = field(default_factory=list)
     own_faults: set[str] = field(default_factory=set)
-    """An owner's own faults that are active, by name."""
+    """The names of the custom faults that are active."""
     restored: dict[str, float] = field(default_factory=dict)
-    """Directories into which an owner's command restores, and since when (s)."""
+    """The directories that a user's restore command is writing to, with its start time."""
     others: dict[str, object] = field(default_factory=dict)
-    """What else a fault has made on it, by a name that says what it is."""
+    """Other objects that faults have created on the host, keyed by a description."""
     in_memory: set[str] = field(default_factory=set)
-    """The same, until the next boot."""
+    """Descriptions of objects that faults have created and that a reboot removes."""
 
     def boot(self) -> None:
-        """Everything that lives in memory is gone, everything that is enabled starts."""
+        """Simulate a boot: drop volatile state and start every unit."""
         self.pending = {undo: it for undo, it in self.pending.items() if it.survives_boot}
         self.returning.clear()
         self.in_memory.clear()
@@ -73,33 +73,33 @@ class SimulatedHost:
             self.start(name)
 
     def in_effect(self, kind: type[C]) -> tuple[C, ...]:
-        """The changes of this class that are not undone yet."""
+        """Return the changes of this class that have not been undone."""
         return tuple(it for it in dict.fromkeys(self.pending.values()) if isinstance(it, kind))
 
     def drops(self, peer: str | None, port: int) -> bool:
-        """Whether a change makes it lose all packets for a port of ``peer`` (``None``: its own)."""
+        """Return whether a fault drops packets to a port of ``peer``, or of this host."""
         return any(change.drops(peer, port) for change in self.pending.values())
 
     def run_out_of_memory(self) -> None:
-        """Its kernel kills a guest."""
+        """Simulate the OOM killer killing one of this host's guests."""
         self.on_out_of_memory()
 
     def active(self, *names: str) -> bool:
-        """Whether one of these units runs."""
+        """Return whether any of these units is active."""
         return any(unit.active for name in names if (unit := self.units.get(name)) is not None)
 
     def name_unit(self, name: str) -> None:
-        """A scenario may name any unit: it is there, and runs."""
+        """Create an active unit for a name that a scenario uses, unless it exists."""
         if name not in self.units:
             self.units[name] = Unit(named=True)
 
     @property
     def named_units_run(self) -> bool:
-        """Whether no unit is down that only a scenario has named."""
+        """Whether all the units that were created for a scenario are active."""
         return all(unit.active for unit in self.units.values() if unit.named)
 
     def start(self, name: str) -> bool:
-        """Start a unit; one that runs is left alone. Whether there is such a unit."""
+        """Start a unit unless it is active, and return whether it exists."""
         unit = self.units.get(name)
         if unit is None:
             return False
@@ -109,7 +109,7 @@ class SimulatedHost:
         return True
 
     def stop(self, name: str) -> bool:
-        """Stop a unit. Whether there is such a unit."""
+        """Stop a unit and its parts, and return whether it exists."""
         unit = self.units.get(name)
         if unit is None:
             return False
@@ -119,11 +119,11 @@ class SimulatedHost:
         return True
 
     def parts(self, name: str) -> tuple[str, ...]:
-        """Units that fall with a unit."""
+        """Return the units that are ``PartOf`` this unit and stop with it."""
         return tuple(part for part, unit in self.units.items() if unit.part_of == name)
 
     def tick(self, now: float) -> None:
-        """Units that come back by themselves do."""
+        """Start the units whose automatic restart is due."""
         for name in tuple(self.returning):
             unit = self.units[name]
             if unit.returns_at is None:
@@ -132,7 +132,7 @@ class SimulatedHost:
                 self.start(name)
 
     def restart(self, name: str) -> None:
-        """A unit stops with its parts, and comes back unless the site says that it stays down."""
+        """Stop a unit and its parts, and schedule their start unless it is in ``stays_down``."""
         for unit in (name, *self.parts(name)):
             self.units[unit].active = False
             if name not in self.clock.lies.stays_down:
@@ -141,18 +141,18 @@ class SimulatedHost:
 
     @property
     def available_mib(self) -> int:
-        """Three quarters of its memory, less what a tmpfs holds."""
+        """The available memory: three quarters of the total, minus what faults have filled."""
         held_mib = sum(fill.mib + CHUNK_MIB for fill in self.in_effect(FillMemory))
         return max(self.memory_mib * 3 // 4 - held_mib, 64)
 
     @property
     def failed(self) -> tuple[str, ...]:
-        """Units that should run and do not, as ``systemctl --failed`` has them."""
+        """The units that should be active but are not, as in ``systemctl --failed``."""
         return tuple(name for name, unit in self.units.items() if not unit.active)
 
     @property
     def ours(self) -> tuple[str, ...]:
-        """Whatever is on it that only a fault of ours can have put there."""
+        """Descriptions of everything that faults have left on this host."""
         return (
             *(f"{change.kind} without its {undo.kind}" for undo, change in self.pending.items()),
             *(f"own fault {name}" for name in self.own_faults),

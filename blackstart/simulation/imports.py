@@ -1,4 +1,4 @@
-"""An import of boot images by a simulated MAAS: it takes memory for a while, or too much."""
+"""The state of a simulated MAAS boot image import, which uses more memory as it runs."""
 
 from __future__ import annotations
 
@@ -10,7 +10,11 @@ PEAK_MIB, IDLE_MIB = 900, 300
 
 @dataclass
 class Import:
-    """``began_at`` in the world's seconds while it runs; ``whole`` unless it was cut short."""
+    """A simulated image import on the MAAS guest.
+
+    ``began_at`` is its start time while it runs, ``whole`` is false while the images are
+    incomplete, and ``begun`` counts the imports started.
+    """
 
     guest: str | None
     began_at: float | None = None
@@ -18,6 +22,6 @@ class Import:
     begun: int = 0
 
     def memory_mib(self, now: float) -> int:
-        """What MAAS' guest uses."""
+        """Return the memory use of the MAAS guest at the time ``now``."""
         grown = 0.0 if self.began_at is None else (now - self.began_at) / TAKES_S
         return IDLE_MIB + round(min(grown, 1.0) * PEAK_MIB)

@@ -1,4 +1,4 @@
-"""Leases of simulated guests: given by a DHCP server that runs, renewed at half time, or lost."""
+"""The DHCP leases of simulated guests, which are renewed at half time or else expire."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ CLIENT, SERVER = "systemd-networkd.service", "isc-dhcp-server.service"
 
 @dataclass
 class Leases:
-    """When each client's lease ends (the world's seconds); servers of names have none."""
+    """The expiry time of each DHCP client's lease. DNS, DHCP and MAAS guests are static."""
 
     ends: dict[str, float]
     served_by: tuple[str, ...]
@@ -33,13 +33,13 @@ class Leases:
         return cls(dict.fromkeys(clients, now + LEASE_S), tuple(sorted(serving)))
 
     def begins(self, name: str, at: float) -> None:
-        """A client that boots has a fresh one."""
+        """Give a client a fresh lease that starts at the time ``at``."""
         if name in self.ends:
             self.ends[name] = at + LEASE_S
             self.asking.discard(name)
 
     def renews(self, name: str) -> None:
-        """A client was told to ask now: it keeps its address until its lease ends."""
+        """Make a client request a renewal now; it keeps its address until its lease expires."""
         if name in self.ends:
             self.asking.add(name)
 

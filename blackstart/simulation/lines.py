@@ -1,7 +1,8 @@
-"""Command lines read backwards: from what production code would send to what it means.
+"""Recognise the shell commands that production code sends, and recover what they mean.
 
-Nothing here repeats a shell line. A pattern is made from the action or change itself, with
-sample values that are then exchanged for groups, so that a line that changes is still read.
+No command is duplicated here. Each pattern is generated from the real step, by building its command
+with sample values and replacing those with regex groups, so patterns follow changes to the
+commands.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from blackstart.rehearsal.file_restore import FileRestore, questions, restore_fi
 
 UNIT, PATH, VMID = "unit-5137.service", "/sample/7351", 735173517
 Samples = Mapping[str, tuple[str, str]]
-"""By a name: a value in a line, and a pattern for all values that may be there."""
+"""Maps a field name to its sample value and to a regex for all its possible values."""
 SAMPLES: Samples = {
     "unit": (UNIT, r"[\w@.:\\-]+"),
     "path": (PATH, r"/[\w/.-]+"),
@@ -37,15 +38,15 @@ SAMPLES: Samples = {
     "mac": ("bc:24:11:73:51:73", r"[0-9a-f:]{17}"),
 }
 ROLES = {"proof": 0, "command": 1, "possible": 2, "under_way": 2, "active": 2}
-"""An action's proof before a change's question, which is often the same."""
+"""The methods of a step that return commands, by matching priority; their commands can coincide."""
 
 Meaning = tuple[str, Mapping[str, str]]
-"""What a line is (``start-unit proof``), and the values in it."""
+"""A recognised command: its step and role, such as ``start-unit proof``, and its values."""
 Patterns = tuple[tuple[str, re.Pattern[str]], ...]
 
 
 def pattern(line: str, samples: Samples = SAMPLES) -> re.Pattern[str]:
-    """What fits the line with any other values."""
+    """Compile a regex that matches the command with any values in place of the samples."""
     text = re.escape(line)
     for name, (sample, values) in samples.items():
         text = text.replace(re.escape(sample), f"(?P<{name}>{values})", 1)
@@ -54,7 +55,7 @@ def pattern(line: str, samples: Samples = SAMPLES) -> re.Pattern[str]:
 
 
 def patterns_of(steps: Iterable[Step], samples: Samples = SAMPLES) -> Patterns:
-    """Patterns for all that is sent for these steps."""
+    """Return a labelled regex for every command that these steps can send."""
     found: list[tuple[str, re.Pattern[str]]] = []
     for step in steps:
         for role in ROLES:
@@ -65,19 +66,19 @@ def patterns_of(steps: Iterable[Step], samples: Samples = SAMPLES) -> Patterns:
 
 @cache
 def patterns() -> Patterns:
-    """What is known of the steps and questions that any site may need."""
+    """Return the patterns of the unit steps and the mount test, which every site may need."""
     steps = (StartUnit(unit=UNIT), StopUnit(unit=UNIT), RestartUnit(unit=UNIT))
     return (*patterns_of(steps), ("mount", pattern(question(PATH, VMID))))
 
 
 @cache
 def meaning(line: str) -> Meaning | None:
-    """What a line asks for; ``None`` for one that is no action, change or question."""
+    """Recognise a unit step or a mount test, or return ``None`` for any other command."""
     return fitting(line, patterns())
 
 
 def fitting(line: str, known: Patterns) -> Meaning | None:
-    """The first of these that the line is."""
+    """Return the label and values of the first pattern that matches a command, or ``None``."""
     for kind, wanted in known:
         match = wanted.fullmatch(line)
         if match is not None:
@@ -86,7 +87,7 @@ def fitting(line: str, known: Patterns) -> Meaning | None:
 
 
 def guest_line_of(line: str, inventory: Inventory) -> Meaning | None:
-    """What a line about a declared guest means, however its hypervisor writes the id."""
+    """Recognise a command that queries, stops or starts a declared guest, or return ``None``."""
     card = re.search(r"([0-9a-f]{2}:){5}[0-9a-f]{2}", line)
     mac = card[0] if card is not None else None
     for name in inventory.guests:
@@ -111,16 +112,17 @@ def _guest_lines(tool: Tool, guest: GuestId, mac: str | None) -> Mapping[str, st
 
 
 def own_fault_of(line: str) -> Meaning | None:
-    """The same for a line of an owner's own faults; the values are named after these.
+    """Recognise a command of a custom fault; the keys of its values are the faults' names.
 
-    Nobody can read such a line backwards. So it does what it was declared to do, and no more.
+    A user's command cannot be interpreted, so it is assumed to do exactly what it is declared to
+    do.
     """
     return _own_lines(tuple(row.runs for row in faults().values())).get(line)
 
 
 @cache
 def _own_lines(_: tuple[str, ...]) -> Mapping[str, Meaning]:
-    """Several faults may share a line, such as the one that undoes them."""
+    """Map each command of the custom faults to its meaning; several faults may share one."""
     found: dict[str, Meaning] = {}
     for name, row in faults().items():
         if not row.runs:
@@ -136,7 +138,7 @@ def _own_lines(_: tuple[str, ...]) -> Mapping[str, Meaning]:
 
 
 def restore_of(line: str, inventory: Inventory) -> Meaning | None:
-    """The same for a line of one of the inventory's own restores, whose directory has a number."""
+    """Recognise a command of a restore that the inventory declares, or return ``None``."""
     run = re.search(r"/\.blackstart-restore-([a-z0-9]+)", line)
     for name in inventory.restores:
         restore = replace(restore_files(inventory, name), run=run[1] if run is not None else "0")
@@ -163,7 +165,10 @@ def _restore_lines(restore: FileRestore) -> Mapping[str, str]:
 
 @cache
 def guarded(line: str) -> tuple[str, str] | None:
-    """The dead-man's id and the line that it guards; ``None`` for a line without a guard."""
+    """Split a command wrapped in a dead-man check into the timer's id and the inner command.
+
+    Return ``None`` if the command is not wrapped.
+    """
     match = re.match(rf"if \[ -e {re.escape(RUN)}/([a-z0-9-]+)/", line)
     if match is None:
         return None
@@ -175,7 +180,7 @@ def guarded(line: str) -> tuple[str, str] | None:
 
 @cache
 def units_of(line: str) -> tuple[str, ...] | None:
-    """The units whose state and dependencies a line asks for."""
+    """Return the units that a ``systemctl show`` state query names, or else ``None``."""
     before = units_question(())
     if not line.startswith(before):
         return None
@@ -184,17 +189,17 @@ def units_of(line: str) -> tuple[str, ...] | None:
 
 @cache
 def invocation_of(line: str) -> str | None:
-    """The unit whose invocation id a line asks for."""
+    """Return the unit whose invocation id a command reads, or ``None`` if it reads none."""
     match = re.fullmatch(r"systemctl show --property=InvocationID --value '([^']+)'", line)
     return match[1] if match else None
 
 
-# --- Steps and questions that stand in a fault's own file.
+# --- Steps and queries that are defined in a fault's own module.
 
 
 @cache
 def example_patterns() -> tuple[tuple[Change | Undo, str, re.Pattern[str]], ...]:
-    """Each line of each example, as a pattern with a group for each of its fields."""
+    """Return a regex for each command of each example step, with a group for each field."""
     return tuple(
         (step, role, _with_fields(line, step))
         for step in examples()
@@ -204,7 +209,7 @@ def example_patterns() -> tuple[tuple[Change | Undo, str, re.Pattern[str]], ...]
 
 
 def _with_fields(line: str, step: Step) -> re.Pattern[str]:
-    """Other numbers may be computed from the fields, so any number fits in their place."""
+    """Compile a step's command into a regex with a group per field; other numbers match freely."""
     fields = step.model_dump(exclude={"kind"})
     names = {str(value): name for name, value in fields.items() if value not in ("", 0)}
     values = [re.escape(value) for value in sorted(names, key=len, reverse=True)]
@@ -220,7 +225,7 @@ def _with_fields(line: str, step: Step) -> re.Pattern[str]:
 
 @cache
 def step_of(line: str) -> tuple[Change | Undo, str] | None:
-    """The step that sends exactly this line, and the method that makes it."""
+    """Return the step that generates exactly this command and its method's name, or ``None``."""
     for example, role, wanted in example_patterns():
         if (match := wanted.fullmatch(line)) is not None:
             with suppress(ValidationError):
@@ -232,7 +237,7 @@ def step_of(line: str) -> tuple[Change | Undo, str] | None:
 
 @cache
 def answer_to(line: str) -> Callable[[Simulated], str] | None:
-    """What answers a question of a fault; ``None`` for any other line."""
+    """Return the function that simulates the output of a fault's query, or ``None``."""
     for asked, answer in simulated_answers().items():
         if re.fullmatch(r"\S+".join(map(re.escape, asked.split(ANY))), line):
             return answer

@@ -1,9 +1,9 @@
-"""A shell on a simulated host: it understands the lines that production code sends.
+"""A shell for simulated hosts, which executes the commands that production code sends.
 
-``lines.py`` reads steps and guards backwards. Steps in a fault's own file simulate themselves; this
-file has the shared ones, and questions about boots, guests and the cluster.
+``lines.py`` recognises the commands. Steps defined in a fault's module simulate themselves. This
+module implements the shared steps, and the queries about boots, guests and the cluster.
 """
-# ruff: noqa: ARG002 - each line is answered by a method of one form
+# ruff: noqa: ARG002 - all command handlers have the same signature
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ Values = Mapping[str, str]
 ALTERNATIVES = frozenset(
     {*DHCP, *DNS, *MAAS, *DOCKER, *COROSYNC, *LIBVIRT, *DHCP_CLIENT, *KEEPERS, *SERVING["nfs"]}
 )
-"""Names of one service in different products: a host has the ones that the world gave it."""
+"""Unit names that differ between products; a host has only those that the world gave it."""
 ASKED = {
     LOOK: "_look",
     BOOTED: "_booted",
@@ -71,11 +71,11 @@ ASKED = {
     look_for(MARK): "_nothing",
     **{row.running: "_guests" for row in ROWS},
 }
-"""The method that answers each line that is always the same."""
+"""Maps each fixed command to the name of the method that handles it."""
 
 
 class NotSimulated(DriverError):
-    """A simulated host does not know a command, so nothing can be concluded."""
+    """Raised when the simulation does not support a command, so nothing can be concluded."""
 
     def __init__(self, host: str, line: str) -> None:
         shown = line if len(line) <= 200 else f"{line[:199]}…"
@@ -95,12 +95,12 @@ def _whether(held: bool) -> CommandResult:
 
 @dataclass(frozen=True)
 class Shell:
-    """Runs lines on hosts of one world, whoever asks: the harness or a dead-man."""
+    """Executes commands on the hosts of one world, for blackstart and for dead-man timers."""
 
     world: World
 
     def run(self, host: str, line: str) -> CommandResult:
-        """What the line answers on a host that is up. Raises ``NotSimulated``."""
+        """Execute a command on a host that is up. Raises ``NotSimulated`` if it is unknown."""
         guard = guarded(line)
         if guard is not None:
             return self._guarded(host, *guard)
@@ -118,7 +118,7 @@ class Shell:
         return self._with_lies(host, step.kind, role, lambda: self._simulate(host, step, role))
 
     def _constant(self, host: str, line: str) -> CommandResult | None:
-        """The answer to what is always asked in the same words, or nearly so."""
+        """Execute a command with fixed or nearly fixed text, or return ``None`` for others."""
         if line in ASKED:
             answer: CommandResult = getattr(self, ASKED[line])(host)
             return answer
@@ -140,7 +140,7 @@ class Shell:
         return _said(f"{unit}-{known.invocation}\n" if known else "\n")
 
     def understand(self, line: str) -> Meaning | None:
-        """What any other line means."""
+        """Recognise a command of a custom fault, restore, unit or guest, or return ``None``."""
         own = own_fault_of(line) or restore_of(line, self.world.inventory)
         return own or meaning(line) or guest_line_of(line, self.world.inventory)
 
@@ -155,13 +155,13 @@ class Shell:
         return CommandResult(FIRED, "", "") if result.ok and gone else result
 
     def _machine(self, host: str, unit: str) -> SimulatedHost:
-        """The host; a unit that only a scenario names is there and runs."""
+        """Return the host, first creating the unit if only a scenario has named it."""
         machine = self.world.hosts[host]
         if unit not in ALTERNATIVES and not unit.startswith("blackstart-"):
             machine.name_unit(unit)
         return machine
 
-    # -- questions -------------------------------------------------------------------------
+    # -- queries ---------------------------------------------------------------------------
 
     def _nothing(self, host: str) -> CommandResult:
         return OK
@@ -181,7 +181,7 @@ class Shell:
         return OK
 
     def _ups_shutdown(self, host: str, request: str, wake_at: str = "0") -> str:
-        """A secondary of NUT, with the world's seconds on its real-time clock."""
+        """Simulate the UPS shutdown script on a NUT secondary whose clock is the world's."""
         world, node = self.world, self.world.nodes[host]
         if request == "look":
             return "under-way no\n"
@@ -233,7 +233,7 @@ class Shell:
         ]
 
     def _lease(self, guest: str) -> CommandResult:
-        """As ``ip -j address show`` and the uptime have it."""
+        """Print a guest's lease as ``ip -j address show`` does, followed by its uptime."""
         world, declared = self.world, self.world.inventory.guests[guest]
         ends, address = world.leases.ends.get(guest), world.guests[guest].address
         family = "inet" if declared.address.version == 4 else "inet6"
@@ -254,7 +254,7 @@ class Shell:
         return _whether(self.world.hosts[guest].active(CLIENT))
 
     def _votes(self, host: str) -> CommandResult:
-        """As corosync-quorumtool(8) has it: what no node has is the quorum device's."""
+        """Print the votes as corosync-quorumtool(8) does; spare votes go to the quorum device."""
         members, votes = cluster_members(self.world.inventory), self.world.votes_by_node()
         rows = [
             f"{number:10} {votes[name]:10}    A,V,NMW {name}{' (local)' if name == host else ''}"
@@ -281,7 +281,7 @@ class Shell:
     def _with_lies(
         self, host: str, kind: str, role: str, carry_out: Callable[[], CommandResult]
     ) -> CommandResult:
-        """Carry out one part of a step, unless this site swallows or refuses its command."""
+        """Call ``carry_out``, unless the world file makes this step's command fail or a no-op."""
         if role != "command":
             return carry_out()
         lies, is_change = self.world.lies, kind in kinds(Change)
@@ -296,7 +296,7 @@ class Shell:
         return answer
 
     def _simulate(self, host: str, step: Change | Undo, role: str) -> CommandResult:
-        """One part of a step that simulates itself."""
+        """Execute a command of a step that implements its own simulation."""
         machine = self.world.hosts[host]
         if role == "command":
             step.simulate(machine)
@@ -307,7 +307,7 @@ class Shell:
         return _whether(all(action.simulate_proof(machine) for action in undo))
 
     def do(self, host: str, step: str, role: str, values: Values) -> CommandResult:
-        """Carry out one part of a shared step."""
+        """Execute a command of a shared step by calling the method ``_STEP_ROLE``."""
         answer: CommandResult = getattr(self, f"_{step.replace('-', '_')}_{role}")(host, values)
         return answer
 
@@ -388,7 +388,7 @@ class Shell:
     _run_own_possible = _undo_own_proof
 
     def _guest(self, host: str, values: Values) -> str:
-        """The guest that has an id there. Raises ``NotSimulated`` for one that is not declared."""
+        """Return the declared guest with this id on a host. Raises ``NotSimulated`` if none."""
         given = values["id"]
         known = declared_guest(self.world.inventory, host, int(given) if given.isdigit() else given)
         if known is None:
@@ -402,7 +402,7 @@ class Shell:
         return OK
 
     def _is_meant(self, host: str, values: Values) -> bool:
-        """Whether the vmid still belongs to the guest with that card."""
+        """Return whether the guest id still belongs to the guest with the given MAC address."""
         card = self.world.card(self._guest(host, values))
         return values.get("mac", card) == card
 
@@ -438,7 +438,7 @@ class Shell:
 
 
 def sections(stdin: str) -> CommandResult | None:
-    """The answer to a script of libvirt's hooks, of which there are none; else ``None``."""
+    """Answer the script that lists libvirt hooks with an empty list; ``None`` for other scripts."""
     mark = re.search(r"^mark='?(@@\w+)", stdin, re.MULTILINE)
     asked = re.findall(r"^begin (\w+)$", stdin, re.MULTILINE)
     if mark is None or asked != ["hooks"]:

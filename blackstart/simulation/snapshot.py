@@ -1,4 +1,4 @@
-"""Facts of a simulated world, in the shape the real collectors give."""
+"""Build the facts of a simulated site in the same form as the real collectors."""
 # ruff: noqa: ARG002 - the protocols have more parameters than a simulation needs
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from blackstart.model.subjects import hosts_asked, mounts_asked
 from blackstart.simulation.leases import LEASE_S
 from blackstart.simulation.world import World
 
-# --- What guards ask of a simulated site: quiet and sound, unless declared otherwise.
+# --- What guards query. The site is idle and healthy unless a test says otherwise.
 
 T = TypeVar("T")
 GIB = 1 << 30
@@ -62,7 +62,7 @@ HERE = Here(
     resolvers=(),
     mounts=(LocalMount(path="/", server=None),),
 )
-"""A machine that is on every network and depends on no host."""
+"""The simulated machine running blackstart, which reaches every network and needs no host."""
 SOUND = StorageHealth(damage=(), seen=("no md", "no zfs", "no btrfs", "no ceph"))
 CLOSED = "`ssh: none` in the inventory"
 
@@ -76,7 +76,7 @@ def unseen(error: str = "no response") -> Observed[T]:
 
 
 class QuietCluster:
-    """The part of ``ClusterView`` that only guards ask."""
+    """The ``ClusterView`` methods that guards use, for an idle and healthy cluster."""
 
     world: World
 
@@ -99,7 +99,7 @@ class QuietCluster:
 
 @dataclass(frozen=True)
 class SimulatedCircumstances:
-    """``Circumstances`` by declaration: each field is the answer; hosts not named are well."""
+    """A ``Circumstances`` driver with fixed answers; hosts without an entry are healthy."""
 
     at_work: Mapping[str, Observed[tuple[str, ...]]] = field(default_factory=dict)
     arrays: Mapping[str, Observed[StorageHealth]] = field(default_factory=dict)
@@ -115,7 +115,7 @@ class SimulatedCircumstances:
 
     @classmethod
     def of(cls, inventory: Inventory) -> SimulatedCircumstances:
-        """A site that is well; a node without a login shows nothing."""
+        """Return the answers of a healthy site, in which nodes without a login are unreadable."""
         closed = [name for name in inventory.nodes if inventory.ssh_of(name) is None]
         declared = inventory.backups.etc_pve
         age_s = DAY_S if declared is None else min(DAY_S, declared.max_age / 2)
@@ -158,11 +158,11 @@ class SimulatedCircumstances:
         return {host: self.notes.get(host, seen(f"# {host}\n")) for host in hosts}
 
 
-# --- Facts of a simulated world, in the shape the real collectors give.
+# --- Snapshots.
 
 NOBODY = "not simulated"
 ANYTHING = Observed[Any]
-"""Once: pydantic makes a class of it anew each time."""
+"""``Observed[Any]``, cached because pydantic is slow to parametrize a generic model."""
 
 
 def _seen(value: T) -> Observed[T]:
@@ -174,7 +174,7 @@ def _lost(why: str = "no response") -> Observed[T]:
 
 
 def snapshot(world: World) -> SiteFacts:
-    """Everything that can be seen now."""
+    """Return the current facts of the whole simulated site."""
     inventory = world.inventory
     return SiteFacts(
         taken_at=world.clock.wall(),
@@ -233,7 +233,7 @@ def _guest(world: World, name: str) -> GuestFacts:
 
 
 def _card(mac: str) -> str:
-    """As the API has it."""
+    """Format a MAC address as a NIC entry of a Proxmox VE guest configuration."""
     return f"virtio={mac.upper()},bridge=vmbr0"
 
 
@@ -314,7 +314,7 @@ QUIET_MAAS = MaasFacts(
     syncs_by_itself=_seen(False),
     events=_seen(()),
 )
-"""It reserves nothing and serves nothing; what it does to leases and imports is simulated."""
+"""The facts of a MAAS with no reservations or nodes; only leases and imports are simulated."""
 
 
 def _maas(world: World) -> MaasFacts | None:
@@ -327,7 +327,7 @@ def _maas(world: World) -> MaasFacts | None:
 
 
 def _dhcp(world: World) -> dict[str, DhcpFacts]:
-    """The files of every server in a guest, of which the lease time is simulated."""
+    """Return the configuration facts of each DHCP server; only the lease time is simulated."""
     inventory = world.inventory
     guest = inventory.maas.guest if inventory.maas is not None else None
     others = (name for name in other_servers(inventory) if inventory.ssh_of(name) is not None)
@@ -358,7 +358,7 @@ def _offers(world: World) -> dict[str, Observed[tuple[str, ...]]]:
 
 
 def leases(world: World) -> dict[str, Observed[LeaseTrial]]:
-    """A lease from each server that allows it and offers; one that lies gives none."""
+    """Return the result of a test lease from each DHCP server that allows one."""
     offers = _offers(world)
     found: dict[str, Observed[LeaseTrial]] = {}
     for name, server in world.inventory.dhcp.items():
@@ -378,9 +378,9 @@ def leases(world: World) -> dict[str, Observed[LeaseTrial]]:
 
 
 def _k3s(world: World) -> K3sFacts | None:
-    """A cluster whose servers are guests: one that is down or moved is lost to the others.
+    """Return the k3s facts: a server whose guest is down or changed address is not ready.
 
-    One that is not a declared guest is always there.
+    A server that is not a declared guest is always ready.
     """
     if world.inventory.k3s is None:
         return None
@@ -407,7 +407,7 @@ def _k3s(world: World) -> K3sFacts | None:
 
 
 def boots(world: World) -> dict[str, HostBootFacts]:
-    """What each host mounts at boot, without waiting for it; nobody plays the rest."""
+    """Return each host's boot configuration; only ``nofail`` mounts and NUT are simulated."""
     return {name: _boot(world, name) for name in hosts_asked(world.inventory)}
 
 
@@ -443,7 +443,7 @@ _UPS_VALUES = {
 
 
 def _power(inventory: Inventory, name: str) -> HostPower:
-    """NUT, set up well, on each machine that is declared a primary or a secondary."""
+    """Return a correct NUT setup if the host is a UPS primary or secondary, else an empty one."""
     supply = next(
         (it for it in inventory.supplies.values() if name in (it.host, *it.secondaries)), None
     )
@@ -475,7 +475,7 @@ def _power(inventory: Inventory, name: str) -> HostPower:
 
 
 def readiness(world: World) -> Readiness:
-    """Guests as the world has them, none of them managed; of all else nobody knows."""
+    """Return the Proxmox VE guest list and configurations, without HA; the rest is unknown."""
     if world.inventory.proxmox is None:
         return Readiness()
     facts = snapshot(world)

@@ -1,4 +1,4 @@
-"""On what a simulated drill shows something, where nobody has opted in to its fault yet."""
+"""Choose the targets of a simulated drill when no host has consented to its fault yet."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from blackstart.model.inventory import Inventory
 def fitting(
     inventory: Inventory, fault: str, names: Sequence[str], serving: str | None = None
 ) -> list[str]:
-    """The nodes and guests of these to which the fault could be done as they are declared."""
+    """Return those of the named nodes and guests to which the fault could be applied."""
     return [name for name in names if _fits(inventory, fault, name, serving)]
 
 
@@ -20,7 +20,7 @@ def _fits(inventory: Inventory, fault: str, name: str, serving: str | None) -> b
     if not could_consent(inventory, name, fault):
         return False
     if name not in inventory.nodes:
-        # Servers of addresses and names have no lease of their own.
+        # DHCP and DNS servers have static addresses.
         return fault != "lease-renewal" or name not in _servers(inventory)
     if inventory.ssh_of(name) is None:
         return False

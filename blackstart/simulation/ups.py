@@ -1,6 +1,6 @@
-"""The rack's UPS on a simulated site: ``power.play`` decides a history, and the world follows it.
+"""Simulate the rack's UPS: ``power.play`` computes an outage, and the world follows it.
 
-Like the real one, it goes on without the harness and restores the site by itself.
+Like the real one, it continues without blackstart and restores the site by itself.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from blackstart.simulation.world import TICK_S, World
 
 @dataclass
 class Outage:
-    """One history in the world. ``over_at`` and ``restores_at`` are in the world's seconds."""
+    """A power outage being played. ``over_at`` and ``restores_at`` are in simulated seconds."""
 
     waiting: list[Change]
     began_at: float
@@ -29,7 +29,7 @@ class Outage:
     course: Course
 
     def tick(self, world: World) -> None:
-        """Everything that happens until now."""
+        """Apply every event that is due, and restore power once the outage is over."""
         now = world.clock.now
         while self.waiting and self.began_at + self.waiting[0].at_s <= now:
             self._follow(world, self.waiting.pop(0))
@@ -46,7 +46,7 @@ class Outage:
             self._set(phase="idle")
 
     def end(self, world: World) -> None:
-        """Drop the rest of the history, and restore the site now."""
+        """Drop the remaining events and restore power now."""
         self.waiting.clear()
         self.over_at = self.restores_at = world.clock.now
         self.tick(world)
@@ -68,7 +68,7 @@ class Outage:
 
 @dataclass
 class SimulatedUps:
-    """``PracticeUps`` of one world."""
+    """The ``PracticeUps`` driver of a simulated site."""
 
     world: World
 
@@ -100,7 +100,7 @@ class SimulatedUps:
             self.world.outage.end(self.world)
 
     def _setup(self) -> PowerSetup:
-        """What is really so in this world; a drill foretells from what it can read."""
+        """Return the world's true power setup, which may differ from what a drill can read."""
         world = self.world
         policies = {name: seen(world.restore_policy(name)) for name in world.nodes}
         setup = setup_of(world.inventory, boots(world), policies)

@@ -1,8 +1,7 @@
-"""A site that exists only in memory, on a clock that only moves when somebody sleeps.
+"""The state of a simulated site, on a clock that only advances when something sleeps.
 
-The production drill code runs on it unchanged. What it can be told to do wrong are the
-lies real systems tell: ``Lies``. Dead-men live in it, not in the harness: they go on
-undoing when the harness is dead.
+The production drill code runs on it unchanged. ``Lies`` lists the failures that it can be given.
+Dead-man timers are part of the world, so they keep running when the drill has died.
 """
 
 from __future__ import annotations
@@ -45,15 +44,15 @@ PART_OF = dict.fromkeys(("named.service", "isc-dhcp-server.service"), "snap.maas
 OTHERS_CARD = "bc:24:11:99:99:99"
 INTACT = "as it was"
 WATCHED_S = 5.0
-"""Seconds after which a unit that somebody watches is started again."""
+"""Seconds after which a watchdog restarts a unit that is listed in ``watched``."""
 MEMORY_MIB = {"hypervisor": 8192, "nas": 4096, "host": 4096, "guest": 2048}
 
 
 @dataclass
 class SimulatedNode:
-    """A machine: power from ``power_at`` (seconds) on, up from ``up_at``, with that boot's id.
+    """A simulated node. It gets power at ``power_at`` and is up from ``up_at``, in seconds.
 
-    It is still shutting down until ``off_at``. ``wake_at`` is the alarm of its clock.
+    It is still shutting down until ``off_at``. ``wake_at`` is its real-time clock's wake alarm.
     """
 
     address: str
@@ -72,7 +71,7 @@ class SimulatedNode:
 
 @dataclass
 class SimulatedGuest:
-    """A guest: up from ``up_at`` on; stopped, when that is ``None``."""
+    """A simulated guest, which is up from ``up_at`` on, or stopped if that is ``None``."""
 
     node: str
     address: str
@@ -82,9 +81,9 @@ class SimulatedGuest:
 
 @dataclass
 class ArmedUndo:
-    """A dead-man as it sits on its host; ``renewed_at`` in the world's seconds.
+    """A dead-man timer on a simulated host; ``renewed_at`` is in simulated seconds.
 
-    Its files are there before it is ``ticking``; enabled as it is, a boot starts it as well.
+    Its files exist before it is ``ticking``. Since it is enabled, a boot starts it too.
     """
 
     host: str
@@ -110,7 +109,7 @@ class PowerOutage(Protocol):
 
 
 class World:
-    """The state of the simulated site."""
+    """The state of a simulated site: its nodes, guests, leases and dead-man timers."""
 
     BOOT_S = 30.0
     GUEST_S = 10.0
@@ -124,13 +123,13 @@ class World:
         self._behind: dict[str, str | None] = {}
         self.clock = SimulatedClock(self._given, world=self.tick)
         self.halfway: Callable[[str], None] = lambda _: None
-        """Told in the middle of what is not done at once."""
+        """A test hook that is called in the middle of an operation that is not atomic."""
         self.run: Callable[[str, str], CommandResult] = lambda *_: CommandResult(127, "", "")
-        """How a line runs on a host that is up."""
+        """Executes a command on a host that is up."""
         self._begin(self._given)
 
     def begin_again(self, wall: float) -> None:
-        """As it was at first, at this time (seconds since the epoch)."""
+        """Reset the world to its initial state, with the wall clock at ``wall`` (Unix time)."""
         self.clock.lies = self._given.model_copy(deep=True)
         self.clock.now, self.clock.epoch = BEGAN_AT, wall - BEGAN_AT
         self.clock.on_tick.clear()
@@ -149,13 +148,13 @@ class World:
         self.leases = Leases.of(inventory, BEGAN_AT)
         self.image_import = Import(inventory.maas.guest if inventory.maas else None)
         self.outage: PowerOutage | None = None
-        """The last history that its UPS was given."""
+        """The latest outage that the simulated UPS was told to play."""
         self.commands: list[tuple[str, str]] = []
         self.deadmen: dict[str, ArmedUndo] = {}
         self.bitten: list[str] = []
-        """What really was broken by a fault, in order."""
+        """The changes that faults have actually made, in order."""
         self.fired: dict[str, float] = {}
-        """Dead-men that have undone a fault, and when (the clock's seconds)."""
+        """Maps each dead-man timer that has undone a fault to the time when it did."""
 
     def _host(self, name: str) -> SimulatedHost:
         node = self.inventory.nodes.get(name)
@@ -178,7 +177,7 @@ class World:
         return host
 
     def _units_of(self, name: str, node: Node) -> Iterator[str]:
-        """What runs on a node, as far as the inventory says."""
+        """Yield the systemd units that a node would run, judging by the inventory."""
         yield from hypervisor_of(self.inventory, name).units if node.api else ()
         if node.role == "nas" or any(it.server == name for it in self.inventory.mounts.values()):
             yield from SERVING["nfs"]
@@ -186,26 +185,26 @@ class World:
             yield from SERVING["compose"]
         yield from (unit for kind in ("dns", "dhcp") for unit in SERVING[kind])
 
-    # -- what is so -----------------------------------------------------------------
+    # -- the true state -------------------------------------------------------------
 
     @property
     def elapsed(self) -> float:
-        """Seconds since this world began."""
+        """The simulated seconds since the world was created or reset."""
         return self.clock.now - BEGAN_AT
 
     @property
     def data(self) -> str:
-        """What is in every sentinel."""
+        """The content of every sentinel file."""
         lost = self.lies.loses_data is not None and self.elapsed >= self.lies.loses_data
         return "empty now" if lost else INTACT
 
     def powered(self, name: str) -> bool:
-        """Whether a node has power, booted or not."""
+        """Return whether a node is switched on, whether or not it has booted."""
         node = self.nodes[name]
         return not node.off_at <= self.clock.now < node.power_at
 
     def restore_policy(self, name: str) -> str:
-        """What a node does when its power returns; with a UPS, a healthy one always starts."""
+        """Return a node's power restore policy; with a UPS the default is ``AlwaysOn``."""
         usual = "AlwaysOn" if self.inventory.supplies else "LastState"
         return self.lies.restore_policy.get(name, usual)
 
@@ -213,7 +212,7 @@ class World:
         return self.clock.now >= self.nodes[name].up_at
 
     def card(self, name: str) -> str:
-        """The MAC of whatever guest has the declared one's vmid now."""
+        """Return the MAC address of whichever guest now has this guest's id."""
         begins = self.lies.replaced.get(name)
         replaced = begins is not None and self.elapsed >= begins
         return OTHERS_CARD if replaced else self.inventory.guests[name].mac
@@ -228,27 +227,27 @@ class World:
         )
 
     def host_up(self, name: str) -> bool:
-        """Whether a node or a guest runs, whoever can see it."""
+        """Return whether a node or guest is up, even if it is unreachable."""
         return self.node_up(name) if name in self.nodes else self.guest_up(name)
 
     def boot_of(self, name: str) -> int:
-        """Which boot a host is in; a guest's own starts count, too."""
+        """Return a number that changes whenever the host, or a guest's node, boots."""
         if name in self.nodes:
             return self.nodes[name].boot
         guest = self.guests[name]
         return 1000 * self.nodes[guest.node].boot + guest.boot
 
     def restarted(self, name: str) -> bool:
-        """Whether a node, or that of a guest, has been rebooted."""
+        """Return whether a node, or a guest's node, has been rebooted."""
         return self.nodes[name if name in self.nodes else self.guests[name].node].boot > 1
 
     def left_behind(self) -> tuple[str, ...]:
-        """Whatever is there that only a drill can have put there."""
+        """List the changes and dead-man timers that drills have left on any host."""
         found = [f"{name}: {it}" for name, host in self.hosts.items() for it in host.ours]
         return (*found, *(f"{armed.host}: dead-man {it}" for it, armed in self.deadmen.items()))
 
     def ails(self) -> tuple[str, ...]:
-        """The truth: whatever is not as it was when this world began, and what was left."""
+        """List every difference from the world's initial state, including leftovers of drills."""
         found = [
             f"{name} is down" for name in self.hosts if self._is_wanted(name) != self.host_up(name)
         ]
@@ -272,29 +271,30 @@ class World:
         return (*found, *self.left_behind())
 
     def _is_wanted(self, name: str) -> bool:
-        """Whether it should run: a guest may be meant to be off."""
+        """Return whether a host should be running; a guest may be declared as off."""
         return name in self.nodes or self.inventory.guests[name].running
 
-    # -- what the harness can see of it -----------------------------------------------
+    # -- what blackstart can observe --------------------------------------------------
 
     def pings(self, name: str) -> bool:
-        """Whether the harness gets an answer from a host at its declared address."""
+        """Return whether a host answers pings at its declared address."""
         cut = self.lies.partitions.get(name)
         if cut is not None and cut[0] <= self.elapsed < cut[1]:
             return False
         return self.host_up(name) and self.address_of(name) == self.declared_address(name)
 
     def reachable(self, name: str) -> bool:
-        """Whether the harness can log in there."""
+        """Return whether blackstart can log in to a host."""
         if self.inventory.ssh_of(name) is None and name in self.nodes:
             return False
         mute = self.lies.mute_ssh.get(name)
         return self.pings(name) and not (mute and mute[0] <= self.elapsed < mute[1])
 
     def serves(self, name: str, kind: str) -> bool:
-        """Whether what answers for a host's ``dns``, ``dhcp`` or ``service`` runs on it.
+        """Return whether a host runs the units behind its ``dns``, ``dhcp`` or ``service`` probes.
 
-        Nobody knows what a unit serves that only a scenario names: without it nothing answers.
+        A unit that only a scenario names could serve anything, so nothing responds while it is
+        down.
         """
         host = self.hosts[name]
         if not host.named_units_run:
@@ -306,7 +306,7 @@ class World:
         return not lost and (not projects or host.active(*SERVING["compose"]))
 
     def answers(self, subject: str) -> bool:
-        """Whether the harness gets an answer from what is probed under this name."""
+        """Return whether a probe of this subject would succeed now."""
         kind, _, name = subject.partition("/")
         if kind == "mount":
             mount = self.inventory.mounts[name]
@@ -319,7 +319,7 @@ class World:
         return self.pings(host) and (kind in ("node", "guest") or self.serves(host, kind))
 
     def host_behind(self, subject: str) -> str | None:
-        """The host that a service, name server or DHCP server is on; ``None`` for outsiders."""
+        """Return the host of a service, DNS server or DHCP server, or ``None`` if external."""
         if subject not in self._behind:
             guest = guest_behind(self.inventory, subject)
             self._behind[subject] = guest or self._at_address(_address(self.inventory, subject))
@@ -330,25 +330,25 @@ class World:
         return next((name for name, node in nodes if str(node.address) == address), None)
 
     def votes_by_node(self) -> dict[str, int]:
-        """The votes of each member of the cluster."""
+        """Return the quorum votes of each cluster member."""
         return {name: self.lies.weights.get(name, 1) for name in cluster_members(self.inventory)}
 
     @property
     def votes(self) -> int:
-        """All votes. Where the nodes have an even number, a quorum device has one more."""
+        """The cluster's total votes. A quorum device adds one if the nodes have an even number."""
         own = sum(self.votes_by_node().values())
         return own + (own % 2 == 0) if self.lies.votes is None else self.lies.votes
 
     def address_of(self, name: str) -> str:
-        """What a host has now."""
+        """Return a host's current address."""
         return (self.nodes.get(name) or self.guests[name]).address
 
     def declared_address(self, name: str) -> str:
-        """What it should have."""
+        """Return the address that the inventory declares for a host."""
         return self._declared[name]
 
     def holds(self, name: str) -> tuple[str, ...]:
-        """Virtual addresses that a host has now: the first of its holders that is up has one."""
+        """Return a host's current virtual addresses; each is on its first holder that is up."""
         return tuple(
             str(declared.address)
             for declared in self.inventory.virtual_addresses.values()
@@ -356,7 +356,7 @@ class World:
         )
 
     def mount_state(self, mount: NfsMount) -> MountState:
-        """What a client finds where it mounts a server's export."""
+        """Return the state in which a client would find this mount now."""
         server = self.hosts[mount.server]
         declared, port = self.declared_address(mount.server), PORTS[mount.protocol]
         there = self.host_up(mount.server) and self.nodes[mount.server].address == declared
@@ -369,11 +369,12 @@ class World:
         exported = any(path == mount.export for path, _, _ in server.exported)
         return MountState.ANSWERS if exported else MountState.STALE
 
-    # -- what happens -----------------------------------------------------------------
+    # -- events -----------------------------------------------------------------------
 
     def restart(self, name: str, off_s: float = 0.0) -> None:
-        """Take a node down with its guests, without power for so many seconds (``inf``: nobody
-        switches it on); all that is not a lie comes back.
+        """Reboot a node and its guests, leaving it without power for ``off_s`` seconds.
+
+        With ``inf`` it stays off until something switches it on.
         """
         self.bitten.append(f"boot {name}")
         node = self.nodes[name]
@@ -384,7 +385,7 @@ class World:
         self.boots_at(name, self.clock.now + off_s)
 
     def shut_down(self, name: str) -> None:
-        """A node stops answering at once and is off later; then only its alarm switches it on."""
+        """Shut a node down: it stops responding now, and only its wake alarm switches it on."""
         node, now = self.nodes[name], self.clock.now
         off_at = now + self.lies.stops_in.get(name, self.STOP_S)
         wakes = node.wake_at > off_at and name not in self.lies.ignores_alarm
@@ -392,7 +393,7 @@ class World:
         node.off_at = off_at
 
     def boots_at(self, name: str, begins_at: float) -> None:
-        """A node that is down gets its power then, and boots."""
+        """Schedule the boot of a node that is down, and of its guests, at ``begins_at``."""
         node, boot_s = self.nodes[name], self.boot_s(name)
         node.power_at = begins_at
         node.up_at = begins_at + boot_s
@@ -407,7 +408,7 @@ class World:
             self._address_at_boot(guest_name)
 
     def boot_s(self, node: str) -> float:
-        """Of a node that is well; its owner may expect a quicker one."""
+        """Return a healthy node's boot time, shortened if needed to fit the declared budgets."""
         own = [it.budget for it in self.inventory.guests_of(node).values() if it.running]
         return min(self.BOOT_S, min([self.inventory.nodes[node].boot_budget, *own]) / 3)
 
@@ -416,7 +417,7 @@ class World:
         return self.lies.slow.get(name, usual_s)
 
     def _address_at_boot(self, name: str) -> None:
-        """What it comes up with; its lease begins then."""
+        """Give a booting guest its address and a fresh lease."""
         guest = self.guests[name]
         kept = guest.address or str(self.inventory.guests[name].address)
         guest.address = self.lies.moves.get(name, kept)
@@ -424,7 +425,7 @@ class World:
             self.leases.begins(name, guest.up_at)
 
     def reboot_guest(self, name: str) -> None:
-        """Its hypervisor shuts it down and starts it again; never, for one that is lost."""
+        """Stop a guest and start it again, unless it is listed in ``never_returns``."""
         self.bitten.append(f"boot {name}")
         self.stop_guest(name)
         if name not in self.lies.never_returns:
@@ -432,24 +433,24 @@ class World:
             self._address_at_boot(name)
 
     def stop_guest(self, name: str) -> None:
-        """Pull a guest's plug."""
+        """Stop a guest immediately, as a power cut would."""
         self.guests[name].up_at = None
         self.hosts[name].boot()
 
     def start_guest(self, name: str) -> None:
-        """Start a stopped guest; one that runs is left alone."""
+        """Start a guest unless it is already running."""
         if self.guests[name].up_at is None:
             self.guests[name].boot += 1
             self.guests[name].up_at = self.clock.now + self._guest_boot_s(name)
 
     def out_of_memory(self, node: str) -> None:
-        """The kernel of a node takes its biggest process, which is a guest."""
+        """Simulate a node's OOM killer, which kills the first running guest."""
         running = [n for n, g in self.guests.items() if g.node == node and g.up_at is not None]
         for guest in running[:1]:
             self.kill_guest(guest)
 
     def kill_guest(self, name: str) -> None:
-        """A hypervisor's kernel kills a guest for want of memory, and says so."""
+        """Stop a guest and add an OOM kill record to its hypervisor's kernel log."""
         log, own = self.hosts[self.guests[name].node].kernel_log, identity(self.inventory, name)
         number, group = 0, f"/lxc/{own.id}"
         if isinstance(own.id, str):
@@ -465,7 +466,7 @@ class World:
         self.stop_guest(name)
 
     def tick(self) -> None:
-        """What happens without anybody asking: units come back, services die, dead-men look."""
+        """Advance the background events: unit restarts, crashes, leases, imports and timers."""
         for host in self.hosts.values():
             if host.returning:
                 host.tick(self.clock.now)
@@ -544,7 +545,7 @@ class World:
 
 
 def _address(inventory: Inventory, subject: str) -> str:
-    """Where something is asked that no declared guest is behind; empty for a name."""
+    """Return the address at which a DNS server, DHCP server or service is probed."""
     kind, _, name = subject.partition("/")
     if kind == "dns" and inventory.dns is not None:
         return str(inventory.dns.servers[name].address)

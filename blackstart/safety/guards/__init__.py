@@ -1,1 +1,1 @@
-"""The guards by subject; ``blackstart.safety.guard`` has their order."""
+"""The guards, grouped by topic. ``blackstart.safety.guard`` defines their order."""

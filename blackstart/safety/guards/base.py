@@ -1,4 +1,4 @@
-"""A guard's question and answer, and helpers for several guards."""
+"""The ``Guard`` protocol, its input and result types, and helpers that guards share."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from blackstart.safety.terms import Terms
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """The planned fault, its terms, and the present facts."""
+    """The input of a guard: the site, the run's options, the fault's plan and the current facts."""
 
     site: Site
     terms: Terms
@@ -25,7 +25,7 @@ class Request:
 
     @property
     def expected_down(self) -> frozenset[str]:
-        """Names of nodes and guests that are expected to go down, without their kind."""
+        """The nodes and guests that are expected to go down, without ``node/`` or ``guest/``."""
         inventory, plan = self.site.inventory, self.plan
         known = {*inventory.nodes, *inventory.guests}
         named = {name.removeprefix("node/").removeprefix("guest/") for name in plan.blast_radius}
@@ -33,7 +33,7 @@ class Request:
 
     @property
     def touched(self) -> tuple[str, ...]:
-        """Nodes that the fault or its undo touches, in the inventory's order."""
+        """The nodes that the fault or its undo affects, in inventory order."""
         guests = self.site.inventory.guests
         concerned = {
             *self.plan.nodes_down,
@@ -46,51 +46,54 @@ class Request:
 
     @property
     def by_clients(self) -> tuple[str, ...]:
-        """Every NAS without a login that the drill leaves alone: judged by what clients mount."""
+        """Each unaffected NAS without a login, whose health its clients' mounts show."""
         nodes, touched = self.site.inventory.nodes, self.touched
         closed = (name for name in nodes if is_seen_by_clients(self.site.inventory, name))
         return tuple(name for name in closed if name not in touched)
 
     @property
     def members_down(self) -> tuple[str, ...]:
-        """Members of the cluster that the fault takes down."""
+        """The cluster members that the fault takes down."""
         return cluster_members(self.site.inventory, self.plan.nodes_down)
 
 
 @dataclass(frozen=True, slots=True)
 class Pass:
-    """No objection, with the evidence."""
+    """A guard's approval, with the evidence for it."""
 
     because: str
 
 
 class AsksOwner(str):
-    """A refusal that only the owner's word lifts: a simulated drill reports it, and goes on."""
+    """A refusal that only the user's permission lifts; a simulated drill only reports it."""
 
     __slots__ = ()
 
 
 IN_MEMORY = "nothing real is broken: simulated"
-"""Why a refusal does not stop a simulated drill, in the place of an owner's reason."""
+"""The waiver that journals store for a refusal that a simulated drill ignores.
+
+Reports recognise such refusals by this exact value, so it must not change.
+"""
 Said = str | Pass | None
-"""A refusal in words, or no objection with or without evidence."""
+"""A guard's result: a refusal message, an approval with evidence, or ``None`` to approve."""
 
 
 class Guard(Protocol):
-    """One condition for a drill."""
+    """A precondition of a drill."""
 
     name: str
 
     def refuse(self, request: Request) -> Said:
-        """The reason to refuse with the remedy, or no objection. May raise ``DriverError``."""
+        """Return a refusal message with its fix, or an approval. May raise ``DriverError``."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """One guard's answer: ``refusal`` is ``None`` when it has no objection.
+    """The recorded result of one guard; ``refusal`` is ``None`` if it passed.
 
-    ``waived`` is the reason for which it is overruled in this run; the journal records who did
-    that. ``because`` is the evidence for no objection.
+    ``waived`` is the user's reason for overriding the refusal in this run, and ``because`` is the
+    evidence for a pass.
     """
 
     guard: str
@@ -100,12 +103,12 @@ class Answer:
 
     @property
     def stands(self) -> bool:
-        """Whether it prevents the drill."""
+        """Whether the guard refused and was not waived, which prevents the drill."""
         return self.refusal is not None and self.waived is None
 
     @property
     def wording(self) -> str:
-        """The answer for people."""
+        """The result as it is shown to the user."""
         if self.refusal is None:
             return f"passed: {self.because}" if self.because else "passed"
         if self.waived == IN_MEMORY:
@@ -114,15 +117,15 @@ class Answer:
 
 
 def unseen(what: str, seen: Observed[Any]) -> str:
-    """The refusal for an unreadable fact."""
+    """Return the refusal message for a fact that could not be read."""
     return f"could not determine {what} ({seen.source}: {seen.error or 'no value'})"
 
 
 def not_looked_into(what: str, hosts: tuple[str, ...]) -> str:
-    """What the evidence must say of every NAS without a login; empty where there is none."""
+    """Return a suffix that names the hosts skipped for lack of a login, or an empty string."""
     return f"; not checked: {what} {', '.join(hosts)} (`ssh: none`)" if hosts else ""
 
 
 def unseen_hosts(what: str, answers: Mapping[str, Observed[Any]]) -> list[str]:
-    """The same by host, for those that could not be read."""
+    """Return a refusal message for each host on which a fact could not be read."""
     return [unseen(f"{what} on {host}", seen) for host, seen in answers.items() if not seen.known]

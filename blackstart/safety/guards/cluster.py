@@ -1,4 +1,4 @@
-"""How the rest of the cluster would react: quorum, failover of guests, fencing."""
+"""Guards on how the rest of the cluster would react: quorum, guest failover and fencing."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from blackstart.safety.guards.base import Pass, Request, Said, unseen
 from blackstart.safety.guards.votes import lost_votes
 
 STAYS = frozenset({"stopped", "disabled", "ignored", "error"})
-"""States of managed guests that are not started elsewhere (ha-manager(1))."""
+"""The states in which HA does not start a managed guest on another node (ha-manager(1))."""
 GIB = 1 << 30
 
 
 class QuorumSurvives:
-    """The loss of hypervisors must leave the others their quorum."""
+    """Requires that the remaining nodes keep quorum when the fault takes nodes down."""
 
     name = "quorum"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse without quorum, with a node offline already, or when too few votes remain."""
+        """Refuse if the cluster lacks quorum, a node is offline, or too few votes would remain."""
         if not request.members_down:
             return None
         if kind_of(request.plan.fault).takes_all_down:
@@ -41,7 +41,7 @@ class QuorumSurvives:
 
 
 def after_loss(request: Request) -> Said:
-    """Whether the remaining nodes would have quorum. Raises ``DriverError``."""
+    """Refuse unless the remaining nodes would have quorum. Raises ``DriverError``."""
     cluster = request.facts.cluster
     if cluster is None:
         return "could not determine the cluster's votes"
@@ -62,12 +62,12 @@ def after_loss(request: Request) -> Said:
 
 
 class SurvivorsHaveMemory:
-    """Guests that fail over must find memory on the remaining nodes."""
+    """Requires enough free memory on the remaining nodes for the guests that fail over."""
 
     name = "survivor-memory"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse when a guest that would fail over fits on no remaining node."""
+        """Refuse if a guest that would fail over fits on no remaining node."""
         down = set(request.members_down)
         if not down:
             return Pass("no Proxmox node goes down")
@@ -87,9 +87,9 @@ class SurvivorsHaveMemory:
         return self._fit(moving, memory.value, down)
 
     def _fit(self, moving: tuple[Managed, ...], memory: Memory, down: set[str]) -> Said:
-        """The largest first, each on the node with the most free memory:
+        """Refuse unless the guests fit when placed largest first on the emptiest node.
 
-        a scheduler's best case.
+        That is the best that a scheduler could do.
         """
         unknown = [item.sid for item in moving if item.sid not in memory.guests]
         if unknown:
@@ -118,12 +118,12 @@ class SurvivorsHaveMemory:
 
 
 class NotFenced:
-    """High availability must not respond to the fault by fencing, that is by resetting a node."""
+    """Requires that high availability will not react to the fault by fencing (resetting) a node."""
 
     name = "ha-fencing"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse a fault that may cause fencing while guests are managed, unless in maintenance."""
+        """Refuse a fault that may cause fencing while HA manages guests, except in maintenance."""
         plan = request.plan
         hit = {*cluster_members(request.site.inventory, request.touched)}
         fencing = kind_of(plan.fault).fencing
@@ -137,9 +137,10 @@ class NotFenced:
         return self._of(ha.value, hit, plan.fault)
 
     def _survivors(self, request: Request, ha: HighAvailability) -> Said:
-        """Remaining nodes without quorum reset themselves, with all their guests, unless idle.
+        """Refuse a clean shutdown if the other nodes would lose quorum and fence themselves.
 
-        A node that shuts down in order has closed its watchdog by then.
+        Idle nodes do not fence themselves, and the node that shuts down has closed its watchdog by
+        then.
         """
         left = after_loss(request)
         if not isinstance(left, str):

@@ -1,4 +1,4 @@
-"""The state of the site: healthy, without locks, and without another drill's undo."""
+"""Guards on the site's current state: health, guest locks, leftovers and ``never_down`` groups."""
 
 from __future__ import annotations
 
@@ -19,14 +19,15 @@ from blackstart.pace import paced
 from blackstart.safety.guards.base import Pass, Request, Said, not_looked_into
 from blackstart.safety.guards.undeclared import undeclared_problems
 
-# --- A NAS without a login, judged by what its clients have mounted from it.
-
 Mounted = Mapping[str, Observed[tuple[Mount, ...]]]
 
 
 @dataclass(frozen=True, slots=True)
 class Served:
-    """Of every such NAS, the reasons against a drill, and the evidence where there are none."""
+    """The health of each NAS without a login, as inferred from its clients' mounts.
+
+    ``ill`` has the reasons to refuse a drill, and ``well`` the evidence of health.
+    """
 
     ill: tuple[str, ...]
     well: tuple[str, ...]
@@ -66,7 +67,7 @@ class Served:
 
 
 def _mounted_from(request: Request, nas: str, clients: Mounted) -> Iterator[tuple[str, bool]]:
-    """Each place where something of this NAS is mounted, and whether it answers."""
+    """Yield each place where a share of this NAS is mounted, and whether the mount responds."""
     names = names_of(request.site.inventory, nas)
     for host, seen in clients.items():
         for item in seen.value or ():
@@ -79,20 +80,18 @@ def _mounted_from(request: Request, nas: str, clients: Mounted) -> Iterator[tupl
             yield f"{mount.path} on {mount.host}", answers
 
 
-# --- The state of the site: healthy, without locks, and without another drill's undo.
-
 LOOK_S = paced(10.0)
 
 
 class Healthy:
-    """The site must be healthy; one faulty guest is no reason to reboot its host."""
+    """Requires a healthy site, so that a drill neither worsens nor hides an existing problem."""
 
     name = "healthy"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse when a host, guest or mount is down or unreadable, declared or not.
+        """Refuse if a host, guest or mount is down or unreadable, whether declared or not.
 
-        A NAS without a login must serve every client that has something mounted from it.
+        For a NAS without a login, all of its clients' mounts must respond.
         """
         ill_hosts = [
             f"{name} does not respond ({facts.boot_id.error}){_in_the_dark(request, name)}"
@@ -131,7 +130,7 @@ class Healthy:
                 yield f"{where} does not respond"
 
     def _ill_guests(self, request: Request) -> Iterable[tuple[str, str]]:
-        """Each by its name, and what is wrong with it."""
+        """Yield the name and problem of each declared guest that is not running and booted."""
         for name, guest in request.site.inventory.guests.items():
             if not guest.running:
                 continue
@@ -160,8 +159,7 @@ def _silent_agent(request: Request, guest: str) -> str:
 
 
 def _into(request: Request, guest: str) -> str:
-    """The command that starts it where it is off or lets it go on where it is paused, else the one
-    that opens its console."""
+    """Return the command that starts or resumes a guest, or opens its console if it is running."""
     inventory, facts = request.site.inventory, request.facts.guests.get(guest)
     own, node = identity(inventory, guest), inventory.guests[guest].node
     name = shlex.quote(str(own.id))
@@ -172,7 +170,7 @@ def _into(request: Request, guest: str) -> str:
 
 
 def _in_the_dark(request: Request, host: str) -> str:
-    """Why the mounts of clients are not enough: the drill touches this NAS."""
+    """Return the extra explanation for an affected NAS that has no login, or an empty string."""
     if not is_seen_by_clients(request.site.inventory, host):
         return ""
     return (
@@ -182,12 +180,12 @@ def _in_the_dark(request: Request, host: str) -> str:
 
 
 class GuestsUnlocked:
-    """No guest that goes down may have a lock: it would not start again (qm(1): ``lock``)."""
+    """Requires that no affected guest is locked, since it would not start again (qm(1))."""
 
     name = "guest-locks"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse for a lock in the configuration of a guest in the blast radius."""
+        """Refuse if a guest in the blast radius has a lock in its configuration."""
         guests = request.site.inventory.guests
         falling = [name for name in guests if name in request.expected_down]
         locked: list[str] = []
@@ -207,12 +205,12 @@ class GuestsUnlocked:
 
 
 class NoLeftovers:
-    """No dead-man of another drill may be on an affected host: it would undo our change."""
+    """Requires that no other drill's dead-man timer, which could undo this fault, is installed."""
 
     name = "leftovers"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse when a host that the fault or its undo affects has traces of a dead-man."""
+        """Refuse if an affected host has files or units of a dead-man timer."""
         hosts = dict.fromkeys((*request.touched, request.plan.undo_host))
         found = [
             f"{host}: {', '.join(traces)}"
@@ -231,12 +229,12 @@ class NoLeftovers:
 
 
 class NoDrift:
-    """No incident's drift may be applied to the rack: its effects would look like the fault's."""
+    """Requires that no incident replay has misconfigured the rack, which would skew the result."""
 
     name = "drift"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse while the marker of a replay is on the rack; other sites never have one."""
+        """Refuse while a replay's marker file is on the rack; other sites always pass."""
         inventory = request.site.inventory
         if inventory.rack is None:
             return None
@@ -257,12 +255,12 @@ class NoDrift:
 
 
 class NeverDownSurvives:
-    """What must never go down must not be entirely within the blast radius."""
+    """Requires that every ``never_down`` group has a member outside the blast radius."""
 
     name = "never-down"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse when a fault would take every member of a group, except for a cold start."""
+        """Refuse if the fault would take down every member of a group, except in a cold start."""
         groups = request.site.inventory.never_down
         lost = [name for name, group in groups.items() if self._all_fall(request, group.any_of)]
         if not lost:

@@ -1,4 +1,4 @@
-"""Whether the drill is permitted: site armed, target consenting, not halted, nothing open."""
+"""Guards on permission: arming, consent, halts, open faults and the maintenance window."""
 
 from __future__ import annotations
 
@@ -15,18 +15,15 @@ from blackstart.safety.journal import journals
 from blackstart.safety.open_faults import survey
 from blackstart.safety.terms import Terms
 
-# --- Whether this machine's clock is plausible: consents, waivers and windows end by its date.
-
 TOLERATED_S = 86_400.0
-"""Dates have a resolution of days, and a corrected clock goes back by seconds."""
+"""Seconds by which a journal may be newer than the clock; consents only have whole days."""
 
 
 def clock_is_behind(drills: Path, now: float) -> str | None:
-    """Why the clock's time ``now`` (seconds since the epoch) is wrong; ``None`` if plausible.
+    """Return an error message if a journal is dated after ``now`` (Unix time), else ``None``.
 
-    A machine without a clock battery boots in the past, where expired consents would be valid
-    again; its own journals are then from the future. Raises ``JournalError`` when the directory
-    cannot be read.
+    A machine without a clock battery boots in the past, where expired consents and waivers would be
+    valid again. Raises ``JournalError`` if the directory cannot be read.
     """
     newest = max(((_written_at(path), path) for path in journals(drills)), default=None)
     if newest is None or newest[0] <= now + TOLERATED_S:
@@ -39,7 +36,7 @@ def clock_is_behind(drills: Path, now: float) -> str | None:
 
 
 def _written_at(journal: Path) -> float:
-    """When its last line was written; 0 for a damaged journal, which another guard refuses."""
+    """Return the time of a journal's last entry, or 0 if it is damaged (another guard refuses)."""
     try:
         lines = journal.read_bytes() if journal.is_file() else b""
         return float(json.loads(lines.rstrip(b"\n").rpartition(b"\n")[2])["wall"])
@@ -47,11 +44,8 @@ def _written_at(journal: Path) -> float:
         return 0.0
 
 
-# --- Whether the drill is permitted: site armed, target consenting, not halted, nothing open.
-
-
 class Armed:
-    """The site must be armed by its own name."""
+    """Requires that the command line names this site with ``--arm``."""
 
     name = "armed"
 
@@ -71,12 +65,12 @@ class Armed:
 
 
 class Consented:
-    """Every target must opt in to each fault, until a date."""
+    """Requires an unexpired ``may_break:`` entry for the fault on every target."""
 
     name = "consent"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse without a consent in the inventory, or after its last day."""
+        """Refuse if a target has no consent for this fault in the inventory, or it has expired."""
         plan, inventory = request.plan, request.site.inventory
         now = request.site.clock.wall()
         if behind := clock_is_behind(request.terms.drills, now):
@@ -98,7 +92,7 @@ class Consented:
 
 
 class NotHalted:
-    """Drills must not be halted on this site."""
+    """Requires that drills on this site have not been stopped with ``blackstart halt``."""
 
     name = "not-halted"
 
@@ -109,17 +103,17 @@ class NotHalted:
 
 
 class NothingOpen:
-    """No journal may have an open fault of this site."""
+    """Requires that no earlier drill of this site has left a fault open."""
 
     name = "nothing-open"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse while a fault is open, or a journal is unreadable."""
+        """Refuse while a fault is open or a journal is unreadable."""
         return still_open(request.site, request.terms)
 
 
 def still_open(site: Site, terms: Terms) -> str | None:
-    """What earlier drills left open, with the remedy; ``None`` when nothing is."""
+    """Describe the faults that earlier drills left open and how to fix them, or return ``None``."""
     name = site.inventory.site
     found = survey(terms.drills, name, terms.leases, since=site.made_at)
     said = []
@@ -134,12 +128,12 @@ def still_open(site: Site, terms: Terms) -> str | None:
 
 
 class WithinWindow:
-    """A drill must begin in the owner's window, and its whole budget must fit into it."""
+    """Requires that the drill's whole time budget fits into the declared maintenance window."""
 
     name = "window"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse outside the window, or when it closes before the end of the budget."""
+        """Refuse outside the window, or if it closes before the drill's budget is used up."""
         window = request.site.inventory.window
         if window is None:
             return Pass("the inventory declares no maintenance window")

@@ -1,4 +1,4 @@
-"""Whether the guests that a fault affects are those that the inventory means."""
+"""The guard that checks that the affected guests are the ones that the inventory describes."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from blackstart.safety.guards.base import Pass, Request, Said
 
 
 class GuestsAreMeant:
-    """Every affected guest must be the declared one: its id can belong to another by now."""
+    """Requires that each affected guest's id still belongs to the declared guest."""
 
     name = "guest-identity"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse when kind, network card or node of a guest differ from the declaration.
+        """Refuse if a guest's kind, MAC address or node differs from the inventory.
 
-        Names often differ between hypervisor and inventory, so they count only without a card.
-        Guests that merely go down with their node are left to the guard ``healthy``.
+        Names often differ between hypervisor and inventory, so they only count for a guest without
+        a NIC. An unreadable guest that is not the target is left to the ``healthy`` guard.
         """
         inventory, target = request.site.inventory, request.plan.target
         guests = inventory.guests

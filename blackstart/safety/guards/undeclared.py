@@ -1,4 +1,4 @@
-"""Lets guards judge the guests and mounts that the inventory omits."""
+"""Extend the guards to the guests and mounts that the inventory omits."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from blackstart.safety.guards.base import Guard, Request, Said
 
 @dataclass
 class WithUndeclaredGuests:
-    """Asks a guard as if every guest were declared."""
+    """Wraps a guard so that it sees undeclared guests as if they were in the inventory."""
 
     guard: Guard
     name: str = ""
@@ -24,7 +24,7 @@ class WithUndeclaredGuests:
         self.name = self.guard.name
 
     def refuse(self, request: Request) -> Said:
-        """Return the guard's answer; undeclared guests go down with their node."""
+        """Run the wrapped guard, counting undeclared guests as going down with their node."""
         census, facts, plan = request.facts.census, request.facts, request.plan
         if census is None or not facts.undeclared_guests:
             return self.guard.refuse(request)
@@ -43,7 +43,7 @@ class WithUndeclaredGuests:
 
 
 def undeclared_problems(request: Request) -> Iterator[str]:
-    """Yield what is unhealthy among the undeclared, or unknown on a host that the fault affects."""
+    """Yield a problem for each unhealthy undeclared guest or mount, and each gap in discovery."""
     census = request.facts.census
     if census is None:
         return
@@ -68,7 +68,10 @@ def _unhealthy(request: Request) -> Iterator[tuple[str, str]]:
 
 
 def _guest_problem(facts: GuestFacts) -> str:
-    """Whether a guest without an agent or a network has booted is unknown, and no problem."""
+    """Describe an undeclared guest's problem, or return an empty string.
+
+    An unknown boot state is no problem, since the guest may have no agent or no network.
+    """
     if not facts.status.known:
         return f"could not be read: {facts.status.error}"
     if facts.status.value != "running":

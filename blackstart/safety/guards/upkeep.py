@@ -1,4 +1,4 @@
-"""Whether this is a good moment: no maintenance runs, power is on mains."""
+"""Guards on timing: no maintenance is running, storage is sound, and the UPS is on mains power."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from blackstart.safety.guards.base import (
 # Open consoles: the API lists them as tasks, but no work is going on.
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
 ON_MAINS = frozenset({"OL", "ONLINE"})
-"""In the words of NUT and of apcupsd."""
+"""The UPS status words of NUT and apcupsd that mean "on mains power"."""
 _WAIT = "wait until it is on mains power (OL)"
 UNSAFE_SUPPLY = {
     "CAL": "it is on battery for a calibration; wait until that has finished and it has recharged",
@@ -33,16 +33,16 @@ UNSAFE_SUPPLY = {
         ("COMMLOST", "SLAVEDOWN"), "apcupsd has lost contact with it; check the connection"
     ),
 }
-"""Words of a status that forbid a drill even beside ``ON_MAINS``, each with its remedy."""
+"""UPS status words that forbid a drill even on mains power, each with advice for the user."""
 
 
 class NothingAtWork:
-    """No backup, migration, snapshot, scrub, resilver or upgrade may be running."""
+    """Requires that no backup, migration, snapshot, scrub, resilver or upgrade is running."""
 
     name = "busy"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse while a task or maintenance runs, or when that is unreadable."""
+        """Refuse while a task or maintenance is running, or if that cannot be determined."""
         site = request.site
         tasks = site.cluster.tasks()
         if tasks.value is None:
@@ -74,12 +74,12 @@ class NothingAtWork:
 
 
 class StorageSound:
-    """No array, pool or store may be degraded: a drill must not cause the second failure."""
+    """Requires that no array, pool or storage is degraded, so a drill is not the second failure."""
 
     name = "storage"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse for a degraded array or pool, or an inactive store."""
+        """Refuse if an array or pool is degraded, or a storage is inactive."""
         site = request.site
         stores = site.cluster.stores()
         if stores.value is None:
@@ -104,12 +104,12 @@ class StorageSound:
 
 
 class OnMains:
-    """Every power supply must be on mains: on battery a drill might not be completed."""
+    """Requires that every UPS is on mains power, since a battery might not last for the drill."""
 
     name = "ups"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse on battery, without its protection, and when a declared supply is unreadable."""
+        """Refuse if a declared UPS is on battery, offers no protection, or cannot be read."""
         inventory = request.site.inventory
         if not inventory.supplies:
             return Pass("no UPS is declared")
@@ -134,8 +134,10 @@ class OnMains:
 
 
 def _way_to(supply: PowerSupply, inventory: Inventory) -> tuple[str, str] | None:
-    """The host that is asked, and the name of the UPS there: a secondary asks a server that has no
-    login."""
+    """Return the host on which to query a UPS and its name there, or ``None``.
+
+    If the UPS server has no login, one of its secondaries queries it over the network.
+    """
     if inventory.ssh_of(supply.host) is not None:
         return supply.host, supply.name
     server = inventory.nodes.get(supply.host) or inventory.guests.get(supply.host)

@@ -1,7 +1,7 @@
-"""Votes that a fault takes from the cluster, as corosync counts them (votequorum(5)).
+"""Count the quorum votes that a fault removes from the cluster (votequorum(5)).
 
-A node may have several votes, and a quorum device adds its own while its machine is up. Each node
-is asked for its own votes: names and addresses in corosync's table are those of its links.
+A node may have several votes, and a quorum device adds its own while its host is up. Each node is
+asked for its own votes, because corosync's table lists link addresses instead of host names.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ corosync-quorumtool -s
 host=$(sed -n 's/^[[:space:]]*host:[[:space:]]*//p' /etc/corosync/corosync.conf)
 [ -z "$host" ] || { echo "device $host"; getent ahostsv4 "$host" | sed 's/^/device /'; }
 true"""
-"""The table, and the machine of the quorum device's daemon: as written, and its addresses."""
+"""A script that prints the vote table, and the name and addresses of the quorum device's host."""
 _OWN = re.compile(r"^[ \t]*(?:0x)?[0-9a-f]+[ \t]+(\d+)[ \t].*\(local\)[ \t]*$", re.MULTILINE)
 _DEVICE = re.compile(r"^[ \t]*(?:0x)?0+[ \t]+(\d+)[ \t]+Qdevice\b", re.MULTILINE)
 _HOST = re.compile(r"^device (\S+)", re.MULTILINE)
 
 
 def lost_votes(request: Request) -> dict[str, int]:
-    """The lost votes, by their holder. Raises ``DriverError`` when a node does not tell."""
+    """Return the votes that the fault removes, by holder. Raises ``DriverError`` if unreadable."""
     lost: dict[str, int] = {}
     said = ""
     for node in request.members_down:
@@ -41,7 +41,7 @@ def lost_votes(request: Request) -> dict[str, int]:
 
 
 def _falls(request: Request, hosts: set[str]) -> bool:
-    """Whether the device's machine goes down, too; assumed for an unknown one."""
+    """Return whether the quorum device's host goes down too; assume so if it is unknown."""
     inventory, facts = request.site.inventory, request.facts
     going = {*request.expected_down, *request.plan.nodes_down}
     known = {*going, *(f"{name}.{inventory.domain}" for name in going)}

@@ -1,4 +1,4 @@
-"""A fault that no target can undo must have a witness."""
+"""The guard that requires a timer or a person to switch powered-off machines on again."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from blackstart.safety.guards.base import AsksOwner, Pass, Request, Said
 
 
 class Witnessed:
-    """Every machine that is switched off needs something outside it that switches it on again."""
+    """Requires that every machine that is switched off comes on again even if blackstart dies."""
 
     name = "witness"
 
     def refuse(self, request: Request) -> Said:
-        """Refuse unless each controller has its own timer, or a person attends.
+        """Refuse unless each machine's power control has its own timer, or a person attends.
 
-        A controller with neither a timer nor power commands is refused even then: nothing proves
-        that a person could switch the machine on.
+        A BMC with neither a timer nor power commands is always refused, because nothing shows that
+        the machine could be switched on.
         """
         plan = request.plan
         if kind_of(plan.fault).stays_off:
@@ -36,7 +36,7 @@ class Witnessed:
         )
 
     def _person(self, request: Request) -> Said:
-        """A controller's timer would cut the power first, and a wake alarm may not work."""
+        """Require a person for a shutdown: a BMC timer would cut power, and alarms can fail."""
         nodes = ", ".join(request.plan.nodes_down)
         if request.terms.attended:
             return Pass(f"someone is attending and can switch on {nodes}")
