@@ -71,14 +71,14 @@ class Drill:
     _run: Run | None = None
     _runner: CommandRunner | None = None
     _before: SiteFacts | None = None
-    _asked: bool = False
+    _started: bool = False
     blocks: Blocks = field(default_factory=Blocks)
     _forecaster: Forecaster | None = None
 
     @property
     def begun(self) -> bool:
         """Whether the scenario has started a drill; a loop over zero targets starts none."""
-        return self._asked
+        return self._started
 
     @property
     def inventory(self) -> Inventory:
@@ -97,14 +97,14 @@ class Drill:
 
         Raises ``ScenarioError`` if an argument is not an invariant.
         """
-        with self._remembered():
+        with self._recording_errors():
             if self.blocks.ended:
                 raise scenario_error(LATE.format("recovers"))
             wrong = list(wrong_invariants(invariants, self.inventory))
             if wrong:
                 raise scenario_error("; ".join(wrong))
         for item in invariants:
-            if not any(_is_same(item, other) for other in self._invariants):
+            if not any(_is_same_invariant(item, other) for other in self._invariants):
                 self._invariants.append(item)
         if self.blocks.open is not None:
             self.blocks.open.reached.append(sys._getframe(1).f_lineno)
@@ -114,8 +114,8 @@ class Drill:
 
         Raises ``DrillAborted`` if the drill must end early.
         """
-        with self._remembered():
-            run = self._running("hold", not_seconds(seconds))
+        with self._recording_errors():
+            run = self._require_open_block("hold", not_seconds(seconds))
             if run is not None:
                 run.hold(seconds)
 
@@ -125,8 +125,10 @@ class Drill:
 
         Raises ``DrillAborted`` if the drill must end early. Exceptions from ``over`` propagate.
         """
-        with self._remembered():
-            run = self._running("hold_until", not_a_question(over) or not_seconds(seconds))
+        with self._recording_errors():
+            run = self._require_open_block(
+                "hold_until", not_a_question(over) or not_seconds(seconds)
+            )
             if run is not None:
                 run.wait(over, seconds)
 
@@ -134,8 +136,8 @@ class Drill:
         """Write a message to the drill's log and journal, with plain values as keywords:
         ``drill.note("queue drained", jobs=3)``. Call this inside the ``fault`` block.
         """
-        with self._remembered():
-            run = self._running("note", "")
+        with self._recording_errors():
+            run = self._require_open_block("note", "")
             if run is not None:
                 run.note(text, data)
 
@@ -148,7 +150,7 @@ class Drill:
             )
         return self._before
 
-    def _running(self, method: str, wrong: str) -> Run | None:
+    def _require_open_block(self, method: str, wrong: str) -> Run | None:
         """Return the active run, or ``None`` when only planning.
 
         Raises ``ScenarioError`` outside the ``fault`` block, or if ``wrong`` describes a bad
@@ -161,7 +163,7 @@ class Drill:
         return self._run
 
     @contextmanager
-    def _remembered(self) -> Iterator[None]:
+    def _recording_errors(self) -> Iterator[None]:
         """Record errors that must fail the drill even if the scenario catches them."""
         try:
             yield
@@ -176,23 +178,23 @@ class Drill:
         ``ScenarioError`` or ``Refusal`` before anything is changed, and ``DrillFailed`` or
         ``DrillUnproven`` after the rollback.
         """
-        with self._remembered():
+        with self._recording_errors():
             if self.blocks.open is not None:
                 raise scenario_error(NESTED)
         caller = sys._getframe(1)
         place = Place(caller.f_code, caller.f_lineno, {**caller.f_globals, **caller.f_locals})
         block = Block(str(place))
         self.blocks.all.append(block)
-        block.around = self._around(block, place, (fault, *then))
+        block.around = self._run_block(block, place, (fault, *then))
         return block.around
 
     @contextmanager
-    def _around(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> Iterator[Plan]:
+    def _run_block(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> Iterator[Plan]:
         """Lint and run one drill, and record in ``block`` how it ended."""
         try:
-            self._foresee(block, place, faults)
+            self._lint_block(block, place, faults)
             block.state = "open"
-            with self._drill(block, faults) as plan:
+            with self._run_phases(block, faults) as plan:
                 yield plan
         except BaseException as error:
             # Assertions about a fault that was only planned are meaningless.
@@ -203,7 +205,7 @@ class Drill:
             block.state, self._run, self.blocks.wrong = "over", None, None
             self._invariants = []
 
-    def _foresee(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> None:
+    def _lint_block(self, block: Block, place: Place, faults: tuple[Fault, ...]) -> None:
         """Lint the block's source before injecting. Raises ``ScenarioError`` or ``Refusal``."""
         wrong = [f"{block.at}: {said}" for said in wrong_faults(faults, self.inventory)]
         written = block_at(place)
@@ -227,20 +229,20 @@ class Drill:
             )
 
     @contextmanager
-    def _drill(self, block: Block, faults: tuple[Fault, ...]) -> Iterator[Plan]:
+    def _run_phases(self, block: Block, faults: tuple[Fault, ...]) -> Iterator[Plan]:
         """Lock the site and run the phases of one drill, yielding while the fault is active."""
         inventory, clock = self.site.inventory, self.site.clock
         with ExitStack() as stack:
             leases = self.terms.leases
             stack.enter_context(hold(inventory.site, self.terms.scenario, clock, leases))
             stack.callback(forget_closed, leases, inventory.site, self.site.made_at)
-            if self._asked:  # each further drill of a test gets its own directory
+            if self._started:  # each further drill of a test gets its own directory
                 self.terms = replace(self.terms, directory=fresh(self.terms.directory))
             journal = Journal(self.terms.directory, clock)
             log = DrillLog(journal, self.observer, self.terms.directory)
             stack.callback(log.end)
             own = InterruptibleClock(clock)
-            site, self._asked = marked(self.site, own), True
+            site, self._started = marked(self.site, own), True
             admission = Admission(site, self.terms, faults, log, self._forecaster)
             if self.terms.plan_only:
                 plan, self._before = admission.plan()
@@ -306,7 +308,7 @@ class Drill:
                 return stopped
 
 
-def _is_same(one: Invariant, two: Invariant) -> bool:
+def _is_same_invariant(one: Invariant, two: Invariant) -> bool:
     """Return whether two invariants are duplicates. Unhashable ones may mutate, so never are."""
     try:
         return one is two or (hash(one) == hash(two) and one == two)

@@ -30,7 +30,7 @@ LONG_S = paced(180.0)
 
 
 @dataclass
-class _Machine:
+class _MachineConsole:
     recording: ConsoleRecording
     before: int | None = None
     """Length of the output left from an earlier boot, which some BMCs replay."""
@@ -55,23 +55,25 @@ class Consoles:
     site: Site
     log: DrillLog
     clock: Clock
-    _machines: dict[str, _Machine] = field(default_factory=dict)
+    _machines: dict[str, _MachineConsole] = field(default_factory=dict)
     _began_at: float = 0.0
-    _looked_at: float = 0.0
+    _polled_at: float = 0.0
 
     def record(self, hosts: Iterable[str]) -> None:
         """Start recording the console of each of these hosts that has one."""
         for host in dict.fromkeys(hosts):
             recording = self.site.record_console(host)
             if recording is not None:
-                self._machines[host] = _Machine(recording)
-        self._began_at = self._looked_at = self.clock.monotonic()
+                self._machines[host] = _MachineConsole(recording)
+        self._began_at = self._polled_at = self.clock.monotonic()
 
     def aborts(self) -> DrillAborted | None:
         """Return the error that aborts the drill if a boot is stuck; that fails the drill."""
-        for host, machine in self._stopped():
+        for host, machine in self._find_stuck_boots():
             machine.told = True
-            return DrillAborted(Reason.BOOT_STOPPED, host, _reason(host, machine), harm=True)
+            return DrillAborted(
+                Reason.BOOT_STOPPED, host, _stuck_boot_message(host, machine), harm=True
+            )
         return None
 
     def restart(self) -> None:
@@ -80,10 +82,10 @@ class Consoles:
         This is called during the rollback, when whatever the boot was missing may be available
         again.
         """
-        for host, machine in self._stopped():
+        for host, machine in self._find_stuck_boots():
             machine.restarted = True
             if not machine.told:
-                self.log.failed(Reason.BOOT_STOPPED, host, _reason(host, machine))
+                self.log.failed(Reason.BOOT_STOPPED, host, _stuck_boot_message(host, machine))
             said = "its boot was stuck, so it was power-cycled"
             try:
                 self.site.power.power_cycle(host)
@@ -95,19 +97,19 @@ class Consoles:
             self.log.write("boot.stopped", host=host, line=machine.line, then=said)
             self.log.note(f"{host}: {said}")
 
-    def _stopped(self) -> list[tuple[str, _Machine]]:
+    def _find_stuck_boots(self) -> list[tuple[str, _MachineConsole]]:
         """Return the machines that are stuck in boot, refuse logins and were not restarted yet."""
         now = self.clock.monotonic()
-        if not self._machines or now - self._looked_at < LOOK_S:
+        if not self._machines or now - self._polled_at < LOOK_S:
             return []
-        self._looked_at = now
+        self._polled_at = now
         for host, machine in self._machines.items():
             shown = machine.recording.shown()
             if machine.before is None:
                 machine.before = machine.quoted = len(shown)
                 machine.quoted_at = now
             if now - machine.quoted_at >= QUOTE_S:
-                self._quote(host, machine, shown, now)
+                self._show_console_line(host, machine, shown, now)
             line = mask(stopped_at(shown[machine.before :]))
             if line != machine.line:
                 machine.line, machine.since = line, now
@@ -117,10 +119,12 @@ class Consoles:
             if machine.line
             and not machine.restarted
             and now - machine.since >= STOPPED_S
-            and not self._answers(host)
+            and not self._accepts_login(host)
         ]
 
-    def _quote(self, host: str, machine: _Machine, shown: str, now: float) -> None:
+    def _show_console_line(
+        self, host: str, machine: _MachineConsole, shown: str, now: float
+    ) -> None:
         """Show a recent console line of a machine that is slow to boot."""
         new = shown[machine.quoted :].strip()
         line = waits_at(new)
@@ -132,7 +136,7 @@ class Consoles:
             quoted = mask(" ".join(line.split()))[:160]
             self.log.note(Note(f"console of {host}: {quoted!r}", NoteKind.WAITING))
 
-    def _answers(self, host: str) -> bool:
+    def _accepts_login(self, host: str) -> bool:
         """Return whether a new ssh login works; an old connection can outlive a failed boot."""
         self.site.runner.forget(host)
         try:
@@ -147,5 +151,5 @@ class Consoles:
             self.log.save(f"console-{host}.log", without_secrets(machine.recording.end()))
 
 
-def _reason(host: str, machine: _Machine) -> str:
+def _stuck_boot_message(host: str, machine: _MachineConsole) -> str:
     return f"{host} is stuck during boot; its console shows: {machine.line!r}"

@@ -82,7 +82,7 @@ class FollowUpFaults:
                 )
                 self.log.note(f"{plan.target}: {self._skipped[plan.target]}")
                 continue
-            self._inject(fault, plan)
+            self._inject_one(fault, plan)
         for fault, plan in self._begun:
             proof = fault.prove_active(self.site, plan)
             step = "fault.active" if proof.holds else "fault.inactive"
@@ -93,7 +93,7 @@ class FollowUpFaults:
                 reason = f"the fault had no effect: {proof.detail}"
                 self.log.unproven(Reason.NO_EFFECT, plan.target, reason)
 
-    def _inject(self, fault: Fault, plan: Plan) -> None:
+    def _inject_one(self, fault: Fault, plan: Plan) -> None:
         named = {"fault": plan.fault, "target": plan.target}
         self.log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
         self._begun.append((fault, plan))
@@ -110,7 +110,7 @@ class FollowUpFaults:
         while self._begun:
             fault, plan = self._begun[-1]
             try:
-                proof = self._ended(rollback, fault, plan)
+                proof = self._close_fault(rollback, fault, plan)
             except Exception as error:  # the first fault must still be reverted
                 proof = Proof(False, f"{type(error).__name__}: {error}")
             if not proof.holds:
@@ -120,7 +120,7 @@ class FollowUpFaults:
                 self.log.failed(Reason.NOT_REVERTED, plan.target, reason)
             self._begun.pop()
 
-    def _ended(self, rollback: Rollback, fault: Fault, plan: Plan) -> Proof:
+    def _close_fault(self, rollback: Rollback, fault: Fault, plan: Plan) -> Proof:
         if plan.target in self._injected:
             return rollback.revert(plan, fault)
         return rollback.stand_down(plan, "untouched")
@@ -141,9 +141,9 @@ class Needs:
 
     def missing(self, needs: Sequence[str]) -> str:
         """Return the comma-separated names that did not recover, or an empty string."""
-        return ", ".join(name for name in needs if not self._answers(name))
+        return ", ".join(name for name in needs if not self._has_recovered(name))
 
-    def _answers(self, name: str) -> bool:
+    def _has_recovered(self, name: str) -> bool:
         if name not in self._known:
             budgets = {item.name: item.budget_s for item in subjects_of(self.site.inventory)}
             self._known[name] = held_within(self.site.clock, self.probes, name, budgets[name])

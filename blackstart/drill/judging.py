@@ -30,17 +30,17 @@ MOST_TOLD = 6
 
 
 @dataclass
-class _Waiting:
+class _WaitReporter:
     """Reports what the drill is waiting for, immediately and then every 30 s."""
 
     site: Site
     log: DrillLog
-    _told_at: float | None = None
+    _reported_at: float | None = None
 
     def tell(self, what: str) -> None:
         now = self.site.clock.monotonic()
-        if self._told_at is None or now - self._told_at >= TELL_S:
-            self._told_at = now
+        if self._reported_at is None or now - self._reported_at >= TELL_S:
+            self._reported_at = now
             self.log.note(Note(f"still waiting for {what}", NoteKind.WAITING))
 
 
@@ -56,7 +56,7 @@ class Judging:
 
         This also waits for undeclared guests, which have no probe.
         """
-        waiting = _Waiting(self.site, self.log)
+        waiting = _WaitReporter(self.site, self.log)
         wait_for_undeclared(self.site, before, waiting.tell)
         clock, settle = self.site.clock, self.site.inventory.settle
         deadline = clock.monotonic() + settle
@@ -86,11 +86,11 @@ class Judging:
         noted = tolerated(found, evidence.inventory.tolerate, today)
         self.log.write("differences", differences=[item.model_dump(mode="json") for item in noted])
         for invariant in invariants:
-            for judgement in self._judged(invariant, evidence):
-                self._told(judgement)
+            for judgement in self._evaluate_invariant(invariant, evidence):
+                self._report_judgement(judgement)
         for own in (never_all_down(), nothing_else_changed(today)):
             for judgement in own.judge(evidence):
-                self._told(judgement)
+                self._report_judgement(judgement)
         for name, seconds in outages_outside_radius(evidence):
             reason = (
                 f"{name} is outside the blast radius, but did not respond for "
@@ -98,7 +98,9 @@ class Judging:
             )
             self.log.unproven(Reason.OUTSIDE_RADIUS, name, reason)
 
-    def _judged(self, invariant: Invariant, evidence: Evidence) -> tuple[Judgement, ...]:
+    def _evaluate_invariant(
+        self, invariant: Invariant, evidence: Evidence
+    ) -> tuple[Judgement, ...]:
         """Evaluate one invariant. If it raises or returns nothing, the result is unproven."""
         try:
             judged = tuple(invariant.judge(evidence))
@@ -123,9 +125,9 @@ class Judging:
         for invariant in (*lasting, never_all_down()):
             for judgement in invariant.judge(evidence):
                 if judgement.verdict is Verdict.FAIL:
-                    self._told(judgement)
+                    self._report_judgement(judgement)
 
-    def _told(self, judgement: Judgement) -> None:
+    def _report_judgement(self, judgement: Judgement) -> None:
         self.log.judged(judgement)
         self.log.note(
             f"{judgement.verdict} {judgement.name} [{judgement.target}] {judgement.reason}"

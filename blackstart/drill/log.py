@@ -38,11 +38,11 @@ class DrillLog:
     verdicts: list[Judgement] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
     rolling_back: bool = False
-    _told: int = 0
+    _reported_losses: int = 0
 
     def write(self, step: str, **data: Any) -> None:
         """Append a step to the journal. Raises ``JournalError`` until the rollback begins."""
-        self._record(lambda: self.journal.write(step, **data))
+        self._attempt_write(lambda: self.journal.write(step, **data))
 
     def save(self, name: str, text: str) -> None:
         """Write a file to the drill's directory atomically.
@@ -57,24 +57,24 @@ class DrillLog:
             except OSError as error:
                 raise JournalError(f"cannot write {path}: {error.strerror}") from error
 
-        self._record(save)
+        self._attempt_write(save)
 
-    def _record(self, act: Callable[[], object]) -> None:
+    def _attempt_write(self, act: Callable[[], object]) -> None:
         try:
             act()
         except Exception as error:
-            self._lose(error)
+            self._record_lost_output(error)
             if not self.rolling_back:
                 raise
 
-    def _show(self, act: Callable[[], None]) -> None:
+    def _notify_observer(self, act: Callable[[], None]) -> None:
         """Call the observer, recording its errors instead of raising them."""
         try:
             act()
         except Exception as error:
-            self._lose(error)
+            self._record_lost_output(error)
 
-    def _lose(self, error: Exception) -> None:
+    def _record_lost_output(self, error: Exception) -> None:
         several = error.exceptions if isinstance(error, ExceptionGroup) else (error,)
         for reason in map(described, several):
             if reason not in self.lost:
@@ -84,25 +84,27 @@ class DrillLog:
     def phase(self, name: str, detail: str = "") -> Iterator[None]:
         """Journal and display the start and the end of a drill phase around the block."""
         self.write("phase.begin", phase=name)
-        self._show(lambda: self.observer.phase_begin(name, detail))
+        self._notify_observer(lambda: self.observer.phase_begin(name, detail))
         ended = "interrupted"
         try:
             yield
             ended = "done"
         finally:
-            self._show(lambda: self.observer.phase_end(name, ended))
+            self._notify_observer(lambda: self.observer.phase_end(name, ended))
             self.write("phase.end", phase=name, ended=ended)
 
     def note(self, text: str) -> None:
         """Display a progress message, with secrets masked."""
         note = Note.of(text)
-        self._show(lambda: self.observer.note(Note(mask(str(note)), note.kind, **note.data)))
+        self._notify_observer(
+            lambda: self.observer.note(Note(mask(str(note)), note.kind, **note.data))
+        )
 
     def judged(self, judgement: Judgement) -> None:
         """Record a judgement; the drill's verdict is the worst of them."""
         self.verdicts.append(judgement)
         if judgement.name == Reason.NOT_RECORDED:
-            self._told = len(self.lost)
+            self._reported_losses = len(self.lost)
         self.write("judgement", **judgement.model_dump(mode="json"))
 
     def unproven(self, name: Reason, target: str, reason: str) -> None:
@@ -115,11 +117,12 @@ class DrillLog:
 
     def incomplete(self) -> str | None:
         """Describe the output errors that no judgement reports yet, or return ``None``."""
-        if len(self.lost) == self._told:
+        if len(self.lost) == self._reported_losses:
             return None
         return (
             "some of the drill's output could not be saved or displayed: "
-            f"{'; '.join(self.lost[self._told :])}; to close any fault that the journal still "
+            f"{'; '.join(self.lost[self._reported_losses :])}; to close any fault that the "
+            "journal still "
             f"shows as open, run: {command_line('recover')}"
         )
 
@@ -129,17 +132,17 @@ class DrillLog:
 
     def close(self) -> None:
         """Write the final journal entry with the verdict. Lost output makes the drill unproven."""
-        self._judge_record()
+        self._judge_lost_output()
         self.write("drill.end", verdict=worst(item.verdict for item in self.verdicts))
 
     def end(self) -> None:
         """Close the journal, notify the observer, and report any lost output as unproven."""
         self.rolling_back = True
-        self._record(self.journal.close)
-        self._show(lambda: self.observer.drill_end(self.directory))
-        self._judge_record()
+        self._attempt_write(self.journal.close)
+        self._notify_observer(lambda: self.observer.drill_end(self.directory))
+        self._judge_lost_output()
 
-    def _judge_record(self) -> None:
+    def _judge_lost_output(self) -> None:
         reason = self.incomplete()
         if reason is not None:
             self.unproven(Reason.NOT_RECORDED, self.directory.name, reason)

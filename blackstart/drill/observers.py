@@ -21,27 +21,27 @@ class Progress:
     write: Callable[[str], None]
     _began: float | None = None
 
-    def _say(self, text: str) -> None:
+    def _print_line(self, text: str) -> None:
         now = self.clock.monotonic()
         self._began = now if self._began is None else self._began
         self.write(f"  {format_duration(now - self._began):>7}  {text}")
 
     def phase_begin(self, phase: str, detail: str) -> None:
         """Print the phase's name and detail."""
-        self._say(f"{phase:<9} {detail}")
+        self._print_line(f"{phase:<9} {detail}")
 
     def phase_end(self, phase: str, detail: str) -> None:
         """Print a line only if the phase was interrupted."""
         if detail != "done":
-            self._say(f"{phase:<9} {detail}")
+            self._print_line(f"{phase:<9} {detail}")
 
     def note(self, text: str) -> None:
         """Print a message, indented under its phase."""
-        self._say(f"{'':<9} {text}")
+        self._print_line(f"{'':<9} {text}")
 
     def drill_end(self, directory: Path) -> None:
         """Print the directory that holds the drill's files."""
-        self._say(f"{'evidence':<9} {directory}")
+        self._print_line(f"{'evidence':<9} {directory}")
 
 
 @dataclass(frozen=True)
@@ -76,20 +76,20 @@ class Together:
     observers: Sequence[DrillObserver] = field(default_factory=tuple)
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        _tell([partial(it.phase_begin, phase, detail) for it in self.observers])
+        _call_all([partial(it.phase_begin, phase, detail) for it in self.observers])
 
     def phase_end(self, phase: str, detail: str) -> None:
         """Notify the observers in reverse order, so that nested report steps close correctly."""
-        _tell([partial(it.phase_end, phase, detail) for it in reversed(self.observers)])
+        _call_all([partial(it.phase_end, phase, detail) for it in reversed(self.observers)])
 
     def note(self, text: str) -> None:
-        _tell([partial(it.note, text) for it in self.observers])
+        _call_all([partial(it.note, text) for it in self.observers])
 
     def drill_end(self, directory: Path) -> None:
-        _tell([partial(it.drill_end, directory) for it in self.observers])
+        _call_all([partial(it.drill_end, directory) for it in self.observers])
 
 
-def _tell(calls: Iterable[Callable[[], None]]) -> None:
+def _call_all(calls: Iterable[Callable[[], None]]) -> None:
     wrong: list[Exception] = []
     for call in calls:
         try:

@@ -84,10 +84,10 @@ def known_backups(site: Site) -> Iterator[KnownBackup]:
             note="" if found else f"could not be read: {seen.error or 'no response'}",
         )
     if site.backups is not None:
-        yield from _of_guests(site, site.backups())
+        yield from _newest_guest_backups(site, site.backups())
 
 
-def _of_guests(
+def _newest_guest_backups(
     site: Site, lists: Mapping[str, Observed[tuple[Volume, ...]]]
 ) -> Iterator[KnownBackup]:
     now = site.clock.wall()
@@ -168,7 +168,7 @@ def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition,
     return stopped, unrecorded
 
 
-def _silent(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
+def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
     """Yield the hosts, running guests and mounts that did not respond."""
     for name, host in facts.hosts.items():
         if not host.boot_id.known and not is_seen_by_clients(inventory, name):
@@ -196,8 +196,8 @@ class Admission:
 
         Raises ``Refusal`` if a guard refuses.
         """
-        with self._told():
-            plans, before = self._guarded_plans()
+        with self._journalling_refusal():
+            plans, before = self._plan_and_run_guards()
             self._begin_forecast(plans[0], before)()
         self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
         return plans[0], before
@@ -207,8 +207,8 @@ class Admission:
 
         Raises ``Refusal`` before anything is changed.
         """
-        with self._told():
-            (plan, *plans), before = self._guarded_plans()
+        with self._journalling_refusal():
+            (plan, *plans), before = self._plan_and_run_guards()
             fault, *others = self.faults
             then = FollowUpFaults(self.site, self.log, tuple(zip(others, plans, strict=True)))
             end_forecast = self._begin_forecast(plan, before)
@@ -235,7 +235,7 @@ class Admission:
         return lambda: record_forecast(self.log, finish)
 
     @contextmanager
-    def _told(self) -> Iterator[None]:
+    def _journalling_refusal(self) -> Iterator[None]:
         """Write the journal's first entry, and a final one if the block refuses the drill."""
         self.begin()
         try:
@@ -274,41 +274,41 @@ class Admission:
             subjects=[item.model_dump(mode="json") for item in subjects_of(inventory)],
         )
 
-    def _guarded_plans(self) -> tuple[tuple[Plan, ...], SiteFacts]:
+    def _plan_and_run_guards(self) -> tuple[tuple[Plan, ...], SiteFacts]:
         """Plan each fault, run the guards, and return the plans and the site's facts.
 
         Raises ``Refusal`` before anything is changed.
         """
         asked = ", ".join(f"{fault.name} {fault.target}" for fault in self.faults)
         with self.log.phase("guard", asked):
-            plans = self._plans()
+            plans = self._plan_faults()
             for plan in plans:
-                self._show(plan)
-            before = before_the_fault(self.site.inventory, self._facts(), plans)
+                self._show_plan(plan)
+            before = before_the_fault(self.site.inventory, self._read_facts_with_retry(), plans)
             self.log.save_facts("facts-before.json", before)
             requests = [Request(self.site, self.terms, plan, before) for plan in plans]
-            refusals = [refusal for request in requests for refusal in self._refusals(request)]
+            refusals = [refusal for request in requests for refusal in self._run_guards(request)]
             if refusals:
                 raise Refusal(list(dict.fromkeys(refusals)))
             if not self.terms.plan_only:
                 register(self.terms.leases, self.site.inventory.site, self.log.journal.path, plans)
-                self._keep_by_hand(requests)
+                self._save_rescue_files(requests)
                 known = [item.model_dump(mode="json") for item in known_backups(self.site)]
                 self.log.write(KNOWN, backups=known)
                 before = with_leases(self.site, self.log, before)
                 self.log.save_facts("facts-before.json", before)
         return plans, before
 
-    def _facts(self) -> SiteFacts:
+    def _read_facts_with_retry(self) -> SiteFacts:
         """Read the site's facts, retrying once if something did not respond: it may be busy."""
         facts = self.site.facts()
-        silent = tuple(_silent(self.site.inventory, facts))
+        silent = tuple(_unresponsive_subjects(self.site.inventory, facts))
         if not silent:
             return facts
         self.log.note(f"no response from {', '.join(silent)}; trying once more")
         return self.site.facts()
 
-    def _plans(self) -> tuple[Plan, ...]:
+    def _plan_faults(self) -> tuple[Plan, ...]:
         """Plan each fault, and add a dead-man timer to the first plan.
 
         If planning fails while an earlier fault is still open, raises ``Refusal`` naming that fault
@@ -323,9 +323,9 @@ class Admission:
             if earlier is None:
                 raise
             raise Refusal([f"{NothingOpen.name}: {earlier}", str(error)]) from error
-        return (self._guarded(first), *others)
+        return (self._with_deadman(first), *others)
 
-    def _refusals(self, request: Request) -> Iterator[str]:
+    def _run_guards(self, request: Request) -> Iterator[str]:
         """Run the guards on one plan, journal every answer, and yield the refusals."""
         for answer in answers(request):
             self.log.write(
@@ -342,7 +342,7 @@ class Admission:
             if answer.stands:
                 yield f"{answer.guard}: {answer.refusal}"
 
-    def _keep_by_hand(self, requests: Sequence[Request]) -> None:
+    def _save_rescue_files(self, requests: Sequence[Request]) -> None:
         """Save each affected host's configuration for manual recovery, or raise ``Refusal``."""
         inventory = self.site.inventory
         wanted: dict[str, tuple[str, ...]] = {}
@@ -372,7 +372,7 @@ class Admission:
             f"saved the configuration of {', '.join(saved)} for manual recovery in {directory}"
         )
 
-    def _guarded(self, plan: Plan) -> Plan:
+    def _with_deadman(self, plan: Plan) -> Plan:
         """Return the plan with a dead-man timer added, if it has anything to undo."""
         if not plan.undo:
             return plan
@@ -380,7 +380,7 @@ class Admission:
         lease_s = round(max(self.site.inventory.dead_man, plan.unheard_s))
         return replace(plan, deadman=DeadMan(name[:60], plan.undo_host or plan.target, lease_s))
 
-    def _show(self, plan: Plan) -> None:
+    def _show_plan(self, plan: Plan) -> None:
         """Display a plan's blast radius, ending, predictions, timer and rescue commands."""
         radius = ", ".join(plan.blast_radius) or "nothing"
         data = {"fault": plan.fault, "target": plan.target, "radius": radius}

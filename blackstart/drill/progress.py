@@ -17,7 +17,7 @@ from blackstart.model.facts import GuestFacts
 
 
 @contextmanager
-def _step(clock: InterruptibleClock, bound_s: float) -> Iterator[None]:
+def _counting_as_progress(clock: InterruptibleClock, bound_s: float) -> Iterator[None]:
     clock.mark(bound_s)
     try:
         yield
@@ -36,7 +36,7 @@ class MarkedRunner:
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
         """Run a command, extending the hang deadline by its timeout."""
-        with _step(self.clock, timeout_s):
+        with _counting_as_progress(self.clock, timeout_s):
             return self.inner.run(host, command, timeout_s=timeout_s, stdin=stdin)
 
     def forget(self, host: str) -> None:
@@ -53,7 +53,7 @@ class MarkedGuests:
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         """Reboot a guest, extending the hang deadline by the timeout."""
-        with _step(self.clock, timeout_s):
+        with _counting_as_progress(self.clock, timeout_s):
             return self.inner.reboot(guest, timeout_s=timeout_s)
 
     def observe(self) -> Mapping[str, GuestFacts]:

@@ -68,7 +68,7 @@ class Rollback:
                 reverter.revert(self.site, plan)
             except Exception as error:  # even a bug must not stop the retries
                 wrong = f"; the undo failed with: {described(error)}"
-                self._write("fault.revert-failed", attempt=attempt, error=described(error))
+                self._try_write("fault.revert-failed", attempt=attempt, error=described(error))
                 if isinstance(error, Unreachable):
                     break
             else:
@@ -82,29 +82,31 @@ class Rollback:
         undone but the closing entry cannot be written.
         """
         named = {"fault": plan.fault, "target": plan.target}
-        last = self._proof(plan, reverter, wrong)
+        last = self._check_reverted(plan, reverter, wrong)
         for attempt in range(1, REVERT_ATTEMPTS + 1):
             if attempt > 1:
                 self.site.clock.sleep(REVERT_PAUSE_S)
-                last = self._proof(plan, reverter, self.send(plan, reverter))
-            self._write("fault.revert-tried", attempt=attempt, holds=last.holds, detail=last.detail)
+                last = self._check_reverted(plan, reverter, self.send(plan, reverter))
+            self._try_write(
+                "fault.revert-tried", attempt=attempt, holds=last.holds, detail=last.detail
+            )
             if last.holds:
                 break
             if attempt < REVERT_ATTEMPTS:
-                self._say(
+                self._try_show(
                     Note(
                         f"the revert is not confirmed yet, retrying: {last.detail}",
                         NoteKind.REVERT_PENDING,
                     )
                 )
-        self._say(last.detail)
+        self._try_show(last.detail)
         if not last.holds:
-            self._write("fault.revert-unproven", **named, reason=last.detail)
+            self._try_write("fault.revert-unproven", **named, reason=last.detail)
             return last
-        self._write("fault.revert-proven", **named, proof=last.detail)
+        self._try_write("fault.revert-proven", **named, proof=last.detail)
         return self.stand_down(plan, "reverted")
 
-    def _proof(self, plan: Plan, reverter: Reverter, wrong: str) -> Proof:
+    def _check_reverted(self, plan: Plan, reverter: Reverter, wrong: str) -> Proof:
         try:
             proof = reverter.prove_reverted(self.site, plan)
         except Exception as error:
@@ -123,7 +125,7 @@ class Rollback:
                 left = self.site.deadmen.disarm(plan.deadman)
             except Exception as error:
                 left = (f"unknown ({described(error)})",)
-            self._write("deadman.disarmed", id=plan.deadman.id, left=left)
+            self._try_write("deadman.disarmed", id=plan.deadman.id, left=left)
             if left:
                 where = plan.deadman.host
                 return Proof(
@@ -135,12 +137,12 @@ class Rollback:
         outcome = "was never injected" if how == "untouched" else "was reverted"
         return Proof(True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind")
 
-    def _write(self, step: str, **data: Any) -> None:
+    def _try_write(self, step: str, **data: Any) -> None:
         """Write a journal entry, ignoring errors so that the undo continues."""
         with suppress(JournalError):
             self.journal.write(step, **data)
 
-    def _say(self, text: str) -> None:
+    def _try_show(self, text: str) -> None:
         """Display a message, ignoring errors such as a closed terminal."""
         with suppress(Exception):
             self.note(text)
@@ -221,15 +223,15 @@ class Recovering:
         with locked if can_be_held(name, self.leases) else nullcontext():
             waiting = survey(self.drills, name, self.leases, since=since).open
             try:
-                return tuple(self._one(fault) for fault in waiting)
+                return tuple(self._recover_fault(fault) for fault in waiting)
             finally:
                 forget_closed(self.leases, name, since)
 
-    def _one(self, fault: OpenFault) -> Recovered:
+    def _recover_fault(self, fault: OpenFault) -> Recovered:
         """Revert one fault, unless an untrusted user registered it: an undo runs commands on the
         site's hosts.
         """
-        if not self._trusted(fault.listed_by):
+        if not self._is_trusted_user(fault.listed_by):
             drills = shlex.quote(str(fault.journal.parent.parent))
             why = (
                 f"this fault was registered by user id {fault.listed_by}, who is not you, root or "
@@ -238,23 +240,23 @@ class Recovering:
             )
             return Recovered(fault, Proof(False, why))
         with closing(PatientJournal(fault.journal.parent, self.site.clock)) as journal:
-            self._tell(f"reverting {fault.plan.fault} on {fault.plan.target}")
+            self._show_message(f"reverting {fault.plan.fault} on {fault.plan.target}")
             journal.write(PUT_BACK, fault=fault.plan.fault, target=fault.plan.target)
-            proof = self._unwound(fault.plan, journal)
+            proof = self._revert_plan(fault.plan, journal)
             journal.write("recover.ended", holds=proof.holds, detail=proof.detail)
         return Recovered(fault, proof, journal.lost)
 
-    def _trusted(self, user: int | None) -> bool:
+    def _is_trusted_user(self, user: int | None) -> bool:
         who = caller()
         return user in (None, 0, os.geteuid(), self.owner, who.uid if who else None)
 
-    def _tell(self, text: str) -> None:
+    def _show_message(self, text: str) -> None:
         with suppress(OSError):  # a closed pipe or terminal
             self.note(text)
 
-    def _unwound(self, plan: Plan, journal: Journal) -> Proof:
+    def _revert_plan(self, plan: Plan, journal: Journal) -> Proof:
         try:
-            return Rollback(self.site, journal, self._tell).revert(plan, reverter_of(plan))
+            return Rollback(self.site, journal, self._show_message).revert(plan, reverter_of(plan))
         except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
             return Proof(
                 False, f"the fault's plan in the journal lacks data needed to undo it ({error!r})"

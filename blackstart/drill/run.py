@@ -65,7 +65,7 @@ class Run:
         self._site = site
         self._terms = terms
         self._fault, self._plan = admitted.fault, admitted.plan
-        self._following = admitted.then
+        self._follow_ups = admitted.then
         self._before, self._watch = admitted.before, admitted.watch
         self._has_forecast = admitted.has_forecast
         self._log = log
@@ -76,9 +76,9 @@ class Run:
         self._withheld_s: float | None = None
         self._planned = False
         self._injecting = False
-        self._wrong: list[BaseException] = []
+        self._errors: list[BaseException] = []
         self._missing: tuple[str, ...] = ()
-        self._tether = ExitStack()
+        self._fault_context = ExitStack()
         self._consoles = Consoles(site, log, clock.inner)
 
     # -- the fault ------------------------------------------------------------------
@@ -90,10 +90,10 @@ class Run:
         with self._log.phase("arm", "recording the undo steps before injecting the fault"):
             self._planned = True
             self._log.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
-            self._tether.enter_context(self._clock.watching(*self._conditions(plan)))
+            self._fault_context.enter_context(self._clock.watching(*self._abort_conditions(plan)))
             self._clock.check()
         with self._log.phase("inject", f"{fault.name} {fault.target}"):
-            after = (down for _, later in self._following.planned for down in later.nodes_down)
+            after = (down for _, later in self._follow_ups.planned for down in later.nodes_down)
             self._consoles.record((*plan.nodes_down, *after))
             self._began_at = self._clock.monotonic()
             self._began_wall = self._clock.wall()
@@ -113,12 +113,12 @@ class Run:
             elif isinstance(proof, Stop):
                 self._log.write("fault.stopped", **named, stop_s=proof.stop_s)
 
-        then = ", ".join(f"{fault.name} {fault.target}" for fault, _ in self._following.planned)
+        then = ", ".join(f"{fault.name} {fault.target}" for fault, _ in self._follow_ups.planned)
         if proof.holds and then:
             with self._log.phase("follow", then):
-                self._following.inject(self._watch.session)
+                self._follow_ups.inject(self._watch.session)
 
-    def _conditions(self, plan: Plan) -> list[Condition]:
+    def _abort_conditions(self, plan: Plan) -> list[Condition]:
         """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
         conditions = [self._halted, self._recorded, self._consoles.aborts]
         # A cold start takes everything down on purpose, with the consent of every machine.
@@ -126,10 +126,10 @@ class Run:
         for name, declared in spared.items():
             conditions.append(MustStayUp(name, declared, self._watch.session, self._clock))
         if plan.deadman is not None:
-            conditions.append(self._arm(plan))
+            conditions.append(self._arm_deadman(plan))
         return conditions
 
-    def _arm(self, plan: Plan) -> Condition:
+    def _arm_deadman(self, plan: Plan) -> Condition:
         """Arm the dead-man timer, keep renewing it, and return a check for its firing."""
         deadman = plan.deadman
         assert deadman is not None
@@ -140,7 +140,7 @@ class Run:
         self._log.write("deadman.armed", id=deadman.id, lease_s=deadman.lease_s)
         clock = self._clock
         renewal = Renewal(self._site.deadmen, deadman, clock.inner, clock.is_hung)
-        self._tether.enter_context(self._site.every(renewal.period_s, renewal.renew))
+        self._fault_context.enter_context(self._site.every(renewal.period_s, renewal.renew))
 
         def fired() -> DrillAborted | None:
             trouble = renewal.trouble()
@@ -163,7 +163,7 @@ class Run:
             return
         if isinstance(self._fault, Healing):
             self._judge_healing(self._fault)
-        proof = self._lasted(self._plan)
+        proof = self._check_still_active(self._plan)
         if proof is None:
             return
         self._log.write("fault.lasted", holds=proof.holds, proof=proof.detail)
@@ -180,7 +180,7 @@ class Run:
             reason = f"the target did not recover by itself: {proof.detail}"
             self._log.failed(Reason.NOT_HEALED, self._fault.target, reason)
 
-    def _lasted(self, plan: Plan) -> Proof | None:
+    def _check_still_active(self, plan: Plan) -> Proof | None:
         """Check that the fault is still active; return ``None`` for one that ends by itself."""
         twice = replace(self._site, clock=TwoReadingsClock(self._clock))
         if isinstance(self._fault, Lasting):
@@ -191,17 +191,17 @@ class Run:
 
     def record_error(self, error: BaseException) -> None:
         """Store an error raised during the fault, to be reported after the undo is sent."""
-        self._wrong.append(error)
+        self._errors.append(error)
 
-    def _tell_wrong(self) -> None:
+    def _report_errors(self) -> None:
         """Turn the stored errors into judgements, so that the drill cannot pass."""
-        while self._wrong:
-            judgement = self._judged(self._wrong[0])
+        while self._errors:
+            judgement = self._judgement_for_error(self._errors[0])
             self._log.note(f"{judgement.name}: {judgement.reason}")
             self._log.judged(judgement)
-            del self._wrong[0]
+            del self._errors[0]
 
-    def _judged(self, error: BaseException) -> Judgement:
+    def _judgement_for_error(self, error: BaseException) -> Judgement:
         name, target, verdict = Reason.SCENARIO, self._fault.target, Verdict.UNPROVEN
         reason = f"{type(error).__name__}: {error}"
         if isinstance(error, AssertionError):
@@ -222,31 +222,31 @@ class Run:
         rollback = Rollback(self._site, log, log.note)
         # The dead-man timer is renewed until the end, but nothing may abort a revert.
         with self._clock.watching():
-            held_s = self._held_s(plan)
+            held_s = self._deliberate_downtime_s(plan)
             wrong = rollback.send(plan, self._fault) if self._injecting else ""
             if self._withheld_s is None:
                 self._withheld_s = held_s
                 log.write("fault.held", withheld_s=round(held_s, 3))
-            self._tell_wrong()
+            self._report_errors()
             # Restart stuck boots only now, when what they were missing may be back.
-            with self._clock.watching(self._restarted):
-                self._following.roll_back(rollback)
+            with self._clock.watching(self._restart_stuck_boots):
+                self._follow_ups.roll_back(rollback)
                 if not self._injecting:
                     proof = rollback.stand_down(plan, "untouched")
                 else:
                     with log.phase("revert", f"undo {plan.fault} on {plan.target}"):
                         proof = rollback.prove(plan, self._fault, wrong)
-        self._tether.close()
+        self._fault_context.close()
         self._planned = False
         if not proof.holds:
             reason = f"the revert could not be confirmed, so the fault stays open: {proof.detail}"
             log.failed(Reason.NOT_REVERTED, plan.target, reason)
 
-    def _restarted(self) -> None:
+    def _restart_stuck_boots(self) -> None:
         """Power-cycle machines stuck in boot. It runs as an abort condition but never aborts."""
         self._consoles.restart()
 
-    def _held_s(self, plan: Plan) -> float:
+    def _deliberate_downtime_s(self, plan: Plan) -> float:
         """Return the seconds of deliberate downtime, which budgets do not count."""
         if plan.reversibility is Reversibility.REVERSIBLE and self._injecting:
             return self._clock.monotonic() - self._began_at
@@ -304,10 +304,10 @@ class Run:
         try:
             if bit:
                 with self._clock.watching(self._halted):
-                    self._recover()
+                    self._wait_for_recovery()
         except DrillAborted as error:
             self.record_error(error)
-            self._tell_wrong()
+            self._report_errors()
             bit = False
         self._stop_probes()
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
@@ -317,16 +317,16 @@ class Run:
                 after = with_leases(self._site, self._log, after)
             self._log.save_facts("facts-after.json", after)
             if bit:
-                judging.judge(invariants, self._evidence(after))
-                self._judge_missing()
+                judging.judge(invariants, self._build_evidence(after))
+                self._judge_unrecovered()
             elif self._injecting:
-                judging.judge_harm(invariants, self._evidence(after))
+                judging.judge_harm(invariants, self._build_evidence(after))
         if bit and self._has_forecast:
             score_forecast(self._log)
         self.close()
         return tuple(self._log.verdicts)
 
-    def _judge_missing(self) -> None:
+    def _judge_unrecovered(self) -> None:
         """Report as unproven any subject that did not recover but failed no invariant."""
         if worst(item.verdict for item in self._log.verdicts) is Verdict.PASS:
             for name in self._missing:
@@ -336,17 +336,17 @@ class Run:
                     f"{name} had not been healthy for the full hold time when the drill stopped "
                     "waiting",
                 )
-        self._following.judge_unmet()
+        self._follow_ups.judge_unmet()
 
     def close(self) -> None:
         """Stop the timer renewals, probes and consoles, and write the final journal entry."""
-        self._tether.close()
+        self._fault_context.close()
         self._stop_probes()
         self._consoles.save()
-        self._tell_wrong()
+        self._report_errors()
         self._log.close()
 
-    def _recover(self) -> None:
+    def _wait_for_recovery(self) -> None:
         plan, clock = self._plan, self._clock
         counted_from = self._began_at + (self._withheld_s or 0.0)
         left = self._terms.budget_s - (clock.monotonic() - counted_from)
@@ -382,13 +382,13 @@ class Run:
             self._ended_at = self._clock.monotonic()
             self._watch.stop()
 
-    def _evidence(self, after: SiteFacts) -> Evidence:
+    def _build_evidence(self, after: SiteFacts) -> Evidence:
         plan = self._plan
         return Evidence(
             inventory=self._site.inventory,
             fault=plan.fault,
             target=plan.target,
-            blast_radius=(*plan.blast_radius, *self._following.blast_radius),
+            blast_radius=(*plan.blast_radius, *self._follow_ups.blast_radius),
             before=self._before,
             during=self._watch.series,
             after=after,
@@ -397,5 +397,5 @@ class Run:
             hold_s=self._site.inventory.hold,
             withheld_s=self._withheld_s or 0.0,
             later_s=plan.later_s,
-            rebooted=self._following.rebooted,
+            rebooted=self._follow_ups.rebooted,
         )

@@ -27,15 +27,15 @@ SHOWN = 8
 
 def is_invariant(value: object) -> TypeGuard[Invariant]:
     """Return whether a value is an invariant instance, that is, has a ``judge`` method."""
-    return _can(value, "judge")
+    return _has_method(value, "judge")
 
 
 def is_fault(value: object) -> TypeGuard[Fault]:
     """Return whether a value is a fault instance, that is, has an ``inject`` method."""
-    return _can(value, "inject")
+    return _has_method(value, "inject")
 
 
-def _can(value: object, method: str) -> bool:
+def _has_method(value: object, method: str) -> bool:
     return callable(getattr(value, method, None)) and not isinstance(value, type)
 
 
@@ -48,41 +48,41 @@ def wrong_invariants(given: Sequence[object], inventory: Inventory | None) -> It
         yield f"drill.recovers needs at least one invariant; write {FOR_EXAMPLE}"
     for value in given:
         if is_invariant(value):
-            yield from _undeclared(value, inventory) if inventory is not None else ()
+            yield from _undeclared_name_errors(value, inventory) if inventory is not None else ()
         elif is_fault(value):
             yield (
                 "drill.recovers was given a fault instead of an invariant; pass faults to "
                 "drill.fault(...)"
             )
         else:
-            yield _not_one(value, "an invariant", "drill.recovers")
+            yield _wrong_type_message(value, "an invariant", "drill.recovers")
 
 
-def _undeclared(invariant: object, inventory: Inventory) -> Iterator[str]:
+def _undeclared_name_errors(invariant: object, inventory: Inventory) -> Iterator[str]:
     """Yield a message for each name in a built-in invariant that the inventory lacks."""
     if not type(invariant).__module__.startswith("blackstart."):
         return
     for attribute, section in NAMES.items():
         name = getattr(invariant, attribute, None)
-        if name is not None and not _declares(inventory, section, name):
-            yield _unknown(name, section, inventory)
+        if name is not None and not _is_declared(inventory, section, name):
+            yield _unknown_name_message(name, section, inventory)
 
 
 def wrong_faults(given: Sequence[object], inventory: Inventory) -> Iterator[str]:
     """Yield a message, with a fix, for each invalid argument of ``drill.fault``."""
     for value in given:
         if is_fault(value):
-            yield from _wrong_target(value, inventory)
+            yield from _target_errors(value, inventory)
         elif is_invariant(value):
             yield (
                 "drill.fault was given an invariant instead of a fault; pass invariants to "
                 "drill.recovers(...) inside the block"
             )
         else:
-            yield _not_one(value, "a fault", "drill.fault")
+            yield _wrong_type_message(value, "a fault", "drill.fault")
 
 
-def _wrong_target(fault: object, inventory: Inventory) -> Iterator[str]:
+def _target_errors(fault: object, inventory: Inventory) -> Iterator[str]:
     """Yield a message if a registered fault's target is not in the inventory."""
     name, target = getattr(fault, "name", ""), getattr(fault, "target", None)
     if name not in faults():
@@ -91,15 +91,15 @@ def _wrong_target(fault: object, inventory: Inventory) -> Iterator[str]:
     if kind.takes_all_down:
         if target != inventory.site:
             yield f"the target of {name} must be the whole site, {inventory.site}, not {target!r}"
-    elif not any(_declares(inventory, section, target) for section in kind.applies_to):
-        yield f"{name}: {_unknown(target, kind.applies_to[0], inventory)}"
+    elif not any(_is_declared(inventory, section, target) for section in kind.applies_to):
+        yield f"{name}: {_unknown_name_message(target, kind.applies_to[0], inventory)}"
 
 
-def _declares(inventory: Inventory, section: str, name: object) -> bool:
+def _is_declared(inventory: Inventory, section: str, name: object) -> bool:
     return isinstance(name, str) and name in getattr(inventory, section)
 
 
-def _unknown(name: object, section: str, inventory: Inventory) -> str:
+def _unknown_name_message(name: object, section: str, inventory: Inventory) -> str:
     """Describe a name that an inventory section lacks, listing the most similar names first."""
     declared = list(getattr(inventory, section))
     kind = section.removesuffix("s")
@@ -117,7 +117,7 @@ def _unknown(name: object, section: str, inventory: Inventory) -> str:
     )
 
 
-def _not_one(value: object, kind: str, method: str) -> str:
+def _wrong_type_message(value: object, kind: str, method: str) -> str:
     """Explain why a value is not the invariant or fault that ``method`` expects."""
     name = getattr(value, "__name__", "")
     if callable(value) and name:
@@ -186,31 +186,31 @@ class Written:
 
 def blocks(function: Function) -> Iterator[Written]:
     """Yield every ``with ....fault(...)`` block of a function."""
-    waiting = list(_suites(function))
+    waiting = list(_nested_bodies(function))
     for statements in waiting:  # grows during the loop
         for number, statement in enumerate(statements, start=1):
-            if isinstance(statement, ast.With) and any(map(_is_fault, statement.items)):
+            if isinstance(statement, ast.With) and any(map(_is_fault_call, statement.items)):
                 yield Written(function, statement, statements[number:])
             if not isinstance(statement, Function | ast.ClassDef):
-                waiting += _suites(statement)
+                waiting += _nested_bodies(statement)
 
 
 def block_at(place: Place) -> Written | None:
     """Return the block whose ``fault`` call is at ``place``, or ``None`` if not in a ``with``."""
     function = place.function()
     for written in blocks(function) if function is not None else ():
-        for item in filter(_is_fault, written.block.items):
-            if place.line in _lines(item.context_expr):
+        for item in filter(_is_fault_call, written.block.items):
+            if place.line in _line_range(item.context_expr):
                 return written
     return None
 
 
-def _is_fault(item: ast.withitem) -> bool:
+def _is_fault_call(item: ast.withitem) -> bool:
     call = item.context_expr
     return isinstance(call, ast.Call) and getattr(call.func, "attr", None) == "fault"
 
 
-def _suites(statement: ast.AST) -> Iterator[list[ast.stmt]]:
+def _nested_bodies(statement: ast.AST) -> Iterator[list[ast.stmt]]:
     """Yield the statement lists nested in a statement: its body, ``else``, handlers and cases."""
     for _, value in ast.iter_fields(statement):
         if not isinstance(value, list) or not value:
@@ -221,7 +221,7 @@ def _suites(statement: ast.AST) -> Iterator[list[ast.stmt]]:
             yield from (part.body for part in value)
 
 
-def _lines(node: ast.expr) -> range:
+def _line_range(node: ast.expr) -> range:
     return range(node.lineno, (node.end_lineno or node.lineno) + 1)
 
 
@@ -260,8 +260,12 @@ class Foresight:
         body = self.written.block.body
         parts = [part for statement in body for part in ast.walk(statement)]
         calls = sum(isinstance(it, ast.Attribute) and it.attr == "recovers" for it in parts)
-        escapes = self._escapes(parts)
-        found = [*self._methods(parts), *self._body(body, sure=True), *self._late()]
+        escapes = self._may_declare_elsewhere(parts)
+        found = [
+            *self._lint_attributes(parts),
+            *self._lint_statements(body, sure=True),
+            *self._lint_calls_after_block(),
+        ]
         self.complete = self.complete and not escapes and calls == len(self.certain)
         if not (found or promised or calls or escapes):
             found.append((self.written.block.lineno, EMPTY))
@@ -270,9 +274,9 @@ class Foresight:
 
     def wrong_faults(self) -> Iterator[str]:
         """Yield the mistakes in the arguments of a ``drill.fault`` call that has not run."""
-        for item in filter(_is_fault, self.written.block.items):
+        for item in filter(_is_fault_call, self.written.block.items):
             if isinstance(item.context_expr, ast.Call):
-                values, wrong, _ = self._known(item.context_expr.args)
+                values, wrong, _ = self._evaluate_arguments(item.context_expr.args)
                 said = [said for _, said in wrong] + [*wrong_faults(values, self.inventory)]
                 at = shown_line(self.place.code.co_filename, item.context_expr.lineno)
                 yield from (f"{at}: {it}" for it in said)
@@ -283,7 +287,7 @@ class Foresight:
         except (Unknown, Mistake):
             return False
 
-    def _called(self, statement: ast.stmt) -> tuple[str, ast.Call] | None:
+    def _as_drill_call(self, statement: ast.stmt) -> tuple[str, ast.Call] | None:
         """Return the method name and call if the statement is just a call of a drill method."""
         call = statement.value if isinstance(statement, ast.Expr) else None
         if not isinstance(call, ast.Call) or not isinstance(call.func, ast.Attribute):
@@ -291,7 +295,7 @@ class Foresight:
         ours = call.func.attr in WITHIN and self._is_drill(call.func.value)
         return (call.func.attr, call) if ours else None
 
-    def _escapes(self, parts: Sequence[ast.AST]) -> bool:
+    def _may_declare_elsewhere(self, parts: Sequence[ast.AST]) -> bool:
         """Return whether code outside this block could declare invariants while it runs."""
         owners = {id(part.value) for part in parts if isinstance(part, ast.Attribute)}
         for part in parts:
@@ -307,7 +311,7 @@ class Foresight:
                 return True
         return False
 
-    def _methods(self, parts: Sequence[ast.AST]) -> Iterator[Problem]:
+    def _lint_attributes(self, parts: Sequence[ast.AST]) -> Iterator[Problem]:
         """Yield nested ``drill.fault`` calls and uses of attributes that a drill does not have."""
         fields = getattr(self.kind, "__dataclass_fields__", ())
         has = {name for name in (*dir(self.drill), *dir(self.kind), *fields) if name[0] != "_"}
@@ -323,44 +327,44 @@ class Foresight:
                     f"drill has no attribute {part.attr!r}; did you mean {' or '.join(similar)}?",
                 )
 
-    def _late(self) -> Iterator[Problem]:
+    def _lint_calls_after_block(self) -> Iterator[Problem]:
         """Yield the drill calls that come after the block but belong inside it."""
         for statement in self.written.after:
-            called = self._called(statement)
+            called = self._as_drill_call(statement)
             if called is not None:
                 yield statement.lineno, LATE.format(called[0])
             if isinstance(statement, ENDS):
                 return
 
-    def _body(self, body: Sequence[ast.stmt], *, sure: bool) -> Iterator[Problem]:
+    def _lint_statements(self, body: Sequence[ast.stmt], *, sure: bool) -> Iterator[Problem]:
         """Yield the problems in a list of statements, in order.
 
         If not ``sure``, the statements may not run, and only unconditional mistakes are reported.
         """
         for number, statement in enumerate(body, start=1):
             if sure and isinstance(statement, SIMPLE):
-                yield from self._undefined(statement)
-            if isinstance(statement, ast.Expr) and self._runs_nothing(statement.value):
+                yield from self._lint_undefined_names(statement)
+            if isinstance(statement, ast.Expr) and self._is_never_executed(statement.value):
                 yield statement.lineno, IDLE
-            called = self._called(statement)
+            called = self._as_drill_call(statement)
             if called is not None:
-                yield from self._call(*called, sure=sure)
+                yield from self._lint_call(*called, sure=sure)
             elif isinstance(statement, ast.Assign) and sure:
                 self._values.assign(statement)
             elif not isinstance(statement, ast.Pass):
                 self._values.ran = True
                 self._values.forget(statement)
                 if not isinstance(statement, Function | ast.ClassDef):
-                    for suite in _suites(statement):
-                        yield from self._body(suite, sure=False)
+                    for suite in _nested_bodies(statement):
+                        yield from self._lint_statements(suite, sure=False)
             if isinstance(statement, ENDS):
                 for later in body[number:]:
-                    called = self._called(later)
+                    called = self._as_drill_call(later)
                     if called is not None:
                         yield later.lineno, f"drill.{called[0]} is never reached; move it up"
                 return
 
-    def _runs_nothing(self, value: ast.expr) -> bool:
+    def _is_never_executed(self, value: ast.expr) -> bool:
         """Return whether an expression looks like a call but is lazy, such as a bare generator."""
         parts = [it for it in ast.walk(value) if isinstance(it, ast.Attribute)]
         ours = any(part.attr in WITHIN and self._is_drill(part.value) for part in parts)
@@ -374,7 +378,7 @@ class Foresight:
             return bool(called.__code__.co_flags & LAZY)
         return ours and (called is map or called is filter)
 
-    def _undefined(self, statement: ast.stmt) -> Iterator[Problem]:
+    def _lint_undefined_names(self, statement: ast.stmt) -> Iterator[Problem]:
         """Yield a problem for each undefined name in a statement."""
         for part in ast.walk(statement):
             if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load):
@@ -385,7 +389,7 @@ class Foresight:
                 except Mistake as error:
                     yield part.lineno, str(error)
 
-    def _call(self, method: str, call: ast.Call, *, sure: bool) -> Iterator[Problem]:
+    def _lint_call(self, method: str, call: ast.Call, *, sure: bool) -> Iterator[Problem]:
         """Yield the problems with the arguments of one call of a drill method."""
         words = {item.arg or "": item.value for item in call.keywords}
         several = any(isinstance(item, ast.Starred) for item in call.args)
@@ -399,17 +403,17 @@ class Foresight:
             yield call.lineno, f"drill.{method}: {error}"
             return
         if method == "recovers":
-            yield from self._recovers(call, sure=sure)
+            yield from self._lint_recovers_call(call, sure=sure)
         for name, why_not in (("over", not_a_question), ("seconds", not_seconds)):
-            values, wrong, _ = self._known([given[name]] if name in given else [])
+            values, wrong, _ = self._evaluate_arguments([given[name]] if name in given else [])
             yield from wrong if sure else ()
             yield from ((call.lineno, said) for it in values if (said := why_not(it)))
         self._values.ran = self._values.ran or method == "hold_until"
 
-    def _recovers(self, call: ast.Call, *, sure: bool) -> Iterator[Problem]:
-        values, wrong, whole = self._known(call.args)
+    def _lint_recovers_call(self, call: ast.Call, *, sure: bool) -> Iterator[Problem]:
+        values, wrong, whole = self._evaluate_arguments(call.args)
         if sure:
-            self.certain.append(_lines(call))
+            self.certain.append(_line_range(call))
             self.invariants += filter(is_invariant, values)
             yield from wrong
         self.complete = self.complete and whole
@@ -417,7 +421,9 @@ class Foresight:
             found = wrong_invariants(values, self.inventory if sure else None)
             yield from ((call.lineno, said) for said in found)
 
-    def _known(self, nodes: Sequence[ast.expr]) -> tuple[list[object], list[Problem], bool]:
+    def _evaluate_arguments(
+        self, nodes: Sequence[ast.expr]
+    ) -> tuple[list[object], list[Problem], bool]:
         """Evaluate arguments; return their values and problems, and whether all were evaluated."""
         values: list[object] = []
         wrong: list[Problem] = []

@@ -35,21 +35,21 @@ FIXED = (*PLAIN, FunctionType, BuiltinFunctionType, ModuleType, type)
 COMPREHENSIONS = (ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
-_read: dict[str, ast.Module | None] = {}
+_parsed_files: dict[str, ast.Module | None] = {}
 
 
 def read(file: str) -> ast.Module | None:
     """Parse a source file and cache the tree, since the file may be edited while drills run."""
     try:
-        _read[file] = ast.parse(Path(file).read_bytes())
+        _parsed_files[file] = ast.parse(Path(file).read_bytes())
     except (OSError, ValueError, SyntaxError):
-        _read[file] = None
-    return _read[file]
+        _parsed_files[file] = None
+    return _parsed_files[file]
 
 
 def hides(file: str, name: str) -> int:
     """Return the line of a test that a later one of the same name shadows, or 0."""
-    tree = _read.get(file)
+    tree = _parsed_files.get(file)
     for part in ast.walk(tree) if tree is not None else ():
         suite = part.body if isinstance(part, ast.Module | ast.ClassDef) else []
         lines = [it.lineno for it in suite if isinstance(it, Function) and it.name == name]
@@ -77,7 +77,7 @@ class Place:
     def function(self) -> Function | None:
         """Return the function's syntax tree, or ``None`` if its source cannot be read."""
         file = self.code.co_filename
-        tree = _read[file] if file in _read else read(file)
+        tree = _parsed_files[file] if file in _parsed_files else read(file)
         for node in ast.walk(tree) if tree is not None else ():
             if isinstance(node, Function):
                 first = min([node.lineno, *(mark.lineno for mark in node.decorator_list)])
@@ -137,11 +137,11 @@ class Values:
             case ast.Constant():
                 return node.value
             case ast.Name():
-                return self._name(node.id)
+                return self._evaluate_name(node.id)
             case ast.Attribute():
-                return self._attribute(self.of(node.value), node.attr)
+                return self._evaluate_attribute(self.of(node.value), node.attr)
             case ast.Call():
-                return self._call(node)
+                return self._evaluate_call(node)
             case ast.Tuple():
                 return tuple(self.all_of(node.elts))
             case ast.List():
@@ -188,7 +188,7 @@ class Values:
         self.meanwhile |= names
         self.known = {name: value for name, value in self.known.items() if name not in names}
 
-    def _name(self, name: str) -> object:
+    def _evaluate_name(self, name: str) -> object:
         names = self.known if name in self.meanwhile else self.place.names
         if name in names:
             value = names[name]
@@ -203,7 +203,7 @@ class Values:
             raise Unknown
         raise Mistake(f"the name {name!r} is not defined; import it or fix the spelling")
 
-    def _attribute(self, owner: object, name: str) -> object:
+    def _evaluate_attribute(self, owner: object, name: str) -> object:
         if owner is self.drill:
             if name == "inventory":
                 return self.inventory
@@ -219,7 +219,7 @@ class Values:
             return getattr(owner, name)
         raise Unknown
 
-    def _call(self, node: ast.Call) -> object:
+    def _evaluate_call(self, node: ast.Call) -> object:
         makes = self.of(node.func)
         if not isinstance(makes, FunctionType) or not makes.__module__.startswith(MAKERS):
             raise Unknown

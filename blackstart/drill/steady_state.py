@@ -52,23 +52,25 @@ class RecoveryWait:
     deadlines: Mapping[str, float] = field(default_factory=dict)
     remind: Callable[[str], None] = lambda _: None
     _lost: Mapping[str, str] = field(default_factory=dict)
-    _said: str = ""
-    _looked_at: float | None = None
+    _last_status: str = ""
+    _refreshed_at: float | None = None
 
     def run(self, bound_s: float) -> Recovery:
         """Wait for recovery for at most ``bound_s`` seconds, and return what did not recover."""
         clock = self.site.clock
         deadline = clock.monotonic() + bound_s
         while True:
-            self._look_for_lost_guests()
-            missing = self._missing()
+            self._refresh_lost_guests()
+            missing = self._unrecovered_subjects()
             waiting = [name for name in missing if self._may_still_return(name)]
             if not waiting:
                 return Recovery(missing, self._lost)
-            self._tell(waiting)
+            self._report_progress(waiting)
             if clock.monotonic() >= deadline:
-                return Recovery(self._missing(), self._lost)
-            nearly = all(self._has_held(name, self.hold_s - NEARLY_S) for name in waiting)
+                return Recovery(self._unrecovered_subjects(), self._lost)
+            nearly = all(
+                self._has_been_healthy_for(name, self.hold_s - NEARLY_S) for name in waiting
+            )
             clock.sleep(self.site.poll_s if nearly else POLL_S)
 
     def _may_still_return(self, subject: str) -> bool:
@@ -77,28 +79,28 @@ class RecoveryWait:
         deadline = self.deadlines.get(subject)
         return deadline is None or self.site.clock.monotonic() < deadline
 
-    def _missing(self) -> tuple[str, ...]:
+    def _unrecovered_subjects(self) -> tuple[str, ...]:
         subjects = sorted(self.probes.subjects())
-        return tuple(name for name in subjects if not self._has_held(name, self.hold_s))
+        return tuple(name for name in subjects if not self._has_been_healthy_for(name, self.hold_s))
 
-    def _has_held(self, subject: str, seconds: float) -> bool:
+    def _has_been_healthy_for(self, subject: str, seconds: float) -> bool:
         held = self.probes.held(subject)
         return held is not None and held >= seconds
 
-    def _look_for_lost_guests(self) -> None:
+    def _refresh_lost_guests(self) -> None:
         now = self.site.clock.monotonic()
-        if self._looked_at is not None and now - self._looked_at < TERMINAL_POLL_S:
+        if self._refreshed_at is not None and now - self._refreshed_at < TERMINAL_POLL_S:
             return
-        self._looked_at = now
+        self._refreshed_at = now
         self._lost = self.lost_guests()
 
-    def _tell(self, waiting: list[str]) -> None:
+    def _report_progress(self, waiting: list[str]) -> None:
         subjects = self.probes.subjects()
         down = {name for name in subjects if self.probes.held(name) is None}
         awaited = ", ".join(name for name in waiting if name in down)
         said = awaited or f"all of them to stay healthy for {self.hold_s:.0f} s"
-        show = self.remind if said == self._said else self.progress
-        self._said = said
+        show = self.remind if said == self._last_status else self.progress
+        self._last_status = said
         text = (
             f"{len(subjects) - len(down)} of {len(subjects)} probed targets respond; waiting for "
             f"{said}"

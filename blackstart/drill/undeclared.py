@@ -48,13 +48,13 @@ def with_all_guests(site: Site, plan: Plan) -> Plan:
     for action in plan.undo:
         if isinstance(action, StartGuest):
             declared = declared_guest(inventory, undo_host(plan), action.vmid)
-            radius.append(declared or _called(action.vmid))
+            radius.append(declared or _undeclared_guest_label(action.vmid))
     for node in with_guest_lists(inventory, plan.nodes_down):
         guests = running_guests(site, node)
         refuse_transient_guests(node, guests)
         for guest in guests:
             declared = declared_guest(inventory, node, *guest.ids)
-            radius.append(declared or _called(guest.id, guest.name))
+            radius.append(declared or _undeclared_guest_label(guest.id, guest.name))
             unknown += [] if declared else [f"{node}/{guest.id}"]
     prior = {**plan.prior, UNDECLARED: unknown} if unknown else plan.prior
     return replace(plan, blast_radius=tuple(dict.fromkeys(radius)), prior=prior)
@@ -65,7 +65,10 @@ def before_the_fault(inventory: Inventory, facts: SiteFacts, plans: Iterable[Pla
     found = {key for plan in plans for key in plan.prior.get(UNDECLARED, ())}
     # The guests of other nodes must survive, too.
     found |= {key for key, it in facts.undeclared_guests.items() if it.status.value == "running"}
-    seen = {key: Observed[str](value=RUNS, source=_asked(inventory, key)) for key in sorted(found)}
+    seen = {
+        key: Observed[str](value=RUNS, source=_guest_list_source(inventory, key))
+        for key in sorted(found)
+    }
     return facts.model_copy(update={"undeclared": seen})
 
 
@@ -73,7 +76,7 @@ def after_the_fault(site: Site, before: SiteFacts, after: SiteFacts) -> SiteFact
     """Return ``after`` with the current state of the undeclared guests that ran before."""
     if not before.undeclared:
         return after
-    return after.model_copy(update={"undeclared": _look(site, before.undeclared)})
+    return after.model_copy(update={"undeclared": _read_guest_states(site, before.undeclared)})
 
 
 def wait_for_undeclared(
@@ -88,14 +91,18 @@ def wait_for_undeclared(
         return
 
     def look() -> bool | None:
-        down = [key for key, it in _look(site, before.undeclared).items() if it.value == DOWN]
+        down = [
+            key
+            for key, it in _read_guest_states(site, before.undeclared).items()
+            if it.value == DOWN
+        ]
         if down:
             tell(f"undeclared guests to start again: {', '.join(down)}")
-        nodes = dict.fromkeys(_parts(key)[0] for key in down)
-        if any(_starts_guests(site, node, before.taken_at) for node in nodes):
+        nodes = dict.fromkeys(_split_guest_key(key)[0] for key in down)
+        if any(_is_starting_guests(site, node, before.taken_at) for node in nodes):
             return None
         comes_later = left_to_high_availability(site)
-        return None if any(comes_later(*_parts(key)) for key in down) else True
+        return None if any(comes_later(*_split_guest_key(key)) for key in down) else True
 
     def booted() -> bool | None:
         late = _still_booting(before, site.facts())
@@ -120,7 +127,7 @@ def _still_booting(before: SiteFacts, now: SiteFacts) -> list[str]:
     ]
 
 
-def _starts_guests(site: Site, node: str, since_wall: float) -> bool:
+def _is_starting_guests(site: Site, node: str, since_wall: float) -> bool:
     """Return whether a node is still starting its guests; assume so if its API is down."""
     try:
         return not site.guests.starts_finished(node, since_wall)
@@ -128,7 +135,7 @@ def _starts_guests(site: Site, node: str, since_wall: float) -> bool:
         return True
 
 
-def _look(site: Site, keys: Iterable[str]) -> Mapping[str, Observed[str]]:
+def _read_guest_states(site: Site, keys: Iterable[str]) -> Mapping[str, Observed[str]]:
     """Return whether each guest runs on any node of its cluster, since HA may have moved it."""
     inventory = site.inventory
     running: set[tuple[str, str]] = set()
@@ -142,7 +149,7 @@ def _look(site: Site, keys: Iterable[str]) -> Mapping[str, Observed[str]]:
             silent.setdefault(where, []).append(str(error))
 
     def state(key: str) -> Observed[str]:
-        (node, guest), source = _parts(key), _asked(inventory, key)
+        (node, guest), source = _split_guest_key(key), _guest_list_source(inventory, key)
         where = realm(inventory, node)
         if (where, guest) in running:
             return Observed[str](value=RUNS, source=source)
@@ -153,16 +160,16 @@ def _look(site: Site, keys: Iterable[str]) -> Mapping[str, Observed[str]]:
     return {key: state(key) for key in keys}
 
 
-def _parts(key: str) -> tuple[str, str]:
+def _split_guest_key(key: str) -> tuple[str, str]:
     """Split a ``NODE/ID`` key into the node and the guest id."""
     node, _, guest = key.partition("/")
     return node, guest
 
 
-def _asked(inventory: Inventory, key: str) -> str:
-    return hypervisor_of(inventory, _parts(key)[0]).asked
+def _guest_list_source(inventory: Inventory, key: str) -> str:
+    return hypervisor_of(inventory, _split_guest_key(key)[0]).asked
 
 
-def _called(guest: GuestId, name: str = "") -> str:
+def _undeclared_guest_label(guest: GuestId, name: str = "") -> str:
     named = f" {name}" if name not in ("", guest) else ""
     return f"undeclared guest {guest}{named}"

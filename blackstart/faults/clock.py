@@ -93,17 +93,17 @@ class ClockStep(HostFault):
 
     def prior(self, site: Site) -> Mapping[str, Any]:
         """Record the host's boot time according to its clock before the fault."""
-        return {"booted_at": self._booted_at(site)}
+        return {"booted_at": self._read_boot_time(site)}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm that the host's apparent boot time has moved by the size of the step."""
-        by_s = self._booted_at(site) - float(plan.prior["booted_at"])
+        by_s = self._read_boot_time(site) - float(plan.prior["booted_at"])
         said = (
             f"the clock of {self.target} is {abs(by_s):.0f} s {'ahead' if by_s >= 0 else 'behind'}"
         )
         return Proof(abs(by_s - self.by_s) <= CLOSE_S, said)
 
-    def _booted_at(self, site: Site) -> float:
+    def _read_boot_time(self, site: Site) -> float:
         result = site.runner.run(self.target, BOOTED_AT, timeout_s=LOOK_TIMEOUT_S)
         try:
             return float(result.stdout)

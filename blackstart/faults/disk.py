@@ -88,7 +88,7 @@ class DiskFill(HostFault):
 
     def changes(self, site: Site) -> tuple[Change, ...]:
         """Return the step that creates the filler. Raises ``Rejected`` if already that full."""
-        used_mib, free_mib = self._space(site)
+        used_mib, free_mib = self._read_space_mib(site)
         missing_mib = round(self.share * (used_mib + free_mib)) - used_mib
         if missing_mib < 1:
             raise Rejected(
@@ -102,19 +102,19 @@ class DiskFill(HostFault):
 
     def prior(self, site: Site) -> Mapping[str, Any]:
         """Record the free space before the fault."""
-        return {"free_mib": self._space(site)[1]}
+        return {"free_mib": self._read_space_mib(site)[1]}
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm that free space has dropped; not all file systems reserve empty blocks."""
         (fill,) = plan.parameters["changes"]
-        before_mib, (_, free_mib) = int(plan.prior["free_mib"]), self._space(site)
+        before_mib, (_, free_mib) = int(plan.prior["free_mib"]), self._read_space_mib(site)
         said = (
             f"{self.target}: free space in {self.directory} went from {before_mib} MiB to "
             f"{free_mib} MiB"
         )
         return Proof(before_mib - free_mib >= LEAST_SEEN * int(fill["mib"]), said)
 
-    def _space(self, site: Site) -> tuple[int, int]:
+    def _read_space_mib(self, site: Site) -> tuple[int, int]:
         """Return the used and free space in MiB. Raises ``DriverError``."""
         result = site.runner.run(self.target, space(self.directory), timeout_s=LOOK_TIMEOUT_S)
         figures = result.stdout.split()[-2:]

@@ -95,7 +95,7 @@ class GuestStop(HostFault):
 
         Raises ``DriverError`` if a command fails or the timer has fired.
         """
-        for again in _redeployments(plan):
+        for again in _redeploy_actions(plan):
             if plan.deadman is None:
                 raise Rejected(
                     f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
@@ -136,9 +136,9 @@ class GuestStop(HostFault):
         proof = PlannedUndo.prove_reverted(self, site, replace(plan, undo=ours))
         if not proof.holds:
             return proof
-        lost = _redeployments(plan)
+        lost = _redeploy_actions(plan)
         for action in lost:
-            if not self._redeployed(site, plan, action):
+            if not self._wait_for_redeploy(site, plan, action):
                 by_person = by_hand(site.inventory, self.target, action.by_hand())
                 return Proof(
                     False,
@@ -149,14 +149,14 @@ class GuestStop(HostFault):
         healed = f"; {self.wipe} was redeployed without help from the drill" if lost else ""
         return Proof(True, f"{proof.detail}{healed}")
 
-    def _redeployed(self, site: Site, plan: Plan, action: Redeploy) -> bool:
+    def _wait_for_redeploy(self, site: Site, plan: Plan, action: Redeploy) -> bool:
         def running() -> Proof:
-            return Proof(self._holds(site, plan, action.proof(), action), action.kind)
+            return Proof(self._test_succeeds(site, plan, action.proof(), action), action.kind)
 
         return until(site, running, bound_s=REDEPLOY_S).holds
 
 
-def _redeployments(plan: Plan) -> tuple[Redeploy, ...]:
+def _redeploy_actions(plan: Plan) -> tuple[Redeploy, ...]:
     return tuple(action for action in plan.undo if isinstance(action, Redeploy))
 
 

@@ -43,7 +43,7 @@ class BootImageSync(PlannedUndo):
         Raises ``Rejected`` if the target is not the MAAS guest, an import is already running, or
         the hypervisor's sshd could be killed. Raises ``DriverError`` if MAAS does not respond.
         """
-        declared, images = site.inventory.maas, _images(site)
+        declared, images = site.inventory.maas, _require_image_driver(site)
         if declared is None or declared.guest != self.target:
             raise Rejected(
                 f"the inventory does not declare {self.target} as the guest that runs MAAS"
@@ -88,14 +88,14 @@ class BootImageSync(PlannedUndo):
                 f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
             )
         site.deadmen.renew(plan.deadman)
-        _images(site).start_import()
+        _require_image_driver(site).start_import()
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm the import by MAAS's status, an incomplete image, or an OOM kill of its guest."""
 
         def began() -> Proof:
             details = []
-            for sign in (self._killed, self._says):
+            for sign in (self._check_oom_kill, self._check_maas_reports_import):
                 try:
                     holds, detail = sign(site, plan)
                 except DriverError as error:
@@ -109,7 +109,7 @@ class BootImageSync(PlannedUndo):
             site, began, bound_s=BITE_S, otherwise=f"no image import started within {BITE_S:.0f} s"
         )
 
-    def _killed(self, site: Site, plan: Plan) -> tuple[bool, str]:
+    def _check_oom_kill(self, site: Site, plan: Plan) -> tuple[bool, str]:
         node = site.inventory.guests[self.target].node
         kernel = look_at_kernel(site, node)
         if kernel.boot_id != plan.prior["boot_id"]:
@@ -121,8 +121,8 @@ class BootImageSync(PlannedUndo):
             return False, f"the kernel of {node} killed no guest"
         return True, f"the kernel of {node} killed {self.target}: {line}"
 
-    def _says(self, site: Site, plan: Plan) -> tuple[bool, str]:
-        images = _images(site)
+    def _check_maas_reports_import(self, site: Site, plan: Plan) -> tuple[bool, str]:
+        images = _require_image_driver(site)
         if images.importing() or images.last_import() > plan.prior["last_import"]:
             return True, "MAAS reports an image import"
         fresh = sorted({*images.incomplete()} - {*plan.prior["incomplete"]})
@@ -138,7 +138,7 @@ class BootImageSync(PlannedUndo):
         """
         super().revert(site, plan)
         try:
-            _images(site).stop_import()
+            _require_image_driver(site).stop_import()
         except DriverError:
             return
 
@@ -155,8 +155,8 @@ class BootImageSync(PlannedUndo):
 
         def ended() -> Proof:
             try:
-                _images(site).stop_import()
-                if _images(site).importing():
+                _require_image_driver(site).stop_import()
+                if _require_image_driver(site).importing():
                     return Proof(False, "MAAS is still importing images")
             except DriverError as error:
                 if not quiet():
@@ -175,7 +175,7 @@ class Quiet:
 
     site: Site
     guest: str
-    _most: int = 0
+    _peak_memory: int = 0
     _grew_at: float | None = field(default=None)
 
     def __call__(self) -> bool:
@@ -185,8 +185,8 @@ class Quiet:
         except DriverError:
             return False
         now = self.site.clock.monotonic()
-        if self._grew_at is None or vitals.memory > self._most + MIB:
-            self._most, self._grew_at = vitals.memory, now
+        if self._grew_at is None or vitals.memory > self._peak_memory + MIB:
+            self._peak_memory, self._grew_at = vitals.memory, now
         return not vitals.running or now - self._grew_at >= QUIET_S
 
 
@@ -207,7 +207,7 @@ class ImportEnd:
 
     def __call__(self) -> bool:
         """Poll once, and return ``False`` if MAAS or the hypervisor does not respond."""
-        quiet, images = self._quiet(), _images(self.site)
+        quiet, images = self._quiet(), _require_image_driver(self.site)
         try:
             if not self.site.guests.vitals(self.plan.target).running:
                 return True
@@ -217,7 +217,7 @@ class ImportEnd:
             return False
 
 
-def _images(site: Site) -> ImageSync:
+def _require_image_driver(site: Site) -> ImageSync:
     if site.images is None:
         raise Rejected("the inventory declares no MAAS (`maas:`)")
     return site.images

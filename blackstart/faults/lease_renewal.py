@@ -76,14 +76,14 @@ def read_lease(site: Site, guest: str, said: str) -> Lease | None:
             for card in json.loads(text)
             if str(card.get("address", "")).lower() == mac
             for item in card["addr_info"]
-            if _ends(item)
+            if _is_expiring_ipv4(item)
         ]
     except (KeyError, TypeError, ValueError) as error:
         raise Rejected(f"the addresses of {guest} could not be read: {said[:80]!r}") from error
     return max(held, key=lambda lease: lease.ends_at, default=None)
 
 
-def _ends(item: dict[str, Any]) -> bool:
+def _is_expiring_ipv4(item: dict[str, Any]) -> bool:
     return item.get("family") == "inet" and int(item["valid_life_time"]) < FOR_EVER
 
 
@@ -118,7 +118,7 @@ class LeaseRenewal:
 
     target: str
     name: str = "lease-renewal"
-    _held: Lease | None = field(default=None, init=False, repr=False)
+    _lease_at_injection: Lease | None = field(default=None, init=False, repr=False)
     """The lease at the moment of injection; the guest may have renewed since the plan."""
 
     def plan(self, site: Site) -> Plan:
@@ -139,8 +139,8 @@ class LeaseRenewal:
                 f"{self.target} has no DHCP lease to renew: no address on {guest.mac} has a "
                 "limited lifetime"
             )
-        unit = _client_of(site, self.target, held)
-        command = _asking(unit, held.device)
+        unit = _find_dhcp_client_unit(site, self.target, held)
+        command = _renew_command(unit, held.device)
         servers = inventory.dhcp
         budgets = [server.budget for server in servers.values()]
         return Plan(
@@ -180,7 +180,7 @@ class LeaseRenewal:
                 f"{self.target}: the command to renew the DHCP lease failed: "
                 f"{result.stderr.strip()}"
             )
-        self._held = read_lease(site, self.target, result.stdout)
+        self._lease_at_injection = read_lease(site, self.target, result.stdout)
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm that the lease now expires later, or that the hypervisor sees a new address.
@@ -194,10 +194,10 @@ class LeaseRenewal:
             nonlocal outside
             outside = None
             try:
-                return self._from_within(site, plan)
+                return self._confirm_over_ssh(site, plan)
             except DriverError as error:
                 site.runner.forget(self.target)
-                outside = self._from_outside(site, plan)
+                outside = self._confirm_via_hypervisor(site, plan)
                 return outside if outside and outside.holds else Proof(False, str(error))
 
         late = f"{self.target} got no new DHCP lease within {bound_s:.0f} s"
@@ -206,7 +206,7 @@ class LeaseRenewal:
             return Proof(True, f"{outside.detail} after {bound_s:.0f} s")
         return proof
 
-    def _from_within(self, site: Site, plan: Plan) -> Proof:
+    def _confirm_over_ssh(self, site: Site, plan: Plan) -> Proof:
         """Confirm the renewal over ssh. Raises ``DriverError``."""
         unit, before = str(plan.parameters["unit"]), str(plan.prior["invocation"])
         if unit not in RENEWS and invocation(site, self.target, unit) == before:
@@ -214,13 +214,17 @@ class LeaseRenewal:
         held = look_at_lease(site, self.target)
         if held is None:
             return Proof(False, f"{unit} was asked to renew and has no lease yet")
-        ended_at = self._held.ends_at if self._held else float(plan.prior["ends_at"])
+        ended_at = (
+            self._lease_at_injection.ends_at
+            if self._lease_at_injection
+            else float(plan.prior["ends_at"])
+        )
         if held.address == plan.prior["address"] and held.ends_at < ended_at + MOVED_S:
             return Proof(False, f"{unit} was asked to renew but still has its old lease")
         said = f"{self.target} renewed its lease: {held.address} for {held.left_s:.0f} s"
         return Proof(True, f"{said} ({unit})")
 
-    def _from_outside(self, site: Site, plan: Plan) -> Proof | None:
+    def _confirm_via_hypervisor(self, site: Site, plan: Plan) -> Proof | None:
         """Check the renewal through the hypervisor; return ``None`` if it shows no change.
 
         A new address confirms the renewal. No address confirms it only at the timeout.
@@ -228,7 +232,7 @@ class LeaseRenewal:
         seen = site.guests.observe()[self.target].interfaces
         if seen.value is None:
             return None
-        addresses = _of_card(seen.value, site.inventory.guests[self.target].mac)
+        addresses = _addresses_of_mac(seen.value, site.inventory.guests[self.target].mac)
         said = (
             f"{self.target} requested a new lease and now has "
             f"{', '.join(addresses) or 'no address'}"
@@ -253,7 +257,9 @@ class LeaseRenewal:
             except (Unreachable, TimedOut) as error:  # ssh fails if the address changed
                 site.runner.forget(self.target)
                 cards = site.guests.observe()[self.target].interfaces
-                addresses = _of_card(cards.value or {}, site.inventory.guests[self.target].mac)
+                addresses = _addresses_of_mac(
+                    cards.value or {}, site.inventory.guests[self.target].mac
+                )
                 if not addresses:
                     return Proof(False, str(error))
                 return Proof(True, f"{self.target} has {', '.join(addresses)} ({cards.source})")
@@ -262,7 +268,7 @@ class LeaseRenewal:
         return until(site, has_address, bound_s=bound_s, otherwise=late)
 
 
-def _client_of(site: Site, guest: str, held: Lease) -> str:
+def _find_dhcp_client_unit(site: Site, guest: str, held: Lease) -> str:
     """Return the unit that manages the lease. Raises ``Rejected`` if restarting it is unsafe."""
     units: tuple[str, ...] = DHCP_CLIENT
     managed = f"networkctl --no-legend list {shlex.quote(held.device)} | grep -q configur"
@@ -282,12 +288,12 @@ def _client_of(site: Site, guest: str, held: Lease) -> str:
     return unit
 
 
-def _asking(unit: str, device: str) -> str:
+def _renew_command(unit: str, device: str) -> str:
     renews = RENEWS.get(unit)
     return f"{renews} {shlex.quote(device)}" if renews else RestartUnit(unit=unit).command()
 
 
-def _of_card(interfaces: dict[str, Any], mac: str) -> tuple[str, ...]:
+def _addresses_of_mac(interfaces: dict[str, Any], mac: str) -> tuple[str, ...]:
     found = [item for key, items in interfaces.items() if key.lower() == mac for item in items]
     return tuple(str(address).partition("/")[0] for address in found)
 

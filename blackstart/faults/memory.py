@@ -358,11 +358,11 @@ def look_at_kernel(site: Site, host: str) -> Kernel:
     if len(lines) < 2 or not lines[-1].partition(" ")[0].isdigit():
         raise Rejected(f"the kernel log of {host} could not be read: {result.stderr.strip()}")
     # The newest record is printed twice: it may be a kill itself.
-    kills = {match[1]: _kill(match) for line in lines[1:] if (match := _KILL.match(line))}
+    kills = {match[1]: _parse_kill(match) for line in lines[1:] if (match := _KILL.match(line))}
     return Kernel(lines[0], int(lines[-1].partition(" ")[0]), tuple(kills.values()))
 
 
-def _kill(match: re.Match[str]) -> Kill:
+def _parse_kill(match: re.Match[str]) -> Kill:
     return Kill(int(match[1]), killed_guest(match[2]), match[3], match[2])
 
 
@@ -399,7 +399,7 @@ LEAST_SEEN = 0.8
 """The share of the filler's size by which MemAvailable must drop; other processes allocate too."""
 
 
-class _Filling(HostFault):
+class _MemoryFault(HostFault):
     """Base class of the memory faults, which fill a tmpfs and require a protected sshd."""
 
     @abstractmethod
@@ -437,7 +437,7 @@ class _Filling(HostFault):
 
 
 @dataclass(frozen=True)
-class MemoryUntilOom(_Filling):
+class MemoryUntilOom(_MemoryFault):
     """Fill a hypervisor's memory until its kernel kills a guest."""
 
     target: str
@@ -485,7 +485,7 @@ class MemoryUntilOom(_Filling):
         If something else kills a guest, the wait ends at once so that no more are killed.
         """
         (fill,) = plan.parameters["changes"]
-        bound_s = _bound_s(int(fill["mib"]))
+        bound_s = _fill_timeout_s(int(fill["mib"]))
         gone = False
 
         def killed() -> Proof:
@@ -495,13 +495,13 @@ class MemoryUntilOom(_Filling):
                 if kernel.boot_id != plan.prior["boot_id"]:
                     return Final(False, f"{self.target} has rebooted")
                 kills = [kill for kill in kernel.kills if kill.number > plan.prior["newest"]]
-                taken = [kill for kill in kills if self._is_down(site, plan, kill)]
+                taken = [kill for kill in kills if self._is_killed_guest_down(site, plan, kill)]
                 # The kernel may log a kill just after this poll, so the next poll decides.
                 was_gone, gone = gone, count_guests(site, self.target) < plan.prior["guests"]
             except DriverError as error:  # a host that is low on memory may respond late
                 raise Unreachable(f"{self.target} is not responding: {error}") from error
             if taken:
-                return self._proof(site, taken)
+                return self._describe_kills(site, taken)
             if gone and was_gone and not kills:
                 return Final(
                     False,
@@ -517,7 +517,7 @@ class MemoryUntilOom(_Filling):
 
         return until(site, killed, bound_s=bound_s, host=self.target)
 
-    def _is_down(self, site: Site, plan: Plan, kill: Kill) -> bool:
+    def _is_killed_guest_down(self, site: Site, plan: Plan, kill: Kill) -> bool:
         """Return whether the kill stopped a guest; a container can survive losing a process."""
         for start in plan.undo:
             if isinstance(start, StartGuest) and kill.took(start.vmid):
@@ -527,7 +527,7 @@ class MemoryUntilOom(_Filling):
                 return result.ok and tool.stopped in result.stdout
         return False
 
-    def _proof(self, site: Site, taken: list[Kill]) -> Proof:
+    def _describe_kills(self, site: Site, taken: list[Kill]) -> Proof:
         killed = dict.fromkeys(kill.guest for kill in taken if kill.guest is not None)
         guests = ", ".join(name_of_killed(site.inventory, self.target, it) for it in killed)
         return Proof(
@@ -538,7 +538,7 @@ class MemoryUntilOom(_Filling):
 
 
 @dataclass(frozen=True)
-class MemoryShare(_Filling):
+class MemoryShare(_MemoryFault):
     """Raise the memory use of ``target`` to ``share`` (0 to 1) of its total, and hold it there."""
 
     target: str
@@ -586,11 +586,11 @@ class MemoryShare(_Filling):
             return Proof(True, f"{self.target}: {available}; {self.share:.0%} in use")
 
         return until(
-            site, held, bound_s=_bound_s(held_mib), host=self.target, otherwise=self.target
+            site, held, bound_s=_fill_timeout_s(held_mib), host=self.target, otherwise=self.target
         )
 
 
-def _bound_s(mib: int) -> float:
+def _fill_timeout_s(mib: int) -> float:
     return min(BITE_BASE_S + mib / SLOWEST_FILL_MIB_S, float(FILL_BOUND_S))
 
 

@@ -122,7 +122,7 @@ class Unexport(Change):
     options: ExportOptions
 
     @property
-    def _back(self) -> Reexport:
+    def _reexport_step(self) -> Reexport:
         return Reexport(path=self.path, client=self.client, options=self.options)
 
     def cuts_network(self) -> bool:
@@ -130,13 +130,13 @@ class Unexport(Change):
 
     def possible(self) -> str:
         """Return a test that the path is exported to the client with these options."""
-        return self._back.proof()
+        return self._reexport_step.proof()
 
     def command(self) -> str:
-        return f"exportfs -u '{self._back.named}'"
+        return f"exportfs -u '{self._reexport_step.named}'"
 
     def undo(self) -> tuple[Undo, ...]:
-        return (self._back,)
+        return (self._reexport_step,)
 
     def simulate(self, host: Simulated) -> None:
         host.exported = {it for it in host.exported if it[:2] != (self.path, self.client)}
@@ -200,7 +200,7 @@ class NasFault(HostFault):
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Confirm within 20 s that one mount on each client shows the fault."""
-        return self._shown(site, self.expected_states)[0]
+        return self._wait_for_mount_states(site, self.expected_states)[0]
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """Confirm that the clients still show the fault.
@@ -208,7 +208,9 @@ class NasFault(HostFault):
         A client that rebooted meanwhile has nothing mounted, so then the changes themselves are
         checked.
         """
-        shown, states = self._shown(site, self.expected_states | {MountState.NOT_MOUNTED})
+        shown, states = self._wait_for_mount_states(
+            site, self.expected_states | {MountState.NOT_MOUNTED}
+        )
         if not shown.holds or MountState.NOT_MOUNTED not in states:
             return shown
         undone = [action.kind for action in plan.undo if self.succeeds(site, action.proof())]
@@ -218,7 +220,9 @@ class NasFault(HostFault):
             else shown
         )
 
-    def _shown(self, site: Site, states: frozenset[MountState]) -> tuple[Proof, set[MountState]]:
+    def _wait_for_mount_states(
+        self, site: Site, states: frozenset[MountState]
+    ) -> tuple[Proof, set[MountState]]:
         """Wait up to 20 s for one mount per client and server to be in one of ``states``.
 
         Return the result and the mount states of the last poll.
@@ -230,16 +234,18 @@ class NasFault(HostFault):
 
         def all_affected() -> Proof:
             observed.clear()
-            proofs = [self._shows_effect(site, *it, states, observed) for it in clients.values()]
+            proofs = [
+                self._check_mount_state(site, *it, states, observed) for it in clients.values()
+            ]
             return Proof(all(it.holds for it in proofs), "; ".join(it.detail for it in proofs))
 
         late = f"not every client was affected within {BITE_WINDOW_S:.0f} s of {self.name}"
         return until(site, all_affected, bound_s=BITE_WINDOW_S, otherwise=late), observed
 
-    def _lines(self, site: Site, question: str) -> Iterator[str]:
+    def _read_lines(self, site: Site, question: str) -> Iterator[str]:
         return filter(None, map(str.strip, self.read(site, question).splitlines()))
 
-    def _shows_effect(
+    def _check_mount_state(
         self,
         site: Site,
         name: str,
@@ -274,7 +280,7 @@ class NasStop(NasFault):
         Raises ``Rejected`` if starting it again would not restore the exports.
         """
         mounts = self.mounts(site)
-        shown = self._lines(site, DECLARED)
+        shown = self._read_lines(site, DECLARED)
         lines = [line for line in shown if not line.startswith("#")]
         declared = {line.split()[0].strip('"') for line in lines}
         roots = [line.split()[0].strip('"') for line in lines if _ROOT.search(line)]
@@ -286,9 +292,9 @@ class NasStop(NasFault):
                 "/etc/exports.d, so the NFS server would not export it after a restart; add it "
                 "there"
             )
-        return stops(site, self.target, self._unit(site))
+        return stops(site, self.target, self._find_nfs_unit(site))
 
-    def _unit(self, site: Site) -> str:
+    def _find_nfs_unit(self, site: Site) -> str:
         # Blocks of KEY=VALUE, separated by empty lines (systemctl(1)).
         blocks = (block.splitlines() for block in self.read(site, UNITS).strip().split("\n\n"))
         units = (dict(line.partition("=")[::2] for line in block) for block in blocks)
@@ -328,7 +334,7 @@ class NasStale(NasFault):
     def changes(self, site: Site) -> tuple[Change, ...]:
         """Return a step to remove each export. Raises ``Rejected`` if a path is not exported."""
         mounts = self.mounts(site)
-        lines = self._lines(site, EXPORTS)
+        lines = self._read_lines(site, EXPORTS)
         shown = [match for line in lines if (match := _EXPORT.match(line))]
         exported = {match[1] for match in shown}
         roots = [match[1] for match in shown if _ROOT.search(f"({match[3]})")]
@@ -336,7 +342,7 @@ class NasStale(NasFault):
         served = {path: as_served(path, roots, exported) for path in paths}
         for path in [path for path, there in served.items() if there is None]:
             # exportfs lists a symlink's target, while clients may mount the link.
-            led = next(self._lines(site, f"readlink -f {shlex.quote(path)} || true"), "")
+            led = next(self._read_lines(site, f"readlink -f {shlex.quote(path)} || true"), "")
             served[path] = led if led in exported else None
         missing = {path for path, there in served.items() if there is None}
         if missing:
@@ -395,7 +401,7 @@ def _simulated_units(host: Simulated) -> str:
     return "\n".join([f"Id=nfs-server.service\nActiveState={state}\n"] * 2)
 
 
-def _listed(exports: Iterable[Export]) -> str:
+def _format_exports(exports: Iterable[Export]) -> str:
     return "".join(f"{path}  {client}({options})\n" for path, client, options in exports)
 
 
@@ -405,6 +411,6 @@ CHANGES = (
 )
 ANSWERS: Answers = {
     UNITS: _simulated_units,
-    EXPORTS: lambda host: _listed(host.exported),
-    DECLARED: lambda host: _listed(host.declared_exports),
+    EXPORTS: lambda host: _format_exports(host.exported),
+    DECLARED: lambda host: _format_exports(host.declared_exports),
 }

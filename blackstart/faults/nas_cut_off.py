@@ -118,7 +118,7 @@ class NasCutOff(NasFault):
         """
         self.prior(site)  # refuses a mount that already fails, and triggers an automount
         paths = {mount.path for mount in self.mounts(site).values()}
-        home, shares = self._mounted(site)
+        home, shares = self._read_home_and_shares(site)
         declared = [share for share in shares if share.path in paths]
         if missing := paths - {share.path for share in declared}:
             raise Rejected(f"{self.target}: no share is mounted at {', '.join(sorted(missing))}")
@@ -140,7 +140,7 @@ class NasCutOff(NasFault):
             for number, (address, port) in enumerate(servers)
         )
 
-    def _mounted(self, site: Site) -> tuple[str, list[Share]]:
+    def _read_home_and_shares(self, site: Site) -> tuple[str, list[Share]]:
         """Return the login's home directory and all mounted shares. Raises ``DriverError``."""
         home, _, table = self.read(site, MOUNTED).partition("\n")
         try:

@@ -150,7 +150,7 @@ class PacketLoss(HostFault):
 
         Raises ``Rejected`` if the needed tool is missing or netem would replace a custom qdisc.
         """
-        uplinks = self._uplinks(site)
+        uplinks = self._find_uplinks(site)
         if not self.delay_ms and self.succeeds(site, CAN_DROP):
             return tuple(
                 DropSome(table=f"blackstart_loss_{number}", interface=name, percent=self.percent)
@@ -176,7 +176,7 @@ class PacketLoss(HostFault):
                 )
         return queues
 
-    def _uplinks(self, site: Site) -> tuple[str, ...]:
+    def _find_uplinks(self, site: Site) -> tuple[str, ...]:
         """Return the requested interface, or else the NICs that carry the node's address."""
         try:
             links: dict[str, Link] = {it["ifname"]: it for it in json.loads(self.read(site, LINKS))}
@@ -193,7 +193,7 @@ class PacketLoss(HostFault):
             name
             for link in links.values()
             if any(it.get("local") == address for it in link.get("addr_info", ()))
-            for name in _below(link, links)
+            for name in _underlying_nics(link, links)
         )
         if not uplinks or not all(re.fullmatch(INTERFACE, name) for name in uplinks):
             raise Rejected(
@@ -228,20 +228,20 @@ class PacketLoss(HostFault):
         return until(site, counted, bound_s=EFFECT_S, host=self.target, otherwise=late)
 
 
-def _below(link: Link, links: Mapping[str, Link]) -> Iterator[str]:
+def _underlying_nics(link: Link, links: Mapping[str, Link]) -> Iterator[str]:
     """Yield the connected NICs or bonds under a bridge or VLAN, or else the link itself."""
-    if _kind(link) == "bridge":
+    if _link_kind(link) == "bridge":
         for port in links.values():
             connected = port.get("master") == link["ifname"] and "LOWER_UP" in port["flags"]
-            if connected and _kind(port) in OUTWARD:
-                yield from _below(port, links)
-    elif _kind(link) == "vlan" and link.get("link") in links:
-        yield from _below(links[link["link"]], links)
+            if connected and _link_kind(port) in OUTWARD:
+                yield from _underlying_nics(port, links)
+    elif _link_kind(link) == "vlan" and link.get("link") in links:
+        yield from _underlying_nics(links[link["link"]], links)
     else:
         yield link["ifname"]
 
 
-def _kind(link: Link) -> str | None:
+def _link_kind(link: Link) -> str | None:
     kind: str | None = link.get("linkinfo", {}).get("info_kind")
     return kind
 

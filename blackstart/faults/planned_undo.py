@@ -35,21 +35,25 @@ class PlannedUndo:
 
         def undone() -> Proof:
             nonlocal waiting
-            waiting = tuple(a for a in plan.undo if not self._holds(site, plan, a.proof(), a))
+            waiting = tuple(
+                a for a in plan.undo if not self._test_succeeds(site, plan, a.proof(), a)
+            )
             kinds = ", ".join(action.kind for action in waiting or plan.undo)
             state = f"undo not confirmed after {SETTLE_S:.0f} s" if waiting else "undo confirmed"
             return Proof(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
 
         while not (proof := until(site, undone, bound_s=SETTLE_S)).holds:
-            if site.clock.monotonic() >= end or not self._under_way(site, plan, waiting):
+            if site.clock.monotonic() >= end or not self._is_undo_in_progress(site, plan, waiting):
                 break
         return proof
 
-    def _under_way(self, site: Site, plan: Plan, actions: Iterable[Undo]) -> bool:
+    def _is_undo_in_progress(self, site: Site, plan: Plan, actions: Iterable[Undo]) -> bool:
         questions = ((action.under_way(), action) for action in actions)
-        return any(asked and self._holds(site, plan, asked, action) for asked, action in questions)
+        return any(
+            asked and self._test_succeeds(site, plan, asked, action) for asked, action in questions
+        )
 
-    def _holds(self, site: Site, plan: Plan, line: str, action: Undo) -> bool:
+    def _test_succeeds(self, site: Site, plan: Plan, line: str, action: Undo) -> bool:
         """Return whether a test command exits with 0 on the host of the undo action."""
         host = action.on(undo_host(plan))
         try:
@@ -76,7 +80,7 @@ def run_all(site: Site, plan: Plan, actions: Iterable[Undo]) -> None:
             result = site.runner.run(host, action.command(), timeout_s=ACTION_TIMEOUT_S)
         except DriverError as error:
             wrong.append(f"{action.kind}: {error}")
-            if isinstance(error, Unreachable) or not _answers(site, host):
+            if isinstance(error, Unreachable) or not _accepts_commands(site, host):
                 site.runner.forget(host)
                 away.add(host)
             else:
@@ -90,7 +94,7 @@ def run_all(site: Site, plan: Plan, actions: Iterable[Undo]) -> None:
         raise kind(f"{undo_host(plan)}: " + "; ".join(wrong))
 
 
-def _answers(site: Site, host: str) -> bool:
+def _accepts_commands(site: Site, host: str) -> bool:
     """Return whether a host still runs commands after one timed out."""
     try:
         return site.runner.run(host, "true", timeout_s=PROOF_TIMEOUT_S).ok

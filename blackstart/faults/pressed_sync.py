@@ -27,7 +27,7 @@ class PressedImageSync(BootImageSync):
 
         Raises ``Rejected`` if that share is already in use, or if the import cannot be planned.
         """
-        plan, pressing = super().plan(site), self._pressing(site)
+        plan, pressing = super().plan(site), self._memory_fault(site)
         filled = pressing.plan(site)
         return replace(
             plan,
@@ -41,7 +41,7 @@ class PressedImageSync(BootImageSync):
 
     def inject(self, site: Site, plan: Plan) -> None:
         """Fill memory, confirm that, and start the import. Raises ``DriverError`` on failure."""
-        pressing = self._pressing(site)
+        pressing = self._memory_fault(site)
         pressing.inject(site, plan)
         proof = pressing.prove_active(site, plan)
         if not proof.holds:
@@ -50,7 +50,7 @@ class PressedImageSync(BootImageSync):
             )
         super().inject(site, plan)
 
-    def _pressing(self, site: Site) -> MemoryShare:
+    def _memory_fault(self, site: Site) -> MemoryShare:
         return memory_share(site.inventory.guests[self.target].node, self.share)
 
 

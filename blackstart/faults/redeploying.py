@@ -125,8 +125,8 @@ def ask(site: Site, guest: str, question: str, what: str) -> str:
 START_S = paced(120.0)
 """Files written this soon after a start are assumed to be recreated by a new container."""
 # Recreated by every start, or not needed by it.
-_PASSING = re.compile(r"/(tmp|run|dev|proc|sys|var/(run|tmp|cache|log|lock)|root/\.cache)(/|$)")
-_LOOK = """\
+_TEMPORARY = re.compile(r"/(tmp|run|dev|proc|sys|var/(run|tmp|cache|log|lock)|root/\.cache)(/|$)")
+_LIST_DATA = """\
 export LC_ALL=C
 layer() {
     changed=$(docker diff "$1") && stat "/proc/$2/root/" >/dev/null || exit 1
@@ -147,7 +147,7 @@ def data_question(containers: Iterable[Container]) -> str:
         elif not item.did_its_work:
             lines.append(f"ended {item.id}")
         lines += [f"kept {item.id} {shlex.quote(path)}" for path in item.anonymous.values()]
-    return _LOOK + "\n".join([*lines, "true"])
+    return _LIST_DATA + "\n".join([*lines, "true"])
 
 
 def require_no_data(site: Site, guest: str, name: str, containers: tuple[Container, ...]) -> None:
@@ -159,7 +159,9 @@ def require_no_data(site: Site, guest: str, name: str, containers: tuple[Contain
         id_, _, rest = line.partition(" ")
         said[id_].append(rest)
     found = {
-        item.service: _some(paths) for item in containers if (paths := _lost(item, said[item.id]))
+        item.service: _format_first_paths(paths)
+        for item in containers
+        if (paths := _paths_at_risk(item, said[item.id]))
     }
     if found:
         where = "; ".join(f"{service}: {paths}" for service, paths in found.items())
@@ -170,44 +172,46 @@ def require_no_data(site: Site, guest: str, name: str, containers: tuple[Contain
         )
 
 
-def _lost(item: Container, said: list[str]) -> tuple[str, ...]:
+def _paths_at_risk(item: Container, said: list[str]) -> tuple[str, ...]:
     """Return the paths that would be lost with a container, given its lines of the listing."""
     full = {line.removeprefix("volume ") for line in said if line.startswith("volume ")}
     inside = [line for line in said if not line.startswith("volume ")]
-    written = _written(item, inside) if item.running else _leaves(inside)
+    written = _files_written_after_startup(item, inside) if item.running else _leaf_paths(inside)
     return (
         *(target for target, source in item.anonymous.items() if source in full),
-        *(path for path in written if _matters(item, path)),
+        *(path for path in written if _is_persistent_layer_path(item, path)),
     )
 
 
-def _written(item: Container, said: Iterable[str]) -> Iterator[str]:
+def _files_written_after_startup(item: Container, said: Iterable[str]) -> Iterator[str]:
     """Yield the files that a running container wrote after its startup."""
     for line in said:
         modified, changed, rest = line.split(" ", 2)
         kind, _, path = rest.partition(":")
         path = path.removeprefix(f"/proc/{item.pid}/root")
-        if kind == "regular file" and not _by_its_start(
+        if kind == "regular file" and not _was_written_during_startup(
             item, float(modified), float(changed), path
         ):
             yield path
 
 
-def _leaves(paths: list[str]) -> Iterator[str]:
+def _leaf_paths(paths: list[str]) -> Iterator[str]:
     """Yield the paths without children; ``docker diff`` also lists their parent directories."""
     above = {path.rpartition("/")[0] for path in paths}
     return (path for path in paths if path not in above)
 
 
-def _matters(item: Container, path: str) -> bool:
+def _is_persistent_layer_path(item: Container, path: str) -> bool:
     """Return whether a path is in the container's writable layer and is not temporary."""
     mounted = [str(mount.get("Destination")) for mount in item.mounts]
     over = any(path == it or it.startswith(f"{path}/") for it in mounted)
     under = any(path.startswith(f"{it}/") for it in mounted)
-    return not (over or under or _PASSING.match(path))
+    return not (over or under or _TEMPORARY.match(path))
 
 
-def _by_its_start(item: Container, modified: float, changed: float, path: str) -> bool:
+def _was_written_during_startup(
+    item: Container, modified: float, changed: float, path: str
+) -> bool:
     """Return whether a file was written during startup, so a new container would recreate it.
 
     Files in /etc count if any start wrote them, and other files only if the first start did. A file
@@ -219,7 +223,7 @@ def _by_its_start(item: Container, modified: float, changed: float, path: str) -
     return modified <= item.created + START_S or (begun and path.startswith("/etc/"))
 
 
-def _some(paths: tuple[str, ...]) -> str:
+def _format_first_paths(paths: tuple[str, ...]) -> str:
     more = f" and {len(paths) - 3} more" if len(paths) > 3 else ""
     return ", ".join(sorted(paths)[:3]) + more
 
@@ -246,15 +250,17 @@ def redeployment(site: Site, name: str, declared: ComposeProject) -> Redeploy:
     Raises ``Rejected``, with a fix, if the project is not running, is ambiguous, cannot be
     redeployed, or would lose data with its containers.
     """
-    containers = _of_project(site, name, declared)
-    again = _as_deployed(name, declared, containers)
-    again, definition = _definition(site, name, again)
+    containers = _find_project_containers(site, name, declared)
+    again = _redeploy_from_labels(name, declared, containers)
+    again, definition = _read_definition(site, name, again)
     _require_same_definition(name, again, containers, definition)
     require_no_data(site, declared.guest, name, containers)
     return again
 
 
-def _of_project(site: Site, name: str, declared: ComposeProject) -> tuple[Container, ...]:
+def _find_project_containers(
+    site: Site, name: str, declared: ComposeProject
+) -> tuple[Container, ...]:
     """Return the containers of the one project in the directory that runs the declared services."""
     question = containers_question(declared.directory)
     asked = ask(site, declared.guest, question, f"which containers belong to {name}")
@@ -286,7 +292,7 @@ def _of_project(site: Site, name: str, declared: ComposeProject) -> tuple[Contai
     return tuple(fitting.get(name) or next(iter(fitting.values())))
 
 
-def _as_deployed(
+def _redeploy_from_labels(
     name: str, declared: ComposeProject, containers: tuple[Container, ...]
 ) -> Redeploy:
     """Build the redeploy action from the Compose labels of the running containers."""
@@ -315,7 +321,7 @@ def _as_deployed(
         ) from error
 
 
-def _definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, Mapping[str, Any]]:
+def _read_definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, Mapping[str, Any]]:
     """Return the redeploy action adapted to the host's Compose version, and its definition."""
     result = site.runner.run(again.guest, definition_question(again), timeout_s=LOOK_TIMEOUT_S)
     if not result.ok and site.runner.run(again.guest, ONLY_FIRST, timeout_s=LOOK_TIMEOUT_S).ok:
@@ -329,7 +335,7 @@ def _definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, Mappi
             "config --quiet"
         )
     try:
-        definition = _read(again, result.stdout.replace("$$", "$"))
+        definition = _parse_definition(again, result.stdout.replace("$$", "$"))
     except (ValueError, YAMLError) as error:
         raise Rejected(
             f"{again.guest}: the output of docker compose config could not be parsed"
@@ -337,7 +343,7 @@ def _definition(site: Site, name: str, again: Redeploy) -> tuple[Redeploy, Mappi
     return again, definition if isinstance(definition, dict) else {}
 
 
-def _read(again: Redeploy, text: str) -> Any:
+def _parse_definition(again: Redeploy, text: str) -> Any:
     return YAML(typ="safe", pure=True).load(text) if "-" in again.program else json.loads(text)
 
 
@@ -348,16 +354,16 @@ def _require_same_definition(
     services: Mapping[str, Any] = definition.get("services") or {}
     volumes: Mapping[str, Any] = definition.get("volumes") or {}
     would_have = {
-        (str(mount.get("target")), _source(mount, volumes, again.project or ""))
+        (str(mount.get("target")), _mount_source(mount, volumes, again.project or ""))
         for service in services.values()
-        for mount in map(_mount, service.get("volumes") or ())
+        for mount in map(_normalize_volume_entry, service.get("volumes") or ())
     }
     for item in containers:
         if not item.running:
             continue
         other = [
             f"{source} at {target}"
-            for target, source in _writable(item)
+            for target, source in _persistent_mounts(item)
             if (target, source) not in would_have
         ]
         settings = (services.get(item.service) or {}).get("environment") or {}
@@ -375,7 +381,7 @@ def _require_same_definition(
             )
 
 
-def _mount(entry: Mapping[str, Any] | str) -> Mapping[str, Any]:
+def _normalize_volume_entry(entry: Mapping[str, Any] | str) -> Mapping[str, Any]:
     """Convert a ``volumes:`` entry to the long form; Compose 1 keeps ``SOURCE:TARGET:MODE``."""
     if not isinstance(entry, str):
         return entry
@@ -386,7 +392,7 @@ def _mount(entry: Mapping[str, Any] | str) -> Mapping[str, Any]:
     return {"type": kind, "source": source, "target": rest.partition(":")[0]}
 
 
-def _source(mount: Mapping[str, Any], volumes: Mapping[str, Any], project: str) -> str:
+def _mount_source(mount: Mapping[str, Any], volumes: Mapping[str, Any], project: str) -> str:
     """Return a mount's source: Docker's name of the volume, or the path of the directory."""
     source = str(mount.get("source") or "")
     if mount.get("type") != "volume":
@@ -394,7 +400,7 @@ def _source(mount: Mapping[str, Any], volumes: Mapping[str, Any], project: str) 
     return str((volumes.get(source) or {}).get("name") or f"{project}_{source}")
 
 
-def _writable(item: Container) -> Iterator[tuple[str, str]]:
+def _persistent_mounts(item: Container) -> Iterator[tuple[str, str]]:
     """Yield the target and source of a container's named volumes and writable bind mounts."""
     for mount in item.mounts:
         target = str(mount.get("Destination"))

@@ -126,10 +126,10 @@ def named(units: tuple[str, ...]) -> tuple[str, ...]:
     if wrong is not None:
         said = f"{wrong!r} is not a unit name such as docker.service"
         raise scenario_error(f"{said}; unpack several names with *, as in *DOCKER")
-    return tuple(map(_full_name, units))
+    return tuple(map(_full_unit_name, units))
 
 
-def _full_name(unit: str) -> str:
+def _full_unit_name(unit: str) -> str:
     name = unit if unit.rpartition(".")[2] in UNIT_TYPES and "." in unit else f"{unit}.service"
     try:
         return _UNIT.validate_python(name)
@@ -197,13 +197,16 @@ def question(units: Iterable[str]) -> str:
 
 def look_at_units(site: Site, host: str, units: Iterable[str]) -> Mapping[str, UnitState]:
     """Read the state and dependencies of units, keyed by the given name. Raises ``DriverError``."""
-    asked = tuple(_known(host, unit) for unit in units)
+    asked = tuple(_require_supported_unit(host, unit) for unit in units)
     result = site.runner.run(host, question(asked), timeout_s=LOOK_TIMEOUT_S)
     blocks = [block for block in re.split(r"\n\s*\n", result.stdout.strip()) if block]
     if not result.ok or len(blocks) != len(asked):
         said = result.stderr.strip() or f"systemctl described {len(blocks)} of {len(asked)} units"
         raise Rejected(f"{host}: the state of {', '.join(asked)} could not be read: {said}")
-    return {unit: _state(host, unit, block) for unit, block in zip(asked, blocks, strict=True)}
+    return {
+        unit: _parse_unit_state(host, unit, block)
+        for unit, block in zip(asked, blocks, strict=True)
+    }
 
 
 def look_at_chain(site: Site, host: str, unit: str) -> Chain:
@@ -244,7 +247,7 @@ def stops(site: Site, host: str, unit: str) -> tuple[StopUnit, ...]:
     return tuple(StopUnit(unit=name) for name in (*chain.along, chain.unit, *chain.triggers))
 
 
-def _state(host: str, unit: str, block: str) -> UnitState:
+def _parse_unit_state(host: str, unit: str, block: str) -> UnitState:
     found = dict(line.partition("=")[::2] for line in block.splitlines())
     if not found.get("ActiveState"):
         raise Rejected(f"{host}: systemd reports no state for {unit}")
@@ -258,7 +261,7 @@ def _state(host: str, unit: str, block: str) -> UnitState:
     )
 
 
-def _known(host: str, unit: str) -> str:
+def _require_supported_unit(host: str, unit: str) -> str:
     """Return a unit's name. Raises ``Rejected`` if the undo does not support that kind of unit."""
     try:
         return _UNIT.validate_python(unit)

@@ -36,7 +36,7 @@ class ServiceStop(HostFault):
         """Confirm within 90 s that systemd reports all the units as stopped."""
 
         def all_stopped() -> Proof:
-            running, states = self._now(site, plan)
+            running, states = self._read_unit_states(site, plan)
             if running:
                 return Proof(False, f"still running: {', '.join(running)}")
             return Proof(True, f"{self.target}: {states}")
@@ -46,12 +46,12 @@ class ServiceStop(HostFault):
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
         """Confirm that none of the units has been started again."""
-        running, stopped = self._now(site, plan)
+        running, stopped = self._read_unit_states(site, plan)
         if running:
             return Proof(False, f"{self.target}: something else restarted {', '.join(running)}")
         return Proof(True, f"{self.target}: {stopped}")
 
-    def _now(self, site: Site, plan: Plan) -> tuple[list[str], str]:
+    def _read_unit_states(self, site: Site, plan: Plan) -> tuple[list[str], str]:
         """Return the units that are not stopped, and a description of all units' states.
 
         Raises ``DriverError``.

@@ -29,20 +29,20 @@ SHARED: tuple[type[Step], ...] = (
 """The steps defined in ``blackstart.model``, which several faults, drivers or invariants share."""
 
 
-def _modules() -> Iterable[ModuleType]:
+def _fault_modules() -> Iterable[ModuleType]:
     return map(import_module, dict.fromkeys(row.module for row in SHIPPED.values() if row.module))
 
 
 def examples() -> tuple[Change | Undo, ...]:
     """Return an example instance of each change that a fault module defines, and of its undo."""
-    changes: list[Change] = [change for module in _modules() for change in module.CHANGES]
+    changes: list[Change] = [change for module in _fault_modules() for change in module.CHANGES]
     undo = (action for change in changes for action in change.undo())
     return (*changes, *(action for action in undo if type(action) not in SHARED))
 
 
 def simulated_answers() -> Answers:
     """Merge the simulated command outputs (``ANSWERS``) of all fault modules."""
-    every = (getattr(module, "ANSWERS", {}) for module in _modules())
+    every = (getattr(module, "ANSWERS", {}) for module in _fault_modules())
     return {line: answer for answers in every for line, answer in answers.items()}
 
 
@@ -57,18 +57,18 @@ def kinds(base: type[Step]) -> Mapping[str, type[Step]]:
 
 
 @cache
-def _reader(base: type[Step]) -> TypeAdapter[Any]:
+def _step_parser(base: type[Step]) -> TypeAdapter[Any]:
     union: Any = reduce(or_, kinds(base).values())
     return TypeAdapter(Annotated[union, Field(discriminator="kind")])
 
 
 def read_undo(data: object) -> Undo:
     """Parse an undo action from a journal. Raises ``pydantic.ValidationError``."""
-    action: Undo = _reader(Undo).validate_python(data)
+    action: Undo = _step_parser(Undo).validate_python(data)
     return action
 
 
 def read_change(data: object) -> Change:
     """Parse a change from a journal. Raises ``pydantic.ValidationError``."""
-    change: Change = _reader(Change).validate_python(data)
+    change: Change = _step_parser(Change).validate_python(data)
     return change

@@ -34,29 +34,30 @@ class AddressesStable(ForEachDeclared[Guest]):
         before, after = (
             without_virtual(evidence.inventory, it) for it in (evidence.before, evidence.after)
         )
-        was = self._was(findings, before, name, guest)
-        now = self._is(findings, after, (name, guest), was)
-        names = self._names(findings, evidence, guest)
-        certificates = self._certificates(findings, evidence, (name, guest), now)
+        was = self._check_addresses_before(findings, before, name, guest)
+        now = self._check_addresses_after(findings, after, (name, guest), was)
+        names = self._check_dns_names(findings, evidence, guest)
+        certificates = self._check_certificates(findings, evidence, (name, guest), now)
         agree = [f"{guest.mac} has {guest.address}", *names, *certificates]
         return "; ".join(agree)
 
-    def _was(
+    def _check_addresses_before(
         self, findings: Findings, facts: SiteFacts, name: str, guest: Guest
     ) -> tuple[str, ...] | None:
         """Return the addresses of the guest's NIC before the fault, noting an existing mismatch."""
-        interfaces = findings.before(_interfaces(facts, name), f"the NICs of {name}")
+        interfaces = findings.before(_guest_interfaces(facts, name), f"the NICs of {name}")
         if interfaces is None:
             return None
-        addresses = _addresses(interfaces, guest)
+        addresses = _declared_nic_addresses(interfaces, guest)
         if str(guest.address) not in addresses:
             findings.ill_before(
-                f"{guest.mac} had {_list(addresses)} before the fault, but the inventory declares "
+                f"{guest.mac} had {_format_addresses(addresses)} before the fault, but the "
+                "inventory declares "
                 f"{guest.address}"
             )
         return addresses
 
-    def _is(
+    def _check_addresses_after(
         self,
         findings: Findings,
         facts: SiteFacts,
@@ -65,28 +66,29 @@ class AddressesStable(ForEachDeclared[Guest]):
     ) -> tuple[str, ...]:
         """Check and return the current addresses of the guest's NIC; empty if unreadable."""
         name, guest = declared
-        observed = _interfaces(facts, name)
+        observed = _guest_interfaces(facts, name)
         interfaces = findings.after(observed, f"the NICs of {name}")
         if interfaces is None or observed is None:
             return ()
-        addresses = _addresses(interfaces, guest)
+        addresses = _declared_nic_addresses(interfaces, guest)
         if guest.mac not in map(str.lower, interfaces):
-            others = _list(tuple(interfaces))
+            others = _format_addresses(tuple(interfaces))
             findings.failed(f"{name} has no NIC {guest.mac}; it has {others} ({observed.source})")
         elif str(guest.address) not in addresses:
             findings.failed(
-                f"{guest.mac} has {_list(addresses)} ({observed.source}); "
+                f"{guest.mac} has {_format_addresses(addresses)} ({observed.source}); "
                 f"the inventory declares {guest.address}"
             )
         elif was is not None and guest.address.version == 4 and set(addresses) != set(was):
             # IPv6 privacy addresses change by themselves (RFC 8981).
             findings.failed(
-                f"{guest.mac} has {_list(addresses)} ({observed.source}); before the fault it had "
-                f"{_list(was)}"
+                f"{guest.mac} has {_format_addresses(addresses)} ({observed.source}); before the "
+                "fault it had "
+                f"{_format_addresses(was)}"
             )
         return addresses
 
-    def _names(self, findings: Findings, evidence: Evidence, guest: Guest) -> list[str]:
+    def _check_dns_names(self, findings: Findings, evidence: Evidence, guest: Guest) -> list[str]:
         """Check that every DNS server resolves the guest's names to its address."""
         dns = evidence.inventory.dns
         declared = [
@@ -103,12 +105,13 @@ class AddressesStable(ForEachDeclared[Guest]):
                 if answer is None or observed is None or str(guest.address) in answer:
                     continue
                 findings.failed(
-                    f"{name} resolves to {_list(answer)} ({observed.source}); the inventory "
+                    f"{name} resolves to {_format_addresses(answer)} ({observed.source}); the "
+                    "inventory "
                     f"declares {guest.address}"
                 )
         return [f"DNS agrees for {', '.join(declared)}"] if declared else []
 
-    def _certificates(
+    def _check_certificates(
         self,
         findings: Findings,
         evidence: Evidence,
@@ -120,12 +123,12 @@ class AddressesStable(ForEachDeclared[Guest]):
         ours = [key for key, certificate in endpoints.items() if certificate.guest == name]
         for key in ours:
             if now and str(guest.address) not in now:
-                self._left_behind(findings, evidence.before, key, now)
-            self._certificate(findings, evidence.before, (key, guest), after=False)
-            self._certificate(findings, evidence.after, (key, guest), after=True)
+                self._check_certificate_covers_new_address(findings, evidence.before, key, now)
+            self._check_certificate(findings, evidence.before, (key, guest), after=False)
+            self._check_certificate(findings, evidence.after, (key, guest), after=True)
         return [f"certificate {', '.join(ours)} verified"] if ours else []
 
-    def _left_behind(
+    def _check_certificate_covers_new_address(
         self, findings: Findings, before: SiteFacts, key: str, now: tuple[str, ...]
     ) -> None:
         """Report a failure if the guest's certificate does not cover its new address."""
@@ -133,11 +136,11 @@ class AddressesStable(ForEachDeclared[Guest]):
         carried = seen.addresses.value if seen is not None else None
         if seen is not None and carried is not None and not set(carried) & set(now):
             findings.failed(
-                f"certificate {key} is for {_list(carried)} ({seen.addresses.source}), "
-                f"not for {_list(now)}"
+                f"certificate {key} is for {_format_addresses(carried)} ({seen.addresses.source}), "
+                f"not for {_format_addresses(now)}"
             )
 
-    def _certificate(
+    def _check_certificate(
         self, findings: Findings, facts: SiteFacts, endpoint: tuple[str, Guest], *, after: bool
     ) -> None:
         key, guest = endpoint
@@ -149,26 +152,29 @@ class AddressesStable(ForEachDeclared[Guest]):
         when = "" if after else " before the fault"
         if carried is not None and seen is not None and str(guest.address) not in carried:
             wrong(
-                f"certificate {key} is for {_list(carried)}{when} ({seen.addresses.source}); "
+                f"certificate {key} is for {_format_addresses(carried)}{when} "
+                f"({seen.addresses.source}); "
                 f"the inventory declares {guest.address}"
             )
         elif verified is False and seen is not None:
             wrong(f"certificate {key} failed verification{when} ({seen.verified.source})")
 
 
-def _interfaces(facts: SiteFacts, name: str) -> Observed[dict[str, tuple[str, ...]]] | None:
+def _guest_interfaces(facts: SiteFacts, name: str) -> Observed[dict[str, tuple[str, ...]]] | None:
     guest = facts.guests.get(name)
     return guest.interfaces if guest is not None else None
 
 
-def _addresses(interfaces: dict[str, tuple[str, ...]], guest: Guest) -> tuple[str, ...]:
+def _declared_nic_addresses(
+    interfaces: dict[str, tuple[str, ...]], guest: Guest
+) -> tuple[str, ...]:
     """Return the addresses of the guest's NIC that are in the declared address's family."""
     cards = interfaces.items()
     found = [item for key, items in cards if key.lower() == guest.mac for item in items]
     return alike((address.partition("/")[0] for address in found), guest.address)
 
 
-def _list(items: tuple[str, ...]) -> str:
+def _format_addresses(items: tuple[str, ...]) -> str:
     return ", ".join(sorted(items)) or "no address"
 
 

@@ -24,7 +24,7 @@ def may_fall(evidence: Evidence, full_name: str) -> bool:
     on anything.
     """
     inventory, radius = evidence.inventory, {evidence.target, *evidence.blast_radius}
-    if full_name in radius or radius & _lease_givers(inventory):
+    if full_name in radius or radius & _dhcp_server_guests(inventory):
         return True
     kind, _, name = full_name.partition("/")
     if kind == "node":
@@ -34,17 +34,17 @@ def may_fall(evidence: Evidence, full_name: str) -> bool:
     guest = guest_behind(inventory, full_name)
     if guest is None:
         return True
-    stored = kind != "guest" and any(_lives_on(inventory, guest, item) for item in radius)
+    stored = kind != "guest" and any(_is_on_guest(inventory, guest, item) for item in radius)
     return stored or guest in radius or inventory.guests[guest].node in radius
 
 
-def _lease_givers(inventory: Inventory) -> frozenset[str]:
+def _dhcp_server_guests(inventory: Inventory) -> frozenset[str]:
     servers = {server.guest for server in inventory.dhcp.values()}
     servers.add(inventory.maas.guest if inventory.maas is not None else None)
     return frozenset(name for name in servers if name is not None)
 
 
-def _lives_on(inventory: Inventory, guest: str, item: str) -> bool:
+def _is_on_guest(inventory: Inventory, guest: str, item: str) -> bool:
     """Return whether a blast radius entry is a mount or Compose project on this guest."""
     kind, _, name = item.partition("/")
     if kind == "mount":

@@ -44,7 +44,7 @@ class BootOrderAsPredicted:
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
         """Return a judgement per probed boot stage, and one for parts predicted not to start."""
-        seen = _Seen(self.prediction.graph, evidence)
+        seen = _ObservedBoot(self.prediction.graph, evidence)
         late = {
             part: seconds
             for part, seconds in evidence.later_s.items()
@@ -55,20 +55,22 @@ class BootOrderAsPredicted:
         for stage in stages:
             probed = [item for item in stage.parts if item.part in self.prediction.probed]
             if probed:
-                judged.append(self._stage(stage.number, probed, seen))
+                judged.append(self._judge_stage(stage.number, probed, seen))
         never = self.prediction.probed & self.prediction.graph.by_id.keys()
         never -= {item.part for stage in stages for item in stage.parts}
         if never:
-            judged.append(self._never(sorted(never), seen))
+            judged.append(self._judge_never_starting(sorted(never), seen))
         if not judged:
             what = "no part of the boot graph is probed"
             return nothing_to_judge(self.name, evidence.inventory.site, what)
         return tuple(judged)
 
-    def _stage(self, number: int, parts: Sequence[Expected], seen: _Seen) -> Judgement:
+    def _judge_stage(
+        self, number: int, parts: Sequence[Expected], seen: _ObservedBoot
+    ) -> Judgement:
         findings = Findings(self.name, f"stage {number}")
         for item in parts:
-            near = _near(self.prediction.graph, item.part)
+            near = _with_intermediate_dependencies(self.prediction.graph, item.part)
             for gap in self.prediction.graph.unknown:
                 if gap.part in near:
                     findings.unproven(f"the boot graph is incomplete for {gap}")
@@ -78,14 +80,16 @@ class BootOrderAsPredicted:
             elif came is None:
                 findings.failed(f"{item.part} was predicted to come back, and did not")
             else:
-                self._order(findings, item, came, seen)
-                _time(findings, item, came)
+                self._check_dependency_order(findings, item, came, seen)
+                _check_boot_time(findings, item, came)
         names = ", ".join(item.part for item in parts)
         return findings.judgement(
             f"{len(parts)} came back after their dependencies, as predicted: {names}"
         )
 
-    def _order(self, findings: Findings, item: Expected, came: Came, seen: _Seen) -> None:
+    def _check_dependency_order(
+        self, findings: Findings, item: Expected, came: Came, seen: _ObservedBoot
+    ) -> None:
         for link in self.prediction.graph.needs[item.part]:
             earliest = seen.earliest(link.before)
             if came.upper_s + came.margin_s < earliest:
@@ -96,7 +100,7 @@ class BootOrderAsPredicted:
                     f"{'; '.join(link.evidence)}"
                 )
 
-    def _never(self, parts: Sequence[str], seen: _Seen) -> Judgement:
+    def _judge_never_starting(self, parts: Sequence[str], seen: _ObservedBoot) -> Judgement:
         findings = Findings(self.name, "never")
         for part in parts:
             came = seen.came(part)
@@ -108,7 +112,7 @@ class BootOrderAsPredicted:
         return findings.judgement(f"as predicted, these did not come back: {', '.join(parts)}")
 
 
-def _near(graph: BootGraph, part: str) -> frozenset[str]:
+def _with_intermediate_dependencies(graph: BootGraph, part: str) -> frozenset[str]:
     """Return a part plus its intermediate dependencies, such as its start step or its storage."""
     found, left = {part}, [part]
     while left:
@@ -119,7 +123,7 @@ def _near(graph: BootGraph, part: str) -> frozenset[str]:
     return frozenset(found)
 
 
-def _time(findings: Findings, item: Expected, came: Came) -> None:
+def _check_boot_time(findings: Findings, item: Expected, came: Came) -> None:
     predicted = format_duration(item.at_s)
     least = "at least " if item.lower_bound else ""
     findings.seen(
@@ -134,7 +138,7 @@ def _time(findings: Findings, item: Expected, came: Came) -> None:
 
 
 @dataclass(slots=True)
-class _Seen:
+class _ObservedBoot:
     """Derives from the probe samples when each part of the boot graph came back.
 
     A part without a probe is assumed to be up when its dependencies are.
@@ -154,7 +158,7 @@ class _Seen:
             doubt = distrust(series, self.evidence.began_at, self.evidence.ended_at)
             if doubt is not None:
                 return doubt
-            came = _came(series, self.evidence)
+            came = _comeback_from_samples(series, self.evidence)
             if not isinstance(came, Came):
                 return came
             found.append(came)
@@ -180,7 +184,7 @@ class _Seen:
 _END_S = 10.0**9
 
 
-def _came(series: Series, evidence: Evidence) -> Came | str | None:
+def _comeback_from_samples(series: Series, evidence: Evidence) -> Came | str | None:
     power = evidence.began_at + evidence.withheld_s
     since = [item for item in series.samples if power <= item.at <= evidence.ended_at]
     if not since or since[0].ok:

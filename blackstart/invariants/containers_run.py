@@ -38,7 +38,7 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
         now = findings.after(after.containers if after else None, what)
         digest_now = findings.after(after.sentinel_sha256 if after else None, kept)
         if was is not None:
-            _well_before(findings, project, was)
+            _check_running_before(findings, project, was)
         if digest_was == ABSENT:
             findings.ill_before(f"{kept} did not exist before the fault; create it")
         intact = digest_now is not None and digest_now == digest_was
@@ -47,22 +47,24 @@ class ContainersRun(ForEachDeclared[ComposeProject]):
         elif digest_now is not None and digest_was is not None and not intact:
             findings.failed(f"{kept} has different content than before the fault")
         if was is not None and now is not None:
-            _compare(findings, project, (was, now), intact=intact)
+            _compare_containers(findings, project, (was, now), intact=intact)
         services = ", ".join(project.services)
         return f"{services} running as before, and the sentinel file is unchanged"
 
 
-def _running(containers: Iterable[Container]) -> Counter[str]:
+def _count_running_by_service(containers: Iterable[Container]) -> Counter[str]:
     return Counter(item.service for item in containers if item.state == "running")
 
 
-def _well_before(findings: Findings, project: ComposeProject, was: tuple[Container, ...]) -> None:
+def _check_running_before(
+    findings: Findings, project: ComposeProject, was: tuple[Container, ...]
+) -> None:
     for service in project.services:
-        if not _running(was)[service]:
+        if not _count_running_by_service(was)[service]:
             findings.ill_before(f"{service} was not running before the fault")
 
 
-def _compare(
+def _compare_containers(
     findings: Findings,
     project: ComposeProject,
     containers: tuple[tuple[Container, ...], tuple[Container, ...]],
@@ -77,28 +79,29 @@ def _compare(
             f"--project-directory {project.directory} up -d"
         )
         return
-    running_was, running_now = _running(was), _running(now)
+    running_was, running_now = _count_running_by_service(was), _count_running_by_service(now)
     for service in sorted({*running_was, *running_now}):
         if running_was[service] != running_now[service]:
-            findings.failed(_count(service, (was, now)))
-        elif _policies(was, service) != _policies(now, service):
+            findings.failed(_describe_count_mismatch(service, (was, now)))
+        elif _format_restart_policies(was, service) != _format_restart_policies(now, service):
             findings.failed(
-                f"{service} has restart policy {_policies(now, service)}; before the fault it had "
-                f"{_policies(was, service)}"
+                f"{service} has restart policy {_format_restart_policies(now, service)}; before "
+                "the fault it had "
+                f"{_format_restart_policies(was, service)}"
             )
 
 
-def _policies(containers: tuple[Container, ...], service: str) -> str:
+def _format_restart_policies(containers: tuple[Container, ...], service: str) -> str:
     found = {item.restart_policy or "no" for item in containers if item.service == service}
     return ", ".join(sorted(found)) or "none"
 
 
-def _count(service: str, containers: tuple[tuple[Container, ...], ...]) -> str:
+def _describe_count_mismatch(service: str, containers: tuple[tuple[Container, ...], ...]) -> str:
     was, now = containers
-    ran, runs = _running(was)[service], _running(now)[service]
+    ran, runs = _count_running_by_service(was)[service], _count_running_by_service(now)[service]
     states = ", ".join(sorted(item.state for item in now if item.service == service)) or "gone"
     text = f"{service}: {runs} of {ran} containers are running ({states})"
-    if runs < ran and "no" in _policies(was, service).split(", "):
+    if runs < ran and "no" in _format_restart_policies(was, service).split(", "):
         text += (
             "; with restart policy no, Docker does not start it again; set restart: unless-stopped"
         )

@@ -34,7 +34,7 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
             for item in evidence.inventory.dhcp.values()
             if item.interface == server.interface
         }
-        self._before(findings, evidence, server, declared)
+        self._check_offers_before(findings, evidence, server, declared)
         seen = evidence.after.offers.get(server.interface)
         offers = findings.after(seen, f"the DHCP offers on {server.interface}")
         if offers is not None and seen is not None:
@@ -51,14 +51,16 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
                     f"the undeclared DHCP server {stranger} offers addresses ({seen.source})"
                 )
         if server.lease:
-            self._lease(findings, evidence, name, server)
+            self._check_test_lease(findings, evidence, name, server)
         answered = within_budget(findings, evidence, subject("dhcp", name), server.budget)
         does = "offers, grants and renews leases" if server.lease else "offers addresses"
         return (
             f"the server {does}, and no undeclared server does; {summary(answered, server.budget)}"
         )
 
-    def _lease(self, findings: Findings, evidence: Evidence, name: str, server: DhcpServer) -> None:
+    def _check_test_lease(
+        self, findings: Findings, evidence: Evidence, name: str, server: DhcpServer
+    ) -> None:
         was = findings.before(evidence.before.leases.get(name), f"the test lease from {name}")
         if was is not None and was.refused is not None:
             findings.ill_before(
@@ -71,7 +73,7 @@ class DhcpAnswers(ForEachDeclared[DhcpServer]):
                 f"the test lease from {server.address} failed: {now.refused} ({seen.source})"
             )
 
-    def _before(
+    def _check_offers_before(
         self, findings: Findings, evidence: Evidence, server: DhcpServer, declared: set[str]
     ) -> None:
         was = findings.before(

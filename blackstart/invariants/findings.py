@@ -55,16 +55,16 @@ class Findings:
 
     def before(self, observed: Observed[T] | None, what: str) -> T | None:
         """Return the value of a fact from before the fault, noting it if it is unreadable."""
-        value = _value(observed)
+        value = _value_or_none(observed)
         if value is None:
-            self._ill_before.append(_unread(observed, f"{what} before the fault"))
+            self._ill_before.append(_unreadable_message(observed, f"{what} before the fault"))
         return value
 
     def after(self, observed: Observed[T] | None, what: str) -> T | None:
         """Return the value of a fact from after the fault; if unreadable, record it as unproven."""
-        value = _value(observed)
+        value = _value_or_none(observed)
         if value is None:
-            self._unproven.append(_unread(observed, what))
+            self._unproven.append(_unreadable_message(observed, what))
         return value
 
     def judgement(self, good: str) -> Judgement:
@@ -82,7 +82,7 @@ class Findings:
             name=self.name,
             target=self.target,
             verdict=verdict,
-            reason=_sentence(reasons),
+            reason=_join_reasons(reasons),
             evidence=(*found, *self._seen),
         )
 
@@ -118,7 +118,7 @@ class ForEachDeclared(ABC, Generic[T]):
         return tuple(judgements) or nothing_to_judge(self.name, evidence.inventory.site, reason)
 
 
-class _Unread:
+class _PlaceholderEvidence:
     """A placeholder for facts and samples that raises ``LookupError`` when it is used."""
 
     def __getattr__(self, name: str) -> object:
@@ -136,7 +136,7 @@ def lacks_targets(invariant: Invariant, inventory: Inventory, target: str) -> st
     """
     if not type(invariant).__module__.startswith("blackstart."):
         return ""
-    unread: Any = _Unread()
+    unread: Any = _PlaceholderEvidence()
     try:
         judged = invariant.judge(
             Evidence(
@@ -158,17 +158,17 @@ def lacks_targets(invariant: Invariant, inventory: Inventory, target: str) -> st
     return "" if any(item.evidence for item in judged) else "; ".join(it.reason for it in judged)
 
 
-def _value(observed: Observed[T] | None) -> T | None:
+def _value_or_none(observed: Observed[T] | None) -> T | None:
     return observed.value if observed is not None and observed.known else None
 
 
-def _unread(observed: Observed[T] | None, what: str) -> str:
+def _unreadable_message(observed: Observed[T] | None, what: str) -> str:
     if observed is None:
         return f"{what} could not be read: no data was collected"
     return f"{what} could not be read: {observed.error or 'no value'} ({observed.source})"
 
 
-def _sentence(reasons: Sequence[str]) -> str:
+def _join_reasons(reasons: Sequence[str]) -> str:
     text = "; ".join(reasons[:MOST_REASONS])
     more = len(reasons) - MOST_REASONS
     return f"{text}; and {more} more" if more > 0 else text

@@ -34,20 +34,20 @@ class GuestsBoot:
         if not guests:
             where = self.node or evidence.inventory.site
             return nothing_to_judge(self.name, where, f"no running guest is declared on {where}")
-        return tuple(self._guest(evidence, name, guest) for name, guest in guests.items())
+        return tuple(self._judge_guest(evidence, name, guest) for name, guest in guests.items())
 
-    def _guest(self, evidence: Evidence, name: str, guest: Guest) -> Judgement:
+    def _judge_guest(self, evidence: Evidence, name: str, guest: Guest) -> Judgement:
         findings = Findings(self.name, name)
-        node = self._before(findings, evidence, name)
-        self._after(findings, evidence, name, node)
+        node = self._check_state_before(findings, evidence, name)
+        self._check_state_after(findings, evidence, name, node)
         seen = within_budget(findings, evidence, subject("guest", name), guest.budget)
         if seen and not any(item.fell for item in seen):
-            self._never_fell(findings, evidence, guest.node)
+            self._check_probe_missed_reboot(findings, evidence, guest.node)
         return findings.judgement(
             f"the guest is running and has booted; {summary(seen, guest.budget)}"
         )
 
-    def _before(self, findings: Findings, evidence: Evidence, name: str) -> str | None:
+    def _check_state_before(self, findings: Findings, evidence: Evidence, name: str) -> str | None:
         facts = evidence.before.guests.get(name)
         status = findings.before(facts.status if facts else None, f"the status of {name}")
         booted = findings.before(facts.booted if facts else None, f"the boot state of {name}")
@@ -57,24 +57,28 @@ class GuestsBoot:
             findings.ill_before(f"{name} was running but had not booted before the fault")
         return findings.before(facts.node if facts else None, f"the node of {name}")
 
-    def _after(self, findings: Findings, evidence: Evidence, name: str, was_on: str | None) -> None:
+    def _check_state_after(
+        self, findings: Findings, evidence: Evidence, name: str, was_on: str | None
+    ) -> None:
         facts = evidence.after.guests.get(name)
         status = findings.after(facts.status if facts else None, f"the status of {name}")
         booted = findings.after(facts.booted if facts else None, f"the boot state of {name}")
         node = findings.after(facts.node if facts else None, f"the node of {name}")
         if status not in {None, "running"}:
             off = facts is not None and facts.onboot.value is False
-            findings.failed(f"{name} is {status}{self._why(evidence, name) if off else ''}")
+            findings.failed(
+                f"{name} is {status}{self._autostart_hint(evidence, name) if off else ''}"
+            )
         elif booted is False:
             findings.failed(f"{name} is running but has not booted")
         if node is not None and was_on is not None and node != was_on:
             findings.failed(f"{name} is running on {node}; before the fault it ran on {was_on}")
 
-    def _why(self, evidence: Evidence, name: str) -> str:
+    def _autostart_hint(self, evidence: Evidence, name: str) -> str:
         setting, _, on = identity(evidence.inventory, name).tool.setting
         return f": {setting} is off, so its node does not start it; set {setting} {on}"
 
-    def _never_fell(self, findings: Findings, evidence: Evidence, node: str) -> None:
+    def _check_probe_missed_reboot(self, findings: Findings, evidence: Evidence, node: str) -> None:
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
         was = findings.after(
             before.boot_id if before else None, f"the boot id of {node} before the fault"

@@ -36,10 +36,10 @@ class MountsAnswer(ForEachDeclared[NfsMount]):
         was = findings.before(evidence.before.mounts.get(name), where)
         now = findings.after(evidence.after.mounts.get(name), where)
         if was is not None:
-            for reason in _wrong(evidence.inventory, mount, was):
+            for reason in _mount_problems(evidence.inventory, mount, was):
                 findings.ill_before(f"before the fault, {reason}")
         if now is not None:
-            for reason in _wrong(evidence.inventory, mount, now):
+            for reason in _mount_problems(evidence.inventory, mount, now):
                 findings.failed(reason)
         seen = within_budget(findings, evidence, full_name, mount.budget)
         if seen and full_name in evidence.blast_radius and not any(item.fell for item in seen):
@@ -49,13 +49,15 @@ class MountsAnswer(ForEachDeclared[NfsMount]):
         return f"{where}: {summary(seen, mount.budget)}"
 
 
-def _wrong(inventory: Inventory, mount: NfsMount, seen: tuple[Mount, ...]) -> Iterator[str]:
+def _mount_problems(
+    inventory: Inventory, mount: NfsMount, seen: tuple[Mount, ...]
+) -> Iterator[str]:
     where = f"{mount.path} on {mount.host}"
     if not seen:
         yield f"nothing is mounted at {where}; mount it: mount {mount.path}"
         return
     for item in seen:
-        names = _names(inventory, mount.server)
+        names = _server_aliases(inventory, mount.server)
         if mount.protocol == "smb":  # //SERVER/SHARE, in which case does not matter
             server, _, share = item.source.lower().removeprefix("//").partition("/")
             names = frozenset(map(str.lower, names))
@@ -79,7 +81,7 @@ def _wrong(inventory: Inventory, mount: NfsMount, seen: tuple[Mount, ...]) -> It
             yield f"{where} is mounted but does not respond"
 
 
-def _names(inventory: Inventory, server: str) -> frozenset[str]:
+def _server_aliases(inventory: Inventory, server: str) -> frozenset[str]:
     """Return the names by which clients may refer to a server: name, address and DNS names."""
     address = inventory.nodes[server].address
     names = inventory.dns.names.items() if inventory.dns else ()

@@ -34,15 +34,15 @@ class NamesResolve(ForEachDeclared[NameServer]):
         assert dns is not None
         for asked, declared in dns.names.items():
             addresses = {str(address) for address in declared.addresses}
-            self._name(findings, evidence, (name, asked), addresses)
+            self._check_name(findings, evidence, (name, asked), addresses)
         seen = within_budget(findings, evidence, subject("dns", name), server.budget)
         return f"{len(dns.names)} names resolve; {summary(seen, server.budget)}"
 
-    def _name(
+    def _check_name(
         self, findings: Findings, evidence: Evidence, asked: tuple[str, str], right: set[str]
     ) -> None:
         server, name = asked
-        was_seen = _answer(evidence.before, server, name)
+        was_seen = _dns_answer(evidence.before, server, name)
         was = was_seen.value if was_seen is not None and was_seen.known else None
         if was_seen is None or was is None:
             why = was_seen.error if was_seen is not None else "not queried"
@@ -52,25 +52,27 @@ class NamesResolve(ForEachDeclared[NameServer]):
             )
         elif set(was) != right:
             findings.unproven(
-                f"{server} already resolved {name} to {_list(was)} before the fault; the "
-                f"inventory declares {_list(right)}"
+                f"{server} already resolved {name} to {_format_addresses(was)} before the fault; "
+                "the "
+                f"inventory declares {_format_addresses(right)}"
             )
             return
-        seen = _answer(evidence.after, server, name)
+        seen = _dns_answer(evidence.after, server, name)
         now = findings.after(seen, f"the answer of DNS server {server} for {name}")
         if seen is not None and now is not None and set(now) != right:
-            before = _list(was) if was is not None else "unknown"
+            before = _format_addresses(was) if was is not None else "unknown"
             findings.failed(
-                f"{server} resolves {name} to {_list(now)} ({seen.source}); before the fault: "
+                f"{server} resolves {name} to {_format_addresses(now)} ({seen.source}); before "
+                "the fault: "
                 f"{before}"
             )
 
 
-def _answer(facts: SiteFacts, server: str, name: str) -> Observed[tuple[str, ...]] | None:
+def _dns_answer(facts: SiteFacts, server: str, name: str) -> Observed[tuple[str, ...]] | None:
     return facts.names.get(f"{server}/{name}")
 
 
-def _list(addresses: set[str] | tuple[str, ...]) -> str:
+def _format_addresses(addresses: set[str] | tuple[str, ...]) -> str:
     return ", ".join(sorted(addresses)) or "no address"
 
 

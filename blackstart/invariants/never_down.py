@@ -42,9 +42,9 @@ class NeverAllDown:
         if kind_of(evidence.fault).takes_all_down:
             return ()
         groups = evidence.inventory.never_down.items()
-        return tuple(self._group(evidence, name, group) for name, group in groups)
+        return tuple(self._judge_group(evidence, name, group) for name, group in groups)
 
-    def _group(self, evidence: Evidence, name: str, group: NeverDown) -> Judgement:
+    def _judge_group(self, evidence: Evidence, name: str, group: NeverDown) -> Judgement:
         findings, members = Findings(self.name, name), ", ".join(group.any_of)
         began_at, ended_at = evidence.began_at, evidence.ended_at
         down: list[Sequence[Stretch]] = []
@@ -61,8 +61,8 @@ class NeverAllDown:
                     findings.unproven(why)
                 asked = [it for it in item.samples if began_at <= it.at <= ended_at]
                 down.append(surely_down(asked, longest_silence_s(item.period_s)))
-                in_doubt.append(_perhaps_down(item, asked, began_at, ended_at))
-        sure_s, perhaps_s = _longest(down), _longest(in_doubt)
+                in_doubt.append(_possible_outages(item, asked, began_at, ended_at))
+        sure_s, perhaps_s = _longest_common_outage_s(down), _longest_common_outage_s(in_doubt)
         grace = format_duration(group.grace)
         if sure_s > group.grace:
             findings.failed(
@@ -81,7 +81,7 @@ class NeverAllDown:
         )
 
 
-def _perhaps_down(
+def _possible_outages(
     series: Series, asked: Sequence[Sample], began: float, ended: float
 ) -> list[Stretch]:
     """Return the intervals in which a subject may have been down, including gaps in the samples."""
@@ -92,22 +92,22 @@ def _perhaps_down(
     return [*found, *((gap.began_at, gap.ended_at) for gap in gaps(series, began, ended))]
 
 
-def _longest(members: Sequence[Iterable[Stretch]]) -> float:
+def _longest_common_outage_s(members: Sequence[Iterable[Stretch]]) -> float:
     """Return the seconds of the longest period in which all members were down at once."""
     if not members:
         return 0.0
-    common = _joined(members[0])
+    common = _merge_intervals(members[0])
     for other in members[1:]:
         common = [
             (max(one[0], two[0]), min(one[1], two[1]))
             for one in common
-            for two in _joined(other)
+            for two in _merge_intervals(other)
             if max(one[0], two[0]) < min(one[1], two[1])
         ]
     return max((end - begin for begin, end in common), default=0.0)
 
 
-def _joined(stretches: Iterable[Stretch]) -> list[Stretch]:
+def _merge_intervals(stretches: Iterable[Stretch]) -> list[Stretch]:
     """Merge overlapping intervals, such as a gap in the samples that continues as an outage."""
     joined: list[Stretch] = []
     for begin, end in sorted(stretches):

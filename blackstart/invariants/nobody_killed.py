@@ -32,11 +32,11 @@ class NobodyKilled(ForEachDeclared[None]):
     def examine(self, findings: Findings, evidence: Evidence, node: str, _: None) -> str:
         """Report each new OOM kill on a node, quoting the kernel's log line."""
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
-        same_boot = self._one_boot(findings, node, before, after)
+        same_boot = self._check_same_boot(findings, node, before, after)
         count = f"the OOM kill count of {node}"
         was = findings.after(before.oom_kills if before else None, f"{count} before the fault")
         now = findings.after(after.oom_kills if after else None, count)
-        lines = _new_lines(before, after)
+        lines = _new_oom_lines(before, after)
         for line, source in lines:
             killed = killed_guest(line)
             whom = "a process outside any guest"
@@ -51,7 +51,7 @@ class NobodyKilled(ForEachDeclared[None]):
             )
         return f"the OOM killer on {node} killed no process"
 
-    def _one_boot(
+    def _check_same_boot(
         self, findings: Findings, node: str, before: HostFacts | None, after: HostFacts | None
     ) -> bool:
         """Return whether the node is still in the same boot; a reboot resets the kill records."""
@@ -62,7 +62,7 @@ class NobodyKilled(ForEachDeclared[None]):
         return was == now
 
 
-def _new_lines(before: HostFacts | None, after: HostFacts | None) -> list[tuple[str, str]]:
+def _new_oom_lines(before: HostFacts | None, after: HostFacts | None) -> list[tuple[str, str]]:
     """Return the OOM kill log lines that are new since the fault, each with its source."""
     if before is None or after is None or before.oom_lines.value is None:
         return []

@@ -30,31 +30,31 @@ class NodesReady:
         if k3s is None:
             site = evidence.inventory.site
             return nothing_to_judge(self.name, site, "the inventory declares no k3s")
-        servers = (self._server(evidence, name) for name in k3s.servers)
-        return (self._nodes(evidence), *servers)
+        servers = (self._judge_server(evidence, name) for name in k3s.servers)
+        return (self._judge_nodes(evidence), *servers)
 
-    def _nodes(self, evidence: Evidence) -> Judgement:
+    def _judge_nodes(self, evidence: Evidence) -> Judgement:
         findings = Findings(self.name, CLUSTER)
-        was = findings.before(_nodes(evidence.before), "the k3s node list")
-        seen = _nodes(evidence.after)
+        was = findings.before(_k3s_nodes(evidence.before), "the k3s node list")
+        seen = _k3s_nodes(evidence.after)
         now = findings.after(seen, "the k3s node list")
         if was is not None:
-            self._well_before(findings, was)
+            self._check_ready_before(findings, was)
         if was is not None and now is not None and seen is not None:
             for node in was:
-                self._node(findings, node, now, seen.source)
+                self._check_node(findings, node, now, seen.source)
         return findings.judgement(
             f"{len(was or ())} k3s nodes are ready and have kept their addresses"
         )
 
-    def _well_before(self, findings: Findings, was: tuple[K3sNode, ...]) -> None:
+    def _check_ready_before(self, findings: Findings, was: tuple[K3sNode, ...]) -> None:
         if not was:
             findings.ill_before("the cluster had no node before the fault")
         for node in was:
             if not node.ready:
                 findings.ill_before(f"{node.name} was not ready before the fault: {node.why}")
 
-    def _node(
+    def _check_node(
         self, findings: Findings, was: K3sNode, after: tuple[K3sNode, ...], source: str
     ) -> None:
         now = next((node for node in after if node.name == was.name), None)
@@ -64,19 +64,20 @@ class NodesReady:
             findings.failed(f"{now.name} is not ready: {now.why} ({source})")
         elif now.addresses != was.addresses:
             findings.failed(
-                f"k3s lists {now.name} at {_list(now.addresses)} ({source}); before the fault it "
-                f"was at {_list(was.addresses)}"
+                f"k3s lists {now.name} at {_format_list(now.addresses)} ({source}); before the "
+                "fault it "
+                f"was at {_format_list(was.addresses)}"
             )
 
-    def _server(self, evidence: Evidence, name: str) -> Judgement:
+    def _judge_server(self, evidence: Evidence, name: str) -> Judgement:
         findings = Findings(self.name, name)
-        before, after = _facts(evidence.before, name), _facts(evidence.after, name)
+        before, after = _server_facts(evidence.before, name), _server_facts(evidence.after, name)
         failed = findings.before(before.failing if before else None, f"the readiness of {name}")
         if failed:
-            findings.ill_before(f"{name} was not ready before the fault: {_list(failed)}")
+            findings.ill_before(f"{name} was not ready before the fault: {_format_list(failed)}")
         fails = findings.after(after.failing if after else None, f"the readiness of {name}")
         if fails and after is not None:
-            findings.failed(f"{name} is not ready: {_list(fails)} ({after.failing.source})")
+            findings.failed(f"{name} is not ready: {_format_list(fails)} ({after.failing.source})")
         verified = findings.after(after.verified if after else None, f"the certificate of {name}")
         if verified is False and after is not None:
             findings.failed(
@@ -85,15 +86,15 @@ class NodesReady:
         return findings.judgement("the k3s API server is ready and its certificate is valid")
 
 
-def _nodes(facts: SiteFacts) -> Observed[tuple[K3sNode, ...]] | None:
+def _k3s_nodes(facts: SiteFacts) -> Observed[tuple[K3sNode, ...]] | None:
     return facts.k3s.nodes if facts.k3s is not None else None
 
 
-def _facts(facts: SiteFacts, server: str) -> K3sServer | None:
+def _server_facts(facts: SiteFacts, server: str) -> K3sServer | None:
     return facts.k3s.servers.get(server) if facts.k3s is not None else None
 
 
-def _list(items: tuple[str, ...]) -> str:
+def _format_list(items: tuple[str, ...]) -> str:
     return ", ".join(items) or "no address"
 
 

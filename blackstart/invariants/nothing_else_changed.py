@@ -32,15 +32,17 @@ class NothingElseChanged:
         inventory = evidence.inventory
         findings = Findings(self.name, inventory.site)
         found = changes(evidence)
-        found = tuple(item for item in found if not _of_one_meant_off(item.path, inventory))
+        found = tuple(item for item in found if not _is_inside_stopped_guest(item.path, inventory))
         for item in undeclared(found, inventory.tolerate, self.today):
-            findings.failed(f"{item}{_remedy(item)}{self._expiry(item, inventory)}")
-        closed = _without_login(evidence)
+            findings.failed(
+                f"{item}{_fix_hint(item)}{self._expired_tolerance_hint(item, inventory)}"
+            )
+        closed = _unaffected_nas_without_login(evidence)
         for line in unread(inventory, evidence.before, evidence.after):
             path = line.split()[0]
             if path.startswith(tuple(f"hosts/{name}/" for name in closed)):
                 findings.seen(f"could not be read: {line}")
-            elif not _of_one_meant_off(path, inventory):
+            elif not _is_inside_stopped_guest(path, inventory):
                 findings.unproven(line)
         declared = [item for item in found if item.klass != "volatile" and not item.unread]
         for item in declared:
@@ -52,7 +54,7 @@ class NothingElseChanged:
             good += f"; undeclared guests compared: {others}"
         return (findings.judgement(good),)
 
-    def _expiry(self, item: Difference, inventory: Inventory) -> str:
+    def _expired_tolerance_hint(self, item: Difference, inventory: Inventory) -> str:
         gone = expired(item.path, inventory.tolerate, self.today)
         return f" (tolerated until {gone.until})" if gone is not None else ""
 
@@ -79,14 +81,14 @@ def changes(evidence: Evidence) -> tuple[Difference, ...]:
     return compare(was, now, rebooted=rebooted(evidence), filled=filled(evidence))
 
 
-def _without_login(evidence: Evidence) -> tuple[str, ...]:
+def _unaffected_nas_without_login(evidence: Evidence) -> tuple[str, ...]:
     """Return each unaffected NAS that has no login and is only observed through its clients."""
     inventory, hit = evidence.inventory, {evidence.target, *evidence.blast_radius}
     closed = (name for name in inventory.nodes if is_seen_by_clients(inventory, name))
     return tuple(name for name in closed if hit.isdisjoint({name, subject("node", name)}))
 
 
-def _of_one_meant_off(path: str, inventory: Inventory) -> bool:
+def _is_inside_stopped_guest(path: str, inventory: Inventory) -> bool:
     """Return whether a fact path describes the inside of a guest that is declared as off."""
     steps = path.split("/")
     if len(steps) < 3 or steps[0] != "guests" or steps[2] not in {"booted", "interfaces"}:
@@ -95,7 +97,7 @@ def _of_one_meant_off(path: str, inventory: Inventory) -> bool:
     return guest is not None and not guest.running
 
 
-def _remedy(item: Difference) -> str:
+def _fix_hint(item: Difference) -> str:
     """Return the suggested fix for an undeclared guest or mount that did not come back."""
     if not item.path.startswith("undeclared/"):
         return ""

@@ -41,12 +41,18 @@ class OthersResolve:
                 evidence.target,
                 "the scenario did not hold the fault, so there was no outage to observe",
             )
-        return tuple(self._server(evidence, dns, name, it) for name, it in others.items())
+        return tuple(self._judge_server(evidence, dns, name, it) for name, it in others.items())
 
-    def _server(self, evidence: Evidence, dns: Dns, name: str, server: NameServer) -> Judgement:
+    def _judge_server(
+        self, evidence: Evidence, dns: Dns, name: str, server: NameServer
+    ) -> Judgement:
         findings, asked = Findings(self.name, name), subject("dns", name)
         ended_at = evidence.began_at + evidence.withheld_s
-        asked_of = tuple(_uncached(series) for series in evidence.during if series.subject == asked)
+        asked_of = tuple(
+            _with_cached_answers_failed(series)
+            for series in evidence.during
+            if series.subject == asked
+        )
         held = replace(evidence, during=asked_of, ended_at=ended_at, withheld_s=0.0, later_s={})
         seen = within_budget(findings, held, asked, server.budget)
         samples = [
@@ -73,7 +79,7 @@ class OthersResolve:
         return findings.judgement(good)
 
 
-def _uncached(series: Series) -> Series:
+def _with_cached_answers_failed(series: Series) -> Series:
     """Return the series with cached answers marked as failures, since they expire with the TTL."""
     samples = (
         sample.model_copy(update={"ok": sample.ok and not sample.detail.startswith(FROM_CACHE)})

@@ -68,13 +68,13 @@ def within_budget(
         withheld_s = evidence.withheld_s + evidence.later_s.get(subject, 0.0)
         found = recovery(series, evidence.began_at, evidence.ended_at, evidence.hold_s, withheld_s)
         if not may_fall(evidence, subject):
-            found = _at_least(found, longest_outage(series, evidence))
+            found = _extend_to_outage(found, longest_outage(series, evidence))
         seen.append(found)
-        _compare(findings, found, series.probe, budget_s, evidence.hold_s)
+        _compare_with_budget(findings, found, series.probe, budget_s, evidence.hold_s)
     return tuple(seen)
 
 
-def _at_least(found: Recovery, outage: Outage | None) -> Recovery:
+def _extend_to_outage(found: Recovery, outage: Outage | None) -> Recovery:
     if outage is None:
         return found
     upper_s = found.upper_s
@@ -83,12 +83,12 @@ def _at_least(found: Recovery, outage: Outage | None) -> Recovery:
     return replace(found, lower_s=max(found.lower_s, outage.lower_s), upper_s=upper_s)
 
 
-def _compare(
+def _compare_with_budget(
     findings: Findings, found: Recovery, probe: str, budget_s: float, hold_s: float
 ) -> None:
     budget = format_duration(budget_s)
     lower = format_duration(found.lower_s)
-    findings.seen(f"{probe}: {_said(found)}, budget {budget}")
+    findings.seen(f"{probe}: {_describe_recovery(found)}, budget {budget}")
     if found.lower_s > budget_s:
         findings.failed(
             f"probe {probe} was still failing {lower} after the fault; its budget is {budget}"
@@ -110,7 +110,7 @@ def _compare(
         )
 
 
-def _said(found: Recovery) -> str:
+def _describe_recovery(found: Recovery) -> str:
     if found.upper_s is None:
         return f"not recovered, last failure {format_duration(found.lower_s)} after the fault"
     if not found.fell:
@@ -122,7 +122,7 @@ def summary(recoveries: tuple[Recovery, ...], budget_s: float) -> str:
     """Describe the slowest recovery and the budget, for the reason of a passing judgement."""
     ended = [item for item in recoveries if item.upper_s is not None]
     slowest = (
-        _said(max(ended, key=lambda item: item.upper_s or 0.0))
+        _describe_recovery(max(ended, key=lambda item: item.upper_s or 0.0))
         if ended
         else "recovery not measured"
     )

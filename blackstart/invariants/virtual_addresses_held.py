@@ -31,16 +31,18 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
         self, findings: Findings, evidence: Evidence, _name: str, declared: VirtualAddress
     ) -> str:
         """Check that exactly one host holds the address; moving to another holder is fine."""
-        was, _ = self._holders(findings, evidence.before, declared, after=False)
-        now, all_seen = self._holders(findings, evidence.after, declared, after=True)
+        was, _ = self._find_holders(findings, evidence.before, declared, after=False)
+        now, all_seen = self._find_holders(findings, evidence.after, declared, after=True)
         if len(was) != 1:
-            findings.ill_before(f"{declared.address} was held by {_list(was)} before the fault")
+            findings.ill_before(
+                f"{declared.address} was held by {_format_hosts(was)} before the fault"
+            )
         if len(now) > 1 or (not now and all_seen):
-            findings.failed(f"{declared.address} is held by {_list(now)}")
-        moved = "" if was == now else f"; before the fault it was held by {_list(was)}"
-        return f"{declared.address} is held by {_list(now)}{moved}"
+            findings.failed(f"{declared.address} is held by {_format_hosts(now)}")
+        moved = "" if was == now else f"; before the fault it was held by {_format_hosts(was)}"
+        return f"{declared.address} is held by {_format_hosts(now)}{moved}"
 
-    def _holders(
+    def _find_holders(
         self, findings: Findings, facts: SiteFacts, declared: VirtualAddress, *, after: bool
     ) -> tuple[list[str], bool]:
         """Return the hosts that have the address, and whether every candidate could be read."""
@@ -59,7 +61,7 @@ class VirtualAddressesHeld(ForEachDeclared[VirtualAddress]):
         return found, all_seen
 
 
-def _list(names: list[str]) -> str:
+def _format_hosts(names: list[str]) -> str:
     return " and ".join(names) or "no host"
 
 

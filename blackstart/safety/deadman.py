@@ -140,7 +140,9 @@ class DeadMen:
         """
         # Stop the service too, or an undo that has just started would recreate its files.
         stop = f"systemctl --quiet stop {deadman.unit}.timer {deadman.unit}.service 2>/dev/null"
-        self.runner.run(deadman.host, f"{stop}; {_removal(deadman)}", timeout_s=RELOAD_TIMEOUT_S)
+        self.runner.run(
+            deadman.host, f"{stop}; {_removal_command(deadman)}", timeout_s=RELOAD_TIMEOUT_S
+        )
         return self.traces(deadman.host, deadman.id)
 
     def traces(self, host: str, only: str = "*") -> tuple[str, ...]:
@@ -168,7 +170,7 @@ def files(deadman: DeadMan, actions: Sequence[Undo]) -> dict[str, str]:
         lease=deadman.lease_s,
         id=deadman.id,
         log=LOG_TIMEOUT_S,
-        remove=_removal(deadman),
+        remove=_removal_command(deadman),
     )
     return {
         f"{deadman.home}/undo.sh": undo_script(actions),
@@ -193,7 +195,7 @@ def undo_script(actions: Sequence[Undo]) -> str:
     return "\n".join([*lines, "exit $held", ""])
 
 
-def _removal(deadman: DeadMan) -> str:
+def _removal_command(deadman: DeadMan) -> str:
     """Return the command that removes a dead-man timer; safe to repeat or to run from the timer."""
     units = f"{deadman.unit}.timer {deadman.unit}.service"
     paths = f"{UNITS}/{deadman.unit}.timer {UNITS}/{deadman.unit}.service"

@@ -65,13 +65,13 @@ def read(runner: CommandRunner, node: str) -> EtcPve:
     )
     lines = outputs(run(runner, node, sections, arguments=("", ""), timeout_s=TIMEOUT_S))
     try:
-        files = dict(_files(base64.b64decode("".join(lines["archive"]))))
+        files = dict(_extract_without_secrets(base64.b64decode("".join(lines["archive"]))))
     except (tarfile.TarError, ValueError, EOFError, OSError) as error:
         raise Rejected(f"the archive of {DIRECTORY} is damaged: {error}") from error
     return EtcPve(files, tuple(PurePosixPath(key).stem for key in lines["keys"] if key))
 
 
-def _files(archive: bytes) -> Iterator[tuple[str, str]]:
+def _extract_without_secrets(archive: bytes) -> Iterator[tuple[str, str]]:
     with tarfile.open(fileobj=io.BytesIO(archive), mode="r:gz") as tar:
         for member in tar:
             path = PurePosixPath(member.name)

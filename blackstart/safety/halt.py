@@ -14,7 +14,7 @@ from blackstart.errors import UsageError
 from blackstart.safety.place import earlier_directories, no_place, read_shared, who, write_shared
 
 
-def _file(leases: Path, site: str) -> Path:
+def _halt_file(leases: Path, site: str) -> Path:
     return leases / f"{site}.halted"
 
 
@@ -24,7 +24,7 @@ def halt(leases: Path, site: str, why: str) -> None:
     Another user's existing halt is kept. Raises ``UsageError`` if the file cannot be written, in
     which case a running drill continues.
     """
-    path = _file(leases, site)
+    path = _halt_file(leases, site)
     now = datetime.now(UTC).isoformat(timespec="seconds")
     try:
         write_shared(path, json.dumps({"who": who(), "since": now, "why": why}))
@@ -38,14 +38,14 @@ def resume(leases: Path, site: str) -> bool:
     """Allow drills again, and return whether they were halted. Raises ``UsageError`` on failure."""
     found = False
     for directory in (leases, *earlier_directories(leases)):
-        path = _file(directory, site)
+        path = _halt_file(directory, site)
         try:
             path.unlink()
             found = True
         except FileNotFoundError:
             continue
         except PermissionError as error:
-            said = _said(path) or "drills are halted"
+            said = _describe_halt_file(path) or "drills are halted"
             raise UsageError(f"{site}: {said}; only that user or root can resume drills") from error
         except OSError as error:
             raise UsageError(no_place(path, error)) from error
@@ -57,11 +57,14 @@ def halted(leases: Path, site: str) -> str | None:
 
     An unreadable halt file counts as a halt.
     """
-    said = (_said(_file(directory, site)) for directory in (leases, *earlier_directories(leases)))
+    said = (
+        _describe_halt_file(_halt_file(directory, site))
+        for directory in (leases, *earlier_directories(leases))
+    )
     return next((text for text in said if text is not None), None)
 
 
-def _said(path: Path) -> str | None:
+def _describe_halt_file(path: Path) -> str | None:
     try:
         holder = json.loads(read_shared(path))
         return f"drills were halted by {holder['who']} at {holder['since']}: {holder['why']}"

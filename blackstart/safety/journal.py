@@ -54,7 +54,7 @@ class Reading:
         return tuple(entry for entry in self.entries if entry.step == step)
 
 
-def _digest(prev: str, body: str) -> str:
+def _entry_hash(prev: str, body: str) -> str:
     return hashlib.sha256(f"{prev}{body}".encode()).hexdigest()
 
 
@@ -70,7 +70,7 @@ class Journal:
         try:
             private_directory(directory)
             if self.path.exists():
-                self._resume()
+                self._resume_existing_journal()
             flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
             self._fd = os.open(self.path, flags, 0o600)
             private_file(self._fd, directory)
@@ -79,7 +79,7 @@ class Journal:
         except OSError as error:
             raise JournalError(f"cannot write {self.path}: {error.strerror}") from error
 
-    def _resume(self) -> None:
+    def _resume_existing_journal(self) -> None:
         reading = read(self.path)
         if reading.torn:
             whole = self.path.read_bytes()
@@ -103,7 +103,7 @@ class Journal:
             "data": {key: it if key == "plan" else without_secrets(it) for key, it in data.items()},
         }
         text = json.dumps(body, sort_keys=True, default=str)
-        digest = _digest(self._prev, text)
+        digest = _entry_hash(self._prev, text)
         line = json.dumps({**body, "prev": self._prev, "hash": digest}, sort_keys=True, default=str)
         try:
             length = self._append(f"{line}\n".encode())
@@ -142,7 +142,7 @@ def read(path: Path) -> Reading:
         raise JournalError(f"cannot read {path}: {error.strerror}; {BY_HAND}") from error
     tail = lines.pop()
     for number, line in enumerate(lines, start=1):
-        entry = _parse(line, prev)
+        entry = _parse_entry(line, prev)
         if entry is None:
             raise JournalError(
                 f"{path}:{number}: this line is damaged or was altered (the hash chain breaks "
@@ -159,15 +159,15 @@ def _without_hashes(line: bytes, prev: str, digest: str) -> str:
     return before + after
 
 
-def _parse(line: bytes, prev: str) -> Entry | None:
+def _parse_entry(line: bytes, prev: str) -> Entry | None:
     try:
         record = json.loads(line)
         digest = record.pop("hash")
         if record.pop("prev") != prev:
             return None
-        if _digest(prev, _without_hashes(line, prev, digest)) != digest and (
+        if _entry_hash(prev, _without_hashes(line, prev, digest)) != digest and (
             # the line may have been reformatted by another program
-            _digest(prev, json.dumps(record, sort_keys=True)) != digest
+            _entry_hash(prev, json.dumps(record, sort_keys=True)) != digest
         ):
             return None
         return Entry(hash=digest, **record)
@@ -184,7 +184,7 @@ def is_simulated(path: Path) -> bool:
         return False
     try:
         with path.open("rb") as file:
-            first = _parse(file.readline().removesuffix(b"\n"), GENESIS)
+            first = _parse_entry(file.readline().removesuffix(b"\n"), GENESIS)
     except OSError:
         return False
     return first is not None and first.data.get(SIMULATED) is True

@@ -41,26 +41,26 @@ def hold(site: str, why: str, clock: Clock, directory: Path, *, stop: str = "") 
     """
     stop = stop or command_line("halt")
     with ExitStack() as held:
-        file = _locked(held, directory / f"{site}.json", stop)
+        file = _acquire_lock(held, directory / f"{site}.json", stop)
         for older in earlier_directories(directory):
             if (older / f"{site}.json").exists():  # an earlier version may be running
-                _locked(held, older / f"{site}.json", stop)
+                _acquire_lock(held, older / f"{site}.json", stop)
         holder = {"who": who(), "pid": os.getpid(), "since": clock.wall(), "why": why}
-        _note(file, json.dumps(holder))
+        _write_holder(file, json.dumps(holder))
         try:
             yield
         finally:
-            _note(file, "")
+            _write_holder(file, "")
 
 
-def _locked(held: ExitStack, path: Path, stop: str) -> int:
+def _acquire_lock(held: ExitStack, path: Path, stop: str) -> int:
     try:
         prepare(path.parent)
         file = open_shared(path)
         held.callback(os.close, file)
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        by = f"lease: site {path.stem} is locked by {_holder(path)}"
+        by = f"lease: site {path.stem} is locked by {_describe_holder(path)}"
         raise Refusal([f"{by}; wait for that run to finish, or stop it: {stop}"]) from None
     except OSError as error:
         raise UsageError(no_place(path, error)) from error
@@ -82,14 +82,14 @@ def can_be_held(site: str, directory: Path) -> bool:
     return True
 
 
-def _note(file: int, text: str) -> None:
+def _write_holder(file: int, text: str) -> None:
     """Write the holder's details to the lock file, if it is writable; the lock works anyway."""
     with suppress(OSError):
         os.ftruncate(file, 0)
         os.pwrite(file, text.encode(), 0)
 
 
-def _holder(path: Path) -> str:
+def _describe_holder(path: Path) -> str:
     try:
         holder = json.loads(read_shared(path))
         since = datetime.fromtimestamp(holder["since"], UTC).isoformat(timespec="seconds")

@@ -49,7 +49,7 @@ class Listed:
             return JournalError(
                 f"the journal {self.journal} is missing, and its drill may have left a fault "
                 f"active: {self.said}; check that the site is healthy, then run: "
-                f"{_strike(self.file)}"
+                f"{_remove_entry_command(self.file)}"
             )
         except OSError as error:
             return JournalError(
@@ -111,7 +111,10 @@ def listed(
         except (OSError, ValueError, KeyError, TypeError) as error:
             why = f"{file} records an open drill but cannot be read ({error!r})"
             unread.append(
-                JournalError(f"{why}; check that the site is healthy, then run: {_strike(file)}")
+                JournalError(
+                    f"{why}; check that the site is healthy, then run: "
+                    f"{_remove_entry_command(file)}"
+                )
             )
     return found, unread
 
@@ -121,5 +124,5 @@ def sites_listed(directory: Path) -> list[str]:
     return sorted({file.stem.rpartition(".")[0] for file in directory.glob(f"*.*{SUFFIX}")})
 
 
-def _strike(file: Path) -> str:
+def _remove_entry_command(file: Path) -> str:
     return f"rm {shlex.quote(str(file))}"

@@ -90,7 +90,7 @@ def survey(drills: Path, site: str, leases: Path | None = None, *, since: float 
     for path in sorted(looked, key=lambda path: path.parent.name, reverse=True):
         try:
             begun = os.path.realpath(path) in on_list
-            waiting = _open_at(path, site, begun=begun, since=since)
+            waiting = _open_faults_in_journal(path, site, begun=begun, since=since)
             found.extend(replace(fault, listed_by=looked[path]) for fault in waiting)
         except JournalError as error:
             unread.append(error)
@@ -121,12 +121,15 @@ def forget_closed(leases: Path, site: str, since: float = 0.0) -> None:
     for entry in listed(leases, site)[0]:
         with suppress(JournalError):
             if entry.made_at < since or (
-                entry.trouble is None and not tuple(_open_at(entry.journal, site, begun=True))
+                entry.trouble is None
+                and not tuple(_open_faults_in_journal(entry.journal, site, begun=True))
             ):
                 unregister(entry)
 
 
-def _open_at(path: Path, site: str, *, begun: bool, since: float = 0.0) -> Iterator[OpenFault]:
+def _open_faults_in_journal(
+    path: Path, site: str, *, begun: bool, since: float = 0.0
+) -> Iterator[OpenFault]:
     """Yield the open faults of a site in one journal.
 
     With ``begun``, the drill is known to have started, so an empty journal is an error.
@@ -145,10 +148,12 @@ def _open_at(path: Path, site: str, *, begun: bool, since: float = 0.0) -> Itera
             f"{path}: this version cannot parse an entry ({error!r}); {BY_HAND}"
         ) from error
     for plan in waiting:
-        yield OpenFault(path, site, _plan(path, plan), inventory=begins[0].data.get("inventory"))
+        yield OpenFault(
+            path, site, _parse_plan(path, plan), inventory=begins[0].data.get("inventory")
+        )
 
 
-def _plan(path: Path, data: dict[str, Any]) -> Plan:
+def _parse_plan(path: Path, data: dict[str, Any]) -> Plan:
     try:
         plan = PLAN.validate_python(data)
     except ValidationError as error:

@@ -22,7 +22,7 @@ from blackstart.safety.private import as_caller, caller, sync_directory
 VARIABLE = "BLACKSTART_STATE"
 DEFAULT = Path("/var/tmp/blackstart")  # noqa: S108 - symlinks and pipes are refused
 MOST_BYTES = 1 << 16
-_CAREFULLY = os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+_SAFE_FLAGS = os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _SHARED = 0o1777
 
 
@@ -86,19 +86,19 @@ def open_shared(path: Path) -> int:
         with suppress(FileNotFoundError):
             return _open_existing(path)
         with suppress(FileExistsError):  # another process was faster
-            made = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | _CAREFULLY, 0o666)
-            _spare(made, 0o666)
+            made = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | _SAFE_FLAGS, 0o666)
+            _set_sticky_mode(made, 0o666)
             return made
 
 
 def _open_existing(path: Path) -> int:
     """Open a shared file without ``O_CREAT``, which fs.protected_regular refuses across users."""
     try:
-        found = os.open(path, os.O_RDWR | _CAREFULLY)
+        found = os.open(path, os.O_RDWR | _SAFE_FLAGS)
     except FileNotFoundError:
         raise
     except OSError:
-        found = os.open(path, os.O_RDONLY | _CAREFULLY)
+        found = os.open(path, os.O_RDONLY | _SAFE_FLAGS)
     if not stat.S_ISREG(os.fstat(found).st_mode):
         os.close(found)
         raise OSError(errno.EINVAL, "is not a regular file", str(path))
@@ -107,7 +107,7 @@ def _open_existing(path: Path) -> int:
 
 def read_shared(path: Path) -> str:
     """Read a shared regular file without following symlinks. Raises ``OSError``, ``ValueError``."""
-    with os.fdopen(os.open(path, os.O_RDONLY | _CAREFULLY), "rb") as file:
+    with os.fdopen(os.open(path, os.O_RDONLY | _SAFE_FLAGS), "rb") as file:
         if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
             raise OSError(errno.EINVAL, "is not a regular file", str(path))
         return file.read(MOST_BYTES).decode()
@@ -121,7 +121,7 @@ def write_shared(path: Path, text: str) -> None:
         with os.fdopen(made, "w") as file:
             file.write(text)
             file.flush()
-            _spare(made, 0o644)
+            _set_sticky_mode(made, 0o644)
             as_caller(made)
             os.fsync(made)
         Path(name).replace(path)
@@ -131,7 +131,7 @@ def write_shared(path: Path, text: str) -> None:
     sync_directory(path.parent)
 
 
-def _spare(file: int, mode: int) -> None:
+def _set_sticky_mode(file: int, mode: int) -> None:
     """Set a file's mode, adding the sticky bit if the system allows it (BSD does not)."""
     os.fchmod(file, mode)
     with suppress(OSError):

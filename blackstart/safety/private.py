@@ -53,7 +53,7 @@ def private_directory(path: Path) -> None:
     missing = [it for it in (path, *path.parents) if not it.exists()]
     for made in reversed(missing):
         made.mkdir(DIRECTORY if made == path else 0o777, exist_ok=True)
-        heir = _heir(made.parent)
+        heir = _owner_for_new_file(made.parent)
         if heir is not None:
             os.chown(made, *heir, follow_symlinks=False)
 
@@ -61,7 +61,7 @@ def private_directory(path: Path) -> None:
 def private_file(file: int, directory: Path) -> None:
     """Make an open file in ``directory`` private, unless it belongs to another user."""
     is_directory = stat.S_ISDIR(os.fstat(file).st_mode)
-    heir = _heir(directory)
+    heir = _owner_for_new_file(directory)
     with suppress(PermissionError):
         os.fchmod(file, DIRECTORY if is_directory else FILE)
         if heir is not None:
@@ -106,7 +106,7 @@ def keep_private(directory: Path) -> None:
             os.close(found)
 
 
-def _heir(directory: Path) -> tuple[int, int] | None:
+def _owner_for_new_file(directory: Path) -> tuple[int, int] | None:
     """Return the uid and gid for a file that root creates in a directory, or ``None`` to keep."""
     if os.geteuid() != 0:
         return None

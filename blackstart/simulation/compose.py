@@ -29,11 +29,13 @@ def answer(world: World, host: str, line: str) -> CommandResult | None:
     for name, project in world.inventory.compose.items():
         asked = lines_of(name, project).get(line)
         if asked is not None:
-            return _answer(world, host, name, asked) if project.guest == host else MISSING
+            return (
+                _run_project_command(world, host, name, asked) if project.guest == host else MISSING
+            )
     return None
 
 
-def _answer(world: World, host: str, name: str, asked: str) -> CommandResult:
+def _run_project_command(world: World, host: str, name: str, asked: str) -> CommandResult:
     project, machine = world.inventory.compose[name], world.hosts[host]
     if asked == "wipe":
         machine.wiped.add(project.directory)
@@ -46,7 +48,7 @@ def _answer(world: World, host: str, name: str, asked: str) -> CommandResult:
     if asked == "runs":
         return CommandResult(0 if runs else 1, "", "")
     if asked == "containers":
-        seen = "\n".join([project.directory, *(_containers(name, project) if runs else ())])
+        seen = "\n".join([project.directory, *(_inspect_lines(name, project) if runs else ())])
         return CommandResult(0, f"{seen}\n", "")
     if asked == "definition":
         services: dict[str, object] = {service: {} for service in project.services}
@@ -57,8 +59,8 @@ def _answer(world: World, host: str, name: str, asked: str) -> CommandResult:
 @cache
 def lines_of(name: str, project: ComposeProject) -> Mapping[str, str]:
     """Map each command that a fault may send about a Compose project to the operation's name."""
-    again = _redeployment(name, project)
-    containers = map(read_container, _containers(name, project))
+    again = _redeploy_action(name, project)
+    containers = map(read_container, _inspect_lines(name, project))
     return {
         wiping(again): "wipe",
         again.command(): "redeploy",
@@ -69,7 +71,7 @@ def lines_of(name: str, project: ComposeProject) -> Mapping[str, str]:
     }
 
 
-def _redeployment(name: str, project: ComposeProject) -> Redeploy:
+def _redeploy_action(name: str, project: ComposeProject) -> Redeploy:
     return Redeploy(
         guest=project.guest,
         directory=project.directory,
@@ -79,13 +81,13 @@ def _redeployment(name: str, project: ComposeProject) -> Redeploy:
     )
 
 
-def _containers(name: str, project: ComposeProject) -> tuple[str, ...]:
+def _inspect_lines(name: str, project: ComposeProject) -> tuple[str, ...]:
     """Return a line of simulated ``docker inspect`` output for each service of a project."""
-    again = _redeployment(name, project)
-    return tuple(_container(again, service) for service in again.services)
+    again = _redeploy_action(name, project)
+    return tuple(_inspect_line(again, service) for service in again.services)
 
 
-def _container(again: Redeploy, service: str) -> str:
+def _inspect_line(again: Redeploy, service: str) -> str:
     labels = {
         "project": again.project,
         "service": service,

@@ -93,12 +93,12 @@ class SimulatedPower:
 
     def off_for(self, host: str, seconds: float) -> None:
         assert self.back_on_by(host) == "timer"
-        self._cut(host, math.inf if host in self.world.lies.forgets_timer else seconds)
+        self._cut_power(host, math.inf if host in self.world.lies.forgets_timer else seconds)
 
     def off(self, host: str) -> None:
-        self._cut(host, math.inf)
+        self._cut_power(host, math.inf)
 
-    def _cut(self, host: str, seconds: float) -> None:
+    def _cut_power(self, host: str, seconds: float) -> None:
         self.world.commands.append((host, "power off"))
         if host not in self.world.lies.swallows:
             self.world.restart(host, seconds)
@@ -124,12 +124,12 @@ class SimulatedGuests:
     def status(self, guest: str) -> str:
         if not is_asked_about(self.world.inventory, guest):
             raise Rejected(f"{guest}: {WHY}")
-        self._ask(self.world.guests[guest].node)
+        self._require_api_up(self.world.guests[guest].node)
         return "running" if self.world.guests[guest].up_at is not None else "stopped"
 
     def vitals(self, guest: str) -> Vitals:
         world, up_at = self.world, self.world.guests[guest].up_at
-        self._ask(world.guests[guest].node)
+        self._require_api_up(world.guests[guest].node)
         if up_at is None:
             return Vitals(running=False, uptime_s=0.0, memory=0)
         mib = IDLE_MIB
@@ -140,7 +140,7 @@ class SimulatedGuests:
         return Vitals(running=True, uptime_s=float(int(uptime_s)), memory=mib << 20)
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
-        self._ask(self.world.guests[guest].node)
+        self._require_api_up(self.world.guests[guest].node)
         if self.world.lies.guest_reboot_fails:
             raise Rejected(f"{guest}: reboot failed: VM quit/powerdown failed - got timeout")
         if not self.world.lies.guest_reboot_swallowed:
@@ -148,11 +148,11 @@ class SimulatedGuests:
         return "OK"
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
-        self._ask(node)
+        self._require_api_up(node)
         starts_at, clock = self.world.nodes[node].starts_at, self.world.clock
         return clock.now >= starts_at and clock.epoch + starts_at >= since_wall
 
-    def _ask(self, node: str) -> None:
+    def _require_api_up(self, node: str) -> None:
         if not self.world.pings(node):
             raise Rejected("595")
 
@@ -187,16 +187,16 @@ class SimulatedProbes:
         names = [item.name for item in subjects_of(self.world.inventory)]
         blind = self.blind | self.world.lies.blind
         self._samples = {name: [] for name in names if name not in blind}
-        self.world.clock.on_tick.append(self._tick)
+        self.world.clock.on_tick.append(self._sample_all)
 
-    def _tick(self) -> None:
+    def _sample_all(self) -> None:
         now = self.world.clock.monotonic()
         for name, samples in self._samples.items():
             samples.append(Sample(at=now, ok=self.world.answers(name)))
             since = self._held_since.get(name)
             self._held_since[name] = (now if since is None else since) if samples[-1].ok else None
 
-    def _kind(self, subject: str) -> str:
+    def _probe_kind(self, subject: str) -> str:
         """Return the kind of probe, such as ``icmp``, that a real drill would use for a subject."""
         kind, _, name = subject.partition("/")
         if kind == "service":
@@ -216,11 +216,11 @@ class SimulatedProbes:
         return frozenset(self._samples)
 
     def stop(self) -> tuple[Series, ...]:
-        self.world.clock.on_tick.remove(self._tick)
+        self.world.clock.on_tick.remove(self._sample_all)
         return tuple(
             Series(
-                probe=f"{self._kind(name)} {name.partition('/')[2]}",
-                kind=self._kind(name),
+                probe=f"{self._probe_kind(name)} {name.partition('/')[2]}",
+                kind=self._probe_kind(name),
                 subject=name,
                 period_s=TICK_S,
                 samples=tuple(samples),
@@ -236,7 +236,7 @@ class SimulatedImages:
     world: World
 
     def start_import(self) -> None:
-        self._ask()
+        self._require_api_up()
         if not self.world.lies.import_swallowed:
             self.world.bitten.append("import")
             self.world.image_import.began_at = self.world.clock.now
@@ -244,22 +244,22 @@ class SimulatedImages:
             self.world.image_import.begun += 1
 
     def stop_import(self) -> None:
-        self._ask()
+        self._require_api_up()
         self.world.image_import.began_at = None
 
     def importing(self) -> bool:
-        self._ask()
+        self._require_api_up()
         return False  # real MAAS may never report a running import either
 
     def last_import(self) -> int:
-        self._ask()
+        self._require_api_up()
         return self.world.image_import.begun
 
     def incomplete(self) -> tuple[str, ...]:
-        self._ask()
+        self._require_api_up()
         return () if self.world.image_import.whole else ("ubuntu/noble amd64",)
 
-    def _ask(self) -> None:
+    def _require_api_up(self) -> None:
         world, guest = self.world, self.world.image_import.guest
         for reason, (begins, ends) in world.lies.maas_refuses.items():
             if begins <= world.elapsed < ends:
@@ -293,7 +293,7 @@ class SimulatedDeadMen:
     looking: threading.Lock = field(default_factory=threading.Lock)
 
     def arm(self, deadman: DeadMan, actions: Sequence[Undo]) -> None:
-        self._reach(deadman.host)
+        self._require_reachable(deadman.host)
         if self.world.lies.arm_refused:
             raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: read-only")
         if self.world.lies.arm_swallowed:
@@ -309,21 +309,21 @@ class SimulatedDeadMen:
         armed.ticking = True
 
     def renew(self, deadman: DeadMan) -> None:
-        self._reach(deadman.host)
+        self._require_reachable(deadman.host)
         if not self.world.run(deadman.host, deadman.guarding("true")).ok:
             raise Rejected(f"{deadman.host}: the dead-man timer {deadman.id} has fired")
 
     def disarm(self, deadman: DeadMan) -> tuple[str, ...]:
-        self._reach(deadman.host)
+        self._require_reachable(deadman.host)
         self.world.deadmen.pop(deadman.id, None)
         return tuple(name for name in self.traces(deadman.host) if name == deadman.id)
 
     def traces(self, host: str) -> tuple[str, ...]:
         with self.looking:
-            self._reach(host)
+            self._require_reachable(host)
         return tuple(name for name, armed in self.world.deadmen.items() if armed.host == host)
 
-    def _reach(self, host: str) -> None:
+    def _require_reachable(self, host: str) -> None:
         self.world.clock.sleep(TICK_S)
         if not self.world.reachable(host):
             raise Unreachable(f"{host}: no route to host")

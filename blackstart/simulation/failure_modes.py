@@ -23,27 +23,27 @@ from blackstart.model.steps import Change, Undo
 from blackstart.model.subjects import subjects_of
 
 
-def _seconds(given: object) -> object:
+def _parse_seconds(given: object) -> object:
     return parse_duration(given) if isinstance(given, str) else given
 
 
-def _in_order(given: tuple[float, float]) -> tuple[float, float]:
+def _validate_interval(given: tuple[float, float]) -> tuple[float, float]:
     if given[0] > given[1]:
         raise ValueError(f"the interval ends before it begins; write [{given[1]:g}, {given[0]:g}]")
     return given
 
 
-def _address(given: str) -> str:
+def _validate_address(given: str) -> str:
     try:
         return str(ip_address(given))
     except ValueError:
         raise NoAddress(given) from None
 
 
-Address = Annotated[str, AfterValidator(_address), WithJsonSchema({"format": "ip"})]
-Seconds = Annotated[float, BeforeValidator(_seconds), Field(ge=0)]
+Address = Annotated[str, AfterValidator(_validate_address), WithJsonSchema({"format": "ip"})]
+Seconds = Annotated[float, BeforeValidator(_parse_seconds), Field(ge=0)]
 """A duration, as a number of seconds or with a unit: ``90``, ``90s``, ``5m``."""
-Interval = Annotated[tuple[Seconds, Seconds], AfterValidator(_in_order)]
+Interval = Annotated[tuple[Seconds, Seconds], AfterValidator(_validate_interval)]
 """A start and an end time, in seconds since the drill began."""
 EXAMPLE = "scenarios/worlds/a-guest-stays-off.yaml"
 
@@ -197,18 +197,18 @@ def read_lies(path: Path, inventory: Inventory) -> Lies:
     document.data = {} if document.data is None else document.data
     lies, found = understood(document, Lies)
     if isinstance(document.data, dict):
-        found += (at_line(document, it) for it in _unknown(document.data, inventory))
+        found += (at_line(document, it) for it in _unknown_name_problems(document.data, inventory))
     if lies is None or found:
         raise DocumentError(told(str(path), found))
     return lies
 
 
-def _unknown(document: Mapping[str, Any], inventory: Inventory) -> Iterator[Problem]:
+def _unknown_name_problems(document: Mapping[str, Any], inventory: Inventory) -> Iterator[Problem]:
     """Yield a problem for each name in a world file that the site does not have."""
-    known = _known(inventory)
+    known = _valid_names_by_kind(inventory)
     for key, given in document.items():
         field = Lies.model_fields.get(key)
-        kind = _kind_of(field.annotation) if field is not None else None
+        kind = _name_kind_of_field(field.annotation) if field is not None else None
         if kind is None or not isinstance(given, dict | list):
             continue
         for number, name in enumerate(given):
@@ -218,7 +218,7 @@ def _unknown(document: Mapping[str, Any], inventory: Inventory) -> Iterator[Prob
                 yield Problem(place, what, did_you_mean(name, known[kind]))
 
 
-def _known(inventory: Inventory) -> Mapping[str, tuple[str, ...]]:
+def _valid_names_by_kind(inventory: Inventory) -> Mapping[str, tuple[str, ...]]:
     return {
         "node": tuple(inventory.nodes),
         "guest": tuple(inventory.guests),
@@ -230,7 +230,7 @@ def _known(inventory: Inventory) -> Mapping[str, tuple[str, ...]]:
     }
 
 
-def _kind_of(annotation: Any) -> str | None:
+def _name_kind_of_field(annotation: Any) -> str | None:
     """Return the kind of name that a set holds, or that a mapping uses as keys."""
     first = next(iter(get_args(annotation)), None)
     return next((it.kind for it in get_args(first) if isinstance(it, Named)), None)

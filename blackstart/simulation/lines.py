@@ -92,13 +92,13 @@ def guest_line_of(line: str, inventory: Inventory) -> Meaning | None:
     mac = card[0] if card is not None else None
     for name in inventory.guests:
         own = identity(inventory, name)
-        if kind := _guest_lines(own.tool.name, own.id, mac).get(line):
+        if kind := _guest_commands(own.tool.name, own.id, mac).get(line):
             return kind, {"id": str(own.id)} | ({"mac": mac} if mac else {})
     return None
 
 
 @cache
-def _guest_lines(tool: Tool, guest: GuestId, mac: str | None) -> Mapping[str, str]:
+def _guest_commands(tool: Tool, guest: GuestId, mac: str | None) -> Mapping[str, str]:
     stop = StopGuest(vmid=guest, tool=tool, mac=mac)
     start = StartGuest(vmid=guest, tool=tool, mac=mac)
     return {
@@ -117,11 +117,11 @@ def own_fault_of(line: str) -> Meaning | None:
     A user's command cannot be interpreted, so it is assumed to do exactly what it is declared to
     do.
     """
-    return _own_lines(tuple(row.runs for row in faults().values())).get(line)
+    return _custom_fault_commands(tuple(row.runs for row in faults().values())).get(line)
 
 
 @cache
-def _own_lines(_: tuple[str, ...]) -> Mapping[str, Meaning]:
+def _custom_fault_commands(_: tuple[str, ...]) -> Mapping[str, Meaning]:
     """Map each command of the custom faults to its meaning; several faults may share one."""
     found: dict[str, Meaning] = {}
     for name, row in faults().items():
@@ -142,13 +142,13 @@ def restore_of(line: str, inventory: Inventory) -> Meaning | None:
     run = re.search(r"/\.blackstart-restore-([a-z0-9]+)", line)
     for name in inventory.restores:
         restore = replace(restore_files(inventory, name), run=run[1] if run is not None else "0")
-        kind = _restore_lines(restore).get(line)
+        kind = _restore_commands(restore).get(line)
         if kind is not None:
             return kind, {"into": restore.step.directory}
     return None
 
 
-def _restore_lines(restore: FileRestore) -> Mapping[str, str]:
+def _restore_commands(restore: FileRestore) -> Mapping[str, str]:
     step = restore.step
     (back,) = step.undo()
     return {
@@ -201,14 +201,14 @@ def invocation_of(line: str) -> str | None:
 def example_patterns() -> tuple[tuple[Change | Undo, str, re.Pattern[str]], ...]:
     """Return a regex for each command of each example step, with a group for each field."""
     return tuple(
-        (step, role, _with_fields(line, step))
+        (step, role, _pattern_with_field_groups(line, step))
         for step in examples()
         for role in ROLES
         if hasattr(step, role) and (line := getattr(step, role)()) is not None
     )
 
 
-def _with_fields(line: str, step: Step) -> re.Pattern[str]:
+def _pattern_with_field_groups(line: str, step: Step) -> re.Pattern[str]:
     """Compile a step's command into a regex with a group per field; other numbers match freely."""
     fields = step.model_dump(exclude={"kind"})
     names = {str(value): name for name, value in fields.items() if value not in ("", 0)}

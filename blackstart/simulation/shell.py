@@ -55,21 +55,21 @@ ALTERNATIVES = frozenset(
 )
 """Unit names that differ between products; a host has only those that the world gave it."""
 ASKED = {
-    LOOK: "_look",
-    BOOTED: "_booted",
+    LOOK: "_print_boot_state",
+    BOOTED: "_print_boot_finished",
     "systemctl reboot --no-block": "_reboot",
-    "true": "_nothing",
-    MEMORY: "_memory",
-    SSHD: "_sshd",
-    KILLS: "_kills",
-    KILLERS: "_nothing",
+    "true": "_succeed_silently",
+    MEMORY: "_print_meminfo",
+    SSHD: "_print_sshd_oom_score",
+    KILLS: "_print_oom_kills",
+    KILLERS: "_succeed_silently",
     GUESTS: "_count_guests",
-    LEASE: "_lease",
-    MANAGED: "_managed",
-    RENEW: "_renew",
-    VOTES: "_votes",
-    look_for(MARK): "_nothing",
-    **{row.running: "_guests" for row in ROWS},
+    LEASE: "_print_lease",
+    MANAGED: "_test_networkd_active",
+    RENEW: "_renew_lease",
+    VOTES: "_print_votes",
+    look_for(MARK): "_succeed_silently",
+    **{row.running: "_print_running_guests" for row in ROWS},
 }
 """Maps each fixed command to the name of the method that handles it."""
 
@@ -85,11 +85,11 @@ class NotSimulated(DriverError):
         )
 
 
-def _said(text: str) -> CommandResult:
+def _stdout_result(text: str) -> CommandResult:
     return CommandResult(0, text, "")
 
 
-def _whether(held: bool) -> CommandResult:
+def _exit_status(held: bool) -> CommandResult:
     return OK if held else NO
 
 
@@ -103,48 +103,54 @@ class Shell:
         """Execute a command on a host that is up. Raises ``NotSimulated`` if it is unknown."""
         guard = guarded(line)
         if guard is not None:
-            return self._guarded(host, *guard)
-        answer = self._constant(host, line) or self._about_units(host, line)
+            return self._run_under_deadman(host, *guard)
+        answer = self._run_fixed_command(host, line) or self._run_unit_query(host, line)
         answer = answer or compose.answer(self.world, host, line)
         if answer is not None:
             return answer
         known = self.understand(line)
         if known is not None:
-            return self._mean(host, *known)
+            return self._run_recognised_command(host, *known)
         read = step_of(line)
         if read is None:
             raise NotSimulated(host, line)
         step, role = read
-        return self._with_lies(host, step.kind, role, lambda: self._simulate(host, step, role))
+        return self._run_with_injected_failures(
+            host, step.kind, role, lambda: self._simulate_step(host, step, role)
+        )
 
-    def _constant(self, host: str, line: str) -> CommandResult | None:
+    def _run_fixed_command(self, host: str, line: str) -> CommandResult | None:
         """Execute a command with fixed or nearly fixed text, or return ``None`` for others."""
         if line in ASKED:
             answer: CommandResult = getattr(self, ASKED[line])(host)
             return answer
         if line.startswith(f"{LEASE} && "):
-            held, done = self._lease(host), self.run(host, line.removeprefix(f"{LEASE} && "))
+            held, done = self._print_lease(host), self.run(host, line.removeprefix(f"{LEASE} && "))
             return held if done.ok else done
         if line.startswith(f"{UPS_SHUTDOWN} "):
-            return _said(self._ups_shutdown(host, *line.removeprefix(UPS_SHUTDOWN).split()))
+            return _stdout_result(
+                self._ups_shutdown(host, *line.removeprefix(UPS_SHUTDOWN).split())
+            )
         simulated = answer_to(line)
-        return None if simulated is None else _said(simulated(self.world.hosts[host]))
+        return None if simulated is None else _stdout_result(simulated(self.world.hosts[host]))
 
-    def _about_units(self, host: str, line: str) -> CommandResult | None:
+    def _run_unit_query(self, host: str, line: str) -> CommandResult | None:
         units, unit = units_of(line), invocation_of(line)
         if units is not None:
-            return _said("\n\n".join(self._block(host, it) for it in units) + "\n")
+            return _stdout_result(
+                "\n\n".join(self._format_unit_properties(host, it) for it in units) + "\n"
+            )
         if unit is None:
             return None
-        known = self._machine(host, unit).units.get(unit)
-        return _said(f"{unit}-{known.invocation}\n" if known else "\n")
+        known = self._host_with_unit(host, unit).units.get(unit)
+        return _stdout_result(f"{unit}-{known.invocation}\n" if known else "\n")
 
     def understand(self, line: str) -> Meaning | None:
         """Recognise a command of a custom fault, restore, unit or guest, or return ``None``."""
         own = own_fault_of(line) or restore_of(line, self.world.inventory)
         return own or meaning(line) or guest_line_of(line, self.world.inventory)
 
-    def _guarded(self, host: str, deadman: str, line: str) -> CommandResult:
+    def _run_under_deadman(self, host: str, deadman: str, line: str) -> CommandResult:
         armed = self.world.deadmen.get(deadman)
         if armed is None or armed.fired or armed.host != host:
             return CommandResult(FIRED, "", "")
@@ -154,7 +160,7 @@ class Shell:
         gone = still is None or still.fired
         return CommandResult(FIRED, "", "") if result.ok and gone else result
 
-    def _machine(self, host: str, unit: str) -> SimulatedHost:
+    def _host_with_unit(self, host: str, unit: str) -> SimulatedHost:
         """Return the host, first creating the unit if only a scenario has named it."""
         machine = self.world.hosts[host]
         if unit not in ALTERNATIVES and not unit.startswith("blackstart-"):
@@ -163,15 +169,15 @@ class Shell:
 
     # -- queries ---------------------------------------------------------------------------
 
-    def _nothing(self, host: str) -> CommandResult:
+    def _succeed_silently(self, host: str) -> CommandResult:
         return OK
 
-    def _look(self, host: str) -> CommandResult:
+    def _print_boot_state(self, host: str) -> CommandResult:
         state = "running" if self.world.settled(host) else "starting"
-        return _said(f"{self.world.nodes[host].boot_id}\n{state}\n")
+        return _stdout_result(f"{self.world.nodes[host].boot_id}\n{state}\n")
 
-    def _booted(self, host: str) -> CommandResult:
-        return _said("active\n" if self.world.settled(host) else "inactive\n")
+    def _print_boot_finished(self, host: str) -> CommandResult:
+        return _stdout_result("active\n" if self.world.settled(host) else "inactive\n")
 
     def _reboot(self, host: str) -> CommandResult:
         if self.world.lies.reboot_refused:
@@ -197,34 +203,34 @@ class Shell:
             world.shut_down(host)
         return "alarm set\nstarted upsmon\n"
 
-    def _block(self, host: str, name: str) -> str:
-        machine = self._machine(host, name)
+    def _format_unit_properties(self, host: str, name: str) -> str:
+        machine = self._host_with_unit(host, name)
         state = "active" if machine.active(name) else "inactive"
         return f"Id={name}\nActiveState={state}\nConsistsOf={' '.join(machine.parts(name))}"
 
-    def _memory(self, host: str) -> CommandResult:
+    def _print_meminfo(self, host: str) -> CommandResult:
         machine = self.world.hosts[host]
-        return _said(
+        return _stdout_result(
             f"MemTotal: {machine.memory_mib * 1024} kB\n"
             f"MemAvailable: {machine.available_mib * 1024} kB\nSwapFree: 0 kB\n"
         )
 
-    def _sshd(self, host: str) -> CommandResult:
-        return _said("-1000\n")
+    def _print_sshd_oom_score(self, host: str) -> CommandResult:
+        return _stdout_result("-1000\n")
 
-    def _kills(self, host: str) -> CommandResult:
+    def _print_oom_kills(self, host: str) -> CommandResult:
         records = self.world.hosts[host].kernel_log
         kills = [record for record in records if " oom-kill:" in record]
         newest = records[-1] if records else "100 booted"
-        return _said("\n".join([f"boot-{self.world.boot_of(host)}", *kills, newest, ""]))
+        return _stdout_result("\n".join([f"boot-{self.world.boot_of(host)}", *kills, newest, ""]))
 
-    def _guests(self, node: str) -> CommandResult:
-        return _said("".join(self._running(node)))
+    def _print_running_guests(self, node: str) -> CommandResult:
+        return _stdout_result("".join(self._running_guest_entries(node)))
 
     def _count_guests(self, node: str) -> CommandResult:
-        return _said(f"{len(self._running(node))}\n")
+        return _stdout_result(f"{len(self._running_guest_entries(node))}\n")
 
-    def _running(self, node: str) -> list[str]:
+    def _running_guest_entries(self, node: str) -> list[str]:
         return [
             f"{identity(self.world.inventory, name)}\n"
             f"name: {name}\nnet0: virtio={self.world.card(name).upper()},bridge=vmbr0\n"
@@ -232,7 +238,7 @@ class Shell:
             if self.world.guests[name].node == node and self.world.guests[name].up_at is not None
         ]
 
-    def _lease(self, guest: str) -> CommandResult:
+    def _print_lease(self, guest: str) -> CommandResult:
         """Print a guest's lease as ``ip -j address show`` does, followed by its uptime."""
         world, declared = self.world, self.world.inventory.guests[guest]
         ends, address = world.leases.ends.get(guest), world.guests[guest].address
@@ -243,17 +249,17 @@ class Shell:
         cards = [
             {"ifname": "eth0", "address": declared.mac, "addr_info": [held] if address else []}
         ]
-        return _said(f"{json.dumps(cards)}\n{world.clock.now:.2f}\n")
+        return _stdout_result(f"{json.dumps(cards)}\n{world.clock.now:.2f}\n")
 
-    def _managed(self, guest: str) -> CommandResult:
-        return _whether(self.world.hosts[guest].active(CLIENT))
+    def _test_networkd_active(self, guest: str) -> CommandResult:
+        return _exit_status(self.world.hosts[guest].active(CLIENT))
 
-    def _renew(self, guest: str) -> CommandResult:
+    def _renew_lease(self, guest: str) -> CommandResult:
         self.world.bitten.append(f"renew-lease {guest}")
         self.world.leases.renews(guest)
-        return _whether(self.world.hosts[guest].active(CLIENT))
+        return _exit_status(self.world.hosts[guest].active(CLIENT))
 
-    def _votes(self, host: str) -> CommandResult:
+    def _print_votes(self, host: str) -> CommandResult:
         """Print the votes as corosync-quorumtool(8) does; spare votes go to the quorum device."""
         members, votes = cluster_members(self.world.inventory), self.world.votes_by_node()
         rows = [
@@ -263,22 +269,26 @@ class Shell:
         left = self.world.votes - sum(votes.values())
         device = self.world.lies.quorum_device
         rows += [f"{0:10} {left:10}            Qdevice", f"device {device}"] if left > 0 else []
-        return _said("\n".join(["Membership information", "Nodeid Votes Qdevice Name", *rows, ""]))
+        return _stdout_result(
+            "\n".join(["Membership information", "Nodeid Votes Qdevice Name", *rows, ""])
+        )
 
     # -- actions and changes -----------------------------------------------------------
 
-    def _mean(self, host: str, kind: str, values: Values) -> CommandResult:
+    def _run_recognised_command(self, host: str, kind: str, values: Values) -> CommandResult:
         if kind == "mount":
-            return self._mount(host, values)
+            return self._test_mount(host, values)
         if kind == "guest-status":
-            name = self._guest(host, values)
+            name = self._guest_by_id(host, values)
             tool = identity(self.world.inventory, name).tool
             running = self.world.guests[name].up_at is not None
-            return _said(f"{tool.running if running else tool.stopped}\n")
+            return _stdout_result(f"{tool.running if running else tool.stopped}\n")
         step, role = kind.split()
-        return self._with_lies(host, step, role, lambda: self.do(host, step, role, values))
+        return self._run_with_injected_failures(
+            host, step, role, lambda: self.do(host, step, role, values)
+        )
 
-    def _with_lies(
+    def _run_with_injected_failures(
         self, host: str, kind: str, role: str, carry_out: Callable[[], CommandResult]
     ) -> CommandResult:
         """Call ``carry_out``, unless the world file makes this step's command fail or a no-op."""
@@ -295,7 +305,7 @@ class Shell:
             self.world.bitten.append(f"{kind} {host}")
         return answer
 
-    def _simulate(self, host: str, step: Change | Undo, role: str) -> CommandResult:
+    def _simulate_step(self, host: str, step: Change | Undo, role: str) -> CommandResult:
         """Execute a command of a step that implements its own simulation."""
         machine = self.world.hosts[host]
         if role == "command":
@@ -304,7 +314,7 @@ class Shell:
         if role == "under_way":
             return NO
         undo = step.undo() if isinstance(step, Change) else (step,)
-        return _whether(all(action.simulate_proof(machine) for action in undo))
+        return _exit_status(all(action.simulate_proof(machine) for action in undo))
 
     def do(self, host: str, step: str, role: str, values: Values) -> CommandResult:
         """Execute a command of a shared step by calling the method ``_STEP_ROLE``."""
@@ -312,10 +322,10 @@ class Shell:
         return answer
 
     def _start_unit_command(self, host: str, values: Values) -> CommandResult:
-        return _whether(self.world.hosts[host].start(values["unit"]))
+        return _exit_status(self.world.hosts[host].start(values["unit"]))
 
     def _start_unit_proof(self, host: str, values: Values) -> CommandResult:
-        return _whether(self._machine(host, values["unit"]).active(values["unit"]))
+        return _exit_status(self._host_with_unit(host, values["unit"]).active(values["unit"]))
 
     def _start_unit_under_way(self, host: str, values: Values) -> CommandResult:
         return NO  # everything here is started at once
@@ -328,7 +338,7 @@ class Shell:
         if name in self.world.lies.watched:
             machine.units[name].returns_at = self.world.clock.now + WATCHED_S
             machine.returning.add(name)
-        return _whether(stopped)
+        return _exit_status(stopped)
 
     def _restart_unit_command(self, host: str, values: Values) -> CommandResult:
         self.world.hosts[host].restart(values["unit"])
@@ -346,18 +356,18 @@ class Shell:
         if began is None:
             return NO
         over = self.world.clock.now - began >= RESTORED_AFTER_S
-        return _said("0\n" if over else "running\n")
+        return _stdout_result("0\n" if over else "running\n")
 
     def _ask_restore_said(self, host: str, values: Values) -> CommandResult:
-        return _said("restored\n")
+        return _stdout_result("restored\n")
 
     def _ask_restore_sentinel(self, host: str, values: Values) -> CommandResult:
-        return _said(f"{self.world.data}\n")
+        return _stdout_result(f"{self.world.data}\n")
 
     _ask_restore_running = _ask_restore_sentinel
 
     def _ask_restore_age_s(self, host: str, values: Values) -> CommandResult:
-        return _said("0\n")
+        return _stdout_result("0\n")
 
     def _ask_restore_proof(self, host: str, values: Values) -> CommandResult:
         return OK
@@ -367,7 +377,7 @@ class Shell:
         return OK
 
     def _remove_files_proof(self, host: str, values: Values) -> CommandResult:
-        return _whether(values["into"] not in self.world.hosts[host].restored)
+        return _exit_status(values["into"] not in self.world.hosts[host].restored)
 
     _remove_files_under_way = _start_unit_under_way
 
@@ -376,18 +386,18 @@ class Shell:
         return OK
 
     def _run_own_active(self, host: str, values: Values) -> CommandResult:
-        return _whether(not self.world.hosts[host].own_faults.isdisjoint(values))
+        return _exit_status(not self.world.hosts[host].own_faults.isdisjoint(values))
 
     def _undo_own_command(self, host: str, values: Values) -> CommandResult:
         self.world.hosts[host].own_faults.difference_update(values)
         return OK
 
     def _undo_own_proof(self, host: str, values: Values) -> CommandResult:
-        return _whether(self.world.hosts[host].own_faults.isdisjoint(values))
+        return _exit_status(self.world.hosts[host].own_faults.isdisjoint(values))
 
     _run_own_possible = _undo_own_proof
 
-    def _guest(self, host: str, values: Values) -> str:
+    def _guest_by_id(self, host: str, values: Values) -> str:
         """Return the declared guest with this id on a host. Raises ``NotSimulated`` if none."""
         given = values["id"]
         known = declared_guest(self.world.inventory, host, int(given) if given.isdigit() else given)
@@ -396,45 +406,45 @@ class Shell:
         return known
 
     def _stop_guest_command(self, host: str, values: Values) -> CommandResult:
-        if not self._is_meant(host, values):
+        if not self._has_expected_mac(host, values):
             return NO
-        self.world.stop_guest(self._guest(host, values))
+        self.world.stop_guest(self._guest_by_id(host, values))
         return OK
 
-    def _is_meant(self, host: str, values: Values) -> bool:
+    def _has_expected_mac(self, host: str, values: Values) -> bool:
         """Return whether the guest id still belongs to the guest with the given MAC address."""
-        card = self.world.card(self._guest(host, values))
+        card = self.world.card(self._guest_by_id(host, values))
         return values.get("mac", card) == card
 
     def _start_guest_command(self, host: str, values: Values) -> CommandResult:
-        if not self._is_meant(host, values):
+        if not self._has_expected_mac(host, values):
             return NO
-        self.world.start_guest(self._guest(host, values))
+        self.world.start_guest(self._guest_by_id(host, values))
         return OK
 
     def _start_guest_proof(self, host: str, values: Values) -> CommandResult:
-        if not self._is_meant(host, values):
+        if not self._has_expected_mac(host, values):
             return NO
-        tool = identity(self.world.inventory, self._guest(host, values)).tool.name
-        running = self.world.guests[self._guest(host, values)].up_at is not None
-        return _whether(running and values.get("tool", tool) == tool)
+        tool = identity(self.world.inventory, self._guest_by_id(host, values)).tool.name
+        running = self.world.guests[self._guest_by_id(host, values)].up_at is not None
+        return _exit_status(running and values.get("tool", tool) == tool)
 
     def _stop_guest_possible(self, host: str, values: Values) -> CommandResult:
         return self._start_guest_proof(host, values)
 
-    def _mount(self, host: str, values: Values) -> CommandResult:
+    def _test_mount(self, host: str, values: Values) -> CommandResult:
         mounts = self.world.inventory.mounts.values()
         path = values["path"]
         mount = next((it for it in mounts if it.host == host and it.path == path), None)
         if mount is None:
-            return _said("ext2/ext3\n")
+            return _stdout_result("ext2/ext3\n")
         state = self.world.mount_state(mount)
         if state is MountState.HANGS:
             self.world.clock.sleep(float(values["vmid"]))
             return CommandResult(KILLED, "", "")
         if state is MountState.STALE:
             return CommandResult(1, "", f"stat: cannot statfs '{path}': Stale file handle\n")
-        return _said("nfs\n" if mount.protocol == "nfs" else "smb2\n")
+        return _stdout_result("nfs\n" if mount.protocol == "nfs" else "smb2\n")
 
 
 def sections(stdin: str) -> CommandResult | None:
@@ -443,4 +453,4 @@ def sections(stdin: str) -> CommandResult | None:
     asked = re.findall(r"^begin (\w+)$", stdin, re.MULTILINE)
     if mark is None or asked != ["hooks"]:
         return None
-    return _said("".join(f"{mark[1]} begin {it}\n{mark[1]} end {it} 0\n" for it in asked))
+    return _stdout_result("".join(f"{mark[1]} begin {it}\n{mark[1]} end {it} 0\n" for it in asked))

@@ -165,11 +165,11 @@ ANYTHING = Observed[Any]
 """``Observed[Any]``, cached because pydantic is slow to parametrize a generic model."""
 
 
-def _seen(value: T) -> Observed[T]:
+def _observed(value: T) -> Observed[T]:
     return ANYTHING(value=value, source="simulation")
 
 
-def _lost(why: str = "no response") -> Observed[T]:
+def _unavailable(why: str = "no response") -> Observed[T]:
     return ANYTHING(source="simulation", error=why)
 
 
@@ -178,41 +178,43 @@ def snapshot(world: World) -> SiteFacts:
     inventory = world.inventory
     return SiteFacts(
         taken_at=world.clock.wall(),
-        hosts={name: _host(world, name) for name in world.nodes},
-        guests={name: _guest(world, name) for name in world.guests},
-        names=_names(world),
-        compose={name: _compose(world, name) for name in inventory.compose},
-        certificates={name: _certificate(world, name) for name in inventory.certificates},
-        mounts={name: _mounted(world, mount) for name, mount in mounts_asked(inventory).items()},
-        cluster=_cluster(world),
-        dhcp=_dhcp(world),
-        maas=_maas(world),
-        offers=_offers(world),
-        k3s=_k3s(world),
+        hosts={name: _host_facts(world, name) for name in world.nodes},
+        guests={name: _guest_facts(world, name) for name in world.guests},
+        names=_dns_answers(world),
+        compose={name: _compose_facts(world, name) for name in inventory.compose},
+        certificates={name: _certificate_facts(world, name) for name in inventory.certificates},
+        mounts={
+            name: _mount_facts(world, mount) for name, mount in mounts_asked(inventory).items()
+        },
+        cluster=_cluster_facts(world),
+        dhcp=_dhcp_facts_by_host(world),
+        maas=_maas_facts(world),
+        offers=_dhcp_offers_by_interface(world),
+        k3s=_k3s_facts(world),
     )
 
 
-def _host(world: World, name: str) -> HostFacts:
+def _host_facts(world: World, name: str) -> HostFacts:
     node = world.nodes[name]
     if not world.reachable(name):
         closed = world.inventory.ssh_of(name) is None
         return unread(HostFacts, "simulation", CLOSED if closed else "no response")
     kills = tuple(it for it in world.hosts[name].kernel_log if "oom-kill:" in it)
     return HostFacts(
-        boot_id=_seen(node.boot_id),
-        uptime_s=_seen(world.clock.now - node.up_at),
-        kernel=_seen("simulated"),
-        system_state=_seen("running" if world.settled(name) else "starting"),
-        failed_units=_seen(tuple(world.hosts[name].failed)),
-        mounts=_seen(()),
-        addresses=_seen({"vmbr0": (node.address, *world.holds(name))}),
-        memory_available_kib=_seen(1_000_000),
-        oom_lines=_seen(kills),
-        oom_kills=_seen(len(kills)),
+        boot_id=_observed(node.boot_id),
+        uptime_s=_observed(world.clock.now - node.up_at),
+        kernel=_observed("simulated"),
+        system_state=_observed("running" if world.settled(name) else "starting"),
+        failed_units=_observed(tuple(world.hosts[name].failed)),
+        mounts=_observed(()),
+        addresses=_observed({"vmbr0": (node.address, *world.holds(name))}),
+        memory_available_kib=_observed(1_000_000),
+        oom_lines=_observed(kills),
+        oom_kills=_observed(len(kills)),
     )
 
 
-def _guest(world: World, name: str) -> GuestFacts:
+def _guest_facts(world: World, name: str) -> GuestFacts:
     guest = world.guests[name]
     if not is_asked_about(world.inventory, name):
         return unread(GuestFacts, "simulation", WHY)
@@ -221,34 +223,36 @@ def _guest(world: World, name: str) -> GuestFacts:
     up, unreadable = world.guest_up(name), name in world.lies.unreadable
     addresses = (guest.address, *world.holds(name)) if guest.address else ()
     return GuestFacts(
-        node=_seen(guest.node),
-        status=_seen("stopped" if guest.up_at is None else "running"),
-        onboot=_lost() if unreadable else _seen(name not in world.lies.not_onboot),
-        config=_lost()
+        node=_observed(guest.node),
+        status=_observed("stopped" if guest.up_at is None else "running"),
+        onboot=_unavailable() if unreadable else _observed(name not in world.lies.not_onboot),
+        config=_unavailable()
         if unreadable
-        else _seen({"name": name, "net0": _card(world.card(name)), **world.lies.config}),
-        booted=_seen(up),
-        interfaces=_seen({world.card(name): addresses}) if up else _lost(),
+        else _observed(
+            {"name": name, "net0": _format_nic_config(world.card(name)), **world.lies.config}
+        ),
+        booted=_observed(up),
+        interfaces=_observed({world.card(name): addresses}) if up else _unavailable(),
     )
 
 
-def _card(mac: str) -> str:
+def _format_nic_config(mac: str) -> str:
     """Format a MAC address as a NIC entry of a Proxmox VE guest configuration."""
     return f"virtio={mac.upper()},bridge=vmbr0"
 
 
-def _names(world: World) -> dict[str, Observed[tuple[str, ...]]]:
+def _dns_answers(world: World) -> dict[str, Observed[tuple[str, ...]]]:
     dns = world.inventory.dns
     found: dict[str, Observed[tuple[str, ...]]] = {}
     for server in dns.servers if dns is not None else ():
         answers = world.answers(f"dns/{server}")
         for name, declared in dns.names.items() if dns is not None else ():
             addresses = tuple(sorted(str(address) for address in declared.addresses))
-            found[f"{server}/{name}"] = _seen(addresses) if answers else _lost()
+            found[f"{server}/{name}"] = _observed(addresses) if answers else _unavailable()
     return found
 
 
-def _compose(world: World, name: str) -> ComposeFacts:
+def _compose_facts(world: World, name: str) -> ComposeFacts:
     project = world.inventory.compose[name]
     if not world.reachable(project.guest):
         return unread(ComposeFacts, "simulation", "no response")
@@ -258,66 +262,66 @@ def _compose(world: World, name: str) -> ComposeFacts:
         Container(service=service, state="running", image="web", restart_policy="unless-stopped")
         for service in (project.services if runs else ())
     )
-    return ComposeFacts(containers=_seen(containers), sentinel_sha256=_seen(world.data))
+    return ComposeFacts(containers=_observed(containers), sentinel_sha256=_observed(world.data))
 
 
-def _certificate(world: World, name: str) -> CertificateFacts:
+def _certificate_facts(world: World, name: str) -> CertificateFacts:
     host = world.inventory.certificates[name].guest
     if not world.host_up(host):
         return unread(CertificateFacts, "simulation", "no response")
     declared = world.declared_address(host)
     return CertificateFacts(
-        fingerprint_sha256=_seen("ab"),
-        addresses=_seen((declared,)),
-        verified=_seen(world.address_of(host) == declared),
+        fingerprint_sha256=_observed("ab"),
+        addresses=_observed((declared,)),
+        verified=_observed(world.address_of(host) == declared),
     )
 
 
-def _mounted(world: World, mount: NfsMount) -> Observed[tuple[Mount, ...]]:
+def _mount_facts(world: World, mount: NfsMount) -> Observed[tuple[Mount, ...]]:
     if not world.reachable(mount.host):
-        return _lost()
+        return _unavailable()
     answers = world.mount_state(mount) is MountState.ANSWERS
-    source, fstype = _source(mount.server, mount), _FSTYPES[mount.protocol]
-    return _seen((Mount(source=source, target=mount.path, fstype=fstype, answers=answers),))
+    source, fstype = _mount_source(mount.server, mount), _FSTYPES[mount.protocol]
+    return _observed((Mount(source=source, target=mount.path, fstype=fstype, answers=answers),))
 
 
 _FSTYPES = {"nfs": "nfs4", "smb": "cifs"}
 
 
-def _source(server: str, mount: NfsMount) -> str:
+def _mount_source(server: str, mount: NfsMount) -> str:
     return f"{server}:{mount.export}" if mount.protocol == "nfs" else f"//{server}{mount.export}"
 
 
-def _cluster(world: World) -> ClusterFacts | None:
+def _cluster_facts(world: World) -> ClusterFacts | None:
     members = world.votes_by_node()
     if not members:
         return None
     return ClusterFacts(
-        quorate=_seen(world.lies.quorate),
-        online=_seen(tuple(name for name in members if world.pings(name))),
-        votes=_seen(world.votes),
-        quorum=_seen((sum(members.values()) + (len(members) % 2 == 0)) // 2 + 1),
+        quorate=_observed(world.lies.quorate),
+        online=_observed(tuple(name for name in members if world.pings(name))),
+        votes=_observed(world.votes),
+        quorum=_observed((sum(members.values()) + (len(members) % 2 == 0)) // 2 + 1),
     )
 
 
 QUIET_MAAS = MaasFacts(
-    version=_seen(MaasVersion(text="3.6.1", series="3.6")),
-    administrator=_seen(True),
-    reservations=_seen(()),
-    nodes=_seen(()),
-    subnets=_seen(()),
-    dynamic_ranges=_seen(()),
-    dns_records=_seen(()),
-    racks=_seen(()),
-    images=_seen(()),
-    importing=_seen(False),
-    syncs_by_itself=_seen(False),
-    events=_seen(()),
+    version=_observed(MaasVersion(text="3.6.1", series="3.6")),
+    administrator=_observed(True),
+    reservations=_observed(()),
+    nodes=_observed(()),
+    subnets=_observed(()),
+    dynamic_ranges=_observed(()),
+    dns_records=_observed(()),
+    racks=_observed(()),
+    images=_observed(()),
+    importing=_observed(False),
+    syncs_by_itself=_observed(False),
+    events=_observed(()),
 )
 """The facts of a MAAS with no reservations or nodes; only leases and imports are simulated."""
 
 
-def _maas(world: World) -> MaasFacts | None:
+def _maas_facts(world: World) -> MaasFacts | None:
     if world.inventory.maas is None:
         return None
     for reason, (begins, ends) in world.lies.maas_refuses.items():
@@ -326,40 +330,42 @@ def _maas(world: World) -> MaasFacts | None:
     return QUIET_MAAS
 
 
-def _dhcp(world: World) -> dict[str, DhcpFacts]:
+def _dhcp_facts_by_host(world: World) -> dict[str, DhcpFacts]:
     """Return the configuration facts of each DHCP server; only the lease time is simulated."""
     inventory = world.inventory
     guest = inventory.maas.guest if inventory.maas is not None else None
     others = (name for name in other_servers(inventory) if inventory.ssh_of(name) is not None)
-    return {name: _served_by(world, name) for name in (*([guest] if guest else ()), *others)}
+    return {
+        name: _dhcp_server_facts(world, name) for name in (*([guest] if guest else ()), *others)
+    }
 
 
-def _served_by(world: World, guest: str) -> DhcpFacts:
+def _dhcp_server_facts(world: World, guest: str) -> DhcpFacts:
     if not world.reachable(guest):
         return unread(DhcpFacts, "simulation", "no response")
     return DhcpFacts(
-        declared=_seen(()),
-        recorded=_seen(()),
-        leases=_seen(()),
-        ranges=_seen(()),
-        partners=_seen(()),
-        lease_s=_seen(int(LEASE_S)),
+        declared=_observed(()),
+        recorded=_observed(()),
+        leases=_observed(()),
+        ranges=_observed(()),
+        partners=_observed(()),
+        lease_s=_observed(int(LEASE_S)),
     )
 
 
-def _offers(world: World) -> dict[str, Observed[tuple[str, ...]]]:
+def _dhcp_offers_by_interface(world: World) -> dict[str, Observed[tuple[str, ...]]]:
     found: dict[str, list[str]] = {}
     for name, server in world.inventory.dhcp.items():
         offering = found.setdefault(server.interface, [])
         host = world.host_behind(f"dhcp/{name}")
         if host is None or (world.pings(host) and world.serves(host, "dhcp")):
             offering.append(str(server.address))
-    return {interface: _seen(tuple(sorted(servers))) for interface, servers in found.items()}
+    return {interface: _observed(tuple(sorted(servers))) for interface, servers in found.items()}
 
 
 def leases(world: World) -> dict[str, Observed[LeaseTrial]]:
     """Return the result of a test lease from each DHCP server that allows one."""
-    offers = _offers(world)
+    offers = _dhcp_offers_by_interface(world)
     found: dict[str, Observed[LeaseTrial]] = {}
     for name, server in world.inventory.dhcp.items():
         if not server.lease:
@@ -373,11 +379,11 @@ def leases(world: World) -> dict[str, Observed[LeaseTrial]]:
             )
         else:
             trial = LeaseTrial(address="10.0.0.200", lease_s=600)
-        found[name] = _seen(trial)
+        found[name] = _observed(trial)
     return found
 
 
-def _k3s(world: World) -> K3sFacts | None:
+def _k3s_facts(world: World) -> K3sFacts | None:
     """Return the k3s facts: a server whose guest is down or changed address is not ready.
 
     A server that is not a declared guest is always ready.
@@ -394,30 +400,30 @@ def _k3s(world: World) -> K3sFacts | None:
         nodes.append(K3sNode(name=name, ready=there, why=why, addresses=(address,)))
         servers[name] = K3sServer(
             address=address,
-            failing=_seen(()) if there else _lost(),
-            carried=_seen((address,)) if there else _lost(),
-            verified=_seen(True) if there else _lost(),
+            failing=_observed(()) if there else _unavailable(),
+            carried=_observed((address,)) if there else _unavailable(),
+            verified=_observed(True) if there else _unavailable(),
         )
     majority = sum(node.ready for node in nodes) * 2 > len(nodes)
     return K3sFacts(
-        version=_seen("v1.33.6+k3s1") if majority else _lost(),
-        nodes=_seen(tuple(nodes)) if majority else _lost(),
+        version=_observed("v1.33.6+k3s1") if majority else _unavailable(),
+        nodes=_observed(tuple(nodes)) if majority else _unavailable(),
         servers=servers,
     )
 
 
 def boots(world: World) -> dict[str, HostBootFacts]:
     """Return each host's boot configuration; only ``nofail`` mounts and NUT are simulated."""
-    return {name: _boot(world, name) for name in hosts_asked(world.inventory)}
+    return {name: _boot_facts(world, name) for name in hosts_asked(world.inventory)}
 
 
-def _boot(world: World, name: str) -> HostBootFacts:
+def _boot_facts(world: World, name: str) -> HostBootFacts:
     mounts = [it for it in world.inventory.mounts.values() if it.host == name]
     lines = tuple(
         FstabLine(
             file="/etc/fstab",
             line=number,
-            spec=_source(in_url(world.declared_address(mount.server)), mount),
+            spec=_mount_source(in_url(world.declared_address(mount.server)), mount),
             path=mount.path,
             fstype=_FSTYPES[mount.protocol],
             options=("nofail",),
@@ -425,8 +431,8 @@ def _boot(world: World, name: str) -> HostBootFacts:
         for number, mount in enumerate(mounts, start=1)
     )
     unknown = unread(HostBootFacts, "simulation", NOBODY)
-    known = {"fstab": _seen(lines), "hosts_file": _seen(()), "resolvers": _seen(())}
-    power = {"power": _seen(_power(world.inventory, name)), "shutdowns": _seen(())}
+    known = {"fstab": _observed(lines), "hosts_file": _observed(()), "resolvers": _observed(())}
+    power = {"power": _observed(_power_facts(world.inventory, name)), "shutdowns": _observed(())}
     return unknown.model_copy(update=known | (power if world.inventory.supplies else {}))
 
 
@@ -442,7 +448,7 @@ _UPS_VALUES = {
 }
 
 
-def _power(inventory: Inventory, name: str) -> HostPower:
+def _power_facts(inventory: Inventory, name: str) -> HostPower:
     """Return a correct NUT setup if the host is a UPS primary or secondary, else an empty one."""
     supply = next(
         (it for it in inventory.supplies.values() if name in (it.host, *it.secondaries)), None
@@ -492,9 +498,13 @@ def readiness(world: World) -> Readiness:
             template=False,
         )
         rows.append(row)
-        plans[row.path] = GuestPlan(config=facts.guests[name].config, pending=_seen(()))
+        plans[row.path] = GuestPlan(config=facts.guests[name].config, pending=_observed(()))
     unknown = nothing_of("simulation", facts.taken_at, "simulation", NOBODY)
     quiet = HighAvailability(managed=(), maintenance=(), disarmed=False)
-    known = {"guests": _seen(tuple(rows)), "plans": plans, "high_availability": _seen(quiet)}
+    known = {
+        "guests": _observed(tuple(rows)),
+        "plans": plans,
+        "high_availability": _observed(quiet),
+    }
     proxmox: ProxmoxFacts = unknown.model_copy(update=known)
     return Readiness(proxmox=proxmox)

@@ -32,18 +32,20 @@ class Outage:
         """Apply every event that is due, and restore power once the outage is over."""
         now = world.clock.now
         while self.waiting and self.began_at + self.waiting[0].at_s <= now:
-            self._follow(world, self.waiting.pop(0))
+            self._apply_event(world, self.waiting.pop(0))
         if self.course.phase == "playing" and now >= self.over_at:
             last = {change.who: change.state for change in self.course.changes}
-            self._set(phase="over", ended={name: last.get(name, "running") for name in world.nodes})
+            self._update_course(
+                phase="over", ended={name: last.get(name, "running") for name in world.nodes}
+            )
         if self.course.phase == "over" and now >= self.restores_at:
             down = tuple(name for name, node in world.nodes.items() if node.power_at == math.inf)
             for name in down:
                 world.nodes[name].off_at = now
                 world.boots_at(name, now)
-            self._set(phase="restoring", switched_on=down)
+            self._update_course(phase="restoring", switched_on=down)
         if self.course.phase == "restoring" and all(map(world.node_up, world.nodes)):
-            self._set(phase="idle")
+            self._update_course(phase="idle")
 
     def end(self, world: World) -> None:
         """Drop the remaining events and restore power now."""
@@ -51,8 +53,8 @@ class Outage:
         self.over_at = self.restores_at = world.clock.now
         self.tick(world)
 
-    def _follow(self, world: World, change: Change) -> None:
-        self._set(changes=(*self.course.changes, change))
+    def _apply_event(self, world: World, change: Change) -> None:
+        self._update_course(changes=(*self.course.changes, change))
         node = world.nodes.get(change.who)
         if node is None or change.state == "running":
             return
@@ -62,7 +64,7 @@ class Outage:
         if change.state == "booting":
             world.boots_at(change.who, world.clock.now)
 
-    def _set(self, **fields: object) -> None:
+    def _update_course(self, **fields: object) -> None:
         self.course = self.course.model_copy(update=fields)
 
 
@@ -83,7 +85,7 @@ class SimulatedUps:
         if self.world.lies.history_swallowed:
             return
         try:
-            changes = play(self._setup(), order.history).changes
+            changes = play(self._true_power_setup(), order.history).changes
         except ValueError as error:
             raise Rejected(
                 f"the simulated UPS cannot play this sequence of power events: {error}"
@@ -99,19 +101,21 @@ class SimulatedUps:
         if self.world.outage is not None:
             self.world.outage.end(self.world)
 
-    def _setup(self) -> PowerSetup:
+    def _true_power_setup(self) -> PowerSetup:
         """Return the world's true power setup, which may differ from what a drill can read."""
         world = self.world
         policies = {name: seen(world.restore_policy(name)) for name in world.nodes}
         setup = setup_of(world.inventory, boots(world), policies)
-        machines = {name: self._timed(name, it) for name, it in setup.machines.items()}
+        machines = {
+            name: self._with_simulated_timings(name, it) for name, it in setup.machines.items()
+        }
         traits: dict[str, object] = {"waits_for_charge": False}  # the rack's UPS never does
         if world.lies.ups_ignores_cut:
             traits["cycles_on_mains"] = seen(False)
         supplies = {name: it.model_copy(update=traits) for name, it in setup.supplies.items()}
         return setup.model_copy(update={"machines": machines, "supplies": supplies})
 
-    def _timed(self, name: str, machine: Machine) -> Machine:
+    def _with_simulated_timings(self, name: str, machine: Machine) -> Machine:
         stop_s = self.world.lies.stops_in.get(name, machine.stop_s.value or World.STOP_S)
         times = {"stop_s": seen(stop_s), "boot_s": seen(self.world.boot_s(name))}
         return machine.model_copy(update=times)

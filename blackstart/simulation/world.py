@@ -126,16 +126,16 @@ class World:
         """A test hook that is called in the middle of an operation that is not atomic."""
         self.run: Callable[[str, str], CommandResult] = lambda *_: CommandResult(127, "", "")
         """Executes a command on a host that is up."""
-        self._begin(self._given)
+        self._reset_state(self._given)
 
     def begin_again(self, wall: float) -> None:
         """Reset the world to its initial state, with the wall clock at ``wall`` (Unix time)."""
         self.clock.lies = self._given.model_copy(deep=True)
         self.clock.now, self.clock.epoch = BEGAN_AT, wall - BEGAN_AT
         self.clock.on_tick.clear()
-        self._begin(self.clock.lies)
+        self._reset_state(self.clock.lies)
 
-    def _begin(self, lies: Lies) -> None:
+    def _reset_state(self, lies: Lies) -> None:
         inventory, self.lies = self.inventory, lies
         self.nodes = {
             name: SimulatedNode(str(node.address)) for name, node in inventory.nodes.items()
@@ -144,7 +144,7 @@ class World:
             name: SimulatedGuest(guest.node, str(guest.address), 0.0 if guest.running else None)
             for name, guest in inventory.guests.items()
         }
-        self.hosts = {name: self._host(name) for name in (*self.nodes, *self.guests)}
+        self.hosts = {name: self._create_host(name) for name in (*self.nodes, *self.guests)}
         self.leases = Leases.of(inventory, BEGAN_AT)
         self.image_import = Import(inventory.maas.guest if inventory.maas else None)
         self.outage: PowerOutage | None = None
@@ -156,7 +156,7 @@ class World:
         self.fired: dict[str, float] = {}
         """Maps each dead-man timer that has undone a fault to the time when it did."""
 
-    def _host(self, name: str) -> SimulatedHost:
+    def _create_host(self, name: str) -> SimulatedHost:
         node = self.inventory.nodes.get(name)
         host = SimulatedHost(
             self.inventory,
@@ -249,7 +249,7 @@ class World:
     def ails(self) -> tuple[str, ...]:
         """List every difference from the world's initial state, including leftovers of drills."""
         found = [
-            f"{name} is down" for name in self.hosts if self._is_wanted(name) != self.host_up(name)
+            f"{name} is down" for name in self.hosts if self._should_run(name) != self.host_up(name)
         ]
         for name, node in self.nodes.items():
             if node.address != str(self.inventory.nodes[name].address):
@@ -270,7 +270,7 @@ class World:
             found.append("the sentinel has changed")
         return (*found, *self.left_behind())
 
-    def _is_wanted(self, name: str) -> bool:
+    def _should_run(self, name: str) -> bool:
         """Return whether a host should be running; a guest may be declared as off."""
         return name in self.nodes or self.inventory.guests[name].running
 
@@ -322,10 +322,12 @@ class World:
         """Return the host of a service, DNS server or DHCP server, or ``None`` if external."""
         if subject not in self._behind:
             guest = guest_behind(self.inventory, subject)
-            self._behind[subject] = guest or self._at_address(_address(self.inventory, subject))
+            self._behind[subject] = guest or self._node_at_address(
+                _probed_address(self.inventory, subject)
+            )
         return self._behind[subject]
 
-    def _at_address(self, address: str) -> str | None:
+    def _node_at_address(self, address: str) -> str | None:
         nodes = self.inventory.nodes.items()
         return next((name for name, node in nodes if str(node.address) == address), None)
 
@@ -403,9 +405,9 @@ class World:
             if guest.node != name:
                 continue
             self.hosts[guest_name].boot()
-            lost = guest_name in self.lies.never_returns or not self._is_wanted(guest_name)
+            lost = guest_name in self.lies.never_returns or not self._should_run(guest_name)
             guest.up_at = None if lost else node.up_at + self._guest_boot_s(guest_name)
-            self._address_at_boot(guest_name)
+            self._assign_address_at_boot(guest_name)
 
     def boot_s(self, node: str) -> float:
         """Return a healthy node's boot time, shortened if needed to fit the declared budgets."""
@@ -416,7 +418,7 @@ class World:
         usual_s = min(self.GUEST_S, self.inventory.guests[name].budget / 6)
         return self.lies.slow.get(name, usual_s)
 
-    def _address_at_boot(self, name: str) -> None:
+    def _assign_address_at_boot(self, name: str) -> None:
         """Give a booting guest its address and a fresh lease."""
         guest = self.guests[name]
         kept = guest.address or str(self.inventory.guests[name].address)
@@ -430,7 +432,7 @@ class World:
         self.stop_guest(name)
         if name not in self.lies.never_returns:
             self.start_guest(name)
-            self._address_at_boot(name)
+            self._assign_address_at_boot(name)
 
     def stop_guest(self, name: str) -> None:
         """Stop a guest immediately, as a power cut would."""
@@ -480,7 +482,7 @@ class World:
         self._renew_leases()
         self._advance_image_import()
         for name, armed in tuple(self.deadmen.items()):
-            if self._fires(armed) and self._undone(armed):
+            if self._should_fire(armed) and self._run_deadman_undo(armed):
                 del self.deadmen[name]
                 self.fired[name] = self.clock.now
 
@@ -525,7 +527,7 @@ class World:
         elif ran_s >= TAKES_S:
             running.began_at, running.whole = None, True
 
-    def _fires(self, armed: ArmedUndo) -> bool:
+    def _should_fire(self, armed: ArmedUndo) -> bool:
         now = self.clock.now
         if not self.host_up(armed.host) or now < armed.looks_at:
             return False
@@ -535,7 +537,7 @@ class World:
         rebooted = self.boot_of(armed.host) != armed.boot
         return rebooted or armed.fired or now - armed.renewed_at > armed.lease_s
 
-    def _undone(self, armed: ArmedUndo) -> bool:
+    def _run_deadman_undo(self, armed: ArmedUndo) -> bool:
         armed.fired = True
         if self.lies.deadman_idle:
             return False
@@ -544,7 +546,7 @@ class World:
         return all(self.run(armed.host, action.proof()).ok for action in armed.actions)
 
 
-def _address(inventory: Inventory, subject: str) -> str:
+def _probed_address(inventory: Inventory, subject: str) -> str:
     """Return the address at which a DNS server, DHCP server or service is probed."""
     kind, _, name = subject.partition("/")
     if kind == "dns" and inventory.dns is not None:

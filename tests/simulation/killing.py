@@ -68,7 +68,7 @@ class Kill:
     root: Path
 
 
-_parse = lru_cache(1000)(journals._parse)
+_parse = lru_cache(1000)(journals._parse_entry)
 """What a line says after another: each death reads the same ones again."""
 
 
@@ -167,7 +167,7 @@ class Reaper:
 
     def sweep(self, act: Act) -> Swept:
         """Run ``act`` twice: on a copy to see which calls change the world, then to die in."""
-        with self._copies, patch.object(journals, "_parse", _parse):
+        with self._copies, patch.object(journals, "_parse_entry", _parse):
             site = site_of(self.world)
             trial = self._left("before anything")
             rehearsal = Reaper(trial.world, trial.root, self.aftermath)

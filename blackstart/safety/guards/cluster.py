@@ -26,9 +26,9 @@ class QuorumSurvives:
         if kind_of(request.plan.fault).takes_all_down:
             return None  # no other node remains
         members = {*cluster_members(request.site.inventory)}
-        return self._now(request.facts.cluster, members) or after_loss(request)
+        return self._refuse_if_degraded(request.facts.cluster, members) or after_loss(request)
 
-    def _now(self, cluster: ClusterFacts | None, members: set[str]) -> str | None:
+    def _refuse_if_degraded(self, cluster: ClusterFacts | None, members: set[str]) -> str | None:
         if cluster is None:
             return "could not determine whether the cluster has quorum"
         for seen in (cluster.quorate, cluster.online):
@@ -84,9 +84,11 @@ class SurvivorsHaveMemory:
         memory = request.site.cluster.memory()
         if memory.value is None:
             return unseen("the free memory of the surviving nodes", memory)
-        return self._fit(moving, memory.value, down)
+        return self._check_failover_fits(moving, memory.value, down)
 
-    def _fit(self, moving: tuple[Managed, ...], memory: Memory, down: set[str]) -> Said:
+    def _check_failover_fits(
+        self, moving: tuple[Managed, ...], memory: Memory, down: set[str]
+    ) -> Said:
         """Refuse unless the guests fit when placed largest first on the emptiest node.
 
         That is the best that a scheduler could do.
@@ -133,10 +135,10 @@ class NotFenced:
         if ha.value is None:
             return unseen("whether high availability is armed", ha)
         if ha.value.managed and not ha.value.disarmed and fencing == "orderly":
-            return self._survivors(request, ha.value)
-        return self._of(ha.value, hit, plan.fault)
+            return self._check_clean_shutdown(request, ha.value)
+        return self._check_fencing_risk(ha.value, hit, plan.fault)
 
-    def _survivors(self, request: Request, ha: HighAvailability) -> Said:
+    def _check_clean_shutdown(self, request: Request, ha: HighAvailability) -> Said:
         """Refuse a clean shutdown if the other nodes would lose quorum and fence themselves.
 
         Idle nodes do not fence themselves, and the node that shuts down has closed its watchdog by
@@ -159,7 +161,7 @@ class NotFenced:
             f"quorum will reset themselves: {left}"
         )
 
-    def _of(self, ha: HighAvailability, hit: set[str], fault: str) -> Said:
+    def _check_fencing_risk(self, ha: HighAvailability, hit: set[str], fault: str) -> Said:
         if not ha.managed:
             return Pass("high availability manages no guest")
         if ha.disarmed:

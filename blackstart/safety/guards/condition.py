@@ -50,7 +50,7 @@ class Served:
         ]
         well: list[str] = []
         for nas in closed:
-            places = dict(_mounted_from(request, nas, clients))
+            places = dict(_client_mounts_of_nas(request, nas, clients))
             mute = [place for place, answers in places.items() if not answers]
             if mute:
                 ill.append(f"these mounts from {nas} do not respond: {', '.join(mute)}")
@@ -66,7 +66,9 @@ class Served:
         return cls(tuple(ill), tuple(well))
 
 
-def _mounted_from(request: Request, nas: str, clients: Mounted) -> Iterator[tuple[str, bool]]:
+def _client_mounts_of_nas(
+    request: Request, nas: str, clients: Mounted
+) -> Iterator[tuple[str, bool]]:
     """Yield each place where a share of this NAS is mounted, and whether the mount responds."""
     names = names_of(request.site.inventory, nas)
     for host, seen in clients.items():
@@ -94,31 +96,32 @@ class Healthy:
         For a NAS without a login, all of its clients' mounts must respond.
         """
         ill_hosts = [
-            f"{name} does not respond ({facts.boot_id.error}){_in_the_dark(request, name)}"
+            f"{name} does not respond ({facts.boot_id.error}){_no_login_hint(request, name)}"
             for name, facts in request.facts.hosts.items()
             if not facts.boot_id.known and name not in request.by_clients
         ]
-        ill_guests = dict(self._ill_guests(request))
+        ill_guests = dict(self._guest_problems(request))
         unseen_hosts = set(request.site.inventory.nodes) - set(request.facts.hosts)
         ill_hosts += [f"{name} was not inspected" for name in sorted(unseen_hosts)]
-        ill_hosts += self._ill_mounts(request)
+        ill_hosts += self._mount_problems(request)
         ill_hosts += dict.fromkeys(undeclared_problems(request))
         served = Served.by(request)
         ill_hosts += served.ill
         if ill_hosts:
             return "the site is not healthy: " + "; ".join([*ill_hosts, *ill_guests.values()])
-        hints = "".join(_silent_agent(request, name) for name in ill_guests)
+        hints = "".join(_missing_agent_hint(request, name) for name in ill_guests)
         if len(ill_guests) == 1:
             ((name, said),) = ill_guests.items()
             return (
-                f"{said}; fix that guest first ({_into(request, name)}, and check its logs); "
+                f"{said}; fix that guest first ({_start_or_console_command(request, name)}, and "
+                "check its logs); "
                 f"rebooting the hypervisor would also take down every healthy guest{hints}"
             )
         if ill_guests:
             return "the site is not healthy: " + "; ".join(ill_guests.values()) + hints
         return Pass("; ".join(served.well)) if served.well else None
 
-    def _ill_mounts(self, request: Request) -> Iterable[str]:
+    def _mount_problems(self, request: Request) -> Iterable[str]:
         for name, mount in mounts_asked(request.site.inventory).items():
             seen = request.facts.mounts.get(name)
             where = f"mount {name} ({mount.path} on {mount.host})"
@@ -129,7 +132,7 @@ class Healthy:
             elif not all(item.answers for item in seen.value):
                 yield f"{where} does not respond"
 
-    def _ill_guests(self, request: Request) -> Iterable[tuple[str, str]]:
+    def _guest_problems(self, request: Request) -> Iterable[tuple[str, str]]:
         """Yield the name and problem of each declared guest that is not running and booted."""
         for name, guest in request.site.inventory.guests.items():
             if not guest.running:
@@ -152,13 +155,13 @@ class Healthy:
                 yield name, f"guest {name} is running but has not booted"
 
 
-def _silent_agent(request: Request, guest: str) -> str:
+def _missing_agent_hint(request: Request, guest: str) -> str:
     facts = request.facts.guests.get(guest)
     silent = facts is not None and facts.status.value == "running" and facts.booted.value is False
     return if_without_agent(request.site.inventory, guest) if silent else ""
 
 
-def _into(request: Request, guest: str) -> str:
+def _start_or_console_command(request: Request, guest: str) -> str:
     """Return the command that starts or resumes a guest, or opens its console if it is running."""
     inventory, facts = request.site.inventory, request.facts.guests.get(guest)
     own, node = identity(inventory, guest), inventory.guests[guest].node
@@ -169,7 +172,7 @@ def _into(request: Request, guest: str) -> str:
     return f"{own.tool.console.format(id=name)} on {node}"
 
 
-def _in_the_dark(request: Request, host: str) -> str:
+def _no_login_hint(request: Request, host: str) -> str:
     """Return the extra explanation for an affected NAS that has no login, or an empty string."""
     if not is_seen_by_clients(request.site.inventory, host):
         return ""
@@ -262,7 +265,7 @@ class NeverDownSurvives:
     def refuse(self, request: Request) -> Said:
         """Refuse if the fault would take down every member of a group, except in a cold start."""
         groups = request.site.inventory.never_down
-        lost = [name for name, group in groups.items() if self._all_fall(request, group.any_of)]
+        lost = [name for name, group in groups.items() if self._all_go_down(request, group.any_of)]
         if not lost:
             return (
                 Pass(f"every never_down group keeps a running member ({len(groups)} declared)")
@@ -277,10 +280,10 @@ class NeverDownSurvives:
             "member to another host, or add another member"
         )
 
-    def _all_fall(self, request: Request, members: Iterable[str]) -> bool:
-        return all(self._falls(request, member) for member in members)
+    def _all_go_down(self, request: Request, members: Iterable[str]) -> bool:
+        return all(self._goes_down(request, member) for member in members)
 
-    def _falls(self, request: Request, full_name: str) -> bool:
+    def _goes_down(self, request: Request, full_name: str) -> bool:
         inventory, falling = request.site.inventory, request.expected_down
         if full_name in request.plan.blast_radius:
             return True

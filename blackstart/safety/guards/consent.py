@@ -25,7 +25,7 @@ def clock_is_behind(drills: Path, now: float) -> str | None:
     A machine without a clock battery boots in the past, where expired consents and waivers would be
     valid again. Raises ``JournalError`` if the directory cannot be read.
     """
-    newest = max(((_written_at(path), path) for path in journals(drills)), default=None)
+    newest = max(((_last_entry_time(path), path) for path in journals(drills)), default=None)
     if newest is None or newest[0] <= now + TOLERATED_S:
         return None
     said, wrote = (f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d}" for at in (now, newest[0]))
@@ -35,7 +35,7 @@ def clock_is_behind(drills: Path, now: float) -> str | None:
     )
 
 
-def _written_at(journal: Path) -> float:
+def _last_entry_time(journal: Path) -> float:
     """Return the time of a journal's last entry, or 0 if it is damaged (another guard refuses)."""
     try:
         lines = journal.read_bytes() if journal.is_file() else b""

@@ -29,10 +29,14 @@ class EtcPveBackedUp:
         if not request.members_down:
             return Pass("no Proxmox node goes down")
         declared = request.site.inventory.backups.etc_pve
-        return _own_copy(request) if declared is None else _declared(request, declared)
+        return (
+            _check_copy_possible(request)
+            if declared is None
+            else _check_declared_backup(request, declared)
+        )
 
 
-def _own_copy(request: Request) -> Said:
+def _check_copy_possible(request: Request) -> Said:
     for node in () if request.site.simulated else request.members_down:
         try:
             encrypted = etc_pve.read(request.site.runner, node).encrypted
@@ -46,7 +50,7 @@ def _own_copy(request: Request) -> Said:
     return Pass("the drill first saves a copy of /etc/pve, without keys and passwords")
 
 
-def _declared(request: Request, declared: Backup) -> Said:
+def _check_declared_backup(request: Request, declared: Backup) -> Said:
     seen = request.site.circumstances.newest_file(declared.host, declared.path)
     where = f"{declared.host}:{declared.path}"
     command = backup_command(request.site.inventory, request.members_down[0], declared)

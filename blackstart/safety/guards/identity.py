@@ -27,14 +27,16 @@ class GuestsAreMeant:
         for name in touched:
             facts = request.facts.guests.get(name)
             if facts is not None and (facts.config.known or facts.interfaces.known):
-                wrong += self._another(name, identity(inventory, name), guests[name], facts)
+                wrong += self._identity_mismatches(
+                    name, identity(inventory, name), guests[name], facts
+                )
             elif name == target:
                 error = facts.config.error if facts is not None else "no data"
                 own = identity(inventory, name)
                 called = f"{own.tool.noun} {own.id}"
                 wrong.append(f"could not confirm that {called} is the guest {name} ({error})")
         if target in guests:
-            wrong += self._elsewhere(target, guests[target], request.facts.guests.get(target))
+            wrong += self._node_mismatches(target, guests[target], request.facts.guests.get(target))
         if wrong:
             return f"{'; '.join(wrong)}; correct `guests:` in the inventory, or the guest itself"
         return Pass(
@@ -43,7 +45,9 @@ class GuestsAreMeant:
             else "no guest is affected"
         )
 
-    def _another(self, name: str, own: Identity, declared: Guest, facts: GuestFacts) -> list[str]:
+    def _identity_mismatches(
+        self, name: str, own: Identity, declared: Guest, facts: GuestFacts
+    ) -> list[str]:
         config = facts.config.value or {}
         seen = {*cards(config), *(mac.lower() for mac in facts.interfaces.value or {})}
         called = config.get("name") or config.get("hostname") or ""
@@ -55,7 +59,7 @@ class GuestsAreMeant:
             f"{called or 'a guest without a name'} ({has})"
         ]
 
-    def _elsewhere(self, name: str, declared: Guest, facts: GuestFacts | None) -> list[str]:
+    def _node_mismatches(self, name: str, declared: Guest, facts: GuestFacts | None) -> list[str]:
         node = facts.node.value if facts is not None else None
         if node in {None, declared.node}:
             return []

@@ -50,13 +50,13 @@ def undeclared_problems(request: Request) -> Iterator[str]:
     for gap in census.gaps_of(*request.touched, *sorted(request.expected_down)):
         yield f"{gap.problem} ({gap.fix})" if gap.fix else gap.problem
     today = datetime.fromtimestamp(request.site.clock.wall(), UTC).date()
-    for path, problem in _unhealthy(request):
+    for path, problem in _unhealthy_undeclared(request):
         if not is_tolerated(path, request.site.inventory.tolerate, today):
             entry = f"{{path: '{path}', reason: WHY, until: DATE}}"
             yield f"{problem} (repair it, or add `tolerate: [{entry}]`)"
 
 
-def _unhealthy(request: Request) -> Iterator[tuple[str, str]]:
+def _unhealthy_undeclared(request: Request) -> Iterator[tuple[str, str]]:
     for key, facts in request.facts.undeclared_guests.items():
         if problem := _guest_problem(facts):
             node, _, guest = key.partition("/")

@@ -116,7 +116,7 @@ class OnMains:
         statuses = []
         for label, supply in inventory.supplies.items():
             title = f"the UPS {label}"
-            way = _way_to(supply, inventory)
+            way = _ups_query_target(supply, inventory)
             if way is None:
                 return (
                     f"{title} cannot be queried: there is no login on {supply.host} or any of its "
@@ -133,7 +133,7 @@ class OnMains:
         return Pass("; ".join(statuses))
 
 
-def _way_to(supply: PowerSupply, inventory: Inventory) -> tuple[str, str] | None:
+def _ups_query_target(supply: PowerSupply, inventory: Inventory) -> tuple[str, str] | None:
     """Return the host on which to query a UPS and its name there, or ``None``.
 
     If the UPS server has no login, one of its secondaries queries it over the network.

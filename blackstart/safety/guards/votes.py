@@ -35,12 +35,16 @@ def lost_votes(request: Request) -> dict[str, int]:
             raise Rejected(f"the quorum votes of {node} could not be read (corosync-quorumtool -s)")
         lost[node] = int(own[1])
     device = _DEVICE.search(said)
-    if device is not None and int(device[1]) and _falls(request, {*_HOST.findall(said)}):
+    if (
+        device is not None
+        and int(device[1])
+        and _quorum_device_goes_down(request, {*_HOST.findall(said)})
+    ):
         lost["the quorum device"] = int(device[1])
     return lost
 
 
-def _falls(request: Request, hosts: set[str]) -> bool:
+def _quorum_device_goes_down(request: Request, hosts: set[str]) -> bool:
     """Return whether the quorum device's host goes down too; assume so if it is unknown."""
     inventory, facts = request.site.inventory, request.facts
     going = {*request.expected_down, *request.plan.nodes_down}

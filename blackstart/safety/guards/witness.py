@@ -19,7 +19,7 @@ class Witnessed:
         """
         plan = request.plan
         if kind_of(plan.fault).stays_off:
-            return self._person(request)
+            return self._require_attendance(request)
         if not kind_of(plan.fault).takes_all_down:
             return Pass("no machine is left switched off, so nobody needs to attend")
         unwitnessed, back_on_by = plan.parameters["unwitnessed"], plan.parameters["back_on_by"]
@@ -35,7 +35,7 @@ class Witnessed:
             "crashed; stay next to the machines and add --attended"
         )
 
-    def _person(self, request: Request) -> Said:
+    def _require_attendance(self, request: Request) -> Said:
         """Require a person for a shutdown: a BMC timer would cut power, and alarms can fail."""
         nodes = ", ".join(request.plan.nodes_down)
         if request.terms.attended:
