@@ -19,39 +19,45 @@ def compared(found: Inventory, declared: Inventory, file: str) -> Iterator[str]:
     Entries are matched by name or address, and mounts by host and path. Consents, budgets and other
     settings that only the user knows are not compared.
     """
-    same = _Names(found, declared)
-    lacking = [line for kind, new in lacks(found, declared).items() for line in _section(kind, new)]
+    same = _NameTranslator(found, declared)
+    lacking = [
+        line for kind, new in lacks(found, declared).items() for line in _render_section(kind, new)
+    ]
     name = one_line(file)
     yield f"# Missing from {name}:" if lacking else f"# {name} has everything that was discovered."
     yield from lacking
-    other = [line for kind in _KINDS for line in _unseen(kind, found, declared, same)]
+    other = [
+        line
+        for kind in _KINDS
+        for line in _describe_undiscovered_entries(kind, found, declared, same)
+    ]
     if other:
         yield "# In the inventory, but not discovered:"
         yield from other
-    changed = [*_moved(found, declared)]
+    changed = [*_describe_changed_addresses(found, declared)]
     if changed:
         yield "# These addresses differ; decide which is right:"
         yield from changed
-    if replugged := [*_replugged(found, declared, same)]:
+    if replugged := [*_describe_ups_mismatches(found, declared, same)]:
         yield "# The hosts' UPS monitors differ from `power:`; decide which is right:"
         yield from replugged
 
 
 def lacks(found: Inventory, declared: Inventory) -> dict[tuple[str, ...], Entries]:
     """Return the discovered entries that the inventory lacks, by section path and name."""
-    same = _Names(found, declared)
-    every = {kind: _lacking(kind, found, declared, same) for kind in _KINDS}
+    same = _NameTranslator(found, declared)
+    every = {kind: _missing_entries(kind, found, declared, same) for kind in _KINDS}
     return {kind: new for kind, new in every.items() if new}
 
 
-class _Names:
-    """Translates the names of discovered machines to those in the inventory, matching by address."""
+class _NameTranslator:
+    """Translates discovered machines' names to the inventory's names, matching by address."""
 
     def __init__(self, found: Inventory, declared: Inventory) -> None:
         self._known: dict[str, str] = {}
-        theirs = _machines(declared)
+        theirs = _nodes_and_guests(declared)
         by_address = {body.address: name for name, body in theirs.items()}
-        for name, body in _machines(found).items():
+        for name, body in _nodes_and_guests(found).items():
             other = by_address.get(body.address, name)
             if other in theirs:
                 self._known[name] = other
@@ -60,45 +66,57 @@ class _Names:
         return self._known.get(name, name)
 
 
-def _machines(site: Inventory) -> dict[str, Node | Guest]:
+def _nodes_and_guests(site: Inventory) -> dict[str, Node | Guest]:
     return {**site.nodes, **site.guests}
 
 
-def _nodes(site: Inventory, same: Callable[[str], str]) -> Iterator[tuple[object, str, Entries]]:
+def _node_entries(
+    site: Inventory, same: Callable[[str], str]
+) -> Iterator[tuple[object, str, Entries]]:
     for name, node in site.nodes.items():
         pinned = {"fingerprint": with_colons(node.fingerprint)} if node.fingerprint else {}
-        yield same(name), name, {**_plain(node, "address", "role", "api"), **pinned}
+        yield same(name), name, {**_dump_fields(node, "address", "role", "api"), **pinned}
 
 
-def _guests(site: Inventory, same: Callable[[str], str]) -> Iterator[tuple[object, str, Entries]]:
+def _guest_entries(
+    site: Inventory, same: Callable[[str], str]
+) -> Iterator[tuple[object, str, Entries]]:
     kept = ("vmid", "domain", "kind", "node", "address", "mac", "running")
     for name, guest in site.guests.items():
-        yield same(name), name, {**_plain(guest, *kept), "node": same(guest.node)}
+        yield same(name), name, {**_dump_fields(guest, *kept), "node": same(guest.node)}
 
 
-def _mounts(site: Inventory, same: Callable[[str], str]) -> Iterator[tuple[object, str, Entries]]:
+def _mount_entries(
+    site: Inventory, same: Callable[[str], str]
+) -> Iterator[tuple[object, str, Entries]]:
     for name, mount in site.mounts.items():
         if mount.protocol == "smb":  # discovery finds only NFS
             continue
-        body = _plain(mount, "host", "path", "server", "export")
+        body = _dump_fields(mount, "host", "path", "server", "export")
         body |= {"host": same(mount.host), "server": same(mount.server)}
         yield (body["host"], mount.path), name, body
 
 
-def _servers(site: Inventory, same: Callable[[str], str]) -> Iterator[tuple[object, str, Entries]]:
+def _dns_server_entries(
+    site: Inventory, same: Callable[[str], str]
+) -> Iterator[tuple[object, str, Entries]]:
     for name, server in (site.dns.servers if site.dns else {}).items():
-        body = _plain(server, "address", "guest")
+        body = _dump_fields(server, "address", "guest")
         body |= {"guest": same(server.guest)} if server.guest else {}
         yield server.address, name, body
 
 
-def _names(site: Inventory, _: Callable[[str], str]) -> Iterator[tuple[object, str, Entries]]:
+def _dns_name_entries(
+    site: Inventory, _: Callable[[str], str]
+) -> Iterator[tuple[object, str, Entries]]:
     for name, body in (site.dns.names if site.dns else {}).items():
-        yield name, name, _plain(body, "addresses")
+        yield name, name, _dump_fields(body, "addresses")
 
 
-def _supplies(site: Inventory, same: Callable[[str], str]) -> Iterator[tuple[object, str, Entries]]:
-    by_address = {str(body.address): name for name, body in _machines(site).items()}
+def _ups_entries(
+    site: Inventory, same: Callable[[str], str]
+) -> Iterator[tuple[object, str, Entries]]:
+    by_address = {str(body.address): name for name, body in _nodes_and_guests(site).items()}
     for label, supply in site.supplies.items():
         host = same(by_address.get(supply.host, supply.host))
         body = {"host": host, "name": supply.name, "feeds": [*map(same, supply.feeds)]}
@@ -108,31 +126,33 @@ def _supplies(site: Inventory, same: Callable[[str], str]) -> Iterator[tuple[obj
 
 _Of = Callable[[Inventory, Callable[[str], str]], Iterator[tuple[object, str, Entries]]]
 _KINDS: Mapping[tuple[str, ...], _Of] = {
-    ("nodes",): _nodes,
-    ("guests",): _guests,
-    ("mounts",): _mounts,
-    ("dns", "servers"): _servers,
-    ("dns", "names"): _names,
-    ("power", "supplies"): _supplies,
+    ("nodes",): _node_entries,
+    ("guests",): _guest_entries,
+    ("mounts",): _mount_entries,
+    ("dns", "servers"): _dns_server_entries,
+    ("dns", "names"): _dns_name_entries,
+    ("power", "supplies"): _ups_entries,
 }
 
 
-def _lacking(kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _Names) -> Entries:
+def _missing_entries(
+    kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _NameTranslator
+) -> Entries:
     known = {key for key, _, _ in _KINDS[kind](declared, str)}
     new = {name: body for key, name, body in _KINDS[kind](found, same) if key not in known}
     if kind == ("nodes",):
-        new = {name: {**body, **_login(found, declared, name)} for name, body in new.items()}
+        new = {name: {**body, **_ssh_override(found, declared, name)} for name, body in new.items()}
     return new
 
 
-def _section(kind: tuple[str, ...], new: Entries) -> Iterator[str]:
+def _render_section(kind: tuple[str, ...], new: Entries) -> Iterator[str]:
     """Yield the YAML lines of a section's heading and its new entries."""
     for depth, word in enumerate(kind):
         yield f"{'  ' * depth}{word}:"
     yield from (dumped({name: body}, 2 * len(kind)) for name, body in new.items())
 
 
-def _login(found: Inventory, declared: Inventory, name: str) -> Entries:
+def _ssh_override(found: Inventory, declared: Inventory, name: str) -> Entries:
     """Return a discovered node's ``ssh:`` entry, unless it equals the inventory's default."""
     access = found.nodes[name].ssh or found.ssh
     if access == declared.ssh:
@@ -140,8 +160,8 @@ def _login(found: Inventory, declared: Inventory, name: str) -> Entries:
     return {"ssh": access if access == "none" else ssh_section(access)}
 
 
-def _unseen(
-    kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _Names
+def _describe_undiscovered_entries(
+    kind: tuple[str, ...], found: Inventory, declared: Inventory, same: _NameTranslator
 ) -> Iterator[str]:
     seen = {key for key, _, _ in _KINDS[kind](found, same)}
     for key, name, _ in _KINDS[kind](declared, str):
@@ -150,18 +170,20 @@ def _unseen(
             yield "#   ups" if plain_ups else f"#   {'.'.join(kind)}.{name}"
 
 
-def _moved(found: Inventory, declared: Inventory) -> Iterator[str]:
-    theirs = _machines(declared)
-    for name, body in _machines(found).items():
+def _describe_changed_addresses(found: Inventory, declared: Inventory) -> Iterator[str]:
+    theirs = _nodes_and_guests(declared)
+    for name, body in _nodes_and_guests(found).items():
         if name in theirs and theirs[name].address != body.address:
             yield f"#   {name}: {body.address} was found, {theirs[name].address} is declared"
 
 
-def _replugged(found: Inventory, declared: Inventory, same: _Names) -> Iterator[str]:
+def _describe_ups_mismatches(
+    found: Inventory, declared: Inventory, same: _NameTranslator
+) -> Iterator[str]:
     """Yield a comment for each machine whose UPS monitor disagrees with the declared ``power:``."""
-    actual = {key: body for key, _, body in _supplies(found, same)}
-    read = {same(name) for name in _machines(found) if found.ssh_of(name) is not None}
-    for key, label, body in _supplies(declared, str):
+    actual = {key: body for key, _, body in _ups_entries(found, same)}
+    read = {same(name) for name in _nodes_and_guests(found) if found.ssh_of(name) is not None}
+    for key, label, body in _ups_entries(declared, str):
         if key not in actual or not body["feeds"]:
             continue
         obeying, listed = actual[key].get("secondaries", []), body.get("secondaries", [])
@@ -175,7 +197,7 @@ def _replugged(found: Inventory, declared: Inventory, same: _Names) -> Iterator[
                 yield f"#   {label}: {name} is in `secondaries`, but is not set up as one"
 
 
-def _plain(part: Any, *keys: str) -> dict[str, Any]:
+def _dump_fields(part: Any, *keys: str) -> dict[str, Any]:
     """Return the given fields of a section as plain YAML data, omitting defaults."""
     written = part.model_dump(mode="json", include={*keys}, exclude_defaults=True)
     return {key: written[key] for key in keys if key in written}

@@ -48,27 +48,33 @@ def closing(
 
     ``nodes`` are the declared nodes, with their addresses.
     """
-    for line in _lines(survey, names, nodes):
+    for line in _closing_comment_lines(survey, names, nodes):
         yield f"# {line}"
 
 
-def _lines(survey: Survey, names: Mapping[int, str], nodes: Mapping[str, str]) -> Iterator[str]:
-    yield from _stores(survey, nodes)
-    yield from _backups(survey, names)
-    yield from _managed(survey, names)
+def _closing_comment_lines(
+    survey: Survey, names: Mapping[int, str], nodes: Mapping[str, str]
+) -> Iterator[str]:
+    yield from _storage_comments(survey, nodes)
+    yield from _backup_job_comments(survey, names)
+    yield from _high_availability_comments(survey, names)
     yield from to_add()
 
 
-def _stores(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]:
+def _storage_comments(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]:
     yield "Storages that the API lists. decide: declare a NAS as a node (role: nas), and its shares"
     yield "in `mounts:`; both need `ssh:`."
     if survey.stores.value is None:
-        yield _unread(survey.stores)
+        yield _format_read_error(survey.stores)
     for store in survey.stores.value or ():
         where = f" on {', '.join(store.nodes)}" if store.nodes else ""
         off = "" if store.enabled else " (disabled)"
         yield "  " + one_line(f"{store.name}: {store.kind} {store.place}{where}{off}")
-    servers = {it: name for it, name in _servers(survey).items() if it not in nodes.values()}
+    servers = {
+        it: name
+        for it, name in _external_storage_servers(survey).items()
+        if it not in nodes.values()
+    }
     if servers:
         which = "This server provides" if len(servers) == 1 else "These servers provide"
         yield f"{which} those storages. decide: copy each line below `nodes:`, and blackstart"
@@ -77,7 +83,7 @@ def _stores(survey: Survey, nodes: Mapping[str, str]) -> Iterator[str]:
         yield f"  {name}: {{address: {address}, role: nas}}"
 
 
-def _servers(survey: Survey) -> dict[str, str]:
+def _external_storage_servers(survey: Survey) -> dict[str, str]:
     """Map the address of each storage server outside the cluster to a generated node name."""
     inside = {node.address for node in survey.nodes}
     for guest in survey.guests:
@@ -91,28 +97,28 @@ def _servers(survey: Survey) -> dict[str, str]:
     return found
 
 
-def _backups(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
+def _backup_job_comments(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
     yield "Backup jobs. decide: add `backups: etc_pve` to have your copies of /etc/pve checked."
     jobs, uncovered = survey.backup_jobs, survey.uncovered
     if jobs.value is None:
-        yield _unread(jobs)
+        yield _format_read_error(jobs)
     elif not jobs.value:
         yield "  none"
     for job in jobs.value or ():
         off = "" if job.enabled else " (disabled)"
         yield "  " + one_line(f"{job.name}: {job.covers}, {job.schedule}, to {job.store}{off}")
     if uncovered.value is None:
-        yield _unread(uncovered)
+        yield _format_read_error(uncovered)
     elif uncovered.value:
-        yield from _folded(f"no job covers {_all_named(uncovered.value, names)}")
+        yield from _wrap_comment(f"no job covers {_format_guests(uncovered.value, names)}")
     # Proxmox VE's list of uncovered guests counts a disabled job as coverage.
-    for disabled, vmids in _only_disabled(jobs.value or ()).items():
+    for disabled, vmids in _guests_with_only_disabled_jobs(jobs.value or ()).items():
         are = "is" if len(disabled) == 1 else "are"
         only = f"only {one_line(', '.join(disabled))}, which {are} disabled"
-        yield from _folded(f"{only}, would cover {_all_named(vmids, names)}")
+        yield from _wrap_comment(f"{only}, would cover {_format_guests(vmids, names)}")
 
 
-def _only_disabled(jobs: Iterable[BackupJob]) -> dict[tuple[str, ...], list[int]]:
+def _guests_with_only_disabled_jobs(jobs: Iterable[BackupJob]) -> dict[tuple[str, ...], list[int]]:
     """Return the guests that only disabled backup jobs cover, grouped by those jobs."""
     safe = {vmid for job in jobs if job.enabled for vmid in job.guests}
     waiting: dict[int, tuple[str, ...]] = {}
@@ -125,33 +131,33 @@ def _only_disabled(jobs: Iterable[BackupJob]) -> dict[tuple[str, ...], list[int]
     return found
 
 
-def _managed(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
+def _high_availability_comments(survey: Survey, names: Mapping[int, str]) -> Iterator[str]:
     managed = survey.managed
     if managed.value is None:
         yield "High availability:"
-        yield _unread(managed)
+        yield _format_read_error(managed)
     for sid, state in sorted((managed.value or {}).items()):
         kind, _, vmid = sid.partition(":")
         known = kind in _SID and vmid.isdigit()
         yield one_line(
-            f"High availability keeps {_named(int(vmid), names) if known else sid} {state}."
+            f"High availability keeps {_format_guest(int(vmid), names) if known else sid} {state}."
         )
 
 
-def _named(vmid: int, names: Mapping[int, str]) -> str:
+def _format_guest(vmid: int, names: Mapping[int, str]) -> str:
     return f"{names[vmid]} ({vmid})" if vmid in names else str(vmid)
 
 
-def _all_named(vmids: Iterable[int], names: Mapping[int, str]) -> str:
-    return ", ".join(_named(vmid, names) for vmid in vmids)
+def _format_guests(vmids: Iterable[int], names: Mapping[int, str]) -> str:
+    return ", ".join(_format_guest(vmid, names) for vmid in vmids)
 
 
-def _folded(text: str) -> Iterator[str]:
+def _wrap_comment(text: str) -> Iterator[str]:
     """Wrap a possibly long list of guests into indented lines, without truncating it."""
     yield from textwrap.wrap(text, 96, initial_indent="  ", subsequent_indent="    ")
 
 
-def _unread(seen: Observed[Any]) -> str:
+def _format_read_error(seen: Observed[Any]) -> str:
     return "  " + one_line(f"could not be read: {seen.source}: {seen.error}")
 
 
@@ -195,21 +201,23 @@ def inventory_text(
     homes = {item.known.address: item.name for item in placement.placed}
     guests_at = {name: address for address, name in homes.items()}
     whole = not placement.left_out and survey.hidden.value == {}
-    read = _Read.of(hosts, found.addresses, guests_at, maas.reserved if maas else {}, whole=whole)
+    read = _SshDiscovery.of(
+        hosts, found.addresses, guests_at, maas.reserved if maas else {}, whole=whole
+    )
     source = f"the API of Proxmox VE {survey.version}"
     # A site that was discovered through its hosts is named after their domain.
     site = survey.name if access.token else hosts.domain.value or survey.name
     lines = [
-        *_head(f"{source}{read.beside}", taken_at, site, survey.domain, hosts),
+        *_render_header(f"{source}{read.beside}", taken_at, site, survey.domain, hosts),
         "",
-        *(_proxmox(access) if access.token else ()),
+        *(_render_proxmox_section(access) if access.token else ()),
         *nodes.written(survey.nodes, found, access, read.placement),
         *read.nodes(),
         "",
         *guests.written(placement, survey.templates, read.placement, read.guests()),
         *guests.hidden(survey.hidden),
         "",
-        *(_maas(maas, read, guests_at) if maas else ()),
+        *(_render_maas_section(maas, read, guests_at) if maas else ()),
         *read.served(),
         *closing(survey, {item.guest.vmid: item.name for item in placement.placed}, read.known),
     ]
@@ -226,14 +234,14 @@ def machines_text(maas: MaasFound, taken_at: str, hosts: Hosts = NO_HOSTS) -> st
     homes = {item.address: item.name for item in found.guests}
     known = {item.name: item.address for item in found.nodes}
     guests_at = {name: address for address, name in homes.items()}
-    read = _Read.of(hosts, known, guests_at, maas.reserved, whole=not found.left_out)
+    read = _SshDiscovery.of(hosts, known, guests_at, maas.reserved, whole=not found.left_out)
     source = f"MAAS {maas.version}{read.beside}"
     lines = [
-        *_head(source, taken_at, domain.value or "site", domain, hosts),
+        *_render_header(source, taken_at, domain.value or "site", domain, hosts),
         "",
         *machines.written(found, read.placement, read.nodes(), read.guests()),
         "",
-        *_maas(maas, read, guests_at),
+        *_render_maas_section(maas, read, guests_at),
         *read.served(),
         *(f"# {line}" for line in to_add()),
     ]
@@ -253,9 +261,9 @@ def hosts_text(hosts: Hosts, taken_at: str) -> str:
     """Render an inventory from one or more hosts that were read over ssh, with their guests."""
     if text := cluster_text(hosts, None, taken_at):
         return text
-    read, domain = _Read.of(hosts, {}, {}, {}, whole=True), hosts.domain
+    read, domain = _SshDiscovery.of(hosts, {}, {}, {}, whole=True), hosts.domain
     lines = [
-        *_head(_counted(hosts), taken_at, domain.value or "site", domain, hosts),
+        *_render_header(_format_host_count(hosts), taken_at, domain.value or "site", domain, hosts),
         "",
         nodes.DECIDE_BMC,
         "nodes:",
@@ -269,7 +277,7 @@ def hosts_text(hosts: Hosts, taken_at: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Read:
+class _SshDiscovery:
     """The hosts that were read over ssh, with their guests and mounts, named for the inventory."""
 
     placement: HostPlacement
@@ -287,8 +295,8 @@ class _Read:
         reserved: Reserved,
         *,
         whole: bool,
-    ) -> _Read:
-        """Match the hosts to the nodes and guests of an API; ``whole`` means no guest was left out."""
+    ) -> _SshDiscovery:
+        """Match the hosts to an API's nodes and guests; ``whole`` means none was left out."""
         placement = hosts.place(nodes, guests)
         inside = domains.place(placement, {**nodes, **guests}, reserved)
         if inside.placed:  # some of the hosts may be guests of another
@@ -312,7 +320,7 @@ class _Read:
     @property
     def beside(self) -> str:
         hosts = self.placement.hosts
-        return f" and {_counted(hosts)}" if hosts else ""
+        return f" and {_format_host_count(hosts)}" if hosts else ""
 
     def guests(self) -> tuple[str, ...]:
         """Return the lines below ``guests:`` for the guests that were read over ssh."""
@@ -329,11 +337,11 @@ class _Read:
         yield from power.written(self.placement, self.known)
 
 
-def _counted(hosts: Hosts) -> str:
+def _format_host_count(hosts: Hosts) -> str:
     return f"{len(hosts.found)} host{'s' if len(hosts.found) > 1 else ''}"
 
 
-def _head(
+def _render_header(
     source: str, taken_at: str, name: str, searched: Observed[str], hosts: Hosts
 ) -> Iterator[str]:
     yield f"# Discovered from {one_line(source)} on {taken_at}."
@@ -357,7 +365,7 @@ def _head(
     yield dumped({"ssh": "none"})
 
 
-def _proxmox(access: Access) -> Iterator[str]:
+def _render_proxmox_section(access: Access) -> Iterator[str]:
     section: dict[str, Any] = {"token": access.token}
     if access.ca is not None:
         section["ca"] = access.ca
@@ -370,8 +378,10 @@ def _proxmox(access: Access) -> Iterator[str]:
     yield ""
 
 
-def _maas(maas: MaasFound, read: _Read, guests: Mapping[str, str]) -> Iterator[str]:
-    """Yield the ``maas:`` section, with the machine that runs it; ``guests`` has addresses by name."""
+def _render_maas_section(
+    maas: MaasFound, read: _SshDiscovery, guests: Mapping[str, str]
+) -> Iterator[str]:
+    """Yield the ``maas:`` section and the machine that runs it; ``guests`` has addresses."""
     section = dict(maas.section)
     if "fingerprint" in section:
         section["fingerprint"] = with_colons(section["fingerprint"])

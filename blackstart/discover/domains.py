@@ -61,13 +61,15 @@ def place(found: HostPlacement, others: Mapping[str, str], reserved: Reserved) -
         if domains.value is None:
             left_out.append(f"the guests of {carrier.name} could not be read: {domains.error}")
         for seen in domains.value or ():
-            known = _address(seen, reserved)
+            known = _find_guest_address(seen, reserved)
             other = owners.get(known.address) if isinstance(known, Known) else None
             if isinstance(known, Unknown) or other is not None:
                 why = known.why if isinstance(known, Unknown) else f"{other} has the same address"
                 left_out.append(f"{one_line(seen.name)} ({one} of {carrier.name}): {why}")
                 continue
-            name = _read_itself(known.address, hosts) or _free(seen, carrier.name, taken)
+            name = _host_name_at_address(known.address, hosts) or _unused_guest_name(
+                seen, carrier.name, taken
+            )
             taken.add(name)
             owners[known.address] = name
             placed.append(DomainPlaced(name, carrier.name, seen, known, row))
@@ -88,7 +90,7 @@ def written(found: DomainPlacement, hosts: HostPlacement) -> Iterator[str]:
         yield f"  # left out: {one_line(why)}"
 
 
-def _address(seen: DomainSeen, reserved: Reserved) -> Known | Unknown:
+def _find_guest_address(seen: DomainSeen, reserved: Reserved) -> Known | Unknown:
     """Return a guest's address as ``address_of`` does, else the one that its host knows."""
     known = address_of(seen, reserved)
     if isinstance(known, Known):
@@ -100,12 +102,12 @@ def _address(seen: DomainSeen, reserved: Reserved) -> Known | Unknown:
     return known
 
 
-def _read_itself(address: str, hosts: Collection[HostPlaced]) -> str | None:
+def _host_name_at_address(address: str, hosts: Collection[HostPlaced]) -> str | None:
     """Return the name of the host, if any, that was read over ssh at this guest's address."""
     return next((it.name for it in hosts if address in it.host.addresses), None)
 
 
-def _free(seen: DomainSeen, node: str, taken: Collection[str]) -> str:
+def _unused_guest_name(seen: DomainSeen, node: str, taken: Collection[str]) -> str:
     """Return an unused name for a guest: its own, else with its node's name or a number added."""
     plain = label(seen.name, "vm")
     ends = chain(("", f"-{node}"), (f"-{number}" for number in count(2)))

@@ -45,7 +45,7 @@ class Entrance:
 
 @dataclass(frozen=True, slots=True)
 class LibvirtEntrance:
-    """A parsed libvirt URL: the ssh login (``user`` may be empty) and the key files that it names."""
+    """A parsed libvirt URL: the ssh login (``user`` may be empty) and its key files."""
 
     user: str
     host: str
@@ -59,7 +59,7 @@ def proxmox_entrance(text: str) -> Entrance:
 
     The scheme, port and final slash are optional, and a URL copied from a browser works too.
     """
-    parts = _split(_whole(text.strip()), "--proxmox")
+    parts = _split_url(_add_https_scheme(text.strip()), "--proxmox")
     if parts.scheme != "https":
         raise UsageError("--proxmox: tokens are sent only over https://; write https://HOST:8006")
     if parts.path.strip("/") not in _OWN_PATHS:
@@ -74,7 +74,7 @@ def ssh_entrance(text: str, option: str = "--host") -> tuple[str, str, int | Non
     """
     user, _, place = text.strip().rpartition("@")
     with suppress(ValueError):
-        return _user(user, option), str(IPv6Address(place.strip("[]"))), None
+        return _validate_user(user, option), str(IPv6Address(place.strip("[]"))), None
     host, colon, port = place.rpartition(":") if ":" in place else (place, "", "")
     plain = host.strip("[]")
     if not (_HOST.fullmatch(host) or (host.startswith("[") and Entrance(plain, 0).ip)):
@@ -82,7 +82,7 @@ def ssh_entrance(text: str, option: str = "--host") -> tuple[str, str, int | Non
         raise UsageError(f"{what}; write it as root@192.0.2.21 or root@[2001:db8::21]:2222")
     if colon and not (port.isdecimal() and 0 < int(port[:6]) < 65536):
         raise UsageError(f"{option}: {text[:80]!r} has an invalid port; write 1 to 65535")
-    return _user(user, option), plain, int(port) if colon else None
+    return _validate_user(user, option), plain, int(port) if colon else None
 
 
 def libvirt_entrance(text: str) -> LibvirtEntrance:
@@ -119,7 +119,7 @@ def libvirt_entrance(text: str) -> LibvirtEntrance:
     return LibvirtEntrance(user, host, port, given.get("keyfile"), given.get("known_hosts"))
 
 
-def _user(text: str, option: str) -> str:
+def _validate_user(text: str, option: str) -> str:
     if text and not _USER.fullmatch(text):
         raise UsageError(f"{option}: {text[:80]!r} is not a user name; write it as root@192.0.2.21")
     return text
@@ -131,7 +131,7 @@ def maas_url(text: str) -> str:
     The scheme is required, because it decides whether the key is sent encrypted.
     """
     example = "write https://192.0.2.53:5443/MAAS"
-    parts = _split(text.strip(), "--maas")
+    parts = _split_url(text.strip(), "--maas")
     if parts.scheme not in ("http", "https"):
         raise UsageError(f"--maas: the URL must begin with https:// or http://; {example}")
     if parts.path.strip("/") not in ("", "MAAS"):
@@ -139,7 +139,7 @@ def maas_url(text: str) -> str:
     return f"{parts.scheme}://{parts.netloc}/MAAS"
 
 
-def _whole(text: str) -> str:
+def _add_https_scheme(text: str) -> str:
     if "://" in text:
         return text
     with suppress(ValueError):
@@ -147,7 +147,7 @@ def _whole(text: str) -> str:
     return f"https://{text}"
 
 
-def _split(url: str, option: str) -> SplitResult:
+def _split_url(url: str, option: str) -> SplitResult:
     """Split a URL. Errors do not quote it, because it may contain credentials."""
     try:
         parts = urlsplit(url)

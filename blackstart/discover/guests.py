@@ -64,7 +64,7 @@ def written(
     yield "# allowed from the fault until the guest is healthy again (default: 5 minutes)."
     yield "guests:" if found.placed or has_entries(more) else "guests: {}"
     for item in found.placed:
-        yield from _guest(item, hosts.body(item.name))
+        yield from _render_guest(item, hosts.body(item.name))
     yield from more
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"
@@ -78,7 +78,7 @@ def has_entries(lines: Iterable[str]) -> bool:
 
 
 def hidden(seen: Observed[dict[str, str]]) -> Iterator[str]:
-    """Yield comments about the paths that are hidden from the API token, and how to grant access."""
+    """Yield comments on the paths that the API token cannot see, and how to grant access."""
     if seen.value is None:
         error = one_line(str(seen.error))
         yield f"  # decide: guests may be hidden from the token; its rights were not read: {error}"
@@ -87,7 +87,7 @@ def hidden(seen: Observed[dict[str, str]]) -> Iterator[str]:
         yield f"  #   {one_line(fix)}"
 
 
-def _guest(item: Placed, more: Mapping[str, Any]) -> Iterator[str]:
+def _render_guest(item: Placed, more: Mapping[str, Any]) -> Iterator[str]:
     guest = item.guest
     if guest.name != item.name:
         original = f"is called {one_line(guest.name)}" if one_line(guest.name) else "has no name"

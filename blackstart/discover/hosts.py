@@ -130,19 +130,19 @@ class Hosts:
         left_out = list(self.left_out)
         taken = {*nodes, *guests}
         for host in self.found:
-            twin = next((it for it in placed if _same(it.host, host)), None)
+            twin = next((it for it in placed if _is_same_machine(it.host, host)), None)
             if twin is not None:
                 by_port = host.address == twin.host.address and host.name != twin.host.name
                 what = "it has the same address as" if by_port else "it is the same machine as"
                 if by_port or host.called != twin.host.called:
                     left_out.append(f"{host.called} ({host.name}): {what} {twin.name}")
                 continue
-            known = _known(host, nodes, guests)
+            known = _match_node_or_guest(host, nodes, guests)
             if known is not None and known.name in {it.name for it in placed}:
                 left_out.append(f"{host.called}: another host is already declared as {known.name}")
                 continue
             if known is None:
-                name = _free(host, taken)
+                name = _unused_host_name(host, taken)
                 taken.add(name)
                 known = HostPlaced(name, host)
             placed.append(known)
@@ -163,7 +163,7 @@ class HostPlacement:
             return {}
         for item in self.placed:
             if item.name == name:
-                own = _access(item.host, self.hosts)
+                own = _ssh_override(item.host, self.hosts)
                 return ({} if own else {"ssh": True}) if item.section == "guests" else own
         return {}
 
@@ -173,7 +173,7 @@ class HostPlacement:
         return self.body(name) if asked else {"ssh": "none"}
 
     def written(self) -> Iterator[str]:
-        """Yield the lines below ``nodes:`` for the hosts that no API lists, and for omitted hosts."""
+        """Yield the lines below ``nodes:`` for hosts that no API lists, and for omitted ones."""
         for item in self.placed:
             host = item.host
             if item.section:
@@ -181,7 +181,7 @@ class HostPlacement:
             own = host.seen.own_name.value
             if own is not None and own.name.partition(".")[0].lower() != item.name:
                 yield f"  # The host name of {item.name} is {one_line(own.name) or 'empty'}."
-            others = sorted(_others(host))
+            others = sorted(_other_addresses(host))
             if others:
                 also = one_line(", ".join(others))
                 yield f"  # decide: {item.name} also has {also}; which address is the fixed one?"
@@ -195,7 +195,7 @@ class HostPlacement:
                     yield f"  # decide: {item.name} also runs {row.title}; `api:` takes only one."
             elif host.seen.kinds.known and not host.runs("proxmox"):
                 body["role"] = "host"
-            yield dumped({item.name: {**body, **_access(host, self.hosts)}}, 2)
+            yield dumped({item.name: {**body, **_ssh_override(host, self.hosts)}}, 2)
         for why in self.left_out:
             yield f"  # left out: {one_line(why)}"
 
@@ -227,16 +227,16 @@ def ssh_section(access: SshAccess) -> dict[str, Any]:
     return section
 
 
-def _access(host: HostFound, hosts: Hosts) -> dict[str, Any]:
+def _ssh_override(host: HostFound, hosts: Hosts) -> dict[str, Any]:
     return {} if host.access == hosts.access else {"ssh": ssh_section(host.access)}
 
 
-def _same(one: HostFound, other: HostFound) -> bool:
-    """Return whether two hosts are one machine: one was reached at an address that the other has."""
+def _is_same_machine(one: HostFound, other: HostFound) -> bool:
+    """Return whether two hosts are one machine: one was reached at an address of the other."""
     return one.address in other.addresses or other.address in one.addresses
 
 
-def _known(
+def _match_node_or_guest(
     host: HostFound, nodes: Mapping[str, str], guests: Mapping[str, str]
 ) -> HostPlaced | None:
     """Return the node or guest of an API that a host matches, by address or by node name."""
@@ -247,7 +247,7 @@ def _known(
     return HostPlaced(host.name, host, "nodes") if host.name in nodes else None
 
 
-def _free(host: HostFound, taken: Collection[str]) -> str:
+def _unused_host_name(host: HostFound, taken: Collection[str]) -> str:
     """Return an unused inventory name for a host."""
     asked = "" if family(host.called) else label(host.called, "")
     offered: Iterable[str] = (name for name in (host.name, asked) if name)
@@ -258,7 +258,7 @@ def _free(host: HostFound, taken: Collection[str]) -> str:
     return next(name for name in numbered if name not in taken)
 
 
-def _others(host: HostFound) -> Iterator[str]:
+def _other_addresses(host: HostFound) -> Iterator[str]:
     """Yield a host's other addresses of the same IP version, on NICs, bonds and VLANs."""
     for card in host.seen.cards.value or ():
         if card.kind in ("", "vlan", "bond") and card.up:

@@ -49,7 +49,7 @@ def place(machines: Iterable[MaasNode]) -> Found:
     # Physical machines first: guests refer to them.
     for item in sorted(machines, key=_is_virtual):
         name = label(item.hostname, item.system_id)
-        address, mac, others = _address(item)
+        address, mac, others = _choose_address(item)
         why = ""
         if item.kind == "device":
             where = f"at {address}" if address is not None else "without an address"
@@ -60,7 +60,7 @@ def place(machines: Iterable[MaasNode]) -> Found:
             why = f"another machine has the same name or the address {address}"
         elif _is_virtual(item) and mac is None:
             why = "its NIC has no MAC address"
-        elif _is_virtual(item) and _host(item, nodes) is None:
+        elif _is_virtual(item) and _node_hosting_vm(item, nodes) is None:
             host = item.pod or "its host"
             why = f"a virtual machine at {address} ({mac}), but {host} is not a known node"
         if why or address is None:
@@ -69,7 +69,7 @@ def place(machines: Iterable[MaasNode]) -> Found:
         taken |= {name, address}
         decide = f"it also has {others}; which address must stay the same?" if others else ""
         if _is_virtual(item):
-            guests[name] = Machine(name, address, mac, str(_host(item, nodes)), decide)
+            guests[name] = Machine(name, address, mac, str(_node_hosting_vm(item, nodes)), decide)
         else:
             nodes[name] = Machine(name, address, mac, decide=decide)
     return Found(tuple(nodes.values()), tuple(guests.values()), tuple(left_out))
@@ -95,14 +95,14 @@ def written(
     yield DECIDE_BMC
     yield "nodes:"
     for node in found.nodes:
-        yield from _remark(node)
+        yield from _address_question_comment(node)
         yield dumped({node.name: {"address": node.address, **hosts.closed(node.name)}}, 2)
     yield from more
     yield ""
     yield "# `vmid` is the guest's id in Proxmox VE; otherwise any unique number from 100 up."
     yield "guests:" if found.guests or has_entries(more_guests) else "guests: {}"
     for vmid, guest in enumerate(found.guests, LOWEST_VMID):
-        yield from _remark(guest)
+        yield from _address_question_comment(guest)
         body: dict[str, Any] = {"vmid": vmid, "kind": "qemu", "node": guest.node}
         body |= {"address": guest.address, "mac": guest.mac, **hosts.body(guest.name)}
         yield dumped({guest.name: body}, 2)
@@ -111,7 +111,7 @@ def written(
         yield f"  # left out: {one_line(why)}"
 
 
-def _remark(machine: Machine) -> Iterator[str]:
+def _address_question_comment(machine: Machine) -> Iterator[str]:
     if machine.decide:
         yield f"  # decide: {machine.name}'s address: {one_line(machine.decide)}"
 
@@ -120,13 +120,13 @@ def _is_virtual(item: MaasNode) -> bool:
     return item.pod is not None or item.power in VIRTUAL
 
 
-def _host(item: MaasNode, nodes: dict[str, Machine]) -> str | None:
+def _node_hosting_vm(item: MaasNode, nodes: dict[str, Machine]) -> str | None:
     """Return the node that hosts a virtual machine; MAAS names a VM host after its machine."""
     named = label(item.pod or "", "")
     return named if named in nodes else next(iter(nodes)) if len(nodes) == 1 else None
 
 
-def _address(item: MaasNode) -> tuple[str | None, str | None, str]:
+def _choose_address(item: MaasNode) -> tuple[str | None, str | None, str]:
     """Return a machine's first address (IPv4 preferred), its MAC, and its others of that family."""
     held = [
         (link.address, card.mac)

@@ -83,12 +83,14 @@ def written(
     yield "nodes:"
     for node in nodes:
         if node.name in found.addresses:
-            yield from _node(node, found.addresses[node.name], access, hosts)
+            yield from _render_node(node, found.addresses[node.name], access, hosts)
     for why in found.left_out:
         yield f"  # left out: node {why}"
 
 
-def _node(node: NodeSeen, address: str, access: Access, hosts: HostPlacement) -> Iterator[str]:
+def _render_node(
+    node: NodeSeen, address: str, access: Access, hosts: HostPlacement
+) -> Iterator[str]:
     if not node.online:
         yield "  # decide: this node was offline during discovery."
     if node.address not in (None, address):

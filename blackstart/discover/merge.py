@@ -20,11 +20,11 @@ def merged(text: str, new: Mapping[tuple[str, ...], Entries]) -> str:
     Raises ``UsageError`` for a section that is written in braces, to which no line can be added.
     """
     for keys, entries in new.items():
-        text = _added(text, keys, entries)
+        text = _add_to_section(text, keys, entries)
     return text
 
 
-def _added(text: str, keys: tuple[str, ...], entries: Entries) -> str:
+def _add_to_section(text: str, keys: tuple[str, ...], entries: Entries) -> str:
     document: Any = YAML().load(text)
     lines = text.splitlines()
     section, at, indent = document, -1, 0
@@ -33,7 +33,9 @@ def _added(text: str, keys: tuple[str, ...], entries: Entries) -> str:
             missing: dict[str, Any] = dict(entries)
             for name in reversed(keys[depth:]):
                 missing = {name: missing}
-            return _inserted(lines, _end(lines, at, indent), dumped(missing, indent))
+            return _insert_lines(
+                lines, _find_section_end(lines, at, indent), dumped(missing, indent)
+            )
         at, _ = section.lc.key(key)
         section = section[key]
         if not isinstance(section, CommentedMap) or section.fa.flow_style() or not section:
@@ -43,10 +45,10 @@ def _added(text: str, keys: tuple[str, ...], entries: Entries) -> str:
                 "write its entries one per line, or paste the output of --compare"
             )
         indent = section.lc.col
-    return _inserted(lines, _end(lines, at, indent), dumped(entries, indent))
+    return _insert_lines(lines, _find_section_end(lines, at, indent), dumped(entries, indent))
 
 
-def _end(lines: list[str], at: int, indent: int) -> int:
+def _find_section_end(lines: list[str], at: int, indent: int) -> int:
     """Return the index after the last entry of the section whose key is in line ``at``.
 
     Trailing blank lines and comments belong to the next section.
@@ -62,5 +64,5 @@ def _end(lines: list[str], at: int, indent: int) -> int:
     return end
 
 
-def _inserted(lines: list[str], at: int, more: str) -> str:
+def _insert_lines(lines: list[str], at: int, more: str) -> str:
     return "\n".join([*lines[:at], *more.splitlines(), *lines[at:], ""])

@@ -56,7 +56,7 @@ WIDEST = 4096
 
 
 def dumped(data: Mapping[str, Any], indent: int = 0) -> str:
-    """Serialise a mapping as indented YAML, quoting strings so that they are read back as strings."""
+    """Serialise a mapping as indented YAML, quoting strings where YAML would misread them."""
     yaml = YAML()
     yaml.width = WIDEST  # no text is wrapped
     out = io.StringIO()

@@ -27,7 +27,7 @@ def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
         if not watched:
             continue
         ups, *others = watched
-        server = _server(ups, item, found, nodes)
+        server = _resolve_ups_server(ups, item, found, nodes)
         remarks += (f"{item.name} also monitors {it.name} on {it.server}" for it in others)
         if server is None:
             remarks.append(f"{item.name} monitors {ups.name} on {ups.server}, an unknown machine")
@@ -41,7 +41,7 @@ def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
     for (server, name), body in supplies.items():
         if server in nodes and not any(server in it["feeds"] for it in supplies.values()):
             body["feeds"].insert(0, server)
-        if _is_valid(body):
+        if _is_valid_supply(body):
             label = name if name not in entries else f"{name}-{len(entries) + 1}"
             entries[label] = {key: value for key, value in body.items() if value}
         else:
@@ -56,7 +56,7 @@ def written(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
         yield ""
 
 
-def _server(
+def _resolve_ups_server(
     ups: WatchedUps, on: HostPlaced, found: HostPlacement, nodes: Mapping[str, str]
 ) -> str | None:
     """Return a UPS's server by its inventory name, or else by its address or full DNS name."""
@@ -68,7 +68,7 @@ def _server(
     return machine_meant({written, short}, on.name, known) or stranger
 
 
-def _is_valid(body: Mapping[str, Any]) -> bool:
+def _is_valid_supply(body: Mapping[str, Any]) -> bool:
     try:
         PowerSupply.model_validate(body)
     except ValidationError:

@@ -78,11 +78,11 @@ def mounts_of(
         for mount in _network_mounts(item.host):
             where = f"{item.name} mounts {mount.source} at {mount.target}"
             server, _, export = mount.source.partition(":/")
-            node = _node(server.strip("[]"), found, nodes)
+            node = _node_of_mount_server(server.strip("[]"), found, nodes)
             why = ""
             if mount.fstype not in NFS:
                 why = f"{where} ({mount.fstype}); only NFS mounts are discovered"
-            elif not (_fits(_PATH, mount.target) and _fits(_PATH, f"/{export}")):
+            elif not (_is_valid_as(_PATH, mount.target) and _is_valid_as(_PATH, f"/{export}")):
                 why = f"{where}; `mounts:` does not support this path"
             elif node is None:
                 address = Entrance(server.strip("[]"), 0).lasting
@@ -91,31 +91,35 @@ def mounts_of(
                 else:
                     taken = {*nodes, *guests, *servers.values()}
                     own = found.hosts.files_only.get(address, "")
-                    node = servers.setdefault(address, _store(own, taken))
+                    node = servers.setdefault(address, _unused_nas_name(own, taken))
             if why or node is None:
                 left_out.append(why)
                 continue
             called = f"{item.name}-{label(posixpath.basename(mount.target), 'mount')}"
             body = {"host": item.name, "path": mount.target, "server": node}
-            sure = node in nodes or _is_sure(node, servers, found, whole=whole)
+            sure = node in nodes or _is_separate_machine(node, servers, found, whole=whole)
             kept = entries if sure else waiting
-            kept[_free(called, {**entries, **waiting})] = {**body, "export": f"/{export}"}
-        left_out += _not_mounted(item)
+            kept[_unused_label(called, {**entries, **waiting})] = {**body, "export": f"/{export}"}
+        left_out += _describe_unmounted_entries(item)
     named = {name: address for address, name in servers.items()}
-    stores = {it: named[it] for it in named if _is_sure(it, servers, found, whole=whole)}
+    stores = {
+        it: named[it] for it in named if _is_separate_machine(it, servers, found, whole=whole)
+    }
     others = {name: address for name, address in named.items() if name not in stores}
     return Mounts(entries, waiting, stores, others, tuple(left_out))
 
 
-def _store(called: str, taken: Collection[str]) -> str:
+def _unused_nas_name(called: str, taken: Collection[str]) -> str:
     """Return an unused node name for a file server: the one that the user gave, or ``nasN``."""
     own = "" if family(called) else label(called, "")
     numbered = (f"nas{number}" for number in count(1))
     return next(name for name in chain([own], numbered) if name and name not in taken)
 
 
-def _is_sure(name: str, servers: Mapping[str, str], found: HostPlacement, *, whole: bool) -> bool:
-    """Return whether a file server is certainly a separate machine, not a guest or a failed host."""
+def _is_separate_machine(
+    name: str, servers: Mapping[str, str], found: HostPlacement, *, whole: bool
+) -> bool:
+    """Return whether a file server is surely a separate machine, not a guest or unread host."""
     address = next(address for address, known in servers.items() if known == name)
     if address in found.hosts.files_only:
         return True
@@ -123,7 +127,7 @@ def _is_sure(name: str, servers: Mapping[str, str], found: HostPlacement, *, who
 
 
 def stores(mounts: Mounts) -> Iterator[str]:
-    """Yield the lines below ``nodes:`` for file servers that are known only through their clients."""
+    """Yield the lines below ``nodes:`` for file servers known only through their clients."""
     for name, address in mounts.stores.items():
         yield f"  # decide: {name} is checked only through its clients' mounts. Replace `ssh: none`"
         yield "  #   with a user and a key to check its disks and services too."
@@ -134,16 +138,16 @@ def written(found: HostPlacement, mounts: Mounts, nodes: Mapping[str, str]) -> I
     """Yield the sections after nodes and guests: mounts, DNS, Compose projects and services."""
     if not found.placed:
         return
-    yield from _mounts(mounts)
-    yield from _names(found, nodes)
-    yield from _projects(found)
-    yield from _services(found)
+    yield from _render_mounts(mounts)
+    yield from _render_dns_section(found, nodes)
+    yield from _render_compose_suggestions(found)
+    yield from _render_service_suggestions(found)
     for item in found.placed:
-        yield from (f"# decide: {one_line(text)}" for text in _remarks(item))
+        yield from (f"# decide: {one_line(text)}" for text in _decision_comments(item))
     yield ""
 
 
-def _mounts(mounts: Mounts) -> Iterator[str]:
+def _render_mounts(mounts: Mounts) -> Iterator[str]:
     if mounts.entries:
         yield "# decide: how quickly must each mount recover? Set `budget:` (default: 2 minutes)."
         yield "mounts:"
@@ -153,15 +157,17 @@ def _mounts(mounts: Mounts) -> Iterator[str]:
         yield "#   it as a node. It is checked through its mounts, and with `ssh:` also directly."
         yield "# nodes:"
         for name, address in mounts.servers.items():
-            yield from _as_comment({name: {"address": address, "role": "nas", "ssh": "none"}})
+            yield from _render_commented_out(
+                {name: {"address": address, "role": "nas", "ssh": "none"}}
+            )
         yield "# mounts:"
         for name, body in mounts.waiting.items():
-            yield from _as_comment({name: dict(body)})
+            yield from _render_commented_out({name: dict(body)})
     for why in mounts.left_out:
         yield f"# left out: {one_line(why)}"
 
 
-def _names(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
+def _render_dns_section(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
     """Yield the ``dns:`` section, with the node names that every DNS server resolves correctly."""
     servers = {it.name: it for it in found.placed if it.host.resolves is not None}
     if not servers:
@@ -185,7 +191,7 @@ def _names(found: HostPlacement, nodes: Mapping[str, str]) -> Iterator[str]:
     yield dumped({"dns": {"servers": bodies, "names": names}})
 
 
-def _projects(found: HostPlacement) -> Iterator[str]:
+def _render_compose_suggestions(found: HostPlacement) -> Iterator[str]:
     """Yield the Compose projects as comments, because only the user can choose a sentinel file."""
     lines: list[str] = []
     taken: dict[str, object] = {}
@@ -205,9 +211,9 @@ def _projects(found: HostPlacement) -> Iterator[str]:
                 "services": sorted({one.service for one in containers}),
                 "sentinel": f"{inside}/FILE",
             }
-            called = _free(label(name, item.name), taken)
+            called = _unused_label(label(name, item.name), taken)
             taken[called] = body
-            lines += _as_comment({called: body})
+            lines += _render_commented_out({called: body})
     if lines:
         yield "# decide: set `sentinel:` of each Compose project to a file in a bind mount that"
         yield "#   never changes. A drill uses it to check that the project's data survived."
@@ -215,7 +221,7 @@ def _projects(found: HostPlacement) -> Iterator[str]:
         yield from lines
 
 
-def _services(found: HostPlacement) -> Iterator[str]:
+def _render_service_suggestions(found: HostPlacement) -> Iterator[str]:
     """Yield the listening ports as commented-out services, for the user to choose from."""
     lines: list[str] = []
     for item in found.placed:
@@ -226,7 +232,7 @@ def _services(found: HostPlacement) -> Iterator[str]:
         for port in ports[:MOST_PORTS]:
             behind = {"guest": item.name} if item.section == "guests" else {}
             endpoint = {"tcp": f"{in_url(host.address)}:{port}", **behind}
-            lines += _as_comment({f"{item.name}-{port}": endpoint})
+            lines += _render_commented_out({f"{item.name}-{port}": endpoint})
         if len(ports) > MOST_PORTS:
             lines.append(f"#   {item.name} has {len(ports) - MOST_PORTS} more ports open.")
     if lines:
@@ -235,7 +241,7 @@ def _services(found: HostPlacement) -> Iterator[str]:
         yield from lines
 
 
-def _remarks(item: HostPlaced) -> Iterator[str]:
+def _decision_comments(item: HostPlaced) -> Iterator[str]:
     host, name = item.host, item.name
     seen, address = host.seen, in_url(host.address)
     if host.runs("proxmox") and item.section != "nodes":
@@ -262,10 +268,10 @@ def _remarks(item: HostPlaced) -> Iterator[str]:
 
 def is_dns_name(text: str) -> bool:
     """Return whether text is valid as a key of ``dns.names``."""
-    return _fits(_NAME, text)
+    return _is_valid_as(_NAME, text)
 
 
-def _as_comment(entry: Mapping[str, Any]) -> Iterator[str]:
+def _render_commented_out(entry: Mapping[str, Any]) -> Iterator[str]:
     """Yield a YAML entry commented out, so that removing each ``#`` activates it."""
     yield from (f"# {line}" for line in dumped(entry, 2).splitlines())
 
@@ -280,16 +286,16 @@ def _network_mounts(host: HostFound) -> Iterator[Mounted]:
     mounted = [it for it in by_target.values() if is_network(it.fstype)]
     for item in mounted:
         theirs = any(f"{item.target}/".startswith(f"{path}/") for path in _ENGINES)
-        if not theirs and not any(_inside(item, other) for other in mounted):
+        if not theirs and not any(_is_nfs_submount(item, other) for other in mounted):
             yield item
 
 
-def _inside(item: Mounted, other: Mounted) -> bool:
+def _is_nfs_submount(item: Mounted, other: Mounted) -> bool:
     rest = item.target.removeprefix(f"{other.target}/")
     return rest != item.target and item.source == f"{other.source.rstrip('/')}/{rest}"
 
 
-def _not_mounted(item: HostPlaced) -> Iterator[str]:
+def _describe_unmounted_entries(item: HostPlaced) -> Iterator[str]:
     """Describe each network mount in a host's fstab that is not currently mounted."""
     targets = {it.target for it in item.host.seen.mounted.value or ()}
     for line in item.host.seen.fstab.value or ():
@@ -297,7 +303,9 @@ def _not_mounted(item: HostPlaced) -> Iterator[str]:
             yield f"{item.name} has {line.spec} in /etc/fstab, but it is not mounted now"
 
 
-def _node(server: str, found: HostPlacement, nodes: Mapping[str, str]) -> str | None:
+def _node_of_mount_server(
+    server: str, found: HostPlacement, nodes: Mapping[str, str]
+) -> str | None:
     """Return the node that a mount's server refers to, by address or by name."""
     address = canonical(server)
     by_address = next((name for name, known in nodes.items() if known == address), None)
@@ -310,7 +318,7 @@ def _node(server: str, found: HostPlacement, nodes: Mapping[str, str]) -> str | 
     return named if named in nodes else None
 
 
-def _fits(kind: TypeAdapter[str], text: str) -> bool:
+def _is_valid_as(kind: TypeAdapter[str], text: str) -> bool:
     try:
         kind.validate_python(text)
     except ValidationError:
@@ -318,6 +326,6 @@ def _fits(kind: TypeAdapter[str], text: str) -> bool:
     return True
 
 
-def _free(name: str, taken: Mapping[str, object]) -> str:
+def _unused_label(name: str, taken: Mapping[str, object]) -> str:
     offered: Sequence[str] = (name, *(f"{name}-{number}" for number in range(2, len(taken) + 3)))
     return next(text for text in offered if text not in taken)

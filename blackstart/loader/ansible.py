@@ -24,7 +24,7 @@ MOST_HOSTS = 256
 MOST_GROUPS = 1000
 ALL = "all"
 _REMEDY = "pass an Ansible inventory in INI or YAML format"
-_MADE = (
+_EXPORT_HINT = (
     "save the output of this command and pass that file: ansible-inventory -i FILE --list --yaml"
 )
 _SECTION = re.compile(r"^\[([^:\]\s]+)(?::(\w+))?\]\s*(?:[#;].*)?$")
@@ -40,7 +40,7 @@ _VARIABLES = {
     "key": ("ansible_ssh_private_key_file", "ansible_private_key_file"),
     "connection": ("ansible_connection",),
 }
-_KEPT = {name: kept for kept, names in _VARIABLES.items() for name in names}
+_SETTING_BY_VARIABLE = {name: kept for kept, names in _VARIABLES.items() for name in names}
 _BY_SSH = {"", "ssh", "smart", "paramiko", "paramiko_ssh"}
 Variables = dict[str, str]
 
@@ -69,7 +69,7 @@ class _Group:
 
 
 @dataclass
-class _Found:
+class _ParsedInventory:
     """The groups and hosts parsed so far; ``lines`` has the line where each host first appears."""
 
     groups: dict[str, _Group] = field(default_factory=dict)
@@ -83,7 +83,7 @@ class _Found:
 
     def add(self, pattern: str, variables: Variables, group: _Group | None, line: int) -> None:
         """Add the hosts that a pattern expands to; a repeated host keeps its earlier variables."""
-        for name in _expanded(pattern, line):
+        for name in _expand_host_pattern(pattern, line):
             if name not in self.hosts and len(self.hosts) >= MOST_HOSTS:
                 raise NotReadable(line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory")
             self.lines.setdefault(name, line)
@@ -100,9 +100,11 @@ def read_ansible(path: Path) -> tuple[AnsibleHost, ...]:
     try:
         text = text_of(path, _REMEDY)
         if text.startswith("#!"):
-            raise NotReadable(1, f"the file is a script, which blackstart does not run; {_MADE}")
-        found = _yaml(text) if _is_yaml(path, text) else _ini(text)
-        hosts = tuple(_hosts(found))
+            raise NotReadable(
+                1, f"the file is a script, which blackstart does not run; {_EXPORT_HINT}"
+            )
+        found = _parse_yaml(text) if _is_yaml(path, text) else _parse_ini(text)
+        hosts = tuple(_resolve_hosts(found))
         if not hosts:
             raise NotReadable(1, f"the file lists no hosts; {_REMEDY}")
     except NotReadable as error:
@@ -118,8 +120,8 @@ def _is_yaml(path: Path, text: str) -> bool:
     return path.suffix != ".ini" and _BEGINS_YAML.match(first) is not None
 
 
-def _ini(text: str) -> _Found:
-    found, name, kind = _Found(), "ungrouped", "hosts"
+def _parse_ini(text: str) -> _ParsedInventory:
+    found, name, kind = _ParsedInventory(), "ungrouped", "hosts"
     if fence := next(fences(text), None):
         raise NotReadable(*fence)
     for number, whole in enumerate(text.splitlines(), 1):
@@ -140,18 +142,20 @@ def _ini(text: str) -> _Found:
             raise NotReadable(number, "invalid section header; write [NAME], without spaces")
         elif kind == "vars":
             key, _, value = line.partition("=")
-            found.group(name, number).variables |= _kept({key.strip(): _unquoted(value)})
+            found.group(name, number).variables |= _connection_variables(
+                {key.strip(): _strip_quotes(value)}
+            )
         elif kind == "children":
             child = line.partition("#")[0].strip()
             found.group(name, number).children.setdefault(child, number)
             found.group(child, number)
         else:
-            pattern, variables = _host_line(line, number)
+            pattern, variables = _parse_host_line(line, number)
             found.add(pattern, variables, found.group(name, number), number)
     return found
 
 
-def _host_line(line: str, number: int) -> tuple[str, Variables]:
+def _parse_host_line(line: str, number: int) -> tuple[str, Variables]:
     try:
         pattern, *words = shlex.split(line, comments=True)
     except ValueError as error:
@@ -162,16 +166,16 @@ def _host_line(line: str, number: int) -> tuple[str, Variables]:
             what = f"the variable '{word[:40]}' has no value"
             raise NotReadable(number, f"{what}; write NAME=VALUE, and one host per line")
     said = dict(word.partition("=")[::2] for word in words)
-    return pattern, _kept(said)
+    return pattern, _connection_variables(said)
 
 
-def _unquoted(text: str) -> str:
+def _strip_quotes(text: str) -> str:
     text = text.strip()
     return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "'\"" else text
 
 
-def _yaml(text: str) -> _Found:
-    document, found = read_yaml(text), _Found()
+def _parse_yaml(text: str) -> _ParsedInventory:
+    document, found = read_yaml(text), _ParsedInventory()
     # Ambiguous values do not matter here, but invalid and duplicate keys would lose hosts.
     for path, problem in document.problems.items():
         if str(path[-1]).startswith("line "):
@@ -181,30 +185,36 @@ def _yaml(text: str) -> _Found:
         raise NotReadable(1, f"the file is not a mapping of groups; {_REMEDY}")
     if "plugin" in data:
         what = "the file uses an Ansible inventory plugin, which blackstart does not run"
-        raise NotReadable(document.line_of(("plugin",)), f"{what}; {_MADE}")
+        raise NotReadable(document.line_of(("plugin",)), f"{what}; {_EXPORT_HINT}")
     for name, body in data.items():
-        _yaml_group(document, found, (name,), body)
+        _parse_yaml_group(document, found, (name,), body)
     return found
 
 
-def _yaml_group(
-    document: YamlDocument, found: _Found, path: tuple[str | int, ...], body: object
+def _parse_yaml_group(
+    document: YamlDocument, found: _ParsedInventory, path: tuple[str | int, ...], body: object
 ) -> None:
     line = document.line_of(path)
     group = found.group(str(path[-1]), line)
-    said = _mapping(document, path, body)
-    group.variables |= _kept(_mapping(document, (*path, "vars"), said.get("vars")))
-    for pattern, variables in _mapping(document, (*path, "hosts"), said.get("hosts")).items():
+    said = _require_mapping(document, path, body)
+    group.variables |= _connection_variables(
+        _require_mapping(document, (*path, "vars"), said.get("vars"))
+    )
+    for pattern, variables in _require_mapping(
+        document, (*path, "hosts"), said.get("hosts")
+    ).items():
         here = (*path, "hosts", pattern)
-        own = _kept(_mapping(document, here, variables))
+        own = _connection_variables(_require_mapping(document, here, variables))
         found.add(pattern, own, group, document.line_of(here))
-    for child, inside in _mapping(document, (*path, "children"), said.get("children")).items():
+    for child, inside in _require_mapping(
+        document, (*path, "children"), said.get("children")
+    ).items():
         here = (*path, "children", child)
         group.children.setdefault(child, document.line_of(here))
-        _yaml_group(document, found, here, inside)
+        _parse_yaml_group(document, found, here, inside)
 
 
-def _mapping(
+def _require_mapping(
     document: YamlDocument, path: tuple[str | int, ...], value: object
 ) -> Mapping[str, object]:
     if value is None:
@@ -215,20 +225,20 @@ def _mapping(
     return value
 
 
-def _kept(variables: Mapping[str, object]) -> Variables:
+def _connection_variables(variables: Mapping[str, object]) -> Variables:
     """Return the connection variables under blackstart's names; passwords are never read."""
     found: Variables = {}
-    for name, kept in _KEPT.items():
+    for name, kept in _SETTING_BY_VARIABLE.items():
         if variables.get(name) is not None:
             found.setdefault(kept, str(variables[name]))
     return found
 
 
-def _expanded(pattern: str, line: int) -> Iterator[str]:
+def _expand_host_pattern(pattern: str, line: int) -> Iterator[str]:
     """Expand a host pattern: ``web[01:03]`` yields web01, web02 and web03."""
     parts, at, many = [], 0, 1
     for match in _RANGE.finditer(pattern):
-        choices = _range(match, line)
+        choices = _expand_range(match, line)
         many *= len(choices)
         if many > MOST_HOSTS:
             raise NotReadable(line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory")
@@ -238,7 +248,7 @@ def _expanded(pattern: str, line: int) -> Iterator[str]:
         yield "".join(words)
 
 
-def _range(match: re.Match[str], line: int) -> list[str]:
+def _expand_range(match: re.Match[str], line: int) -> list[str]:
     first, last, step = match[1], match[2], int(match[3] or 1)
     found: list[str] = []
     if first.isdigit() and last.isdigit() and step and len(last) < 10:
@@ -251,8 +261,8 @@ def _range(match: re.Match[str], line: int) -> list[str]:
     return found
 
 
-def _hosts(found: _Found) -> Iterator[AnsibleHost]:
-    depths = _depths(found)
+def _resolve_hosts(found: _ParsedInventory) -> Iterator[AnsibleHost]:
+    depths = _group_depths(found)
     order = sorted(found.groups, key=lambda name: (depths[name], name))
     for name, own in found.hosts.items():
         above = {group for group, body in found.groups.items() if name in body.hosts}
@@ -262,10 +272,10 @@ def _hosts(found: _Found) -> Iterator[AnsibleHost]:
         said: Variables = {}
         for group in order:
             said |= found.groups[group].variables if group in above | {ALL} else {}
-        yield _host(name, found.lines[name], said | own)
+        yield _build_host(name, found.lines[name], said | own)
 
 
-def _depths(found: _Found) -> dict[str, int]:
+def _group_depths(found: _ParsedInventory) -> dict[str, int]:
     """Return the nesting depth of each group; the group ``all`` has depth 0."""
     depths = {name: 0 if name == ALL else 1 for name in found.groups}
     for _ in range(len(found.groups) + 1):
@@ -284,9 +294,9 @@ def _depths(found: _Found) -> dict[str, int]:
     raise NotReadable(line, f"groups such as {name} contain each other; remove the cycle")
 
 
-def _host(name: str, line: int, said: Variables) -> AnsibleHost:
+def _build_host(name: str, line: int, said: Variables) -> AnsibleHost:
     connection, port = said.get("connection", ""), said.get("port", "")
-    plain, own_port = _without_port(name)
+    plain, own_port = _split_port(name)
     used = {key: said.get(key, "") for key in ("address", "user", "port", "key")}
     template = next((key for key, value in used.items() if "{{" in value), None)
     apart = ""
@@ -309,7 +319,7 @@ def _host(name: str, line: int, said: Variables) -> AnsibleHost:
     )
 
 
-def _without_port(name: str) -> tuple[str, int | None]:
+def _split_port(name: str) -> tuple[str, int | None]:
     """Split ``HOST:PORT`` or ``[IPV6]:PORT`` into the host and the optional port."""
     match = _PORT.match(name)
     if match is None or family(name) == 6:

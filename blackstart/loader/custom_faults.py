@@ -28,20 +28,21 @@ def import_own(inventory: Path) -> None:
     or its parent. Raises ``InventoryError``, listing each module that cannot be imported.
     """
     wrong: list[str] = []
-    for entry in _installed(tuple(sys.path)):
+    for entry in _installed_entry_points(tuple(sys.path)):
         try:
             entry.load()
         except Exception as error:
             problem = f"cannot load the entry point {entry.name} = {entry.value}"
-            wrong.append(f"{problem}: {_said(error)}; fix or uninstall its package")
-    for file in _files(inventory):
+            wrong.append(f"{problem}: {_format_exception(error)}; fix or uninstall its package")
+    for file in _custom_fault_files(inventory):
         parent = str(file.parent.parent)
         if parent not in sys.path:
             sys.path.append(parent)  # last, so that it shadows no other module
         try:
             module = import_module(f"{FOLDER}.{file.stem}")
         except Exception as error:
-            wrong.append(f"{file}:{_line(error, file)}: {_said(error)}; fix this custom fault")
+            place = f"{file}:{_failing_line_number(error, file)}"
+            wrong.append(f"{place}: {_format_exception(error)}; fix this custom fault")
             continue
         if module.__file__ is None or Path(module.__file__).resolve() != file:
             problem = f"{module.__file__} has the same module name"
@@ -51,13 +52,13 @@ def import_own(inventory: Path) -> None:
 
 
 @cache
-def _installed(_: tuple[str, ...]) -> tuple[EntryPoint, ...]:
+def _installed_entry_points(_: tuple[str, ...]) -> tuple[EntryPoint, ...]:
     """Return the fault entry points, cached by search path: a lookup reads a file per package."""
     return tuple(entry_points(group=GROUP))
 
 
 def accept_unknown(document: object) -> None:
-    """Register a placeholder for each unknown fault in ``may_break``, without importing user code."""
+    """Register a placeholder for each unknown fault in ``may_break``; import no user code."""
     for kind in ("nodes", "guests"):
         for _, body in entries(document, kind):
             for name in section(body, "may_break"):
@@ -65,18 +66,18 @@ def accept_unknown(document: object) -> None:
                     add(name, UNKNOWN)
 
 
-def _files(inventory: Path) -> Iterator[Path]:
+def _custom_fault_files(inventory: Path) -> Iterator[Path]:
     here = inventory.absolute().parent
     for folder in dict.fromkeys(path.resolve() for path in (Path(), here, here.parent)):
         if folder != PACKAGE.resolve() and (folder / BESIDE).is_dir():
             yield from sorted((folder / FOLDER).glob("[!_]*.py"))
 
 
-def _said(error: Exception) -> str:
+def _format_exception(error: Exception) -> str:
     return f"{type(error).__name__}: {error}"
 
 
-def _line(error: Exception, file: Path) -> int:
+def _failing_line_number(error: Exception, file: Path) -> int:
     """Return the line of ``file`` at which its import failed."""
     if isinstance(error, SyntaxError) and error.filename == str(file):
         return error.lineno or 1

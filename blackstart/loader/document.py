@@ -78,7 +78,7 @@ class YamlDocument:
 
 def shown(value: object, path: Path) -> str:
     """Format a value for an error message: truncated, and hidden if it might be a secret."""
-    if _is_private(path):
+    if _may_be_secret(path):
         return "the value"
     text = str(value).lower() if isinstance(value, bool) else str(value)
     text = repr(value) if isinstance(value, str) else text
@@ -86,7 +86,7 @@ def shown(value: object, path: Path) -> str:
     return text if len(text) <= 60 else f"{text[:57]}..."
 
 
-def _is_private(path: Path) -> bool:
+def _may_be_secret(path: Path) -> bool:
     keys = [step for step in path if isinstance(step, str)]
     return bool(keys) and _PRIVATE.search(keys[-1]) is not None
 
@@ -102,7 +102,7 @@ class NodeReader:
         self._open: set[int] = set()
         self._values = 0
 
-    def _note(self, path: Path, node: Node, text: str) -> None:
+    def _record_problem(self, path: Path, node: Node, text: str) -> None:
         self._document.problems.setdefault(path, LineProblem(node.start_mark.line + 1, text))
 
     def value(self, node: Node, path: Path) -> object:
@@ -115,22 +115,22 @@ class NodeReader:
         if len(path) > MAX_DEPTH:
             raise NotReadable(line, _TOO_DEEP)
         if isinstance(node, ScalarNode):
-            return self._scalar(node, path)
+            return self._read_scalar(node, path)
         if id(node) in self._open:
             raise NotReadable(line, "an alias refers to itself; replace the alias with its value")
         self._open.add(id(node))
         try:
-            return self._collection(node, path)
+            return self._read_collection(node, path)
         finally:
             self._open.remove(id(node))
 
-    def _collection(self, node: Node, path: Path) -> object:
+    def _read_collection(self, node: Node, path: Path) -> object:
         if isinstance(node, MappingNode):
-            return self._mapping(node, path)
+            return self._read_mapping(node, path)
         assert isinstance(node, SequenceNode)
-        return self._sequence(node, path)
+        return self._read_sequence(node, path)
 
-    def _sequence(self, node: SequenceNode, path: Path) -> list[object]:
+    def _read_sequence(self, node: SequenceNode, path: Path) -> list[object]:
         items: list[object] = []
         for index, item in enumerate(node.value):
             here = (*path, index)
@@ -138,42 +138,48 @@ class NodeReader:
             items.append(self.value(item, here))
         return items
 
-    def _mapping(self, node: MappingNode, path: Path) -> dict[str, object]:
+    def _read_mapping(self, node: MappingNode, path: Path) -> dict[str, object]:
         read: dict[str, object] = {}
         for key_node, value_node in node.value:
-            key = self._key(key_node, path)
+            key = self._read_key(key_node, path)
             if key is None:
                 continue
             here = (*path, key)
             if key in read:
                 first = self._document.lines[here]
                 text = f"key {key!r} is already on line {first}; keep one of the two"
-                self._note((*here, f"line {key_node.start_mark.line + 1}"), key_node, text)
+                self._record_problem(
+                    (*here, f"line {key_node.start_mark.line + 1}"), key_node, text
+                )
                 continue
             self._document.lines[here] = key_node.start_mark.line + 1
             read[key] = self.value(value_node, here)
         return read
 
-    def _key(self, node: Node, path: Path) -> str | None:
-        """Return the text of a mapping key; record a problem and return ``None`` if it is invalid."""
+    def _read_key(self, node: Node, path: Path) -> str | None:
+        """Return the text of a mapping key; if invalid, record a problem and return ``None``."""
         place = (*path, f"line {node.start_mark.line + 1}")
         if not isinstance(node, ScalarNode):
-            self._note(place, node, "a list or mapping is used as a key; write a name")
+            self._record_problem(place, node, "a list or mapping is used as a key; write a name")
             return None
         if node.tag == f"{_TAG}merge":
-            self._note(place, node, "merge keys ('<<') are not supported; write the keys out")
+            self._record_problem(
+                place, node, "merge keys ('<<') are not supported; write the keys out"
+            )
             return None
         if node.tag not in {f"{_TAG}str", f"{_TAG}value"} or _SURROGATE.search(node.value):
             quoted = shown(node.value, ())
-            self._note(place, node, f"YAML does not read the key {quoted} as text; quote it")
+            self._record_problem(
+                place, node, f"YAML does not read the key {quoted} as text; quote it"
+            )
             return None
         return str(node.value)
 
-    def _scalar(self, node: ScalarNode, path: Path) -> object:
+    def _read_scalar(self, node: ScalarNode, path: Path) -> object:
         text, tag = str(node.value), str(node.tag).removeprefix(_TAG)
         if _SURROGATE.search(text):
             problem = "the text contains an unpaired Unicode surrogate"
-            self._note(path, node, f"{problem}; write the character itself")
+            self._record_problem(path, node, f"{problem}; write the character itself")
             return ""
         if tag == "null":
             return None
@@ -183,12 +189,12 @@ class NodeReader:
             return int(text)
         if tag == "float" and _DECIMAL.fullmatch(text):
             return float(text)
-        if tag in {"int", "float"} and not _is_private(path):
+        if tag in {"int", "float"} and not _may_be_secret(path):
             quoted = shown(text, path)
             advice = "quote it if it is text, or write it as a plain decimal number"
-            self._note(path, node, f"{quoted} is ambiguous in YAML; {advice}")
+            self._record_problem(path, node, f"{quoted} is ambiguous in YAML; {advice}")
         elif tag not in {"str", "timestamp", "value", "int", "float"}:
-            self._note(path, node, "YAML tags (!) are not supported; remove the tag")
+            self._record_problem(path, node, "YAML tags (!) are not supported; remove the tag")
         return text
 
 
@@ -208,17 +214,17 @@ def read_yaml(text: str) -> YamlDocument:
     Non-fatal problems, such as a duplicate key or an ambiguous number, are returned in
     ``problems``.
     """
-    return deepcopy(_read(text))
+    return deepcopy(_parse_cached(text))
 
 
 @lru_cache(maxsize=256)
-def _read(text: str) -> YamlDocument:
-    """Parse YAML text. Cached, because a command, its pytest run and each drill load the same file."""
+def _parse_cached(text: str) -> YamlDocument:
+    """Parse YAML text; cached, as a command, its pytest run and each drill load the same file."""
     try:
-        root = _compose(text)
+        root = _compose_nodes(text)
     except MarkedYAMLError as error:
-        problem = _syntax(error)
-        raise NotReadable(*(_pasted(text, problem) or problem)) from None
+        problem = _describe_syntax_error(error)
+        raise NotReadable(*(_find_paste_artifact(text, problem) or problem)) from None
     except ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         what = f"the character U+{ord(text[error.position]):04X} is not allowed in YAML"
@@ -235,7 +241,7 @@ def _read(text: str) -> YamlDocument:
     return document
 
 
-def _compose(text: str) -> Node | None:
+def _compose_nodes(text: str) -> Node | None:
     yaml = YAML(typ="safe", pure=True)
     yaml.Scanner = _Scanner
     yaml.Parser = _CheckedParser
@@ -243,7 +249,7 @@ def _compose(text: str) -> Node | None:
     return root
 
 
-def _pasted(text: str, problem: tuple[int, str]) -> tuple[int, str] | None:
+def _find_paste_artifact(text: str, problem: tuple[int, str]) -> tuple[int, str] | None:
     """Return the Markdown fence or stray character that caused a syntax error, if any did."""
     lines = text.split("\n")
     for number, fence in fences(text):
@@ -254,15 +260,15 @@ def _pasted(text: str, problem: tuple[int, str]) -> tuple[int, str] | None:
     if nearest is None:
         return None
     try:
-        _compose(re.sub(INVISIBLE, "", re.sub(ODD_SPACE, " ", text)))
+        _compose_nodes(re.sub(INVISIBLE, "", re.sub(ODD_SPACE, " ", text)))
     except MarkedYAMLError as error:
-        return None if _syntax(error) == problem else nearest
+        return None if _describe_syntax_error(error) == problem else nearest
     except (NotReadable, OverflowError, ValueError):
         pass  # a problem further down
     return nearest
 
 
-def _check_unquoted(event: Any) -> None:
+def _reject_stray_characters(event: Any) -> None:
     """Reject pasted characters that YAML would silently include in an unquoted key or value."""
     start = event.start_mark
     if _CURLY_QUOTED.fullmatch(event.value):
@@ -273,14 +279,14 @@ def _check_unquoted(event: Any) -> None:
         raise NotReadable(start.line + below + 1, stray_problem(stray[0]))
 
 
-def _one_line(text: str) -> str:
+def _collapse_whitespace(text: str) -> str:
     return " ".join(text.split())
 
 
-def _syntax(error: MarkedYAMLError) -> tuple[int, str]:
+def _describe_syntax_error(error: MarkedYAMLError) -> tuple[int, str]:
     mark = error.problem_mark or error.context_mark
     line = mark.line + 1 if mark is not None else 1
-    what = _one_line(error.problem or error.context or "no reason given")
+    what = _collapse_whitespace(error.problem or error.context or "no reason given")
     if "'\\t'" in what:
         return line, "YAML does not allow a tab here; replace the tab with spaces"
     if "single document" in (error.context or ""):
@@ -316,10 +322,10 @@ class _CheckedParser(Parser):
         self._checked: object = None
 
     def peek_event(self) -> Any:
-        """Return the next event without consuming it. Raises ``NotReadable`` if it is not allowed."""
+        """Return the next event without consuming it. Raises ``NotReadable`` if forbidden."""
         event = super().peek_event()
         if event is not None and event is not self._checked:
-            self._check(event)
+            self._validate_event(event)
             self._checked = event
         return event
 
@@ -328,9 +334,9 @@ class _CheckedParser(Parser):
         self.peek_event()
         return super().get_event()
 
-    def _check(self, event: Any) -> None:
+    def _validate_event(self, event: Any) -> None:
         if isinstance(event, ScalarEvent) and not event.style and not event.value.isascii():
-            _check_unquoted(event)
+            _reject_stray_characters(event)
         anchor = getattr(event, "anchor", None)
         if anchor is not None and not isinstance(event, AliasEvent):
             if anchor in self._anchors:

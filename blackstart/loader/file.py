@@ -65,7 +65,7 @@ def understood(document: YamlDocument, model: type[M]) -> tuple[M | None, list[L
     try:
         return model.model_validate_json(json.dumps(document.data), strict=True), found
     except ValidationError as error:
-        return None, [*found, *_of_model(document, error, model)]
+        return None, [*found, *_validation_problems(document, error, model)]
 
 
 def at_line(document: YamlDocument, problem: Problem) -> LineProblem:
@@ -77,10 +77,10 @@ def at_line(document: YamlDocument, problem: Problem) -> LineProblem:
 def told(name: str, found: Iterable[LineProblem]) -> list[str]:
     """Format each problem as ``FILE:LINE: what is wrong; remedy``, sorted by line."""
     ordered = sorted(set(found), key=lambda problem: (problem.line, problem.text))
-    return [_one_line(f"{name}:{problem.line}: {problem.text}") for problem in ordered]
+    return [_printable_single_line(f"{name}:{problem.line}: {problem.text}") for problem in ordered]
 
 
-def _of_model(
+def _validation_problems(
     document: YamlDocument, error: ValidationError, model: type[BaseModel]
 ) -> Iterator[LineProblem]:
     for detail in error.errors(include_url=False):
@@ -89,5 +89,5 @@ def _of_model(
             yield LineProblem(document.line_of(path), wording(detail, path, model))
 
 
-def _one_line(text: str) -> str:
+def _printable_single_line(text: str) -> str:
     return " ".join("".join(char if char.isprintable() else " " for char in text).split())

@@ -61,13 +61,13 @@ def parse(text: str, name: str, *, any_fault: bool = False) -> Inventory:
     if any_fault:
         accept_unknown(data)
     inventory, found = understood(document, Inventory)
-    found += (at_line(document, problem) for problem in _across(data))
+    found += (at_line(document, problem) for problem in _run_cross_reference_rules(data))
     if inventory is None or found:
         raise InventoryError(told(name, found))
     return inventory
 
 
-def _across(data: dict[str, object]) -> Iterator[Problem]:
+def _run_cross_reference_rules(data: dict[str, object]) -> Iterator[Problem]:
     for part in (references, contradictions, consents, tolerances, power_switch):
         for rule in part.RULES:
             yield from rule(data)

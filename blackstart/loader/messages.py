@@ -22,11 +22,11 @@ def wording(detail: ErrorDetails, path: Path, root: type[BaseModel] = Inventory)
 
     ``root`` is the model of the whole document, from which valid keys are suggested.
     """
-    write = _WORDS.get(detail["type"], _other)
-    return write(_Finding(detail, path, root))
+    write = _FORMATTERS.get(detail["type"], _describe_other_error)
+    return write(_ValidationIssue(detail, path, root))
 
 
-class _Finding:
+class _ValidationIssue:
     """One of pydantic's errors, with the context that messages need."""
 
     def __init__(self, detail: ErrorDetails, path: Path, root: type[BaseModel]) -> None:
@@ -43,16 +43,16 @@ class _Finding:
         return self.quoted != shown(self.value, ())
 
 
-def _unknown_key(finding: _Finding) -> str:
-    return f"unknown key '{finding.key}'; {did_you_mean(finding.key, _keys_at(finding))}"
+def _describe_unknown_key(finding: _ValidationIssue) -> str:
+    return f"unknown key '{finding.key}'; {did_you_mean(finding.key, _valid_keys_at(finding))}"
 
 
-def _keys_at(finding: _Finding) -> tuple[str, ...]:
+def _valid_keys_at(finding: _ValidationIssue) -> tuple[str, ...]:
     """Return the keys that are valid in the section where the error occurred."""
     kind: object = finding.root
     for step in finding.path[:-1]:
-        kind = next(_below(kind, step), None)
-    models = [option for option in _options(kind) if _is_model(option)]
+        kind = next(_child_types(kind, step), None)
+    models = [option for option in _union_members(kind) if _is_model(option)]
     return tuple(models[0].model_fields) if models else ()
 
 
@@ -60,19 +60,19 @@ def _is_model(kind: object) -> TypeGuard[type[BaseModel]]:
     return isinstance(kind, type) and issubclass(kind, BaseModel)
 
 
-def _options(kind: object) -> Iterator[object]:
+def _union_members(kind: object) -> Iterator[object]:
     """Yield the members of a union type, with ``Annotated`` removed."""
     if get_origin(kind) is Annotated:
-        yield from _options(get_args(kind)[0])
+        yield from _union_members(get_args(kind)[0])
     elif get_origin(kind) in {Union, types.UnionType}:
         for option in get_args(kind):
-            yield from _options(option)
+            yield from _union_members(option)
     else:
         yield kind
 
 
-def _below(kind: object, step: str | int) -> Iterator[object]:
-    for option in _options(kind):
+def _child_types(kind: object, step: str | int) -> Iterator[object]:
+    for option in _union_members(kind):
         if _is_model(option) and step in option.model_fields:
             yield option.model_fields[str(step)].annotation
         elif get_origin(option) is dict:
@@ -81,7 +81,7 @@ def _below(kind: object, step: str | int) -> Iterator[object]:
             yield get_args(option)[0]
 
 
-def _missing(finding: _Finding) -> str:
+def _describe_missing_key(finding: _ValidationIssue) -> str:
     if isinstance(finding.path[-1], int):
         named = next((step for step in reversed(finding.path) if isinstance(step, str)), "a list")
         return f"'{named}' needs more than {finding.path[-1]} values; add the missing one"
@@ -89,7 +89,7 @@ def _missing(finding: _Finding) -> str:
     return f"'{finding.key}' is missing{where}; add it"
 
 
-def _own_words(finding: _Finding) -> str:
+def _describe_value_error(finding: _ValidationIssue) -> str:
     error = finding.context.get("error")
     if isinstance(error, NoAddress):
         return f"{finding.quoted} is not an IP address; write it as 192.0.2.10 or 2001:db8::10"
@@ -98,9 +98,9 @@ def _own_words(finding: _Finding) -> str:
     return str(error)
 
 
-def _no_text(finding: _Finding) -> str:
+def _describe_non_string(finding: _ValidationIssue) -> str:
     if finding.value is None:
-        return _empty(finding)
+        return _describe_empty_value(finding)
     if finding.secret:
         return (
             f"'{finding.key}' must refer to a secret, not contain it; "
@@ -111,19 +111,21 @@ def _no_text(finding: _Finding) -> str:
     return f"'{finding.key}' must be text; write a single value"
 
 
-def _empty(finding: _Finding) -> str:
+def _describe_empty_value(finding: _ValidationIssue) -> str:
     return f"'{finding.key}' has no value; fill it in or remove the key"
 
 
-def _expects(kind: str, example: str, unquoted: str = "") -> Callable[[_Finding], str]:
+def _wrong_type_formatter(
+    kind: str, example: str, unquoted: str = ""
+) -> Callable[[_ValidationIssue], str]:
     """Return a formatter for a value of the wrong type.
 
     ``unquoted`` is a regular expression for strings that would be valid without their quotes.
     """
 
-    def write(finding: _Finding) -> str:
+    def write(finding: _ValidationIssue) -> str:
         if finding.value is None:
-            return _empty(finding)
+            return _describe_empty_value(finding)
         if unquoted and isinstance(finding.value, str) and re.fullmatch(unquoted, finding.value):
             return f"'{finding.key}' must be {kind}, but quotes make it text; write {example}"
         return f"'{finding.key}' must be {kind}; write {example}"
@@ -131,61 +133,65 @@ def _expects(kind: str, example: str, unquoted: str = "") -> Callable[[_Finding]
     return write
 
 
-def _choice(finding: _Finding) -> str:
+def _describe_invalid_choice(finding: _ValidationIssue) -> str:
     options = re.findall(r"'([^']*)'", str(finding.context.get("expected", "")))
     near = did_you_mean(str(finding.value), options)
     return f"{finding.quoted} is not one of {', '.join(options)}; {near}"
 
 
-def _range(finding: _Finding) -> str:
+def _describe_out_of_range(finding: _ValidationIssue) -> str:
     limits = {"ge": "at least", "gt": "more than", "le": "at most", "lt": "less than"}
     given = finding.context
     said = [f"{words} {given[key]:.15g}" for key, words in limits.items() if key in given]
     return f"{finding.quoted} is out of range; write {' and '.join(said)}"
 
 
-def _too_short(finding: _Finding) -> str:
+def _describe_too_short(finding: _ValidationIssue) -> str:
     return f"'{finding.key}' is empty; give it at least one entry"
 
 
-def _too_long(finding: _Finding) -> str:
+def _describe_too_long(finding: _ValidationIssue) -> str:
     most = finding.context.get("max_length")
     count = finding.context.get("actual_length")
     return f"'{finding.key}' has {count} entries; write at most {most}"
 
 
-def _date(finding: _Finding) -> str:
+def _describe_invalid_date(finding: _ValidationIssue) -> str:
     return f"{finding.quoted} is not a date; write it as 2026-12-31"
 
 
-def _other(finding: _Finding) -> str:
+def _describe_other_error(finding: _ValidationIssue) -> str:
     return f"'{finding.key}' is invalid: {finding.message}; correct it"
 
 
-_MAPPING = _expects("a mapping", "keys below it, indented")
-_LIST = _expects("a list", "its entries as [one, two]")
+_MAPPING = _wrong_type_formatter("a mapping", "keys below it, indented")
+_LIST = _wrong_type_formatter("a list", "its entries as [one, two]")
 
-_WORDS: dict[str, Callable[[_Finding], str]] = {
-    "extra_forbidden": _unknown_key,
-    "missing": _missing,
-    "value_error": _own_words,
-    "string_type": _no_text,
-    "int_type": _expects("a whole number", "digits without quotes", "-?[0-9]+"),
-    "float_type": _expects("a number", "digits without quotes", r"-?[0-9]+(\.[0-9]+)?"),
-    "bool_type": _expects("true or false", "one of the two without quotes", "[Tt]rue|[Ff]alse"),
+_FORMATTERS: dict[str, Callable[[_ValidationIssue], str]] = {
+    "extra_forbidden": _describe_unknown_key,
+    "missing": _describe_missing_key,
+    "value_error": _describe_value_error,
+    "string_type": _describe_non_string,
+    "int_type": _wrong_type_formatter("a whole number", "digits without quotes", "-?[0-9]+"),
+    "float_type": _wrong_type_formatter(
+        "a number", "digits without quotes", r"-?[0-9]+(\.[0-9]+)?"
+    ),
+    "bool_type": _wrong_type_formatter(
+        "true or false", "one of the two without quotes", "[Tt]rue|[Ff]alse"
+    ),
     "dict_type": _MAPPING,
     "model_type": _MAPPING,
     "tuple_type": _LIST,
     "frozen_set_type": _LIST,
-    "literal_error": _choice,
-    "greater_than": _range,
-    "greater_than_equal": _range,
-    "less_than": _range,
-    "less_than_equal": _range,
-    "too_short": _too_short,
-    "too_long": _too_long,
-    "date_type": _date,
-    "date_parsing": _date,
-    "date_from_datetime_parsing": _date,
-    "date_from_datetime_inexact": _date,
+    "literal_error": _describe_invalid_choice,
+    "greater_than": _describe_out_of_range,
+    "greater_than_equal": _describe_out_of_range,
+    "less_than": _describe_out_of_range,
+    "less_than_equal": _describe_out_of_range,
+    "too_short": _describe_too_short,
+    "too_long": _describe_too_long,
+    "date_type": _describe_invalid_date,
+    "date_parsing": _describe_invalid_date,
+    "date_from_datetime_parsing": _describe_invalid_date,
+    "date_from_datetime_inexact": _describe_invalid_date,
 }

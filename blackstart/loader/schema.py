@@ -22,15 +22,15 @@ def json_schema() -> dict[str, Any]:
         if isinstance(field.default, Part):
             field.default.model_rebuild()
     schema = Inventory.model_json_schema()
-    _as_written(schema)
+    _simplify_for_editors(schema)
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **schema}
 
 
-def _as_written(schema: Any) -> None:
+def _simplify_for_editors(schema: Any) -> None:
     """Add units to the default durations in a schema, and drop titles, which repeat the keys."""
     if isinstance(schema, list):
         for item in schema:
-            _as_written(item)
+            _simplify_for_editors(item)
     elif isinstance(schema, dict):
         if isinstance(schema.get("title"), str):
             del schema["title"]
@@ -39,4 +39,4 @@ def _as_written(schema: Any) -> None:
             size = next(size for size in _UNITS if seconds % size == 0)
             schema["default"] = f"{seconds / size:g}{_UNITS[size]}"
         for item in schema.values():
-            _as_written(item)
+            _simplify_for_editors(item)

@@ -1,1 +1,1 @@
-"""The data model: records and pure functions, without I/O or imports of other blackstart packages."""
+"""The data model: records and pure functions, with no I/O and no imports from other layers."""

@@ -34,7 +34,7 @@ class Act(Record):
             return None
         guests = set(inventory.guests_of(self.node))
         hosts = {self.node, *guests}
-        return frozenset({inventory.site, *hosts, *_served_by(hosts, inventory)})
+        return frozenset({inventory.site, *hosts, *_names_hosted_on(hosts, inventory)})
 
     def is_harmed(self, harms: tuple[str, ...]) -> bool:
         """Return whether a finding that harms the given operations applies to this one.
@@ -47,14 +47,14 @@ class Act(Record):
         return not harms or not {self.kind, str(self)}.isdisjoint(harms)
 
     def takes_down(self, inventory: Inventory) -> tuple[str, ...]:
-        """Return the names of the nodes that the operation takes down, and of their running guests."""
+        """Return the names of the nodes and running guests that the operation takes down."""
         nodes = [self.node] if self.node is not None else [*inventory.nodes]
         running = (name for name, guest in inventory.guests.items() if guest.running)
         return (*nodes, *(name for name in running if inventory.guests[name].node in nodes))
 
 
-def _served_by(hosts: set[str], inventory: Inventory) -> Iterator[str]:
-    """Yield the names of the services, projects, certificates, servers and mounts on these hosts."""
+def _names_hosted_on(hosts: set[str], inventory: Inventory) -> Iterator[str]:
+    """Yield the names of these hosts' services, projects, certificates, servers and mounts."""
     servers = inventory.dns.servers if inventory.dns else {}
     for carried in (
         *(inventory.services, inventory.compose, inventory.certificates),

@@ -74,11 +74,19 @@ def findings(book: Book) -> Judged:
     """Evaluate an address book. One without rows is unproven, not a pass."""
     found: list[Finding | Gap | Waived] = []
     for row in book.rows:
-        found += [*_disagreements(row), *_moves(book, row), *_in_a_range(book, row)]
+        found += [
+            *_find_disagreeing_sources(row),
+            *_check_address_is_fixed(book, row),
+            *_check_guest_outside_dynamic_ranges(book, row),
+        ]
     if not book.rows:
         text = "the inventory declares no guest that should be running"
         found.append(Gap(kind="disagrees", subject=book.site, text=text))
-    found += [*_others_in_a_range(book), *_orphans(book), *_alone(book)]
+    found += [
+        *_check_others_outside_dynamic_ranges(book),
+        *_find_orphaned_records(book),
+        *_check_dhcp_redundancy(book),
+    ]
     return Judged(
         findings=tuple(item for item in found if isinstance(item, Finding)),
         gaps=tuple(item for item in found if isinstance(item, Gap)),
@@ -86,33 +94,33 @@ def findings(book: Book) -> Judged:
     )
 
 
-def _said(cell: Cell) -> str:
+def _cell_label(cell: Cell) -> str:
     note = f" ({cell.note})" if cell.note else ""
     return f"{cell.column}{note}"
 
 
-def _gap(kind: FindingKind, row: Row, cell: Cell) -> Gap:
-    text = f"{row.guest}: '{_said(cell)}' could not be read: {cell.error} ({cell.source})"
+def _unreadable_cell_gap(kind: FindingKind, row: Row, cell: Cell) -> Gap:
+    text = f"{row.guest}: '{_cell_label(cell)}' could not be read: {cell.error} ({cell.source})"
     return Gap(kind=kind, subject=row.guest, text=text, because=cell.because)
 
 
-def _disagreements(row: Row) -> Iterator[Finding | Gap]:
+def _find_disagreeing_sources(row: Row) -> Iterator[Finding | Gap]:
     if not row.cells:
         text = f"{row.guest}: no source confirms the inventory's address {row.declared}"
         yield Gap(kind="disagrees", subject=row.guest, text=text)
     for cell in row.cells:
         if cell.error is not None:
-            yield _gap("disagrees", row, cell)
+            yield _unreadable_cell_gap("disagrees", row, cell)
         elif cell.agrees is False:
             says = ", ".join(cell.says) or "nothing"
             text = (
                 f"{row.guest} is declared at {row.declared} for {row.mac} (inventory), "
-                f"but '{_said(cell)}' shows {says} ({cell.source})"
+                f"but '{_cell_label(cell)}' shows {says} ({cell.source})"
             )
             yield Finding(kind="disagrees", subject=row.guest, text=text)
 
 
-def _moves(book: Book, row: Row) -> Iterator[Finding | Gap]:
+def _check_address_is_fixed(book: Book, row: Row) -> Iterator[Finding | Gap]:
     """Yield a finding if the guest's address would change when the DHCP server restarts.
 
     MAAS removes every host entry from the lease file before it starts dhcpd, so entries made while
@@ -130,19 +138,19 @@ def _moves(book: Book, row: Row) -> Iterator[Finding | Gap]:
     # A reservation released in MAAS stays in dhcpd.conf until MAAS writes that file again.
     released = book.maas and not any(cell.error for cell in row.of("reserved"))
     if reserved or (lasting and not released):
-        yield from _not_served(book, row, reserved)
+        yield from _check_reservation_is_served(book, row, reserved)
         if mode == "inside" and not entries:
-            yield from _another_by_dhcp(row)
+            yield from _check_dhcp_assigns_other_address(row)
         return
     if lasting:
-        yield _unknown(
+        yield _unconfirmed_address_gap(
             row,
             f"{lasting[0].source} has a host entry, but MAAS has no reservation; unless the entry "
             "comes from one of your DHCP snippets, MAAS removes it at the next change",
         )
         return
     keepers = (*row.of("reserved"), *row.of("host entry"))
-    gaps = [_gap("moves", row, cell) for cell in keepers if cell.error is not None]
+    gaps = [_unreadable_cell_gap("moves", row, cell) for cell in keepers if cell.error is not None]
     weak = [*entries, *(cell for cell in row.of("leased") if cell.agrees)]
     leases = [cell for cell in weak if cell.note.startswith(ELSEWHERE)]
     if mode == "inside" and not weak and row.guest in book.servers:
@@ -150,28 +158,32 @@ def _moves(book: Book, row: Row) -> Iterator[Finding | Gap]:
     if leases:
         why = f"it is only a lease ({leases[0].source}), which another client may get later"
         fix = f"reserve {row.declared} for {row.mac} on that DHCP server"
-        gaps.append(_unknown(row, f"{why}; {fix}"))
+        gaps.append(_unconfirmed_address_gap(row, f"{why}; {fix}"))
     elif not book.maas:
-        gaps.append(_unknown(row, f"{_unreserved(book)}; {_SAY}"))
+        gaps.append(
+            _unconfirmed_address_gap(
+                row, f"{_explain_missing_reservation(book)}; {_NOT_APPLICABLE_HINT}"
+            )
+        )
     elif mode == "inside" and not weak:
         why = "the address is set inside the guest, or not at all"
-        gaps.append(_unknown(row, f"{why}; {_SAY}"))
+        gaps.append(_unconfirmed_address_gap(row, f"{why}; {_NOT_APPLICABLE_HINT}"))
     if gaps:
         yield from gaps
         return
     # dhcpd keeps pool leases over a restart; such an address is a finding "in a range".
     pooled = any(row.declared in item.range for item in book.ranges)
     if not (pooled and weak and all(cell.column == "leased" for cell in weak)):
-        yield _will_move(book, row, weak)
+        yield _address_will_change_finding(book, row, weak)
 
 
-_SAY = (
+_NOT_APPLICABLE_HINT = (
     "if the guest sets a static address or a router reserves it, add this to the inventory: "
     "not_applicable: [{check: address_outlives_a_dhcp_restart, targets: [GUEST], reason: ...}]"
 )
 
 
-def _unreserved(book: Book) -> str:
+def _explain_missing_reservation(book: Book) -> str:
     """Explain why no reservation for an address is known on a site without MAAS."""
     if book.asked:
         return f"the DHCP server on {' and '.join(book.asked)} does not reserve it"
@@ -185,29 +197,35 @@ def _unreserved(book: Book) -> str:
     return "the inventory declares neither MAAS nor a DHCP server that could be read"
 
 
-def _unknown(row: Row, why: str) -> Gap:
+def _unconfirmed_address_gap(row: Row, why: str) -> Gap:
     why = why.replace("GUEST", row.guest)
     text = f"{row.guest}: cannot confirm that the address {row.declared} is fixed: {why}"
     return Gap(kind="moves", subject=row.guest, text=text)
 
 
-def _another_by_dhcp(row: Row) -> Iterator[Gap]:
+def _check_dhcp_assigns_other_address(row: Row) -> Iterator[Gap]:
     """Yield a gap if DHCP assigns the NIC another of the addresses that MAAS has for it."""
     if any(cell.agrees for cell in row.of("seen")):
         return  # the guest sets the declared address itself, since DHCP assigns another
     for cell in row.of("host entry"):
         if cell.note == "dhcpd.conf" and any(family(says) == 4 for says in cell.says):
             given = ", ".join(cell.says)
-            yield _unknown(row, f"DHCP assigns {given} to its NIC ({cell.source}); {_SAY}")
+            yield _unconfirmed_address_gap(
+                row, f"DHCP assigns {given} to its NIC ({cell.source}); {_NOT_APPLICABLE_HINT}"
+            )
 
 
-def _not_served(book: Book, row: Row, reserved: list[Cell]) -> Iterator[Finding | Gap]:
+def _check_reservation_is_served(
+    book: Book, row: Row, reserved: list[Cell]
+) -> Iterator[Finding | Gap]:
     """Yield a finding if MAAS has a reservation but its DHCP server has no matching host entry."""
     if any(cell.error is not None or cell.note != DYNAMIC for cell in row.of("host entry")):
         return
     network = book.network_of(row.declared)
     if network is not None and not (book.networks or {})[network]:
-        yield _unknown(row, f"MAAS reserves it, but serves no DHCP in {network}; {_SAY}")
+        yield _unconfirmed_address_gap(
+            row, f"MAAS reserves it, but serves no DHCP in {network}; {_NOT_APPLICABLE_HINT}"
+        )
         return
     text = (
         f"{row.guest} is reserved at {row.declared} in MAAS ({reserved[0].source}), "
@@ -217,7 +235,7 @@ def _not_served(book: Book, row: Row, reserved: list[Cell]) -> Iterator[Finding 
     yield Finding(kind="disagrees", subject=row.guest, text=text, fix=fix)
 
 
-def _will_move(book: Book, row: Row, weak: list[Cell]) -> Finding:
+def _address_will_change_finding(book: Book, row: Row, weak: list[Cell]) -> Finding:
     if not weak:
         why = f"nothing reserves {row.declared} for {row.mac}"
     else:
@@ -229,11 +247,11 @@ def _will_move(book: Book, row: Row, weak: list[Cell]) -> Finding:
         kind="moves",
         subject=row.guest,
         text=f"{row.guest} will change its address when dhcpd next starts: {why}{into}",
-        fix=f"{_reserving(book, row)}, or configure a static address in the guest",
+        fix=f"{_describe_reservation_steps(book, row)}, or configure a static address in the guest",
     )
 
 
-def _reserving(book: Book, row: Row) -> str:
+def _describe_reservation_steps(book: Book, row: Row) -> str:
     """Return the steps to reserve the address in MAAS, first removing what MAAS would reject."""
     steps = []
     if book.networks is not None and book.network_of(row.declared) is None:
@@ -257,17 +275,17 @@ def _reserving(book: Book, row: Row) -> str:
     return ", then ".join([*steps, f"reserve {row.declared} for {row.mac} in MAAS"])
 
 
-def _in_a_range(book: Book, row: Row) -> Iterator[Finding]:
+def _check_guest_outside_dynamic_ranges(book: Book, row: Row) -> Iterator[Finding]:
     """Yield a finding if the address is in a dynamic range: dhcpd may give it to another client."""
-    inside = _ranges_with(book, row.declared)
+    inside = _describe_ranges_containing(book, row.declared)
     if inside:
         text = f"{row.guest} is declared at {row.declared} (inventory), inside {inside}"
         fix = "shrink the range, or move the guest out of it"
         yield Finding(kind="in a range", subject=row.guest, text=text, fix=fix)
 
 
-def _ranges_with(book: Book, address: str) -> str:
-    """Describe the dynamic ranges that contain an address, with their sources; empty if none does."""
+def _describe_ranges_containing(book: Book, address: str) -> str:
+    """Describe the dynamic ranges that contain an address, and their sources; empty if none."""
     found: dict[str, dict[str, None]] = {}
     for item in book.ranges:
         if address in item.range:
@@ -276,18 +294,18 @@ def _ranges_with(book: Book, address: str) -> str:
     return f"the dynamic range {' and '.join(ranges)}" if ranges else ""
 
 
-def _others_in_a_range(book: Book) -> Iterator[Finding | Gap]:
+def _check_others_outside_dynamic_ranges(book: Book) -> Iterator[Finding | Gap]:
     for address, what in book.others.items():
         if any(row.declared == address for row in book.rows):
             continue
-        inside = _ranges_with(book, address)
+        inside = _describe_ranges_containing(book, address)
         if inside:
             text = f"{what} is declared at {address} (inventory), inside {inside}"
             yield Finding(kind="in a range", subject=book.site, text=text)
-    yield from _site_gaps(book, "ranges", "in a range", "the dynamic ranges")
+    yield from _unreadable_topic_gaps(book, "ranges", "in a range", "the dynamic ranges")
 
 
-def _orphans(book: Book) -> Iterator[Finding | Gap]:
+def _find_orphaned_records(book: Book) -> Iterator[Finding | Gap]:
     for item in book.holders:
         text = (
             f"{item.address} has a {item.kind} for {item.who} ({item.source}), "
@@ -295,10 +313,10 @@ def _orphans(book: Book) -> Iterator[Finding | Gap]:
         )
         fix = "declare the address under dns.names, or release it in MAAS if nothing uses it"
         yield Finding(kind="orphan", subject=book.site, text=text, fix=fix)
-    yield from _site_gaps(book, "holders", "orphan", "the owners of addresses")
+    yield from _unreadable_topic_gaps(book, "holders", "orphan", "the owners of addresses")
 
 
-def _alone(book: Book) -> Iterator[Finding | Gap | Waived]:
+def _check_dhcp_redundancy(book: Book) -> Iterator[Finding | Gap | Waived]:
     """Report a network with only one DHCP server, once per site and preferring an IPv4 network."""
     alone = [item for item in book.served if len(item.servers) < 2]
     alone.sort(key=lambda item: ":" in item.network)
@@ -323,10 +341,10 @@ def _alone(book: Book) -> Iterator[Finding | Gap | Waived]:
         if leave is not None:
             text += f"; this was accepted only until {leave.until} ({leave.reason})"
         yield Finding(kind="one server", subject=book.site, text=text, fix=fix)
-    yield from _site_gaps(book, "served", "one server", "the DHCP servers")
+    yield from _unreadable_topic_gaps(book, "served", "one server", "the DHCP servers")
 
 
-def _site_gaps(book: Book, topic: Topic, kind: FindingKind, what: str) -> Iterator[Gap]:
+def _unreadable_topic_gaps(book: Book, topic: Topic, kind: FindingKind, what: str) -> Iterator[Gap]:
     for why in book.unread.get(topic, ()):
         text, because = f"{what} could not be read: {why}", book.causes.get(why)
         yield Gap(kind=kind, subject=book.site, text=text, because=because)

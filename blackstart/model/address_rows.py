@@ -47,7 +47,7 @@ def addresses_of(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...] | Non
 
 
 def unread_cell(column: Column, seen: Observed[Any] | None, source: str, note: str = "") -> Cell:
-    """Return the cell for a source that could not be read; ``source`` is used if ``seen`` is None."""
+    """Return the cell for an unreadable source; ``source`` is used if ``seen`` is None."""
     if seen is None:
         return Cell(column=column, source=source, error=NOT_READ, note=note)
     error, because = seen.error or NOT_READ, seen.because
@@ -71,13 +71,13 @@ def reserved(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[C
         if not ours and item.ip != str(guest.address):
             continue
         agrees = None if item.mac is None else ours and item.ip == str(guest.address)
-        if ours and _is_one_more(item.ip, guest, kept):
+        if ours and _is_additional_address(item.ip, guest, kept):
             agrees = None
         note = item.kind if ours or item.mac is None else f"{item.kind} for {item.mac}"
         yield Cell(column="reserved", says=(item.ip,), agrees=agrees, note=note, source=item.source)
 
 
-def _is_one_more(address: str, guest: Guest, kept: Collection[str]) -> bool:
+def _is_additional_address(address: str, guest: Guest, kept: Collection[str]) -> bool:
     """Return whether an address is an extra one: of the other IP family, or on a VLAN or bond."""
     other = family(address) not in (None, guest.address.version)
     return other or (address != str(guest.address) and str(guest.address) in kept)
@@ -96,8 +96,8 @@ def served(
     """Yield cells for the DHCP servers' host entries and leases that concern a guest."""
     for other in other_servers(inventory):
         if other in facts.dhcp:
-            yield from _entries(facts.dhcp[other], guest, f"{ELSEWHERE}{other}")
-            yield from _leases(facts.dhcp[other], facts, name, guest, f"{ELSEWHERE}{other}")
+            yield from _host_entry_cells(facts.dhcp[other], guest, f"{ELSEWHERE}{other}")
+            yield from _lease_cells(facts.dhcp[other], facts, name, guest, f"{ELSEWHERE}{other}")
     if inventory.maas is None:
         return
     if inventory.maas.guest is None or inventory.maas.guest not in facts.dhcp:
@@ -108,11 +108,13 @@ def served(
         return
     server = facts.dhcp[inventory.maas.guest]
     dhcp = settings is not None and settings.mode == "dhcp"
-    yield from _entries(server, guest, "dhcpd.conf", () if dhcp else _linked(facts, guest))
-    yield from _leases(server, facts, name, guest)
+    yield from _host_entry_cells(
+        server, guest, "dhcpd.conf", () if dhcp else _maas_addresses_of_nic(facts, guest)
+    )
+    yield from _lease_cells(server, facts, name, guest)
 
 
-def _linked(facts: SiteFacts, guest: Guest) -> set[str]:
+def _maas_addresses_of_nic(facts: SiteFacts, guest: Guest) -> set[str]:
     """Return the addresses that MAAS has for the guest's NIC.
 
     MAAS writes one host entry per NIC, with the first of these addresses. Only a DHCP client gets
@@ -122,7 +124,7 @@ def _linked(facts: SiteFacts, guest: Guest) -> set[str]:
     return {item.ip for item in held if item.mac == guest.mac}
 
 
-def _entries(
+def _host_entry_cells(
     server: DhcpFacts, guest: Guest, where: str, linked: Collection[str] = ()
 ) -> Iterator[Cell]:
     recorded = {entry.name: entry for entry in server.recorded.value or ()}
@@ -136,14 +138,16 @@ def _entries(
         if seen.value is None:
             yield unread_cell("host entry", seen, "dhcpd", usual)
         for entry in seen.value or ():
-            if entry.deleted or not _concerns(entry, guest):
+            if entry.deleted or not _entry_concerns_guest(entry, guest):
                 continue
             note = usual if entry.mac == guest.mac else f"{usual}, for {entry.mac or entry.name}"
-            agrees: bool | None = entry.mac == guest.mac and _leads_to(entry, guest)
+            agrees: bool | None = entry.mac == guest.mac and _entry_points_to_guest(entry, guest)
             if entry.mac is None:
                 agrees = None  # it matches by name or client identifier, which may be the guest's
             if entry.mac == guest.mac and not agrees:
-                others = [_is_one_more(address, guest, kept) for address in entry.addresses]
+                others = [
+                    _is_additional_address(address, guest, kept) for address in entry.addresses
+                ]
                 agrees = None if others and all(others) else False
             # dhcpd reads its lease file last: a deletion there removes the entry.
             gone = seen is server.declared and entry.name in recorded
@@ -158,27 +162,27 @@ def _entries(
             )
 
 
-def _concerns(entry: HostEntry, guest: Guest) -> bool:
+def _entry_concerns_guest(entry: HostEntry, guest: Guest) -> bool:
     return bool(entry.addresses) and (
         entry.mac == guest.mac or str(guest.address) in entry.addresses
     )
 
 
-def _leads_to(entry: HostEntry, guest: Guest) -> bool:
+def _entry_points_to_guest(entry: HostEntry, guest: Guest) -> bool:
     """Return whether a host entry has the guest's address, or a name that dhcpd resolves to it."""
     return bool({*entry.addresses} & {str(guest.address), *guest.names})
 
 
-def _gets_its_address(server: DhcpFacts, guest: Guest) -> bool:
+def _would_get_declared_address(server: DhcpFacts, guest: Guest) -> bool:
     """Return whether the server would give the guest its declared address at the next request."""
     recorded = {entry.name: entry for entry in server.recorded.value or ()}
     entries = [*recorded.values()]
     entries += [item for item in server.declared.value or () if item.name not in recorded]
     own = [item for item in entries if item.mac == guest.mac and not item.deleted]
-    return bool(own) and all(_leads_to(item, guest) for item in own)
+    return bool(own) and all(_entry_points_to_guest(item, guest) for item in own)
 
 
-def _leases(
+def _lease_cells(
     server: DhcpFacts, facts: SiteFacts, name: str, guest: Guest, where: str = ""
 ) -> Iterator[Cell]:
     seen = server.leases
@@ -199,7 +203,9 @@ def _leases(
             agrees, note = None, "left over"
         elif ours and own is None and where and not agrees:
             agrees = None  # it may be from before the guest had its own address
-        elif ours and own is None and agrees is False and _gets_its_address(server, guest):
+        elif (
+            ours and own is None and agrees is False and _would_get_declared_address(server, guest)
+        ):
             agrees, note = None, "will expire; a host entry has the declared address"
         yield Cell(
             column="leased", says=(lease.address,), agrees=agrees, note=note, source=seen.source
@@ -212,15 +218,15 @@ def _leases(
 def row_of(inventory: Inventory, facts: SiteFacts, name: str) -> Row:
     """Build the address book's row for one guest."""
     guest = inventory.guests[name]
-    settings = _settings(facts, name, guest)
+    settings = _configured_nic_settings(facts, name, guest)
     cells = [
-        *_configured(inventory, settings, name, guest),
+        *_hypervisor_config_cells(inventory, settings, name, guest),
         *reserved(inventory, facts, guest),
         *served(inventory, facts, name, guest, settings.value),
-        *_seen(inventory, facts, name, guest),
-        *_forward(inventory, facts, guest),
-        *_reverse(inventory, facts, name, guest),
-        *_certificates(inventory, facts, name, guest),
+        *_reported_address_cells(inventory, facts, name, guest),
+        *_forward_dns_cells(inventory, facts, guest),
+        *_reverse_dns_cells(inventory, facts, name, guest),
+        *_certificate_cells(inventory, facts, name, guest),
     ]
     return Row(
         guest=name,
@@ -231,7 +237,7 @@ def row_of(inventory: Inventory, facts: SiteFacts, name: str) -> Row:
     )
 
 
-def _settings(facts: SiteFacts, name: str, guest: Guest) -> Observed[Configured]:
+def _configured_nic_settings(facts: SiteFacts, name: str, guest: Guest) -> Observed[Configured]:
     seen = facts.guests.get(name)
     if seen is None:
         return Observed(source="api", error=NOT_READ)
@@ -244,7 +250,7 @@ def _settings(facts: SiteFacts, name: str, guest: Guest) -> Observed[Configured]
     return Observed(source=seen.config.source, value=found)
 
 
-def _configured(
+def _hypervisor_config_cells(
     inventory: Inventory, settings: Observed[Configured], name: str, guest: Guest
 ) -> Iterator[Cell]:
     """Yield the cell for the hypervisor's configuration, if the inventory declares a hypervisor."""
@@ -262,8 +268,10 @@ def _configured(
     yield Cell(column="configured", says=says, agrees=agrees, source=source)
 
 
-def _seen(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -> Iterator[Cell]:
-    """Yield cells for the addresses that the guest reports, and for other guests with its address."""
+def _reported_address_cells(
+    inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
+) -> Iterator[Cell]:
+    """Yield cells for the addresses that a guest reports, and for others that use its address."""
     shown = facts.guests[name].interfaces if name in facts.guests else None
     own = addresses_of(facts, name, guest.mac)
     if shown is None or own is None:
@@ -277,14 +285,14 @@ def _seen(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -> It
         says = alike(own, guest.address)
         yield Cell(column="seen", says=says, agrees=agrees, source=shown.source)
     address = str(guest.address)
-    for other, mac in _cards_by_address(facts).get(address, ()):
+    for other, mac in _nics_by_address(facts).get(address, ()):
         if other != name:
             note, source = f"on {other}, {mac}", facts.guests[other].interfaces.source
             yield Cell(column="seen", says=(address,), agrees=False, note=note, source=source)
 
 
 @remembered
-def _cards_by_address(facts: SiteFacts) -> dict[str, list[tuple[str, str]]]:
+def _nics_by_address(facts: SiteFacts) -> dict[str, list[tuple[str, str]]]:
     """Map each reported IP address to the guests and MAC addresses that have it."""
     found: dict[str, list[tuple[str, str]]] = {}
     for name, seen in facts.guests.items():
@@ -294,7 +302,7 @@ def _cards_by_address(facts: SiteFacts) -> dict[str, list[tuple[str, str]]]:
     return found
 
 
-def _forward(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[Cell]:
+def _forward_dns_cells(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[Cell]:
     """Yield cells for each DNS server's answers for the guest's names, and for MAAS's records."""
     dns = inventory.dns
     asked = {name: dns.names[name] for name in guest.names if dns is not None and name in dns.names}
@@ -304,7 +312,7 @@ def _forward(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[C
             given = [str(address) for address in declared.addresses]
             # A name with addresses of the other family only cannot be compared.
             wanted = {str(guest.address)} if alike(given, guest.address) else None
-            yield _answer("DNS", seen, f"{name} at {server}", wanted)
+            yield _dns_answer_cell("DNS", seen, f"{name} at {server}", wanted)
     records = facts.maas.dns_records.value if facts.maas is not None else None
     for record in records or ():
         name = record.fqdn.rstrip(".").lower()
@@ -320,16 +328,20 @@ def _forward(inventory: Inventory, facts: SiteFacts, guest: Guest) -> Iterator[C
             )
 
 
-def _reverse(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -> Iterator[Cell]:
+def _reverse_dns_cells(
+    inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
+) -> Iterator[Cell]:
     if inventory.dns is None or not guest.names:
         return
-    wanted = _names_of(inventory, facts, name, guest)
+    wanted = _valid_reverse_names(inventory, facts, name, guest)
     for server in inventory.dns.servers:
         seen = facts.reverse.get(f"{server}/{guest.address}")
-        yield _answer("reverse", seen, f"at {server}", wanted)
+        yield _dns_answer_cell("reverse", seen, f"at {server}", wanted)
 
 
-def _names_of(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -> set[str]:
+def _valid_reverse_names(
+    inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
+) -> set[str]:
     """Return every name that a reverse DNS record of the guest's address may have.
 
     There is usually one such record, with the machine's own name, while ``names`` may list only
@@ -343,17 +355,17 @@ def _names_of(inventory: Inventory, facts: SiteFacts, name: str, guest: Guest) -
     return found | {node.fqdn.rstrip(".").lower() for node in own}
 
 
-def _answer(
+def _dns_answer_cell(
     column: Column, seen: Observed[tuple[str, ...]] | None, note: str, wanted: set[str] | None
 ) -> Cell:
-    """Return the cell for a DNS answer, which must contain one of ``wanted`` unless that is None."""
+    """Return the cell for a DNS answer, which must contain one of ``wanted``, if given."""
     if seen is None or seen.value is None:
         return unread_cell(column, seen, "dns", note)
     agrees = bool(wanted & {*seen.value}) if wanted is not None else None
     return Cell(column=column, says=seen.value, agrees=agrees, note=note, source=seen.source)
 
 
-def _certificates(
+def _certificate_cells(
     inventory: Inventory, facts: SiteFacts, name: str, guest: Guest
 ) -> Iterator[Cell]:
     for key, declared in inventory.certificates.items():
@@ -389,11 +401,11 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> Book:
     rows = tuple(
         row_of(inventory, facts, name) for name, guest in inventory.guests.items() if guest.running
     )
-    others = dict(_others(inventory))
-    sources = _sources(inventory, facts)
-    ranges = tuple(_ranges(sources)) if sources else ()
-    holders = tuple(_holders(sources, others, ranges)) if sources else ()
-    served = tuple(_served(sources)) if sources else ()
+    others = dict(_non_guest_addresses(inventory))
+    sources = _gather_dhcp_sources(inventory, facts)
+    ranges = tuple(_dynamic_ranges(sources)) if sources else ()
+    holders = tuple(_orphaned_records(sources, others, ranges)) if sources else ()
+    served = tuple(_dhcp_servers_by_network(sources)) if sources else ()
     serving = [server.guest for server in inventory.dhcp.values()]
     serving += [inventory.maas.guest] if inventory.maas is not None else []
     return Book(
@@ -406,8 +418,8 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> Book:
         served=served,
         unread={topic: tuple(why) for topic, why in (sources.unread if sources else {}).items()},
         causes=sources.causes if sources else {},
-        one_server=_leave(inventory, facts.taken_at),
-        networks=_networks(sources) if sources else None,
+        one_server=_single_server_acceptance(inventory, facts.taken_at),
+        networks=_dhcp_enabled_by_network(sources) if sources else None,
         servers=tuple(filter(None, serving)),
         asked=tuple(
             name
@@ -417,12 +429,12 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> Book:
     )
 
 
-def _networks(sources: _Sources) -> dict[str, bool] | None:
+def _dhcp_enabled_by_network(sources: _Sources) -> dict[str, bool] | None:
     seen = sources.maas.subnets.value
     return {item.cidr: item.dhcp_on for item in seen} if seen is not None else None
 
 
-def _leave(inventory: Inventory, taken_at: float) -> Acceptance | None:
+def _single_server_acceptance(inventory: Inventory, taken_at: float) -> Acceptance | None:
     """Return the inventory's acceptance of a single DHCP server, as of the time of the facts."""
     today = datetime.fromtimestamp(taken_at, UTC).date()
     for item in inventory.accept:
@@ -457,7 +469,7 @@ class _Sources:
         self.unread.setdefault(topic, {})[why] = None
 
 
-def _sources(inventory: Inventory, facts: SiteFacts) -> _Sources | None:
+def _gather_dhcp_sources(inventory: Inventory, facts: SiteFacts) -> _Sources | None:
     """Gather the DHCP and MAAS facts; return ``None`` if the inventory declares no MAAS."""
     if inventory.maas is None:
         return None
@@ -467,7 +479,7 @@ def _sources(inventory: Inventory, facts: SiteFacts) -> _Sources | None:
     return _Sources(inventory, server, maas, facts.taken_at)
 
 
-def _others(inventory: Inventory) -> Iterator[tuple[str, str]]:
+def _non_guest_addresses(inventory: Inventory) -> Iterator[tuple[str, str]]:
     """Yield each declared address that belongs to no guest, with a description of its owner."""
     dns = inventory.dns
     for name, known in (dns.names if dns else {}).items():
@@ -482,7 +494,7 @@ def _others(inventory: Inventory) -> Iterator[tuple[str, str]]:
         yield str(node.address), f"node {name}"
 
 
-def _ranges(sources: _Sources) -> Iterator[SourcedRange]:
+def _dynamic_ranges(sources: _Sources) -> Iterator[SourcedRange]:
     """Yield the dynamic ranges in the DHCP server's files, and then those defined in MAAS."""
     for item in sources.items("ranges", sources.server.ranges):
         yield SourcedRange(range=item, source=sources.server.ranges.source)
@@ -491,7 +503,7 @@ def _ranges(sources: _Sources) -> Iterator[SourcedRange]:
         yield SourcedRange(range=meant, source=sources.maas.dynamic_ranges.source)
 
 
-def _held(sources: _Sources) -> Iterator[Holder]:
+def _all_address_records(sources: _Sources) -> Iterator[Holder]:
     """Yield every reservation, host entry and active lease, whoever owns it."""
     server, maas = sources.server, sources.maas
     for item in sources.items("holders", maas.reservations):
@@ -510,7 +522,7 @@ def _held(sources: _Sources) -> Iterator[Holder]:
             yield Holder(kind="lease", address=lease.address, who=who, source=source)
 
 
-def _holders(
+def _orphaned_records(
     sources: _Sources, others: dict[str, str], ranges: tuple[SourcedRange, ...]
 ) -> Iterator[Holder]:
     """Yield the address records whose owner is not in the inventory, once per address and owner.
@@ -523,14 +535,18 @@ def _holders(
     macs = {guest.mac for guest in inventory.guests.values()}
     known = {str(guest.address) for guest in inventory.guests.values()} | others.keys()
     reservations, records = sources.maas.reservations.value, sources.maas.dns_records.value
-    known |= {it.ip for it in reservations or () if it.kind in _LINKS or _is_named(it, records)}
-    held = tuple(_held(sources))
+    known |= {
+        it.ip
+        for it in reservations or ()
+        if it.kind in _LINKS or _may_belong_to_dns_record(it, records)
+    }
+    held = tuple(_all_address_records(sources))
     if reservations is None:
         # MAAS writes host entries for its own machines, which cannot be identified now.
         held = tuple(item for item in held if item.kind != "host entry")
     told: set[tuple[str, str]] = set()
     for item in held:
-        pooled = item.kind == "lease" and _within(item.address, ranges)
+        pooled = item.kind == "lease" and _is_in_any_range(item.address, ranges)
         if item.who in macs or item.address in known or pooled:
             continue
         if (item.address, item.who) not in told:
@@ -545,12 +561,12 @@ def _holders(
             continue
         if record.node is not None or record.leased:
             continue  # a machine that MAAS knows, or a client
-        if not _within(record.value, ranges):
+        if not _is_in_any_range(record.value, ranges):
             source = sources.maas.dns_records.source
             yield Holder(kind="DNS record", address=record.value, who=name, source=source)
 
 
-def _is_named(held: Reservation, records: tuple[DnsRecord, ...] | None) -> bool:
+def _may_belong_to_dns_record(held: Reservation, records: tuple[DnsRecord, ...] | None) -> bool:
     """Return whether a reservation may belong to a user-created DNS record; those have no MAC."""
     if held.mac is not None:
         return False
@@ -559,11 +575,11 @@ def _is_named(held: Reservation, records: tuple[DnsRecord, ...] | None) -> bool:
     )
 
 
-def _within(address: str, ranges: tuple[SourcedRange, ...]) -> bool:
+def _is_in_any_range(address: str, ranges: tuple[SourcedRange, ...]) -> bool:
     return any(address in item.range for item in ranges)
 
 
-def _served(sources: _Sources) -> Iterator[Served]:
+def _dhcp_servers_by_network(sources: _Sources) -> Iterator[Served]:
     """Yield the DHCP servers of each network according to MAAS, then according to dhcpd's files."""
     hostnames = {rack.system_id: rack.hostname for rack in sources.maas.racks.value or ()}
     for subnet in sources.items("served", sources.maas.subnets):

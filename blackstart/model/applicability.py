@@ -48,7 +48,7 @@ def declared(
             told.append(finding.model_copy(update=changes))
             continue
         if reason is None or finding.verdict is Verdict.PASS:
-            told.append(_with_a_way_out(finding, inventory))
+            told.append(_add_ssh_none_hint(finding, inventory))
             continue
         used.add(finding.key)
         changes = {
@@ -60,7 +60,7 @@ def declared(
     if whole:
         asked = {finding.check for finding in told}
         told += (
-            _needless(check, target)
+            _unneeded_entry_finding(check, target)
             for check, target in sorted(reasons.keys() - used)
             if check in asked or not DUE_CHECKS.fullmatch(check)
         )
@@ -73,7 +73,7 @@ def seen_by_clients(finding: Finding, inventory: Inventory) -> str | None:
     return BY_CLIENTS if hidden and is_seen_by_clients(inventory, finding.target) else None
 
 
-def _with_a_way_out(finding: Finding, inventory: Inventory) -> Finding:
+def _add_ssh_none_hint(finding: Finding, inventory: Inventory) -> Finding:
     """Add a hint about ``ssh: none`` to a finding that a failed ssh login to a NAS caused."""
     cause = finding.because
     node = inventory.nodes.get(cause.name) if cause is not None else None
@@ -92,7 +92,7 @@ def reasons_of(inventory: Inventory) -> dict[tuple[str, str], str]:
     }
 
 
-def _needless(check: str, target: str) -> Finding:
+def _unneeded_entry_finding(check: str, target: str) -> Finding:
     return Finding(
         check="declaration_is_needed",
         target=target,

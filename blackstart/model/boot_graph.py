@@ -33,11 +33,11 @@ class Support:
         for part in enough:
             for need in needs[part]:
                 self._leads_to.setdefault(need, []).append(part)  # it may not be a component itself
-        self._place = self._started()
+        self._place = self._compute_start_order()
         self.parts = frozenset(self._place)
 
     @cached_property
-    def _carried(self) -> dict[str, int]:
+    def _earlier_dependency_counts(self) -> dict[str, int]:
         """For each component, the number of its dependencies that start before it."""
         place, last = self._place, len(self._place)
         return {
@@ -46,11 +46,11 @@ class Support:
         }
 
     @cached_property
-    def _spare(self) -> set[str]:
+    def _redundant_parts(self) -> set[str]:
         """The components that can start without some of their dependencies."""
         return {part for part in self._place if self._enough[part] < len(self._needs[part])}
 
-    def _started(self) -> dict[str, int]:
+    def _compute_start_order(self) -> dict[str, int]:
         """Map each component that can start to its position in a valid start order."""
         met: Counter[str] = Counter()
         queue = [part for part, enough in self._enough.items() if enough <= 0]
@@ -64,17 +64,17 @@ class Support:
     def without(self, gone: Iterable[str]) -> frozenset[str]:
         """Return the components that no longer start when ``gone`` are removed, including those."""
         taken = {part for part in gone if part in self._place}
-        lost = self._dropped(taken)
-        spare = (lost & self._spare) - taken  # the others need something that is lost
-        queue = [part for part in spare if self._stands(part, lost)]
+        lost = self._find_unsupported_parts(taken)
+        spare = (lost & self._redundant_parts) - taken  # the others need something that is lost
+        queue = [part for part in spare if self._has_enough_dependencies(part, lost)]
         for part in queue:  # the queue grows during the loop
             if part in lost:
                 lost.discard(part)
                 again = (it for it in self._leads_to[part] if it in lost and it not in taken)
-                queue += [it for it in again if self._stands(it, lost)]
+                queue += [it for it in again if self._has_enough_dependencies(it, lost)]
         return frozenset(lost)
 
-    def _dropped(self, taken: set[str]) -> set[str]:
+    def _find_unsupported_parts(self, taken: set[str]) -> set[str]:
         """Return the components that lose too many of the dependencies that started before them.
 
         Some of them may still start with other dependencies.
@@ -86,12 +86,12 @@ class Support:
                 if later in lost or self._place.get(later, -1) < place:
                     continue
                 less[later] += 1
-                if self._carried[later] - less[later] < self._enough[later]:
+                if self._earlier_dependency_counts[later] - less[later] < self._enough[later]:
                     lost.add(later)
                     queue.append(later)
         return lost
 
-    def _stands(self, part: str, lost: set[str]) -> bool:
+    def _has_enough_dependencies(self, part: str, lost: set[str]) -> bool:
         there = sum(need in self._place and need not in lost for need in self._needs[part])
         return there >= self._enough[part]
 
@@ -207,14 +207,14 @@ class BootGraph(Record):
     @cached_property
     def needs(self) -> Mapping[str, tuple[Link, ...]]:
         """The hard dependencies of each component, by its id."""
-        return self._to({LinkKind.NEEDS})
+        return self._incoming_links({LinkKind.NEEDS})
 
     @cached_property
     def waits(self) -> Mapping[str, tuple[Link, ...]]:
         """The hard dependencies and start-order links of each component, by its id."""
-        return self._to({LinkKind.NEEDS, LinkKind.AFTER})
+        return self._incoming_links({LinkKind.NEEDS, LinkKind.AFTER})
 
-    def _to(self, kinds: set[LinkKind]) -> dict[str, tuple[Link, ...]]:
+    def _incoming_links(self, kinds: set[LinkKind]) -> dict[str, tuple[Link, ...]]:
         found: dict[str, list[Link]] = {part.id: [] for part in self.parts}
         for link in self.links:
             if link.kind in kinds:
@@ -222,18 +222,18 @@ class BootGraph(Record):
         return {part: tuple(links) for part, links in found.items()}
 
     @cached_property
-    def _supports(self) -> dict[frozenset[PartKind], Support]:
+    def _support_cache(self) -> dict[frozenset[PartKind], Support]:
         return {}
 
-    def _support(self, given: Iterable[PartKind]) -> Support:
+    def _support_assuming(self, given: Iterable[PartKind]) -> Support:
         """Return a cached ``Support`` that assumes that components of the ``given`` kinds start."""
         granted = frozenset(given)
-        if granted not in self._supports:
+        if granted not in self._support_cache:
             enough = {
                 part.id: self._enough(part, granted) for part in self.parts if part.never is None
             }
-            self._supports[granted] = Support(self._needed, enough)
-        return self._supports[granted]
+            self._support_cache[granted] = Support(self._dependency_ids, enough)
+        return self._support_cache[granted]
 
     def _enough(self, part: Part, granted: frozenset[PartKind]) -> int:
         """Return how many of a component's dependencies must be up before it starts."""
@@ -242,7 +242,7 @@ class BootGraph(Record):
         return len(self.needs[part.id]) if part.at_least is None else part.at_least
 
     @cached_property
-    def _needed(self) -> Mapping[str, tuple[str, ...]]:
+    def _dependency_ids(self) -> Mapping[str, tuple[str, ...]]:
         """The ids of each component's hard dependencies."""
         return {part: tuple(link.before for link in links) for part, links in self.needs.items()}
 
@@ -251,12 +251,12 @@ class BootGraph(Record):
 
         Components of the ``given`` kinds are assumed to start.
         """
-        support, lost = self._support(given), frozenset(gone)
+        support, lost = self._support_assuming(given), frozenset(gone)
         return support.parts - support.without(lost) if lost else support.parts
 
     def lost(self, gone: Iterable[str], *, given: Iterable[PartKind] = ()) -> frozenset[str]:
-        """Return the ids of the components that fail without ``gone``, or start too early anyway."""
-        return self._support(given).without((*gone, *self.too_early))
+        """Return the ids of the components that fail without ``gone``, or start too early."""
+        return self._support_assuming(given).without((*gone, *self.too_early))
 
     @cached_property
     def too_early(self) -> Mapping[str, frozenset[str]]:
@@ -268,7 +268,7 @@ class BootGraph(Record):
         for link in self.links:
             if link.kind is LinkKind.AFTER:
                 turns.setdefault(link.before, []).append(link.after)
-        support, ordered = self._support(()), self._ordered
+        support, ordered = self._support_assuming(()), self._consistently_ordered_parts
         found: dict[str, frozenset[str]] = {}
         for part in turns:
             if part in ordered:
@@ -281,14 +281,14 @@ class BootGraph(Record):
         return found
 
     @cached_property
-    def _ordered(self) -> frozenset[str]:
+    def _consistently_ordered_parts(self) -> frozenset[str]:
         """The components whose start order is consistent with all of their dependencies."""
         waits = {part: tuple(link.before for link in links) for part, links in self.waits.items()}
         return Support(waits, {part: len(before) for part, before in waits.items()}).parts
 
     def behind(self, part: str) -> frozenset[str]:
         """Return the ids of a component and of all its direct and indirect dependencies."""
-        return reached(part, self._needed) | {part}
+        return reached(part, self._dependency_ids) | {part}
 
     def starting(
         self, *, gone: Iterable[str] = (), given: Iterable[PartKind] = ()

@@ -16,7 +16,7 @@ from blackstart.model.observed import Record
 
 
 class Own(Record):
-    """The time that a component takes once its dependencies are up, and the drill that measured it."""
+    """How long a component takes once its dependencies are up, and the drill that measured it."""
 
     seconds: float
     drill: str
@@ -44,14 +44,14 @@ class Stage(Record):
 
 
 class Prediction(Record):
-    """The inputs of a boot prediction: the graph, measured start times, and the probed components."""
+    """The inputs of a boot prediction: the graph, measured start times and probed components."""
 
     graph: BootGraph
     own: Mapping[str, Own] = {}
     probed: frozenset[str] = frozenset()
 
     def expected(self, late: Mapping[str, float] | None = None) -> tuple[Expected, ...]:
-        """Predict each component that starts, in time order; ``late`` delays their power (seconds)."""
+        """Predict when each component is up, in order; ``late`` delays their power (seconds)."""
         return _Sweep(self, late or {}).expected()
 
     def stages(self, late: Mapping[str, float] | None = None) -> tuple[Stage, ...]:
@@ -105,14 +105,14 @@ class _Sweep:
         order = {part.id: place for place, part in enumerate(graph.parts)}
         leads_to: dict[str, list[str]] = {part: [] for part in self.starting}
         for part in self.starting:
-            for link in self._waits(part):
+            for link in self._effective_links(part):
                 leads_to[link.before].append(part)
         there: dict[str, Expected] = {}
         queue: list[tuple[float, int, Expected]] = []
         queued: set[str] = set()
 
         def consider(part: str) -> None:
-            found = self._of(graph.by_id[part], there) if part not in queued else None
+            found = self._predict_part(graph.by_id[part], there) if part not in queued else None
             if found is not None:
                 queued.add(part)
                 heapq.heappush(queue, (found.at_s, order[part], found))
@@ -127,9 +127,9 @@ class _Sweep:
                     consider(part)
         return tuple(there.values())
 
-    def _waits(self, part: str) -> list[Link]:
+    def _effective_links(self, part: str) -> list[Link]:
         """Return the links that a component waits on, omitting components that never start."""
-        known = self._known[self.patient]
+        known = self._link_cache[self.patient]
         if part not in known:
             graph = self.prediction.graph
             links = (graph.waits if self.patient else graph.needs)[part]
@@ -137,12 +137,12 @@ class _Sweep:
         return known[part]
 
     @cached_property
-    def _known(self) -> Mapping[bool, dict[str, list[Link]]]:
+    def _link_cache(self) -> Mapping[bool, dict[str, list[Link]]]:
         return {True: {}, False: {}}
 
-    def _of(self, part: Part, there: Mapping[str, Expected]) -> Expected | None:
+    def _predict_part(self, part: Part, there: Mapping[str, Expected]) -> Expected | None:
         """Predict when a component is up; return ``None`` while its dependencies are not met."""
-        links = self._waits(part.id)
+        links = self._effective_links(part.id)
         met = [link for link in links if link.before in there]
         if len(met) < (len(links) if part.at_least is None else part.at_least):
             return None

@@ -80,7 +80,10 @@ class Census(Record):
 
 def with_hypervisors(inventory: Inventory, census: Census) -> Inventory:
     """Return the inventory with ``api:`` on every node that runs a hypervisor."""
-    nodes = {name: _with_api(it, census.hosts.get(name)) for name, it in inventory.nodes.items()}
+    nodes = {
+        name: _with_discovered_hypervisor(it, census.hosts.get(name))
+        for name, it in inventory.nodes.items()
+    }
     if nodes == inventory.nodes:
         return inventory
     has_proxmox = any(node.api == "proxmox" for node in nodes.values())
@@ -95,11 +98,15 @@ def completed(inventory: Inventory, census: Census) -> Inventory:
     for host, found in census.hosts.items():
         for guest in found.guests:
             names = (guest.name, f"{guest.name or guest.kind}-{guest.id}", f"{guest.name}-{host}")
-            name = _unused(names if guest.name else names[1:2], {*inventory.nodes, *guests})
-            guests[name] = _as_guest(inventory, host, guest)
+            name = _first_unused_name(
+                names if guest.name else names[1:2], {*inventory.nodes, *guests}
+            )
+            guests[name] = _to_undeclared_guest(inventory, host, guest)
         for mount in found.mounts:
-            if entry := _as_mount(inventory, host, mount):
-                mounts[_unused([f"{host}-{posixpath.basename(mount.path)}"], mounts)] = entry
+            if entry := _to_mount_entry(inventory, host, mount):
+                mounts[_first_unused_name([f"{host}-{posixpath.basename(mount.path)}"], mounts)] = (
+                    entry
+                )
     if (guests.keys(), mounts.keys()) == (inventory.guests.keys(), inventory.mounts.keys()):
         return inventory
     return inventory.model_copy(update={"guests": guests, "mounts": mounts})
@@ -126,7 +133,7 @@ def undeclared_keys(inventory: Inventory) -> dict[str, str]:
     }
 
 
-def _with_api(node: Node, found: HostCensus | None) -> Node:
+def _with_discovered_hypervisor(node: Node, found: HostCensus | None) -> Node:
     if found is None or found.api is None or node.api is not None:
         return node
     role = "hypervisor" if node.role == "host" else node.role
@@ -134,7 +141,7 @@ def _with_api(node: Node, found: HostCensus | None) -> Node:
     return node.model_copy(update=changes)
 
 
-def _as_guest(inventory: Inventory, node: str, found: FoundGuest) -> UndeclaredGuest:
+def _to_undeclared_guest(inventory: Inventory, node: str, found: FoundGuest) -> UndeclaredGuest:
     own_id: dict[str, Any] = {hypervisor_of(inventory, node).id_key: found.id}
     return UndeclaredGuest.model_construct(
         node=node,
@@ -145,7 +152,7 @@ def _as_guest(inventory: Inventory, node: str, found: FoundGuest) -> UndeclaredG
     )
 
 
-def _as_mount(inventory: Inventory, host: str, found: FoundMount) -> NfsMount | None:
+def _to_mount_entry(inventory: Inventory, host: str, found: FoundMount) -> NfsMount | None:
     """Return the entry for an NFS or SMB mount whose server is a node."""
     called = canonical(found.server).lower()
     server = next((it for it in inventory.nodes if called in names_of(inventory, it)), None)
@@ -158,7 +165,7 @@ def _as_mount(inventory: Inventory, host: str, found: FoundMount) -> NfsMount | 
     )
 
 
-def _unused(wanted: Collection[str], taken: Collection[str]) -> str:
+def _first_unused_name(wanted: Collection[str], taken: Collection[str]) -> str:
     """Return the first of the wanted names that is not taken, or else add a number to it."""
     labels = [re.sub(r"[^a-z0-9-]+", "-", it.lower()).strip("-")[:58] or "guest" for it in wanted]
     numbered: Iterator[str] = (f"{labels[0]}-{number}" for number in count(2))

@@ -15,7 +15,7 @@ from blackstart.model.inventory import Inventory
 _ONE: Mapping[Kind, str] = {"nodes": "node", "guests": "guest"}
 
 
-def _consents(document: Document) -> Iterator[tuple[Kind, str, Document, str]]:
+def _iter_consents(document: Document) -> Iterator[tuple[Kind, str, Document, str]]:
     """Yield the section, name and entry of each target, with each fault that it consents to."""
     for kind in _ONE:
         for name, body in entries(document, kind):
@@ -25,9 +25,9 @@ def _consents(document: Document) -> Iterator[tuple[Kind, str, Document, str]]:
                     yield kind, name, body, fault
 
 
-def _of_another_kind(document: Document) -> Iterator[Problem]:
+def _check_fault_fits_target(document: Document) -> Iterator[Problem]:
     known = faults()
-    for kind, name, _, fault in _consents(document):
+    for kind, name, _, fault in _iter_consents(document):
         fitting = known[fault].applies_to
         if kind in fitting:
             continue
@@ -37,9 +37,9 @@ def _of_another_kind(document: Document) -> Iterator[Problem]:
         yield Problem((kind, name, "may_break", fault), what, remedy)
 
 
-def _without_what_it_needs(document: Document) -> Iterator[Problem]:
+def _check_fault_prerequisites(document: Document) -> Iterator[Problem]:
     """Report consents to faults that need something that the inventory does not declare."""
-    for kind, name, body, fault in _consents(document):
+    for kind, name, body, fault in _iter_consents(document):
         row = faults()[fault]
         if kind not in row.applies_to or row.needs is None:
             continue
@@ -117,4 +117,4 @@ def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
     return _NEEDS[row.needs][0](document, name, body)
 
 
-RULES: tuple[Rule, ...] = (_of_another_kind, _without_what_it_needs)
+RULES: tuple[Rule, ...] = (_check_fault_fits_target, _check_fault_prerequisites)

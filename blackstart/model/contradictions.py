@@ -17,7 +17,7 @@ from blackstart.model.undo import COMPOSE_PATH, SERVICE_NAME
 _NO_UNDO = "no fault could be undone"
 
 
-def _sentinels(document: Document) -> Iterator[Problem]:
+def _check_compose_paths(document: Document) -> Iterator[Problem]:
     for name, project in entries(document, "compose"):
         directory, sentinel = text(project, "directory"), text(project, "sentinel")
         if directory is None or sentinel is None:
@@ -32,7 +32,7 @@ def _sentinels(document: Document) -> Iterator[Problem]:
             yield Problem(("compose", name, "sentinel"), what, remedy)
 
 
-def _compose_services(document: Document) -> Iterator[Problem]:
+def _check_compose_service_names(document: Document) -> Iterator[Problem]:
     for name, project in entries(document, "compose"):
         services = project.get("services")
         for index, service in enumerate(services if isinstance(services, list) else ()):
@@ -42,7 +42,7 @@ def _compose_services(document: Document) -> Iterator[Problem]:
                 yield Problem(("compose", name, "services", index), what, remedy)
 
 
-def _readable_projects(document: Document) -> Iterator[Problem]:
+def _check_compose_guests_have_ssh(document: Document) -> Iterator[Problem]:
     guests = section(document, "guests")
     for name, project in entries(document, "compose"):
         guest = text(project, "guest")
@@ -54,14 +54,14 @@ def _readable_projects(document: Document) -> Iterator[Problem]:
             yield Problem(("compose", name, "guest"), what, remedy, also=("guests", guest))
 
 
-def _services(document: Document) -> Iterator[Problem]:
+def _check_services_have_one_probe(document: Document) -> Iterator[Problem]:
     for name, service in entries(document, "services"):
         if ("http" in service) == ("tcp" in service):
             what = f"service '{name}' needs exactly one probe"
             yield Problem(("services", name), what, "give it either `http` or `tcp`")
 
 
-def _secure_shells(document: Document) -> Iterator[Problem]:
+def _check_no_probe_of_ssh_port(document: Document) -> Iterator[Problem]:
     """Report TCP probes of an ssh port: sshd blocks clients that connect without logging in."""
     logins = [body for _, body in entries(document, "nodes")]
     ports = {section(body, "ssh").get("port", 22) for body in (document, *logins)}
@@ -72,22 +72,22 @@ def _secure_shells(document: Document) -> Iterator[Problem]:
             yield Problem(("services", name, "tcp"), what, "probe another port of this service")
 
 
-def _urls(document: Document) -> Iterator[Problem]:
+def _check_all_urls(document: Document) -> Iterator[Problem]:
     for name, node in entries(document, "nodes"):
         url = text(section(node, "out_of_band"), "url")
         if url is not None:
-            yield from _url(("nodes", name, "out_of_band", "url"), url, ("https",))
+            yield from _check_url(("nodes", name, "out_of_band", "url"), url, ("https",))
     for name, service in entries(document, "services"):
         url = text(service, "http")
         if url is not None:
-            yield from _url(("services", name, "http"), url, ("http", "https"))
+            yield from _check_url(("services", name, "http"), url, ("http", "https"))
     url = text(section(document, "maas"), "url")
     if url is not None:
-        yield from _url(("maas", "url"), url, ("http", "https"))
-        yield from _maas_url(url, section(document, "maas"))
+        yield from _check_url(("maas", "url"), url, ("http", "https"))
+        yield from _check_maas_url(url, section(document, "maas"))
 
 
-def _maas_url(url: str, maas: Document) -> Iterator[Problem]:
+def _check_maas_url(url: str, maas: Document) -> Iterator[Problem]:
     """Report a MAAS URL that does not end with ``/MAAS``, and TLS settings on a plain http URL."""
     if not url.rstrip("/").endswith("/MAAS"):
         what = "the URL of MAAS must end with /MAAS"
@@ -99,7 +99,7 @@ def _maas_url(url: str, maas: Document) -> Iterator[Problem]:
             yield Problem(("maas", key), what, remedy, also=("maas", "url"))
 
 
-def _url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[Problem]:
+def _check_url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[Problem]:
     try:
         parts = urlsplit(url)
         sound = parts.scheme in schemes and bool(parts.hostname) and parts.port != 0
@@ -114,7 +114,7 @@ def _url(path: Path, url: str, schemes: tuple[str, ...]) -> Iterator[Problem]:
         yield Problem(path, what, f"write it as {schemes[-1]}://192.0.2.10")
 
 
-def _trust(document: Document) -> Iterator[Problem]:
+def _check_ca_or_fingerprint(document: Document) -> Iterator[Problem]:
     """Report ``ca`` together with ``fingerprint``, and a fingerprint on a node without an API."""
     one = "keep one of the two"
     for name in ("proxmox", "maas"):
@@ -134,7 +134,7 @@ def _trust(document: Document) -> Iterator[Problem]:
             yield Problem(path, what, one, also=("proxmox", "ca"))
 
 
-def _closed(document: Document) -> Iterator[Problem]:
+def _check_ssh_none_conflicts(document: Document) -> Iterator[Problem]:
     """Report entries that need ssh, to be read or undone, on a host with ``ssh: none``."""
     everywhere = document.get("ssh") == "none"
     closed = {
@@ -172,7 +172,7 @@ def _closed(document: Document) -> Iterator[Problem]:
             yield Problem((*place, "host"), what, remedy)
 
 
-def _connections_of_libvirt(document: Document) -> Iterator[Problem]:
+def _check_libvirt_uri_has_api(document: Document) -> Iterator[Problem]:
     for name, node in entries(document, "nodes"):
         if "libvirt_uri" in node and node.get("api") != "libvirt":
             what = f"node '{name}' has `libvirt_uri`, but no `api: libvirt`"
@@ -180,14 +180,14 @@ def _connections_of_libvirt(document: Document) -> Iterator[Problem]:
             yield Problem(("nodes", name, "libvirt_uri"), what, remedy)
 
 
-def _hosts_without_guests(document: Document) -> Iterator[Problem]:
+def _check_plain_hosts_have_no_api(document: Document) -> Iterator[Problem]:
     for name, node in entries(document, "nodes"):
         if node.get("role") == "host" and "api" in node:
             what = f"node '{name}' has an `api` for guests, but `role: host` means it has none"
             yield Problem(("nodes", name, "role"), what, "remove one of the two")
 
 
-def _proxmox_login(document: Document) -> Iterator[Problem]:
+def _check_proxmox_login(document: Document) -> Iterator[Problem]:
     """Report Proxmox VE nodes that have neither an API token nor an ssh login for pvesh."""
     access = document.get("proxmox")
     if isinstance(access, Mapping) and access and access.get("token") is None:
@@ -201,23 +201,23 @@ def _proxmox_login(document: Document) -> Iterator[Problem]:
         yield Problem(("nodes", name, "api"), what, "add `proxmox:` with its `token`, or `ssh:`")
 
 
-def _needed_sections(document: Document) -> Iterator[Problem]:
-    yield from _proxmox_login(document)
+def _check_required_sections(document: Document) -> Iterator[Problem]:
+    yield from _check_proxmox_login(document)
     if "rack" not in document:
-        for path in _rack_references(document, ()):
+        for path in _find_rack_references(document, ()):
             what = "rack: references work only in the inventory of the practice rack"
             yield Problem(path, what, "write env:NAME or file:/path")
 
 
-def _rack_references(value: object, path: Path) -> Iterator[Path]:
+def _find_rack_references(value: object, path: Path) -> Iterator[Path]:
     if isinstance(value, str) and value.startswith("rack:"):
         yield path
     elif isinstance(value, Mapping):
         for key, item in value.items():
-            yield from _rack_references(item, (*path, key))
+            yield from _find_rack_references(item, (*path, key))
 
 
-def _power_network(document: Document) -> Iterator[Problem]:
+def _check_power_network_names(document: Document) -> Iterator[Problem]:
     machines = {*section(document, "nodes"), *section(document, "guests")}
     named: set[str] = set()
     for index, name in texts(section(document, "power"), "network"):
@@ -230,7 +230,7 @@ def _power_network(document: Document) -> Iterator[Problem]:
         named.add(name)
 
 
-def _power_supplies(document: Document) -> Iterator[Problem]:
+def _check_power_supplies_are_unique(document: Document) -> Iterator[Problem]:
     """Report a UPS that is declared twice, and a machine that is listed under more than one."""
     first: dict[tuple[str, str], Path] = {}
     ups = section(document, "ups")
@@ -255,17 +255,17 @@ def _power_supplies(document: Document) -> Iterator[Problem]:
 
 
 RULES: tuple[Rule, ...] = (
-    _sentinels,
-    _compose_services,
-    _readable_projects,
-    _services,
-    _secure_shells,
-    _urls,
-    _trust,
-    _closed,
-    _connections_of_libvirt,
-    _hosts_without_guests,
-    _needed_sections,
-    _power_network,
-    _power_supplies,
+    _check_compose_paths,
+    _check_compose_service_names,
+    _check_compose_guests_have_ssh,
+    _check_services_have_one_probe,
+    _check_no_probe_of_ssh_port,
+    _check_all_urls,
+    _check_ca_or_fingerprint,
+    _check_ssh_none_conflicts,
+    _check_libvirt_uri_has_api,
+    _check_plain_hosts_have_no_api,
+    _check_required_sections,
+    _check_power_network_names,
+    _check_power_supplies_are_unique,
 )

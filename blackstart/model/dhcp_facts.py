@@ -63,7 +63,7 @@ class FailoverState(Record):
 
     @property
     def partner_serves(self) -> bool | None:
-        """Whether the partner also serves addresses; ``None`` while the two are still negotiating."""
+        """Whether the partner also serves addresses; ``None`` while they are still negotiating."""
         if self.mine == self.partner == "normal":
             return True
         if self.mine in _AWAY_BY_MINE or self.partner in _AWAY_BY_PARTNERS:

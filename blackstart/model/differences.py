@@ -106,23 +106,25 @@ def maas_readings(maas: MaasFacts) -> Iterator[tuple[str, Reading]]:
     """
     yield "version", reading(maas.version, "identity", lambda version: plain(version.text))
     yield "administrator", reading(maas.administrator, "identity", plain)
-    yield "reservations", reading(maas.reservations, "identity", _reservations)
-    yield "nodes", reading(maas.nodes, "set", _maas_nodes)
-    yield "subnets", reading(maas.subnets, "identity", _subnets)
-    yield "dynamic_ranges", reading(maas.dynamic_ranges, "identity", _ranges)
-    yield "dns_records", _records(maas)
-    yield "racks", reading(maas.racks, "converging", _rack_services)
-    yield "images", reading(maas.images, "converging", _images)
+    yield "reservations", reading(maas.reservations, "identity", _reservation_members)
+    yield "nodes", reading(maas.nodes, "set", _maas_node_members)
+    yield "subnets", reading(maas.subnets, "identity", _subnet_members)
+    yield "dynamic_ranges", reading(maas.dynamic_ranges, "identity", _range_members)
+    yield "dns_records", _dns_records_reading(maas)
+    yield "racks", reading(maas.racks, "converging", _rack_service_members)
+    yield "images", reading(maas.images, "converging", _boot_image_members)
     yield "importing", reading(maas.importing, "volatile", plain)
     yield "syncs_by_itself", reading(maas.syncs_by_itself, "identity", plain)
-    yield "events", reading(maas.events, "volatile", _newest)
+    yield "events", reading(maas.events, "volatile", _newest_event_members)
 
 
-def _reservations(reservations: Iterable[Reservation]) -> Members:
-    return _joined((f"{held.ip} {held.kind}", held.mac or "no interface") for held in reservations)
+def _reservation_members(reservations: Iterable[Reservation]) -> Members:
+    return _join_values_by_name(
+        (f"{held.ip} {held.kind}", held.mac or "no interface") for held in reservations
+    )
 
 
-def _maas_nodes(nodes: Iterable[MaasNode]) -> Members:
+def _maas_node_members(nodes: Iterable[MaasNode]) -> Members:
     """List the fixed addresses of each MAAS node; DHCP addresses are covered by the leases."""
     return {
         f"{node.kind} {node.hostname}": ", ".join(
@@ -138,7 +140,7 @@ def _maas_nodes(nodes: Iterable[MaasNode]) -> Members:
     }
 
 
-def _subnets(subnets: Iterable[Subnet]) -> Members:
+def _subnet_members(subnets: Iterable[Subnet]) -> Members:
     return {
         subnet.cidr: ", ".join(
             (
@@ -152,11 +154,11 @@ def _subnets(subnets: Iterable[Subnet]) -> Members:
     }
 
 
-def _ranges(ranges: Iterable[DynamicRange]) -> Members:
+def _range_members(ranges: Iterable[DynamicRange]) -> Members:
     return present(f"{found.first}-{found.last}" for found in ranges)
 
 
-def _records(maas: MaasFacts) -> Reading:
+def _dns_records_reading(maas: MaasFacts) -> Reading:
     """Return MAAS's DNS records for comparison, omitting those of leases and dynamic ranges."""
     pools = maas.dynamic_ranges
     if maas.dns_records.known and not pools.known:
@@ -164,7 +166,7 @@ def _records(maas: MaasFacts) -> Reading:
     ranges = [AddressRange(first=pool.first, last=pool.last) for pool in pools.value or ()]
 
     def members(records: Iterable[DnsRecord]) -> Members:
-        return _joined(
+        return _join_values_by_name(
             (f"{record.fqdn} {record.rrtype}", record.value)
             for record in records
             if not record.leased and not any(record.value in pool for pool in ranges)
@@ -173,7 +175,7 @@ def _records(maas: MaasFacts) -> Reading:
     return reading(maas.dns_records, "converging", members)
 
 
-def _rack_services(racks: Iterable[RackController]) -> Members:
+def _rack_service_members(racks: Iterable[RackController]) -> Members:
     return {
         f"{rack.hostname}/{name}": service.status
         for rack in racks
@@ -181,18 +183,18 @@ def _rack_services(racks: Iterable[RackController]) -> Members:
     }
 
 
-def _images(images: Iterable[BootImage]) -> Members:
+def _boot_image_members(images: Iterable[BootImage]) -> Members:
     return {
         f"{image.name} {image.architecture}": "complete" if image.complete else "incomplete"
         for image in images
     }
 
 
-def _newest(events: tuple[MaasEvent, ...]) -> Members:
+def _newest_event_members(events: tuple[MaasEvent, ...]) -> Members:
     return plain(events[0].id if events else "none")
 
 
-def _joined(pairs: Iterable[tuple[str, str]]) -> Members:
+def _join_values_by_name(pairs: Iterable[tuple[str, str]]) -> Members:
     """Group (name, value) pairs into one member per name, with its values sorted and joined."""
     found: dict[str, set[str]] = {}
     for name, value in pairs:
@@ -205,13 +207,13 @@ def _joined(pairs: Iterable[tuple[str, str]]) -> Members:
 # Interface names that change at each start: docker's and libvirt's veth pairs,
 # Proxmox' taps and firewall bridges (qemu-server, pve-container), nspawn's, CNI plugins',
 # macvtap ports of Incus.
-_PASSING_INTERFACE = re.compile(
+_TRANSIENT_INTERFACE = re.compile(
     r"(veth|tap|fwbr|fwpr|fwln|vnet|vb-|ve-|br-[0-9a-f]{12}|mac[0-9a-f]{8}$|cali|cni|flannel|lo$)"
 )
-_PASSING_MOUNT = re.compile(
+_TRANSIENT_MOUNT = re.compile(
     r"/(proc|sys|dev|run|tmp|snap|var/lib/(docker|containerd|kubelet))(/|$)"
 )
-_PASSING_FSTYPE = frozenset({"autofs", "devtmpfs", "nsfs", "overlay", "squashfs", "tmpfs"})
+_TRANSIENT_FSTYPE = frozenset({"autofs", "devtmpfs", "nsfs", "overlay", "squashfs", "tmpfs"})
 _LOCAL_MAC = re.compile(r"[0-9a-f][2367abef]:", re.IGNORECASE)
 _KERNEL_NAME = re.compile(r"/dev/(sd|vd|xvd|nvme|mmcblk|loop|md|zd|dm-|nbd)[a-z0-9]+$")
 _VOLATILE_CONFIG = frozenset({"digest"})
@@ -222,40 +224,40 @@ def fingerprint(facts: SiteFacts) -> dict[str, Reading]:
     """Flatten a snapshot into its facts by path, such as ``hosts/pve1/kernel``."""
     found: dict[str, Reading] = {}
     for name, host in facts.hosts.items():
-        found |= _prefixed(f"hosts/{name}", _host(host))
+        found |= _prefix_paths(f"hosts/{name}", _host_readings(host))
     for name, guest in facts.guests.items():
-        found |= _prefixed(f"guests/{name}", _guest(guest))
+        found |= _prefix_paths(f"guests/{name}", _guest_readings(guest))
     told = {"names": facts.names, "reverse": facts.reverse, "offers": facts.offers}
     for section, answers in told.items():
         for name, answer in answers.items():
             found[f"{section}/{name}"] = reading(answer, "converging", in_order)
     for name, server in facts.dhcp.items():
-        found |= _prefixed(f"dhcp/{name}", _dhcp(server))
+        found |= _prefix_paths(f"dhcp/{name}", _dhcp_readings(server))
     for name, project in facts.compose.items():
-        found |= _prefixed(f"compose/{name}", _compose(project))
+        found |= _prefix_paths(f"compose/{name}", _compose_readings(project))
     for name, certificate in facts.certificates.items():
-        found |= _prefixed(f"certificates/{name}", _certificate(certificate))
+        found |= _prefix_paths(f"certificates/{name}", _certificate_readings(certificate))
     for name, mounted in facts.mounts.items():
-        found[f"mounts/{name}"] = reading(mounted, "converging", _mounts)
+        found[f"mounts/{name}"] = reading(mounted, "converging", _mount_members)
     for key, runs in facts.undeclared.items():
         found[f"undeclared/{key}"] = reading(runs, "converging", plain)
-    found |= _prefixed("undeclared", _undeclared(facts))
+    found |= _prefix_paths("undeclared", _undeclared_readings(facts))
     if facts.cluster is not None:
-        found |= _prefixed("cluster", _cluster(facts.cluster))
+        found |= _prefix_paths("cluster", _cluster_readings(facts.cluster))
     if facts.maas is not None:
-        found |= _prefixed("maas", maas_readings(facts.maas))
+        found |= _prefix_paths("maas", maas_readings(facts.maas))
     if facts.k3s is not None:
-        found |= _prefixed("k3s", _k3s(facts.k3s))
+        found |= _prefix_paths("k3s", _k3s_readings(facts.k3s))
     return found
 
 
-def _prefixed(
+def _prefix_paths(
     prefix: str, readings: Iterable[tuple[str, Reading]]
 ) -> Iterator[tuple[str, Reading]]:
     return ((f"{prefix}/{name}", reading) for name, reading in readings)
 
 
-def _undeclared(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
+def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
     """Yield the facts about undeclared guests, containers and mounts; only a loss counts."""
 
     def kept(seen: Observed[Any], members: Callable[[Any], Members]) -> Reading:
@@ -264,92 +266,97 @@ def _undeclared(facts: SiteFacts) -> Iterator[tuple[str, Reading]]:
     for key, guest in facts.undeclared_guests.items():
         if guest.status.value == "running":
             yield f"{key}/inside", Reading("converging", inside_of(guest), only_old=True)
-            yield f"{key}/config", reading(guest.config, "identity", _config)
+            yield f"{key}/config", reading(guest.config, "identity", _config_members)
     for host, names in facts.undeclared_containers.items():
         yield f"{host}/containers", kept(names, lambda found: dict.fromkeys(found, "running"))
     for host, states in facts.undeclared_mounts.items():
         if host not in facts.hosts:  # all mounts of a node are compared anyway
-            yield f"{host}/mounts", kept(states, _available)
+            yield f"{host}/mounts", kept(states, _available_mount_members)
 
 
 def inside_of(guest: GuestFacts) -> Members:
     """Return the signs that a guest has booted: its agent or init, and its NICs' addresses."""
     own = cards(guest.config.value or {})
-    addresses = {mac.lower(): _v4(found) for mac, found in (guest.interfaces.value or {}).items()}
+    addresses = {
+        mac.lower(): _join_ipv4_addresses(found)
+        for mac, found in (guest.interfaces.value or {}).items()
+    }
     signs = {mac: text for mac, text in addresses.items() if mac in own and text != "none"}
     return {"booted": "yes", **signs} if guest.booted.value else signs
 
 
-def _available(states: Mapping[str, str]) -> Members:
+def _available_mount_members(states: Mapping[str, str]) -> Members:
     return {path: state for path, state in states.items() if state == AVAILABLE}
 
 
-def _host(host: HostFacts) -> Iterator[tuple[str, Reading]]:
+def _host_readings(host: HostFacts) -> Iterator[tuple[str, Reading]]:
     yield "boot_id", reading(host.boot_id, "identity", plain)
     yield "uptime_s", reading(host.uptime_s, "volatile", plain)
     yield "kernel", reading(host.kernel, "identity", plain)
     yield "system_state", reading(host.system_state, "converging", plain)
     yield "failed_units", reading(host.failed_units, "set", present)
-    yield "mounts", reading(host.mounts, "set", _mounts)
-    yield "addresses", reading(host.addresses, "set", _interfaces)
+    yield "mounts", reading(host.mounts, "set", _mount_members)
+    yield "addresses", reading(host.addresses, "set", _interface_members)
     yield "memory_available_kib", reading(host.memory_available_kib, "volatile", plain)
     # The kernel's log begins anew with every boot: only new lines are a difference.
     yield "oom_lines", reading(host.oom_lines, "set", present, only_new=True)
     yield "oom_kills", reading(host.oom_kills, "volatile", plain)
 
 
-def _mounts(mounts: Iterable[Mount]) -> Members:
+def _mount_members(mounts: Iterable[Mount]) -> Members:
     return {
         mount.target: f"{mount.fstype} of {_KERNEL_NAME.sub('a local disk', mount.source)}"
         + ("" if mount.answers else HANGS)
         for mount in mounts
-        if mount.fstype not in _PASSING_FSTYPE and not _PASSING_MOUNT.match(mount.target)
+        if mount.fstype not in _TRANSIENT_FSTYPE and not _TRANSIENT_MOUNT.match(mount.target)
     }
 
 
-def _interfaces(addresses: Mapping[str, Iterable[str]]) -> Members:
+def _interface_members(addresses: Mapping[str, Iterable[str]]) -> Members:
     """List each lasting interface's IPv4 addresses; IPv6 privacy addresses change on their own."""
     return {
-        name: _v4(items) for name, items in addresses.items() if not _PASSING_INTERFACE.match(name)
+        name: _join_ipv4_addresses(items)
+        for name, items in addresses.items()
+        if not _TRANSIENT_INTERFACE.match(name)
     }
 
 
-def _v4(addresses: Iterable[str]) -> str:
+def _join_ipv4_addresses(addresses: Iterable[str]) -> str:
     return ", ".join(sorted(item for item in addresses if ":" not in item)) or "none"
 
 
-def _guest(guest: GuestFacts) -> Iterator[tuple[str, Reading]]:
+def _guest_readings(guest: GuestFacts) -> Iterator[tuple[str, Reading]]:
     yield "node", reading(guest.node, "converging", plain)
     yield "status", reading(guest.status, "converging", plain)
     yield "onboot", reading(guest.onboot, "identity", plain)
-    yield "config", reading(guest.config, "identity", _config)
+    yield "config", reading(guest.config, "identity", _config_members)
     yield "booted", reading(guest.booted, "converging", plain)
-    yield "interfaces", reading(guest.interfaces, "converging", _macs)
+    yield "interfaces", reading(guest.interfaces, "converging", _address_members_by_mac)
 
 
-def _config(config: Mapping[str, str]) -> Members:
+def _config_members(config: Mapping[str, str]) -> Members:
     return {key: value for key, value in config.items() if key not in _VOLATILE_CONFIG}
 
 
-def _macs(interfaces: Mapping[str, Iterable[str]]) -> Members:
+def _address_members_by_mac(interfaces: Mapping[str, Iterable[str]]) -> Members:
     """List a guest's addresses by MAC, omitting interfaces that it creates for its containers.
 
     Those have locally administered MACs: Docker's bridge is 02:42:…, and a veth's is random. QEMU's
     52:54:00 is locally administered too, and is kept.
     """
     return {
-        mac.lower(): _v4(items)
+        mac.lower(): _join_ipv4_addresses(items)
         for mac, items in interfaces.items()
         if not _LOCAL_MAC.match(mac) or mac.startswith("52:54:00")
     }
 
 
-def _compose(project: ComposeFacts) -> Iterator[tuple[str, Reading]]:
-    yield "containers", reading(project.containers, "set", _services)
+def _compose_readings(project: ComposeFacts) -> Iterator[tuple[str, Reading]]:
+    yield "containers", reading(project.containers, "set", _container_members_by_service)
     yield "sentinel_sha256", reading(project.sentinel_sha256, "identity", plain)
 
 
-def _services(containers: Iterable[Container]) -> Members:
+def _container_members_by_service(containers: Iterable[Container]) -> Members:
     """Count containers by service, because their ids and names change with each deployment."""
     kinds = Counter(
         (item.service, f"{item.state}, {item.image}, restart {item.restart_policy or 'no'}")
@@ -361,22 +368,22 @@ def _services(containers: Iterable[Container]) -> Members:
     return {service: "; ".join(texts) for service, texts in found.items()}
 
 
-def _certificate(certificate: CertificateFacts) -> Iterator[tuple[str, Reading]]:
+def _certificate_readings(certificate: CertificateFacts) -> Iterator[tuple[str, Reading]]:
     yield "fingerprint_sha256", reading(certificate.fingerprint_sha256, "identity", plain)
     yield "addresses", reading(certificate.addresses, "identity", in_order)
     yield "verified", reading(certificate.verified, "identity", plain)
 
 
-def _dhcp(server: DhcpFacts) -> Iterator[tuple[str, Reading]]:
-    yield "declared", reading(server.declared, "set", _hosts)
-    yield "recorded", reading(server.recorded, "set", _hosts)
+def _dhcp_readings(server: DhcpFacts) -> Iterator[tuple[str, Reading]]:
+    yield "declared", reading(server.declared, "set", _host_entry_members)
+    yield "recorded", reading(server.recorded, "set", _host_entry_members)
     yield "leases", reading(server.leases, "volatile", plain)
     yield "ranges", reading(server.ranges, "set", lambda ranges: present(map(str, ranges)))
     yield "partners", reading(server.partners, "set", present)
     yield "lease_s", reading(server.lease_s, "volatile", plain)
 
 
-def _hosts(hosts: Iterable[HostEntry]) -> Members:
+def _host_entry_members(hosts: Iterable[HostEntry]) -> Members:
     """List the DHCP host entries by name, omitting deleted ones."""
     return {
         host.name: f"{host.mac} has {', '.join(host.addresses) or 'no address'}"
@@ -385,23 +392,23 @@ def _hosts(hosts: Iterable[HostEntry]) -> Members:
     }
 
 
-def _cluster(cluster: ClusterFacts) -> Iterator[tuple[str, Reading]]:
+def _cluster_readings(cluster: ClusterFacts) -> Iterator[tuple[str, Reading]]:
     yield "quorate", reading(cluster.quorate, "converging", plain)
     yield "online", reading(cluster.online, "converging", in_order)
     yield "votes", reading(cluster.votes, "converging", plain)
     yield "quorum", reading(cluster.quorum, "identity", plain)
 
 
-def _k3s(k3s: K3sFacts) -> Iterator[tuple[str, Reading]]:
+def _k3s_readings(k3s: K3sFacts) -> Iterator[tuple[str, Reading]]:
     yield "version", reading(k3s.version, "identity", plain)
-    yield "nodes", reading(k3s.nodes, "converging", _nodes)
+    yield "nodes", reading(k3s.nodes, "converging", _k3s_node_members)
     for name, server in k3s.servers.items():
         yield f"servers/{name}/failing", reading(server.failing, "converging", in_order)
         yield f"servers/{name}/carried", reading(server.carried, "identity", in_order)
         yield f"servers/{name}/verified", reading(server.verified, "identity", plain)
 
 
-def _nodes(nodes: Iterable[K3sNode]) -> Members:
+def _k3s_node_members(nodes: Iterable[K3sNode]) -> Members:
     return {
         node.name: f"{'ready' if node.ready else 'not ready'}, {', '.join(node.addresses)}"
         for node in nodes
@@ -460,7 +467,7 @@ def compare(
         # An undeclared guest that is off has no internal state to compare; being off is already a
         # difference.
         if (path in was and path in now) or not path.startswith(inner):
-            found += _of(path, was.get(path), now.get(path))
+            found += _compare_readings(path, was.get(path), now.get(path))
     expected = (
         *(f"hosts/{name}/boot_id" for name in rebooted),
         *(f"hosts/{name}/oom_lines/" for name in filled),
@@ -473,9 +480,9 @@ def compare(
     )
 
 
-def _of(path: str, was: Reading | None, now: Reading | None) -> Iterator[Difference]:
+def _compare_readings(path: str, was: Reading | None, now: Reading | None) -> Iterator[Difference]:
     known = was or now
-    if known is None or (_unread(was) and _unread(now)):
+    if known is None or (_is_unread(was) and _is_unread(now)):
         return
     old, new = was.members if was else None, now.members if now else None
     if old is None or new is None:
@@ -501,7 +508,7 @@ def _has_recovered(path: str, before: str, after: str) -> bool:
     )
 
 
-def _unread(reading: Reading | None) -> bool:
+def _is_unread(reading: Reading | None) -> bool:
     return reading is None or reading.members is None
 
 
@@ -517,7 +524,7 @@ def tolerated(
 
     def reason(difference: Difference) -> str | None:
         for item in in_force:
-            if not difference.unread and _covers(item, difference.path):
+            if not difference.unread and _tolerance_covers(item, difference.path):
                 return item.reason
         return None
 
@@ -526,16 +533,16 @@ def tolerated(
 
 def is_tolerated(path: str, tolerate: Iterable[Tolerance], today: date) -> bool:
     """Return whether a tolerance covers a path today."""
-    return any(today <= item.until and _covers(item, path) for item in tolerate)
+    return any(today <= item.until and _tolerance_covers(item, path) for item in tolerate)
 
 
 def expired(path: str, tolerate: Iterable[Tolerance], today: date) -> Tolerance | None:
     """Return an expired tolerance that covered a path, if there is one."""
-    gone = (item for item in tolerate if today > item.until and _covers(item, path))
+    gone = (item for item in tolerate if today > item.until and _tolerance_covers(item, path))
     return next(gone, None)
 
 
-def _covers(tolerance: Tolerance, path: str) -> bool:
+def _tolerance_covers(tolerance: Tolerance, path: str) -> bool:
     return fnmatchcase(path, tolerance.path) or fnmatchcase(path, f"{tolerance.path}/*")
 
 
@@ -560,11 +567,13 @@ def unread(inventory: Inventory, before: SiteFacts, after: SiteFacts) -> tuple[s
             for path, reading in readings.items()
             if reading.members is None and reading.klass != "volatile"
         )
-        found += (f"{path} {when}: not read" for path in _missing(inventory, facts))
+        found += (
+            f"{path} {when}: not read" for path in _paths_missing_from_facts(inventory, facts)
+        )
     return tuple(found)
 
 
-def _missing(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
+def _paths_missing_from_facts(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
     dns = inventory.dns
     asked = [f"{server}/{name}" for server in dns.servers for name in dns.names] if dns else []
     served = inventory.maas.guest if inventory.maas is not None else None

@@ -30,7 +30,7 @@ class Breaks(StrEnum):
 
 
 class Severity(StrEnum):
-    """How serious a finding is: ``critical`` blocks the operations it harms; ``warning`` does not."""
+    """How serious a finding is: ``critical`` blocks operations, and ``warning`` does not."""
 
     CRITICAL = "critical"
     WARNING = "warning"
@@ -86,7 +86,7 @@ class Finding(Record):
         return next((item for item in in_force if (item.check, item.target) == self.key), None)
 
     def is_touched_by(self, scope: frozenset[str] | None) -> bool:
-        """Return whether the finding concerns any name in ``scope``; ``None`` means the whole site."""
+        """Return whether the finding concerns a name in ``scope`` (``None``: the whole site)."""
         return scope is None or not scope.isdisjoint({self.target, *self.touches})
 
     def harms_act(self, act: Act | None) -> bool:
@@ -107,10 +107,10 @@ def each_once(found: Iterable[Finding]) -> tuple[Finding, ...]:
     kept: dict[tuple[str, str], list[Finding]] = {}
     for finding in sorted(found, key=lambda item: item.own is not None):
         kept.setdefault(finding.key, []).append(finding)
-    return tuple(item for same in kept.values() for item in _different(same))
+    return tuple(item for same in kept.values() for item in _distinct_findings(same))
 
 
-def _different(same: list[Finding]) -> Iterable[Finding]:
+def _distinct_findings(same: list[Finding]) -> Iterable[Finding]:
     wrong = {
         (item.verdict, item.problem, item.severity, item.harms, item.touches): item
         for item in reversed(same)
@@ -189,7 +189,7 @@ def decide(
     unread: list[Finding] = []
     elsewhere: list[Finding] = []
     holding: list[Finding] = []
-    for finding in sorted(findings, key=_urgency):
+    for finding in sorted(findings, key=_urgency_sort_key):
         acceptance = finding.accepted_by(inventory.accept, today)
         if finding.verdict is Verdict.PASS:
             holding.append(finding)
@@ -225,7 +225,7 @@ def decide(
 
 
 def in_part(decision: Decision) -> Decision:
-    """Downgrade GO to unproven: a subset of the checks can block an operation but not approve it."""
+    """Downgrade GO to unproven, since a subset of the checks cannot approve an operation."""
     if decision.verdict is not Verdict.PASS:
         return decision
     return decision.model_copy(update={"verdict": Verdict.UNPROVEN})
@@ -250,6 +250,6 @@ def expired(inventory: Inventory, today: date) -> tuple[Finding, ...]:
     )
 
 
-def _urgency(finding: Finding) -> tuple[bool, bool, str, str]:
+def _urgency_sort_key(finding: Finding) -> tuple[bool, bool, str, str]:
     critical = finding.severity is Severity.CRITICAL
     return not finding.blocks_boot, not critical, finding.check, finding.target

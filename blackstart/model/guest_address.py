@@ -59,12 +59,12 @@ def address_of(guest: Shown, reserved: Reserved) -> Known | Unknown:
 
     An IPv6 address is used only if there is no IPv4 address.
     """
-    found = _address_of(guest, reserved, 4)
-    other = _address_of(guest, reserved, 6) if isinstance(found, Unknown) else found
+    found = _address_of_ip_version(guest, reserved, 4)
+    other = _address_of_ip_version(guest, reserved, 6) if isinstance(found, Unknown) else found
     return other if isinstance(other, Known) else found
 
 
-def _address_of(guest: Shown, reserved: Reserved, version: int) -> Known | Unknown:
+def _address_of_ip_version(guest: Shown, reserved: Reserved, version: int) -> Known | Unknown:
     config = guest.facts.config
     if config.value is None:
         return Unknown(f"its configuration could not be read: {config.error}")
@@ -73,23 +73,25 @@ def _address_of(guest: Shown, reserved: Reserved, version: int) -> Known | Unkno
         return Unknown("it has no NIC")
     seen = guest.facts.interfaces.value or {}
     for mac in macs:
-        found = sorted(_usable(seen.get(mac, ()), version), key=int)
+        found = sorted(_usable_addresses(seen.get(mac, ()), version), key=int)
         if found:
-            return _seen(guest, mac, found, reserved.get(mac, ()))
+            return _choose_reported_address(guest, mac, found, reserved.get(mac, ()))
     for mac in macs:
         static = configured(guest.kind, config.value, mac, version)
-        for address in _usable([static.address or ""], version):
+        for address in _usable_addresses([static.address or ""], version):
             return Known(
                 str(address), mac, f"configured in {static.key}, but the guest did not report it"
             )
     for mac in macs:
-        given = list(_usable(reserved.get(mac, ()), version))
+        given = list(_usable_addresses(reserved.get(mac, ()), version))
         if len(given) == 1:
             return Known(str(given[0]), mac, "reserved by MAAS, but the guest did not report it")
-    return Unknown(_nowhere(guest))
+    return Unknown(_explain_missing_address(guest))
 
 
-def _seen(guest: Shown, mac: str, found: list[Ip], reserved: tuple[str, ...]) -> Known:
+def _choose_reported_address(
+    guest: Shown, mac: str, found: list[Ip], reserved: tuple[str, ...]
+) -> Known:
     """Choose among a guest's reported addresses: a configured or reserved one, else the lowest."""
     config = guest.facts.config.value or {}
     static = configured(guest.kind, config, mac, found[0].version).address
@@ -100,7 +102,7 @@ def _seen(guest: Shown, mac: str, found: list[Ip], reserved: tuple[str, ...]) ->
     return Known(str(chosen), mac, question if others else "")
 
 
-def _usable(texts: Iterable[str], version: int) -> Iterator[Ip]:
+def _usable_addresses(texts: Iterable[str], version: int) -> Iterator[Ip]:
     """Yield the addresses of one IP version that other machines can reach."""
     for text in texts:
         try:
@@ -112,7 +114,7 @@ def _usable(texts: Iterable[str], version: int) -> Iterator[Ip]:
             yield address
 
 
-def _nowhere(guest: Shown) -> str:
+def _explain_missing_address(guest: Shown) -> str:
     """Explain why no address was found for a guest."""
     facts = guest.facts
     if facts.status.value == "stopped":

@@ -43,7 +43,7 @@ def identity(inventory: Inventory, name: str) -> Identity:
 
 
 def if_without_agent(inventory: Inventory, guest: str) -> str:
-    """Return the hint to declare ``agent: false``, to append to a message; only for a QEMU guest."""
+    """Return the hint to declare ``agent: false``, to append to a message; only for QEMU."""
     if identity(inventory, guest).tool.kind != "qemu":
         return ""
     return f"; if no guest agent is installed there, write `agent: false` at guests.{guest}"
@@ -95,12 +95,14 @@ def realm(inventory: Inventory, node: str) -> str:
 
 def declared_guest(inventory: Inventory, node: str, *ids: GuestId) -> str | None:
     """Return the name of the declared guest that has one of these ids on a node."""
-    return next((name for name, own in _around(inventory, node) if own in ids), None)
+    return next(
+        (name for name, own in _guests_in_same_id_scope(inventory, node) if own in ids), None
+    )
 
 
 def name_of_killed(inventory: Inventory, node: str, killed: GuestId) -> str:
     """Return the name of a guest that a node's OOM killer ended, given its id in the kernel log."""
-    for name, own in _around(inventory, node):
+    for name, own in _guests_in_same_id_scope(inventory, node):
         if is_same(killed, own):
             return name
     return f"guest {killed}"
@@ -118,7 +120,7 @@ def is_same(killed: GuestId, own: GuestId) -> bool:
     return killed == plain.strip(".-")
 
 
-def _around(inventory: Inventory, node: str) -> Iterable[tuple[str, GuestId]]:
+def _guests_in_same_id_scope(inventory: Inventory, node: str) -> Iterable[tuple[str, GuestId]]:
     """Yield the name and id of each declared guest that can run on a node."""
     there = realm(inventory, node)
     for name, guest in inventory.guests.items():

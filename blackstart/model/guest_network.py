@@ -39,13 +39,13 @@ def configured(
     ip = "ip6" if version == 6 else "ip"
     for key, value in config.items():
         found = _CARD.fullmatch(key)
-        if found is None or mac not in map(str.lower, _properties(value).values()):
+        if found is None or mac not in map(str.lower, _parse_properties(value).values()):
             continue
         if kind == "lxc":
-            return _from(_properties(value).get(ip), key)
+            return _parse_ip_setting(_parse_properties(value).get(ip), key)
         cloud = f"ipconfig{found[1]}"
         if cloud in config:
-            return _from(_properties(config[cloud]).get(ip), cloud)
+            return _parse_ip_setting(_parse_properties(config[cloud]).get(ip), cloud)
         drives = version == 4 and any(
             "cloudinit" in text for name, text in config.items() if name != "name"
         )
@@ -65,7 +65,7 @@ def cards(config: Mapping[str, str]) -> tuple[str, ...]:
     found: dict[int, str] = {}
     for key, value in config.items():
         card = _CARD.fullmatch(key)
-        macs = [text.lower() for text in _properties(value).values() if _MAC.fullmatch(text)]
+        macs = [text.lower() for text in _parse_properties(value).values() if _MAC.fullmatch(text)]
         if card and macs:
             found[int(card[1])] = macs[0]
     return tuple(found[number] for number in sorted(found))
@@ -75,20 +75,20 @@ def bridged(config: Mapping[str, str]) -> dict[str, tuple[str, int | None]]:
     """Return the bridge and VLAN tag of each of a guest's NICs."""
     found = {}
     for key, value in sorted(config.items()):
-        parts = _properties(value)
+        parts = _parse_properties(value)
         if _CARD.fullmatch(key) and "bridge" in parts:
             tag = parts.get("tag", "")
             found[key] = (parts["bridge"], int(tag) if tag.isdigit() else None)
     return found
 
 
-def _properties(text: str) -> dict[str, str]:
+def _parse_properties(text: str) -> dict[str, str]:
     """Parse a property string such as ``virtio=BC:24:…,bridge=vmbr0``."""
     pairs = (part.partition("=") for part in text.split(","))
     return {key: value for key, _, value in pairs}
 
 
-def _from(ip: str | None, key: str) -> Configured:
+def _parse_ip_setting(ip: str | None, key: str) -> Configured:
     if ip == "dhcp":
         return Configured(mode="dhcp", key=key)
     if ip is None or family(ip) is None:  # manual, or auto (SLAAC)

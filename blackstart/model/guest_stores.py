@@ -48,7 +48,9 @@ def trouble(
     if declared is None:
         return StorageProblem.of("missing", f"storage {name} does not exist")
     state = next((store for store in states if store.name == name), None)
-    return _forbidden(item, node, declared) or _unusable(item, node, declared, state)
+    return _configuration_problem(item, node, declared) or _runtime_problem(
+        item, node, declared, state
+    )
 
 
 def is_inactive(
@@ -60,11 +62,13 @@ def is_inactive(
     """Return whether a volume's storage is configured correctly, but not active on the node."""
     declared = next((store for store in definitions if store.name == item.store), None)
     state = next((store for store in states if store.name == item.store), None)
-    allowed = declared is not None and _forbidden(item, node, declared) is None
+    allowed = declared is not None and _configuration_problem(item, node, declared) is None
     return allowed and (state is None or not state.active)
 
 
-def _forbidden(item: Opened, node: str, declared: StoreDefinition) -> StorageProblem | None:
+def _configuration_problem(
+    item: Opened, node: str, declared: StoreDefinition
+) -> StorageProblem | None:
     if declared.disabled:
         return StorageProblem.of("disabled", f"storage {declared.name} is disabled")
     if declared.nodes and node not in declared.nodes:
@@ -79,7 +83,7 @@ def _forbidden(item: Opened, node: str, declared: StoreDefinition) -> StoragePro
     return None
 
 
-def _unusable(
+def _runtime_problem(
     item: Opened, node: str, declared: StoreDefinition, state: StoreState | None
 ) -> StorageProblem | None:
     if state is None or not state.active:

@@ -122,21 +122,23 @@ def opened(config: Mapping[str, str]) -> Iterator[Opened]:
         if _DRIVE.fullmatch(key):
             parts = properties(config[key], "volume")
             name = parts.get("volume") or parts.get("file", "")
-            yield from _one(key, name, cdrom=parts.get("media") == "cdrom")
+            yield from _parse_volume_reference(key, name, cdrom=parts.get("media") == "cdrom")
         elif _DEVICE.fullmatch(key):
-            yield from _one(key, properties(config[key], "path").get("path", ""))
+            yield from _parse_volume_reference(key, properties(config[key], "path").get("path", ""))
         elif key == "rng0":
-            yield from _one(key, properties(config[key], "source").get("source", ""))
+            yield from _parse_volume_reference(
+                key, properties(config[key], "source").get("source", "")
+            )
         elif key == "lxc":
-            yield from _own_mounts(config[key])
+            yield from _required_lxc_mount_sources(config[key])
         elif key in ("hookscript", "vmstate"):
-            yield from _one(key, config[key])
+            yield from _parse_volume_reference(key, config[key])
         elif key == "cicustom":
             for part in properties(config[key]).values():
-                yield from _one(key, part)
+                yield from _parse_volume_reference(key, part)
 
 
-def _lxc_settings(text: str) -> list[tuple[str, str]]:
+def _parse_lxc_settings(text: str) -> list[tuple[str, str]]:
     """Parse a container's raw LXC settings, which the API gives as ``[[KEY, VALUE], ...]``."""
     try:
         return [(key, str(value)) for key, value in literal_eval(text)]
@@ -148,23 +150,23 @@ def dynamic_majors(config: Mapping[str, str]) -> list[str]:
     """Return the device rules whose major number the kernel may assign differently at each boot."""
     return [
         f"{key} {value}"
-        for key, value in _lxc_settings(config.get("lxc", "[]"))
+        for key, value in _parse_lxc_settings(config.get("lxc", "[]"))
         if re.fullmatch(r"lxc\.cgroup2?\.devices\.allow", key)
         and (rule := re.match(r"\s*([bc])\s+(\d+):", value))
         and any(int(rule[2]) in numbers for numbers in _DYNAMIC_MAJORS[rule[1]])
     ]
 
 
-def _own_mounts(text: str) -> Iterator[Opened]:
+def _required_lxc_mount_sources(text: str) -> Iterator[Opened]:
     """Yield the sources without which a container does not start (``lxc.mount.entry``)."""
-    for key, value in _lxc_settings(text):
+    for key, value in _parse_lxc_settings(text):
         source, _, _, options, *_ = (*value.split(), "", "", "", "")
         if key == _MOUNT_ENTRY and "optional" not in options.split(","):
             path = unescape(source)
-            yield from _one(key, path if re.match("/[^/]", path) else "")
+            yield from _parse_volume_reference(key, path if re.match("/[^/]", path) else "")
 
 
-def _one(key: str, name: str, *, cdrom: bool = False) -> Iterator[Opened]:
+def _parse_volume_reference(key: str, name: str, *, cdrom: bool = False) -> Iterator[Opened]:
     if name in ("", "none", "cdrom"):
         return
     if name.startswith("/"):

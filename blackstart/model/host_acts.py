@@ -35,7 +35,7 @@ def starts(acts: Iterable[BootAct], units: Iterable[Unit], name: str) -> bool:
 
 
 def named(acts: Iterable[BootAct], units: Iterable[Unit], program: str, *words: str) -> str:
-    """Return the boot script that runs ``program`` with any of these arguments; empty if none does."""
+    """Return the boot script that runs ``program`` with any of these arguments, or ""."""
     found = (
         act.file
         for act in at_boot(acts, units)

@@ -10,7 +10,7 @@ from blackstart.model.observed import Record
 
 
 def inspect_format(fields: Iterable[str]) -> str:
-    """Return a quoted ``docker inspect --format`` template that prints the fields as a JSON array."""
+    """Return a quoted ``docker inspect --format`` template that prints the fields as JSON."""
     return shlex.quote("[" + ",".join(f"{{{{json ({field})}}}}" for field in fields) + "]")
 
 

@@ -15,7 +15,7 @@ def unescape(text: str) -> str:
 
 
 class Mounted(Record):
-    """A line of ``/proc/self/mounts``, with octal escapes decoded; later mounts hide earlier ones."""
+    """A line of ``/proc/self/mounts``, with escapes decoded; later mounts hide earlier ones."""
 
     source: str
     target: str

@@ -22,7 +22,7 @@ _DOMAIN = re.compile(r"([A-Za-z_]|[0-9]+[A-Za-z._-])[A-Za-z0-9._-]{0,250}")
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.I)
 
 
-def _domain(text: str) -> str:
+def _validate_domain_id(text: str) -> str:
     if not _DOMAIN.fullmatch(text):
         raise ValueError(
             f"{text!r} is not a supported libvirt domain name; write its UUID (virsh domuuid)"
@@ -30,7 +30,7 @@ def _domain(text: str) -> str:
     return text.lower() if _UUID.fullmatch(text) else text
 
 
-DomainId = Annotated[str, AfterValidator(_domain)]
+DomainId = Annotated[str, AfterValidator(_validate_domain_id)]
 """A libvirt domain name or UUID that is shell-safe, and that virsh(1) cannot mistake for an option
 or for the number of a running domain.
 """

@@ -39,13 +39,13 @@ def is_instance_id(text: str) -> bool:
     return _ID.fullmatch(text) is not None and not text.isdigit()
 
 
-def _instance_id(text: str) -> str:
+def _validate_instance_id(text: str) -> str:
     if not is_instance_id(text):
         raise ValueError(f"{text!r} is not a valid Incus instance; write NAME or PROJECT_NAME")
     return text.removeprefix(f"{DEFAULT_PROJECT}_")
 
 
-InstanceId = Annotated[str, AfterValidator(_instance_id)]
+InstanceId = Annotated[str, AfterValidator(_validate_instance_id)]
 
 
 def split_id(guest: GuestId) -> tuple[str, str]:
@@ -61,7 +61,7 @@ def as_arguments(guest: GuestId) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Line:
+class _CommandTemplate:
     """A shell command template in which ``{id}`` expands to an instance's name and project."""
 
     text: str
@@ -75,48 +75,50 @@ _HAS_CARD = f"{_SHOW} {{id}} 2>/dev/null | grep -qi 'hwaddr: \"\\?{{mac}}'"
 _LIST = f"{INCUS_CLI} list --all-projects --format"
 
 
-def _tool(kind: Kind) -> GuestTool:
+def _build_incus_tool(kind: Kind) -> GuestTool:
     return GuestTool(
         name="incus",
         kind=kind,
         noun="instance",
-        start=_Line(f"{INCUS_CLI} start {{id}}"),
-        stop=_Line(f"{INCUS_CLI} stop --force {{id}}"),
+        start=_CommandTemplate(f"{INCUS_CLI} start {{id}}"),
+        stop=_CommandTemplate(f"{INCUS_CLI} stop --force {{id}}"),
         # A running instance may report itself as ready.
-        status=_Line(
+        status=_CommandTemplate(
             f"LC_ALL=C {INCUS_CLI} info {{id}} | sed -n 's/: READY$/: RUNNING/; /^Status: /p'"
         ),
         running="Status: RUNNING",
         stopped="Status: STOPPED",
-        has_card=_Line(_HAS_CARD),
-        card_is_known=_Line(f"{_LIST} json | grep -qi 'hwaddr\":\"{{mac}}'"),
+        has_card=_CommandTemplate(_HAS_CARD),
+        card_is_known=_CommandTemplate(f"{_LIST} json | grep -qi 'hwaddr\":\"{{mac}}'"),
         # Query again: Incus may still have been starting during the search for the MAC.
-        knows_cards=_Line(f'all=$({_LIST} json) && ! echo "$all" | grep -qi \'hwaddr":"{{mac}}\''),
-        console=_Line("incus console {id}"),
+        knows_cards=_CommandTemplate(
+            f'all=$({_LIST} json) && ! echo "$all" | grep -qi \'hwaddr":"{{mac}}\''
+        ),
+        console=_CommandTemplate("incus console {id}"),
         setting=(AUTOSTART, "false", "true"),
         agent="on Incus, incus-agent instead",
         make_persistent="make it persistent (incus config set NAME --property ephemeral=false)",
     )
 
 
-def _start_turn(guest: GuestId, config: Mapping[str, str]) -> StartTurn | None:
+def _start_order_position(guest: GuestId, config: Mapping[str, str]) -> StartTurn | None:
     """Return an instance's position in the start order: highest priority first, then by name."""
     settings = {key: config[key] for key in (PRIORITY, DELAY) if key in config}
     if not settings:
         return None
-    priority, delay_s = (_number(settings.get(key, "")) for key in (PRIORITY, DELAY))
+    priority, delay_s = (_parse_int_or_zero(settings.get(key, "")) for key in (PRIORITY, DELAY))
     written = ", ".join(f"{key}: {value}" for key, value in settings.items())
     return StartTurn((-priority, split_id(guest)[1]), float(max(delay_s, 0)), written)
 
 
-def _number(text: str) -> int:
+def _parse_int_or_zero(text: str) -> int:
     return int(text) if re.fullmatch(r"[+-]?[0-9]+", text) else 0
 
 
 INCUS = Hypervisor(
     api="incus",
     title="Incus",
-    tools=(_tool("lxc"), _tool("qemu")),
+    tools=(_build_incus_tool("lxc"), _build_incus_tool("qemu")),
     id_key="instance",
     numeric_name=("is a number, not an instance name", "add `instance:` with its name"),
     units=(DAEMON,),
@@ -166,7 +168,7 @@ done""",
             printf '%s\n' "$line"
         done
     fi""",
-    start_turn=_start_turn,
+    start_turn=_start_order_position,
     over_ssh=True,
 )
 

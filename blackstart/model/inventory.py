@@ -50,7 +50,7 @@ from blackstart.model.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 
 
 
 class Maas(Part):
-    """Access to the MAAS API (versions 3.5 to 3.7), to compare its reservations with the inventory."""
+    """Access to the MAAS API (3.5 to 3.7), to compare its reservations with the inventory."""
 
     url: str
     """The URL of MAAS, as ``https://ADDRESS[:PORT]/MAAS``."""
@@ -65,18 +65,18 @@ class Maas(Part):
     """The guest or node that MAAS runs on. Its DHCP server's files are read over ssh."""
 
 
-def _server(text: str) -> str:
+def _validate_k3s_server(text: str) -> str:
     """Validate a k3s server, given as an endpoint or as the name of a guest."""
     return endpoint(text) if ":" in text else hostname(text)
 
 
-def _any_server(servers: tuple[str, ...]) -> tuple[str, ...]:
+def _require_one_server(servers: tuple[str, ...]) -> tuple[str, ...]:
     if not servers:
         raise ValueError("a k3s cluster needs at least one server; write them as [k3s-1, k3s-2]")
     return servers
 
 
-Server = Annotated[str, AfterValidator(_server)]
+Server = Annotated[str, AfterValidator(_validate_k3s_server)]
 
 
 class DhcpServer(Part):
@@ -111,7 +111,7 @@ class K3s(Part):
     Give either ``token`` and ``ca``, or ``kubeconfig``.
     """
 
-    servers: Annotated[tuple[Server, ...], AfterValidator(_any_server)]
+    servers: Annotated[tuple[Server, ...], AfterValidator(_require_one_server)]
     """The servers, each as the name of a guest (port 6443 is used) or as ``ADDRESS:PORT``."""
     token: Reference | None = None
     """A reference to a bearer token that may list nodes."""
@@ -127,13 +127,13 @@ class K3s(Part):
 # --- When drills may run, and where notifications go.
 
 
-def _any_day(days: tuple[str, ...]) -> tuple[str, ...]:
+def _require_one_day(days: tuple[str, ...]) -> tuple[str, ...]:
     if not days:
         raise ValueError("a window needs at least one day; write them as [sat, sun]")
     return days
 
 
-def _for_the_collector(text: str) -> str:
+def _validate_metrics_path(text: str) -> str:
     if not text.startswith(("/", "~/")) or not text.endswith(".prom"):
         raise ValueError(
             "Prometheus reads only .prom files; write a path that begins with / or ~/ and ends "
@@ -142,7 +142,7 @@ def _for_the_collector(text: str) -> str:
     return text
 
 
-def _for_a_browser(text: str) -> str:
+def _validate_page_path(text: str) -> str:
     if not text.startswith(("/", "~/")) or not text.endswith(".html"):
         raise ValueError(
             "invalid path for the status page; write one that begins with / or ~/ and ends "
@@ -151,8 +151,8 @@ def _for_a_browser(text: str) -> str:
     return text
 
 
-PageFile = Annotated[str, AfterValidator(_for_a_browser)]
-MetricsFile = Annotated[str, AfterValidator(_for_the_collector)]
+PageFile = Annotated[str, AfterValidator(_validate_page_path)]
+MetricsFile = Annotated[str, AfterValidator(_validate_metrics_path)]
 DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 
 
@@ -161,7 +161,7 @@ class Window(Part):
 
     days: Annotated[
         tuple[Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"], ...],
-        AfterValidator(_any_day),
+        AfterValidator(_require_one_day),
     ]
     """The days on which the window opens."""
     opens: TimeOfDay
@@ -172,7 +172,7 @@ class Window(Part):
     """The time zone of these days and times, such as ``Europe/Berlin``."""
 
     def open_for_s(self, wall: float) -> float | None:
-        """Return the seconds until the window closes, at a Unix time; ``None`` while it is closed."""
+        """Return the seconds from a Unix time until the window closes; ``None`` if closed."""
         zone, now = ZoneInfo(self.timezone), datetime.fromtimestamp(wall, UTC)
         today = now.astimezone(zone).date()
         for day in (today - timedelta(days=1), today):
@@ -201,14 +201,14 @@ class Notify(Part):
 # --- Machines, services, and the inventory as a whole.
 
 
-def _kind_of_access(value: object) -> str:
+def _ssh_union_tag(value: object) -> str:
     return "[none]" if isinstance(value, str) else "[access]"
 
 
 # The tags are in brackets, like pydantic's own path elements that are not keys (``[key]``).
 Ssh = Annotated[
     Annotated[SshAccess, Tag("[access]")] | Annotated[Literal["none"], Tag("[none]")],
-    Discriminator(_kind_of_access),
+    Discriminator(_ssh_union_tag),
 ]
 """An ssh login, or ``none`` for a host that blackstart must not log in to."""
 
@@ -447,7 +447,7 @@ class Backups(Part):
 
 
 class Rehearse(Part):
-    """Limits for ``blackstart rehearse``, which restores copies of guests beside the running ones."""
+    """Limits for ``blackstart rehearse``, which restores copies of guests beside the originals."""
 
     share: Annotated[float, Field(ge=0.1, le=0.95)] = 0.8
     """The largest fraction of a host's memory, and of a storage, that may be in use while copies
@@ -527,7 +527,7 @@ class Tolerance(Part):
     """The last day on which it is tolerated."""
 
 
-def _in_words(text: str) -> str:
+def _require_nonblank_reason(text: str) -> str:
     if not text.strip():
         raise ValueError("the reason is empty; explain why you accept this finding")
     return text
@@ -540,7 +540,7 @@ class Acceptance(Part):
     """The name of the check, as the finding shows it."""
     target: str
     """The target, as the finding shows it."""
-    reason: Annotated[str, AfterValidator(_in_words)]
+    reason: Annotated[str, AfterValidator(_require_nonblank_reason)]
     """Why you accept the finding."""
     until: date
     """The last day on which it is accepted."""

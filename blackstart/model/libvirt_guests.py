@@ -82,7 +82,9 @@ LXC = Connection("lxc:///system", "lxc")
 CONNECTIONS: Mapping[LibvirtUri, Connection] = {it.uri: it for it in (QEMU, LXC)}
 
 
-def _virsh(connection: Connection, name: Literal["virsh", "virsh-lxc"], agent: str) -> GuestTool:
+def _build_virsh_tool(
+    connection: Connection, name: Literal["virsh", "virsh-lxc"], agent: str
+) -> GuestTool:
     virsh = connection.virsh
     domains = f"$({virsh} list --all --uuid)"
     return GuestTool(
@@ -114,7 +116,7 @@ def _virsh(connection: Connection, name: Literal["virsh", "virsh-lxc"], agent: s
     )
 
 
-def _libvirt(connection: Connection, tool: GuestTool) -> Hypervisor:
+def _build_libvirt_hypervisor(connection: Connection, tool: GuestTool) -> Hypervisor:
     virsh = connection.virsh
     return Hypervisor(
         api="libvirt",
@@ -156,5 +158,9 @@ done""",
     )
 
 
-LIBVIRT = _libvirt(QEMU, _virsh(QEMU, "virsh", "a channel `org.qemu.guest_agent.0`"))
-LIBVIRT_LXC = _libvirt(LXC, _virsh(LXC, "virsh-lxc", "in a container, systemd"))
+LIBVIRT = _build_libvirt_hypervisor(
+    QEMU, _build_virsh_tool(QEMU, "virsh", "a channel `org.qemu.guest_agent.0`")
+)
+LIBVIRT_LXC = _build_libvirt_hypervisor(
+    LXC, _build_virsh_tool(LXC, "virsh-lxc", "in a container, systemd")
+)

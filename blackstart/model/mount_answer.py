@@ -27,7 +27,7 @@ _STALE = ("Stale file handle", "Permission denied")
 
 
 class MountState(StrEnum):
-    """The result of probing a mount. ``FAILS`` is an I/O error, such as a ``soft`` mount returns."""
+    """The result of probing a mount. ``FAILS`` is an I/O error, as from a ``soft`` mount."""
 
     ANSWERS = "answers"
     HANGS = "hangs"
@@ -55,7 +55,7 @@ def question(path: str, bound_s: int) -> str:
 
 
 def open_in(directory: str) -> str:
-    """Return a shell command that blocks until files in a directory can be opened, then succeeds."""
+    """Return a shell command that waits until files in a directory can be opened."""
     return f'{{ true <"{directory}/{MISSING}"; }} 2>/dev/null || true'
 
 

@@ -110,10 +110,10 @@ def waits_by_itself(line: FstabLine) -> bool:
 
 def is_from_network(line: FstabLine) -> bool:
     """Return whether an fstab entry is a network mount, also in the form ``sshfs#USER@HOST:``."""
-    return is_network(_real_type(line))
+    return is_network(_effective_fstype(line))
 
 
-def _real_type(line: FstabLine) -> str:
+def _effective_fstype(line: FstabLine) -> str:
     """Return the type of an entry, which the source implies for ``fuse`` and ``auto``."""
     program, sign, _ = line.spec.partition("#")
     if line.fstype == "fuse" and sign:
@@ -146,19 +146,19 @@ def _is_typo(word: str, meant: str) -> bool:
 
 
 def is_remote(line: FstabLine) -> bool:
-    """Return whether an entry belongs to ``remote-fs.target``, whose failure does not stop a boot."""
+    """Return whether an entry is in ``remote-fs.target``, whose failure does not stop a boot."""
     return is_from_network(line) or "_netdev" in line.options
 
 
 def origin(line: FstabLine, lines: Iterable[FstabLine]) -> FstabLine:
-    """Follow a bind mount to the fstab entry that holds its data; return other entries unchanged."""
+    """Follow a bind mount to the fstab entry that holds its data; return others unchanged."""
     others = [item for item in lines if item.path != line.path]
     found = None if line.spec.startswith("/dev/") else below(line.spec, others)
     return line if found is None else origin(found, others)
 
 
 def below(path: str, lines: Iterable[FstabLine]) -> FstabLine | None:
-    """Return the fstab entry whose file system contains a path; ``None`` for the root file system."""
+    """Return the fstab entry whose file system contains a path; ``None`` for the root."""
     found = (it for it in lines if it.path != "/" and f"{path}/".startswith(f"{it.path}/"))
     return max(found, key=lambda item: len(item.path), default=None)
 
@@ -194,10 +194,10 @@ def is_required(line: FstabLine) -> bool:
 
 def is_optional(line: FstabLine) -> bool:
     """Return whether an entry has ``nofail``, which systemd also implies for NFS's ``bg``."""
-    return "nofail" in line.options or _in_background(line)
+    return "nofail" in line.options or _is_nfs_background_mount(line)
 
 
-def _in_background(line: FstabLine) -> bool:
+def _is_nfs_background_mount(line: FstabLine) -> bool:
     return line.fstype in NFS and "bg" in line.options
 
 
@@ -231,8 +231,12 @@ def is_bounded(line: FstabLine) -> bool:
     """
     return (
         on_demand(line)
-        or _in_background(line)
-        or any(_span_s(it.removeprefix(BOUND)) < inf for it in line.options if it.startswith(BOUND))
+        or _is_nfs_background_mount(line)
+        or any(
+            _parse_time_span(it.removeprefix(BOUND)) < inf
+            for it in line.options
+            if it.startswith(BOUND)
+        )
     )
 
 
@@ -249,10 +253,10 @@ def tries_s(line: FstabLine) -> float:
     retries = given.get("retry", "10000" if background else "2") if nfs else "0"
     bound = given.get("x-systemd.mount-timeout", "infinity" if nfs and background else "90")
     minutes = float(retries) if retries.isdigit() else 2.0
-    return min(minutes * 60, _span_s(bound))
+    return min(minutes * 60, _parse_time_span(bound))
 
 
-def _span_s(text: str) -> float:
+def _parse_time_span(text: str) -> float:
     """Parse a systemd time span such as ``1min 30s`` into seconds; infinity if 0 or invalid."""
     parts = _SPAN.findall(text)
     if "".join("".join(part) for part in parts) != text.replace(" ", "") or not parts:
@@ -267,18 +271,18 @@ def servers(line: FstabLine) -> tuple[str, ...]:
     if line.fstype in ("cifs", "smb3") and (address := given.get("ip") or given.get("addr")):
         return (address,)
     if line.fstype in ("ceph", "fuse.ceph") and (monitors := given.get("mon_addr")):
-        return _servers(f"{monitors}:/", line.fstype)
-    return _servers(line.spec, _real_type(line))
+        return _parse_servers(f"{monitors}:/", line.fstype)
+    return _parse_servers(line.spec, _effective_fstype(line))
 
 
-def _servers(source: str, fstype: str) -> tuple[str, ...]:
+def _parse_servers(source: str, fstype: str) -> tuple[str, ...]:
     if fstype in ("ceph", "fuse.ceph"):
         monitors = source.rpartition(":/")[0]
         return tuple(_without_port(part) for part in re.split("[,/]", monitors) if part)
     if fstype.endswith("glusterfs"):
         named = source.rpartition(":/")[0] or source.partition(":")[0]
         return tuple(part for part in named.split(",") if part)
-    found = _server(source, fstype)
+    found = _parse_single_server(source, fstype)
     return (found,) if found else ()
 
 
@@ -286,10 +290,10 @@ def server_in(source: str, fstype: str) -> str:
     """Return the first server in a mount's source; empty for a local file system."""
     if fstype == "fuse" and _URL.match(source):  # davfs2, once it is mounted
         fstype = "davfs"
-    return next(iter(_servers(source, fstype)), "") if is_network(fstype) else ""
+    return next(iter(_parse_servers(source, fstype)), "") if is_network(fstype) else ""
 
 
-def _server(source: str, fstype: str) -> str:
+def _parse_single_server(source: str, fstype: str) -> str:
     if fstype.removeprefix("fuse.") in _NAMELESS:
         return ""
     if fstype == "lustre":  # ADDRESS@NETWORK:/NAME
@@ -319,7 +323,7 @@ def is_kernel_name(spec: str) -> bool:
 
 
 def is_alone(spec: str, devices: Iterable[BlockDevice]) -> bool:
-    """Return whether a device is on the only disk of its kind (/dev/vda1), so its name is stable."""
+    """Return whether a device has a stable name, being on the only disk of its kind (/dev/vda)."""
     kind = _LASTS_ALONE.match(spec)
     found = {it.path.replace("/mapper/", "/dm-") for it in devices if it.kind != "part"}
     return kind is not None and sum(path.startswith(kind[0]) for path in found) == 1
@@ -342,7 +346,7 @@ def is_numbered_device(path: str) -> bool:
 
 
 def is_numbered_array(spec: str) -> bool:
-    """Return whether a source names a RAID array by number (/dev/md0), which needs ``mdadm.conf``."""
+    """Return whether a source names a RAID array by its number, like /dev/md0."""
     return _ARRAY_NUMBER.match(spec) is not None
 
 
@@ -361,7 +365,9 @@ def device(spec: str, facts: HostBootFacts) -> BlockDevice | None:
     devices = facts.devices.value or ()
     tag, _, wanted = spec.partition("=")
     if tag in _TAGS:
-        found = (item for item in devices if _tag(item, tag).lower() == wanted.lower() != "")
+        found = (
+            item for item in devices if _device_tag_value(item, tag).lower() == wanted.lower() != ""
+        )
         return next(found, None)
     links = facts.links.value or {}
     # Both names of a logical volume are links: /dev/VG/LV and /dev/mapper/VG-LV.
@@ -369,12 +375,12 @@ def device(spec: str, facts: HostBootFacts) -> BlockDevice | None:
     return next((item for item in devices if links.get(item.path, item.path) == real), None)
 
 
-def _tag(item: BlockDevice, tag: str) -> str:
+def _device_tag_value(item: BlockDevice, tag: str) -> str:
     return str(getattr(item, _TAGS[tag]))
 
 
 def same_type(declared: str, real: str) -> bool:
-    """Return whether a file system of type ``real`` mounts when fstab declares it as ``declared``."""
+    """Return whether a file system of type ``real`` mounts with the fstab type ``declared``."""
     return any(
         kind in ("auto", real) or real in _SAME.get(kind, ()) for kind in declared.split(",")
     )
@@ -401,7 +407,7 @@ def holding(mounts: Iterable[Mount], path: str) -> Mount | None:
     return max(reversed(found), key=lambda item: len(item.target), default=None)
 
 
-def _mounted_with_the_root(item: Mounted, mounted: Iterable[Mounted]) -> bool:
+def _is_mounted_with_root(item: Mounted, mounted: Iterable[Mounted]) -> bool:
     """Return whether the initrd or init mounts this together with the root file system.
 
     That covers /usr, the layers of an overlay, the disk behind an ostree root, and the NixOS store.
@@ -424,7 +430,7 @@ def _mounted_with_the_root(item: Mounted, mounted: Iterable[Mounted]) -> bool:
 
 def mounted_by_others(item: Mounted, mounted: Iterable[Mounted]) -> bool:
     """Return whether the initrd, autofs, a container engine or a login recreates this mount."""
-    if _mounted_with_the_root(item, mounted):
+    if _is_mounted_with_root(item, mounted):
         return True
     if item.source.startswith(_HOMES) and item.target.startswith("/home/"):
         return True

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 
 
-def _prefixes(*words: str) -> str:
+def _abbreviated(*words: str) -> str:
     """Return a pattern for the words and their abbreviations, as iproute2 and nmcli accept them."""
     prefixes = {word[:end] for word in words for end in range(1, len(word) + 1)}
     return f"({'|'.join(sorted(prefixes))})"
@@ -31,15 +31,15 @@ _STOP = r"(stop|condstop|(try-|cond|force-|reload-or-)*(restart|reload)|kill|fre
 _OPTIONS = r"(-\S+\s([^-\s;&|]+\s)?)*"
 """Options before a subcommand, each with at most one value."""
 _ARGUMENTS = r"([^\s;&|]+\s)*"
-_EDIT = _prefixes("add", "append", "change", "delete", "replace")
+_EDIT = _abbreviated("add", "append", "change", "delete", "replace")
 _COMMANDS = (
-    rf"ip \s {_OPTIONS} {_prefixes('link')} \s ({_EDIT}|{_prefixes('set')})",
-    rf"ip \s {_OPTIONS} {_prefixes('address', 'route', 'rule', 'nexthop')} \s"
-    rf" ({_EDIT}|{_prefixes('flush', 'prepend')})",
-    rf"ip \s {_OPTIONS} {_prefixes('neighbor', 'neighbour')} \s {_EDIT}",
-    rf"bridge \s {_OPTIONS} {_prefixes('link')} \s {_prefixes('set')}",
-    rf"bridge \s {_OPTIONS} {_prefixes('vlan', 'fdb')} \s ({_EDIT}|set?)",
-    rf"tc \s {_OPTIONS} {_prefixes('qdisc', 'class', 'filter')} \s {_EDIT}",
+    rf"ip \s {_OPTIONS} {_abbreviated('link')} \s ({_EDIT}|{_abbreviated('set')})",
+    rf"ip \s {_OPTIONS} {_abbreviated('address', 'route', 'rule', 'nexthop')} \s"
+    rf" ({_EDIT}|{_abbreviated('flush', 'prepend')})",
+    rf"ip \s {_OPTIONS} {_abbreviated('neighbor', 'neighbour')} \s {_EDIT}",
+    rf"bridge \s {_OPTIONS} {_abbreviated('link')} \s {_abbreviated('set')}",
+    rf"bridge \s {_OPTIONS} {_abbreviated('vlan', 'fdb')} \s ({_EDIT}|set?)",
+    rf"tc \s {_OPTIONS} {_abbreviated('qdisc', 'class', 'filter')} \s {_EDIT}",
     rf"(ip|tc|bridge) \s {_OPTIONS} --?(b|batch)",
     rf"ifconfig \s {_OPTIONS} [^-\s;&|]\S* \s (up|down|mtu|hw|inet6?|add|del|netmask|-arp|\d\S*)",
     rf"route \s {_OPTIONS} (add|del|delete)",
@@ -50,11 +50,12 @@ _COMMANDS = (
     rf"ovs-(vsctl|ofctl) \s {_OPTIONS} (add|del|set|clear|remove|mod)[\w-]*",
     r"ifup | ifdown | ifreload | ifenslave",
     rf"netplan \s {_OPTIONS} (apply|try)",
-    rf"nmcli \s {_OPTIONS} {_prefixes('connection')} \s"
-    rf" ({_prefixes('up', 'down', 'modify', 'delete', 'reload', 'add')}|load)",
-    rf"nmcli \s {_OPTIONS} {_prefixes('device')} \s"
-    rf" ({_prefixes('connect', 'disconnect', 'reapply', 'modify', 'delete', 'down', 'up')}|set)",
-    rf"nmcli \s {_OPTIONS} {_prefixes('networking', 'radio')} \s (\w+\s)? off",
+    rf"nmcli \s {_OPTIONS} {_abbreviated('connection')} \s"
+    rf" ({_abbreviated('up', 'down', 'modify', 'delete', 'reload', 'add')}|load)",
+    rf"nmcli \s {_OPTIONS} {_abbreviated('device')} \s"
+    rf" ({_abbreviated('connect', 'disconnect', 'reapply', 'modify', 'delete', 'down', 'up')}"
+    "|set)",
+    rf"nmcli \s {_OPTIONS} {_abbreviated('networking', 'radio')} \s (\w+\s)? off",
     rf"networkctl \s {_OPTIONS} (up|down|reload|reconfigure|renew|delete)",
     r"(wg-quick|tailscale) \s down | rfkill \s block | iw \s (dev\s)? \S+ \s (disconnect|del)",
     rf"systemctl \s {_OPTIONS} {_STOP} \s {_ARGUMENTS} {_UNIT}",

@@ -61,7 +61,7 @@ def missing_because(seen: Observed[Any]) -> Observed[Any]:
 
 
 def unread(kind: type[R], source: str, why: str | Exception) -> R:
-    """Return a record of the given type in which every fact is unknown, with this source and error."""
+    """Return a record of the given type whose facts are all unknown, with this source and error."""
     return kind(**dict.fromkeys(kind.model_fields, lost(source, why)))
 
 

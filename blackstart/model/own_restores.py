@@ -10,13 +10,13 @@ from blackstart.model.parts import Hostname, Part, Path, ShellLine
 from blackstart.model.quantities import Budget, Duration
 
 
-def _file(text: str) -> str:
+def _validate_file_path(text: str) -> str:
     if not re.fullmatch(r"/[^\x00-\x1f\x7f]{1,400}", text):
         raise ValueError(f"{text!r} is not an absolute path; write it as /srv/photos/.sentinel")
     return text
 
 
-File = Annotated[str, AfterValidator(_file)]
+File = Annotated[str, AfterValidator(_validate_file_path)]
 
 
 class OwnRestore(Part):
@@ -46,7 +46,7 @@ class OwnRestore(Part):
     """The time allowed for the whole restore."""
 
     @model_validator(mode="after")
-    def _proves_something(self) -> "OwnRestore":
+    def _require_sentinel_or_proof(self) -> "OwnRestore":
         if self.sentinel is None and self.proof is None:
             raise ValueError(
                 "the restore has nothing to verify it; add `sentinel: /FILE`, a file that must "

@@ -17,12 +17,12 @@ def at_pace(inventory: Inventory, slowness: float) -> Inventory:
 
     ``hold``, for which a recovered target must stay up, is not a timeout and is not changed.
     """
-    return inventory if slowness == 1.0 else _slower(inventory, slowness)
+    return inventory if slowness == 1.0 else _scale_timeouts(inventory, slowness)
 
 
-def _slower(value: T, slowness: float) -> T:
+def _scale_timeouts(value: T, slowness: float) -> T:
     if isinstance(value, dict):
-        return type(value)((key, _slower(item, slowness)) for key, item in value.items())
+        return type(value)((key, _scale_timeouts(item, slowness)) for key, item in value.items())
     if not isinstance(value, Part):
         return value
     changed: dict[str, object] = {}
@@ -33,5 +33,5 @@ def _slower(value: T, slowness: float) -> T:
         elif name == "rate_hz":
             changed[name] = item / slowness
         else:
-            changed[name] = _slower(item, slowness)
+            changed[name] = _scale_timeouts(item, slowness)
     return value.model_copy(update=changed)

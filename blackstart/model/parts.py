@@ -36,23 +36,23 @@ _FINGERPRINT = re.compile(r"^[0-9a-f]{64}$")
 _FQDN = re.compile(r"^([a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9])?\.)+[a-z0-9-]{2,63}$")
 
 
-def _mac(text: str) -> str:
+def _validate_mac(text: str) -> str:
     if not _MAC.fullmatch(text.lower()):
         raise ValueError(f"{text!r} is not a MAC address; write it as bc:24:11:0a:0b:0c")
     return text.lower()
 
 
-def _reference(text: str) -> str:
+def _validate_secret_reference(text: str) -> str:
     if not _REFERENCE.fullmatch(text):
         raise ValueError(
-            _misspelt(text)
+            _explain_invalid_reference(text)
             or "an inventory may only refer to a secret, not contain it; "
             "write env:NAME, file:/path or rack:NAME"
         )
     return text
 
 
-def _misspelt(text: str) -> str:
+def _explain_invalid_reference(text: str) -> str:
     """Explain what is wrong with a ``file:`` or ``env:`` reference, without quoting a secret."""
     if text.startswith("file:"):
         return "file: needs an absolute path; write file:/path or file:~/path"
@@ -61,12 +61,13 @@ def _misspelt(text: str) -> str:
     return ""
 
 
-def _file_reference(text: str) -> str:
+def _validate_file_reference(text: str) -> str:
     if _REFERENCE.fullmatch(text) and text.startswith("env:"):
         raise ValueError(f"this key needs a file, but {text!r} is a variable; write file:/path")
     if not _REFERENCE.fullmatch(text):
         raise ValueError(
-            _misspelt(text) or "this key needs a file; write file:/path or file:~/path"
+            _explain_invalid_reference(text)
+            or "this key needs a file; write file:/path or file:~/path"
         )
     return text
 
@@ -80,13 +81,13 @@ def hostname(text: str) -> str:
     return text
 
 
-def _path(text: str) -> str:
+def _validate_path(text: str) -> str:
     if not _PATH.fullmatch(text):
-        raise ValueError(f"{text!r} {_path_problem(text)}")
+        raise ValueError(f"{text!r} {_explain_invalid_path(text)}")
     return text
 
 
-def _path_problem(text: str) -> str:
+def _explain_invalid_path(text: str) -> str:
     """Explain why a path is invalid, and how to correct it."""
     if not text.startswith("/"):
         return "is not an absolute path; write it as /mnt/nas, without spaces"
@@ -104,7 +105,7 @@ def _path_problem(text: str) -> str:
     )
 
 
-def _fqdn(text: str) -> str:
+def _validate_fqdn(text: str) -> str:
     if not _FQDN.fullmatch(text.rstrip(".").lower()):
         raise ValueError(
             f"{text!r} is not a fully qualified DNS name; write it as host.example.net"
@@ -112,13 +113,13 @@ def _fqdn(text: str) -> str:
     return text.rstrip(".").lower()
 
 
-def _domain(text: str) -> str:
+def _validate_domain(text: str) -> str:
     """Validate a DNS domain. A single label is allowed, because many routers use ``lan``."""
     plain = text.rstrip(".").lower()
-    return plain if _HOSTNAME.fullmatch(plain) else _fqdn(text)
+    return plain if _HOSTNAME.fullmatch(plain) else _validate_fqdn(text)
 
 
-def _label(text: str) -> str:
+def _validate_label(text: str) -> str:
     if not _LABEL.fullmatch(text):
         raise ValueError(
             f"{text!r} is not a valid name; use letters, digits, dots, hyphens, underscores"
@@ -131,7 +132,7 @@ def endpoint(text: str) -> str:
     try:
         host, port = endpoint_parts(text if _ENDPOINT.fullmatch(text) else "")
         # Checking the octets' range is not enough: the C library reads a leading zero as octal.
-        address = _of_one_machine(ip_address(host))
+        address = _require_host_address(ip_address(host))
     except ValueError:
         port = 0
     if not 1 <= port <= 65535:
@@ -143,14 +144,14 @@ class NoAddress(ValueError):
     """Raised for text that is neither an IPv4 nor an IPv6 address."""
 
 
-def _ip(value: object) -> Ip:
+def _parse_ip(value: object) -> Ip:
     try:
         return ip_address(value)  # type: ignore[arg-type]
     except ValueError:
         raise NoAddress(str(value)) from None
 
 
-def _of_one_machine(address: Ip) -> Ip:
+def _require_host_address(address: Ip) -> Ip:
     """Reject addresses that cannot identify one host: unspecified, multicast or reserved ones.
 
     Link-local IPv6 addresses are rejected too, because they mean another machine on each link.
@@ -163,12 +164,12 @@ def _of_one_machine(address: Ip) -> Ip:
     return address
 
 
-def _v4_of_one_machine(address: IPv4Address) -> IPv4Address:
-    _of_one_machine(address)
+def _require_ipv4_host_address(address: IPv4Address) -> IPv4Address:
+    _require_host_address(address)
     return address
 
 
-def _interface(text: str) -> str:
+def _validate_interface_name(text: str) -> str:
     if not _INTERFACE.fullmatch(text):
         raise ValueError(
             f"{text!r} is not a network interface; write it as `ip link` shows it: eno1"
@@ -176,14 +177,14 @@ def _interface(text: str) -> str:
     return text
 
 
-def _time_of_day(value: object) -> time:
+def _parse_time_of_day(value: object) -> time:
     match = _TIME.fullmatch(value) if isinstance(value, str) else None
     if match is None:
         raise ValueError(f"{value!r} is not a time of day; write it in quotes as '02:30'")
     return time(int(match[1]), int(match[2]))
 
 
-def _zone(text: str) -> str:
+def _validate_time_zone(text: str) -> str:
     try:
         ZoneInfo(text)
     except (ZoneInfoNotFoundError, ValueError, OSError):  # `Europe` is a directory
@@ -206,33 +207,35 @@ def fingerprint(text: str) -> str:
     return plain
 
 
-Mac = Annotated[str, AfterValidator(_mac)]
-Reference = Annotated[str, AfterValidator(_reference)]
-FileReference = Annotated[str, AfterValidator(_file_reference)]
+Mac = Annotated[str, AfterValidator(_validate_mac)]
+Reference = Annotated[str, AfterValidator(_validate_secret_reference)]
+FileReference = Annotated[str, AfterValidator(_validate_file_reference)]
 # Only text is an address in a file; pydantic's union of both types would report two errors.
 AnyAddress = Annotated[
     Ip,
     GetPydanticSchema(
         lambda _source, _handler: core_schema.json_or_python_schema(
-            json_schema=core_schema.no_info_after_validator_function(_ip, core_schema.str_schema()),
-            python_schema=core_schema.no_info_plain_validator_function(_ip),
+            json_schema=core_schema.no_info_after_validator_function(
+                _parse_ip, core_schema.str_schema()
+            ),
+            python_schema=core_schema.no_info_plain_validator_function(_parse_ip),
             serialization=core_schema.plain_serializer_function_ser_schema(str, when_used="json"),
         )
     ),
     WithJsonSchema({"type": "string", "format": "ip"}),
 ]
-Address = Annotated[AnyAddress, AfterValidator(_of_one_machine)]
-AddressV4 = Annotated[IPv4Address, AfterValidator(_v4_of_one_machine)]
+Address = Annotated[AnyAddress, AfterValidator(_require_host_address)]
+AddressV4 = Annotated[IPv4Address, AfterValidator(_require_ipv4_host_address)]
 Hostname = Annotated[str, AfterValidator(hostname)]
-Fqdn = Annotated[str, AfterValidator(_fqdn)]
-Domain = Annotated[str, AfterValidator(_domain)]
-Label = Annotated[str, AfterValidator(_label)]
+Fqdn = Annotated[str, AfterValidator(_validate_fqdn)]
+Domain = Annotated[str, AfterValidator(_validate_domain)]
+Label = Annotated[str, AfterValidator(_validate_label)]
 Endpoint = Annotated[str, AfterValidator(endpoint)]
-Interface = Annotated[str, AfterValidator(_interface)]
+Interface = Annotated[str, AfterValidator(_validate_interface_name)]
 Fingerprint = Annotated[str, AfterValidator(fingerprint)]
-Path = Annotated[str, AfterValidator(_path)]
-TimeOfDay = Annotated[time, BeforeValidator(_time_of_day, json_schema_input_type=str)]
-Zone = Annotated[str, AfterValidator(_zone)]
+Path = Annotated[str, AfterValidator(_validate_path)]
+TimeOfDay = Annotated[time, BeforeValidator(_parse_time_of_day, json_schema_input_type=str)]
+Zone = Annotated[str, AfterValidator(_validate_time_zone)]
 Port = Annotated[int, Field(ge=1, le=65535)]
 
 

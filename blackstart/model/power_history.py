@@ -32,7 +32,7 @@ class PowerStep(Record):
     once_dark: bool = False
 
     @model_validator(mode="after")
-    def _waits_for_one_thing(self) -> Self:
+    def _reject_two_wait_conditions(self) -> Self:
         if self.while_stopping is not None and self.once_dark:
             raise ValueError("a step cannot have both while_stopping and once_dark; remove one")
         return self
@@ -109,7 +109,7 @@ class Change(Record):
 
 
 class Edit(Record):
-    """One setting that a fix changes in the power setup; ``blackstart.power.remedies`` applies it."""
+    """One setting that a fix changes in the power setup; see ``blackstart.power.remedies``."""
 
     part: Literal["supply", "machine", "monitor", "network"]
     name: str

@@ -37,7 +37,7 @@ class StoreDefinition(Record):
 
     @property
     def is_opened_by_starts(self) -> bool:
-        """Whether the storage can hold what a guest needs to start, not only backups and templates."""
+        """Whether the storage can hold what guests start from, not only backups and templates."""
         return not self.content or not _OPENED.isdisjoint(self.content)
 
 
@@ -78,7 +78,7 @@ class Volume(Record):
 
 
 class NodeMemory(Record):
-    """A node's memory; ``merged`` is what KSM saves now, which a boot needs until it merges again."""
+    """A node's memory; ``merged`` is what KSM saves now, and has to merge again after a boot."""
 
     total: int
     used: int

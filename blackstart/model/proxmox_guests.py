@@ -14,7 +14,7 @@ _NODES = f"{_PVE}/nodes"
 """The directory with every guest's configuration; it is empty while pmxcfs is down."""
 
 
-def _tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestTool:
+def _build_proxmox_tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestTool:
     return GuestTool(
         name=name,
         kind=kind,
@@ -36,8 +36,8 @@ def _tool(name: Literal["qm", "pct"], kind: Kind, directory: str) -> GuestTool:
     )
 
 
-def _start_turn(vmid: GuestId, config: Mapping[str, str]) -> StartTurn:
-    """Parse ``startup: order=1,up=30`` or ``startup: 1`` into a start position; vmid breaks ties."""
+def _start_order_position(vmid: GuestId, config: Mapping[str, str]) -> StartTurn:
+    """Parse a setting such as ``startup: order=1,up=30`` into a position; vmid breaks ties."""
     setting, order, delay_s = config.get("startup", ""), LAST, 0.0
     for word in setting.split(","):
         key, equals, given = word.strip().partition("=")
@@ -57,8 +57,8 @@ PROXMOX = Hypervisor(
     id_key="vmid",
     units=("corosync.service", "pve-cluster.service"),
     tools=(
-        _tool("qm", "qemu", "qemu-server"),
-        _tool("pct", "lxc", "lxc"),
+        _build_proxmox_tool("qm", "qemu", "qemu-server"),
+        _build_proxmox_tool("pct", "lxc", "lxc"),
     ),
     # A virtual machine without a name is listed as "VM 100", so its state is counted from the
     # right. The current configuration ends where that of the first snapshot begins.
@@ -87,6 +87,6 @@ done""",
         echo "== $file"; cat "$file" || exit 1
     done""",
     clustered=True,
-    start_turn=_start_turn,
+    start_turn=_start_order_position,
     numbered=True,
 )

@@ -44,12 +44,12 @@ def define(*more: str) -> str:
 
 def assign(path: str, holders: Iterable[str]) -> str:
     """Return the command that grants the role on a path to the given users and tokens."""
-    return f"pveum acl modify {shlex.quote(path)} {_to(holders)} --roles {ROLE}"
+    return f"pveum acl modify {shlex.quote(path)} {_holder_options(holders)} --roles {ROLE}"
 
 
 def unbar(path: str, holders: Iterable[str]) -> str:
     """Return the command that removes the role ``NoAccess``, which overrides all other roles."""
-    return f"pveum acl delete {shlex.quote(path)} {_to(holders)} --roles {NO_ACCESS}"
+    return f"pveum acl delete {shlex.quote(path)} {_holder_options(holders)} --roles {NO_ACCESS}"
 
 
 def with_user(who: str) -> tuple[str, ...]:
@@ -58,7 +58,7 @@ def with_user(who: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys((f"{user}@{realm.partition('!')[0]}", who)))
 
 
-def _to(holders: Iterable[str]) -> str:
+def _holder_options(holders: Iterable[str]) -> str:
     return " ".join(
         f"--{'users' if with_user(it) == (it,) else 'tokens'} {shlex.quote(it)}" for it in holders
     )

@@ -50,7 +50,7 @@ def whole_duration(seconds: float) -> str:
 
 
 def within(least: str, most: str) -> BeforeValidator:
-    """Return a validator that parses a duration and requires it to be from ``least`` to ``most``."""
+    """Return a validator that parses a duration between ``least`` and ``most``, inclusive."""
     shortest_s, longest_s = parse_duration(least), parse_duration(most)
 
     def read(text: object) -> float:

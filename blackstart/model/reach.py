@@ -39,5 +39,5 @@ _VERDICTS = {
 
 
 def verdict_of(things: Iterable[Reach]) -> Verdict:
-    """Return fail if any login is wrong; unproven if anything is unreachable or nothing was tried."""
+    """Return fail if a login is wrong; unproven if anything is unreachable, or there are none."""
     return worst(_VERDICTS[item.state] for item in things if item.state in _VERDICTS)

@@ -39,7 +39,7 @@ class ConfigurationCopy(Record):
 
 
 class HostFiles(Record):
-    """Whether each of some paths exists on a host, and the minimum size of its ZFS cache in bytes."""
+    """Which of some paths exist on a host, and the minimum size of its ZFS cache in bytes."""
 
     there: dict[str, bool]
     arc_least: int

@@ -54,16 +54,20 @@ def groups(inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None) 
     for name, promise in inventory.never_down.items():
         behind = [guest_behind(inventory, subject) for subject in promise.any_of]
         alike[f"never-down/{name}"] = behind
-    found = {name: Group(members=_guests(each)) for name, each in alike.items() if None not in each}
+    found = {
+        name: Group(members=_sorted_guest_names(each))
+        for name, each in alike.items()
+        if None not in each
+    }
     found = {name: group for name, group in found.items() if len(group.members) > 1}
-    members = _guests(inventory.k3s.servers if inventory.k3s else ())
+    members = _sorted_guest_names(inventory.k3s.servers if inventory.k3s else ())
     if len(members) > 1:
-        voters = members if etcd is None or etcd.value is None else _guests(etcd.value)
+        voters = members if etcd is None or etcd.value is None else _sorted_guest_names(etcd.value)
         found["k3s"] = Group(members=voters or members, needed=len(voters) // 2 + 1)
     return found
 
 
-def _guests(names: Iterable[str | None]) -> tuple[str, ...]:
+def _sorted_guest_names(names: Iterable[str | None]) -> tuple[str, ...]:
     return tuple(sorted({name for name in names if name is not None}))
 
 

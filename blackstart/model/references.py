@@ -24,7 +24,7 @@ from blackstart.model.guest_tools import HYPERVISORS, Hypervisor, hypervisor
 from blackstart.model.out_of_band import IPMI_PORT
 
 
-def _dangling_nodes(document: Document) -> Iterator[Problem]:
+def _check_guest_nodes_exist(document: Document) -> Iterator[Problem]:
     nodes = section(document, "nodes")
     for name, guest in entries(document, "guests"):
         node = text(guest, "node")
@@ -49,7 +49,7 @@ _NAMING_A_GUEST: tuple[tuple[str, ...], ...] = (
 )
 
 
-def _dangling_guests(document: Document) -> Iterator[Problem]:
+def _check_referenced_guests_exist(document: Document) -> Iterator[Problem]:
     guests = section(document, "guests")
     machines = [*guests, *section(document, "nodes")]
     for place in _NAMING_A_GUEST:
@@ -65,12 +65,12 @@ def _dangling_guests(document: Document) -> Iterator[Problem]:
         yield Problem(("maas", "guest"), what, did_you_mean(guest, machines))
 
 
-def _taken(
-    places: Iterator[tuple[Path, str, object]], noun: str, *, quoted: bool = True
+def _report_duplicates(
+    occurrences: Iterator[tuple[Path, str, object]], noun: str, *, quoted: bool = True
 ) -> Iterator[Problem]:
     """Report values that occur twice among (path, owner, value); ``quoted`` shows the value."""
     first: dict[object, tuple[Path, str]] = {}
-    for path, owner, value in places:
+    for path, owner, value in occurrences:
         if value is None:
             continue
         if value in first:
@@ -82,39 +82,39 @@ def _taken(
             first[value] = (path, owner)
 
 
-def _duplicate_vmids(document: Document) -> Iterator[Problem]:
-    def places() -> Iterator[tuple[Path, str, object]]:
+def _check_unique_vmids(document: Document) -> Iterator[Problem]:
+    def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name, guest in entries(document, "guests"):
             vmid = guest.get("vmid")
             yield ("guests", name, "vmid"), name, vmid if isinstance(vmid, int) else None
 
-    yield from _taken(places(), "vmid")
+    yield from _report_duplicates(occurrences(), "vmid")
 
 
-def _hypervisor(document: Document, node: str) -> Hypervisor:
+def _hypervisor_of_node(document: Document, node: str) -> Hypervisor:
     declared = section(document, "nodes", node)
     return hypervisor(text(declared, "api"), text(declared, "libvirt_uri"))
 
 
-def _duplicate_ids(document: Document) -> Iterator[Problem]:
+def _check_unique_guest_ids(document: Document) -> Iterator[Problem]:
     """Report libvirt domains and Incus instances that have the same name on one node."""
 
-    def places(id_key: str) -> Iterator[tuple[Path, str, object]]:
+    def occurrences(id_key: str) -> Iterator[tuple[Path, str, object]]:
         for name, guest in entries(document, "guests"):
             node = text(guest, "node")
-            if _hypervisor(document, node or "").id_key == id_key:
+            if _hypervisor_of_node(document, node or "").id_key == id_key:
                 yield ("guests", name), name, f"{node}/{text(guest, id_key) or name}"
 
     for row in HYPERVISORS.values():
         if not row.numbered:
-            yield from _taken(places(row.id_key), row.id_key)
+            yield from _report_duplicates(occurrences(row.id_key), row.id_key)
 
 
-def _ids(document: Document) -> Iterator[Problem]:
+def _check_guest_ids_fit_hypervisor(document: Document) -> Iterator[Problem]:
     """Report guests that lack the id or kind that their hypervisor needs, or have another's."""
     for name, guest in entries(document, "guests"):
         node, path = text(guest, "node") or "", ("guests", name)
-        row = _hypervisor(document, node)
+        row = _hypervisor_of_node(document, node)
         if row.numbered:
             for key in ("vmid", "kind"):
                 if key not in guest:
@@ -122,7 +122,7 @@ def _ids(document: Document) -> Iterator[Problem]:
             if guest.get("vmid", 0) is None:
                 what, remedy = "'vmid' has no value", "fill it in or remove the key"
                 yield Problem((*path, "vmid"), what, remedy)
-        yield from _ids_of_others(path, guest, node, row)
+        yield from _check_no_foreign_id_keys(path, guest, node, row)
         if row.numbered:
             continue
         kinds = [tool.kind for tool in row.tools]
@@ -134,7 +134,9 @@ def _ids(document: Document) -> Iterator[Problem]:
             yield Problem(path, f"'{name}' {why}", remedy)
 
 
-def _ids_of_others(path: Path, guest: Document, node: str, row: Hypervisor) -> Iterator[Problem]:
+def _check_no_foreign_id_keys(
+    path: Path, guest: Document, node: str, row: Hypervisor
+) -> Iterator[Problem]:
     """Report id keys of a guest that belong to a different hypervisor than its node's."""
     for other in HYPERVISORS.values():
         if other.id_key == row.id_key or other.id_key not in guest:
@@ -150,26 +152,26 @@ def _ids_of_others(path: Path, guest: Document, node: str, row: Hypervisor) -> I
             yield Problem(place, f"{what} has `api: {row.api}`", f"remove `{other.id_key}`")
 
 
-def _duplicate_macs(document: Document) -> Iterator[Problem]:
-    def places() -> Iterator[tuple[Path, str, object]]:
+def _check_unique_macs(document: Document) -> Iterator[Problem]:
+    def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name, guest in entries(document, "guests"):
             mac = text(guest, "mac")
             yield ("guests", name, "mac"), name, mac.lower() if mac is not None else None
 
-    yield from _taken(places(), "MAC")
+    yield from _report_duplicates(occurrences(), "MAC")
 
 
-def _duplicate_addresses(document: Document) -> Iterator[Problem]:
-    def places() -> Iterator[tuple[Path, str, object]]:
+def _check_unique_addresses(document: Document) -> Iterator[Problem]:
+    def occurrences() -> Iterator[tuple[Path, str, object]]:
         for kind in ("nodes", "guests", "virtual_addresses"):
             for name, body in entries(document, kind):
                 address = text(body, "address")
                 yield (kind, name, "address"), name, canonical(address) if address else None
 
-    yield from _taken(places(), "address")
+    yield from _report_duplicates(occurrences(), "address")
 
 
-def _shared_names(document: Document) -> Iterator[Problem]:
+def _check_guest_and_node_names_differ(document: Document) -> Iterator[Problem]:
     """Report a guest with the same name as a node: faults and logins look targets up by name."""
     for name in section(document, "guests"):
         if name in section(document, "nodes"):
@@ -178,19 +180,19 @@ def _shared_names(document: Document) -> Iterator[Problem]:
             yield Problem(("guests", name), what, "rename one of them", also=also)
 
 
-def _duplicate_mounts(document: Document) -> Iterator[Problem]:
-    def places() -> Iterator[tuple[Path, str, object]]:
+def _check_unique_mount_points(document: Document) -> Iterator[Problem]:
+    def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name, mount in entries(document, "mounts"):
             host, path = text(mount, "host"), text(mount, "path")
             yield ("mounts", name, "path"), name, f"{host}:{path}" if host and path else None
 
-    yield from _taken(places(), "mount point")
+    yield from _report_duplicates(occurrences(), "mount point")
 
 
-def _duplicate_controllers(document: Document) -> Iterator[Problem]:
+def _check_unique_bmcs(document: Document) -> Iterator[Problem]:
     """Report two nodes with the same BMC: a fault would cut the wrong machine's power."""
 
-    def places() -> Iterator[tuple[Path, str, object]]:
+    def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name, node in entries(document, "nodes"):
             access = section(node, "out_of_band")
             url, system = text(access, "url"), text(access, "system")
@@ -201,18 +203,18 @@ def _duplicate_controllers(document: Document) -> Iterator[Problem]:
             whole = f"{canonical(address)} {port}" if address else None
             yield ("nodes", name, "ipmi"), name, whole
 
-    yield from _taken(places(), "BMC", quoted=False)
+    yield from _report_duplicates(occurrences(), "BMC", quoted=False)
 
 
-def _duplicate_names(document: Document) -> Iterator[Problem]:
-    def places() -> Iterator[tuple[Path, str, object]]:
+def _check_unique_dns_names(document: Document) -> Iterator[Problem]:
+    def occurrences() -> Iterator[tuple[Path, str, object]]:
         for name in section(document, "dns", "names"):
             yield ("dns", "names", name), f"'{name}'", name.rstrip(".").lower()
 
-    yield from _taken(places(), "DNS name")
+    yield from _report_duplicates(occurrences(), "DNS name")
 
 
-def _names_of_guests(document: Document) -> Iterator[Problem]:
+def _check_guest_names_are_in_dns(document: Document) -> Iterator[Problem]:
     """Report guest names that ``dns.names`` lacks or gives another address; they go untested."""
     if "dns" not in document:
         return
@@ -240,7 +242,7 @@ def _names_of_guests(document: Document) -> Iterator[Problem]:
                 yield Problem(path, what, "correct one of the two", also=also)
 
 
-def _dangling_mounts(document: Document) -> Iterator[Problem]:
+def _check_mount_hosts_exist(document: Document) -> Iterator[Problem]:
     """Report mounts whose server is not a node, or whose host is not a node or a guest with ssh."""
     nodes, guests = set(section(document, "nodes")), set(section(document, "guests"))
     closed = {name for name, guest in entries(document, "guests") if guest.get("ssh") is not True}
@@ -258,7 +260,7 @@ def _dangling_mounts(document: Document) -> Iterator[Problem]:
             yield Problem(("mounts", name, "host"), what, f"add ssh: true to guests.{host}")
 
 
-def _dangling_hosts(document: Document) -> Iterator[Problem]:
+def _check_ssh_hosts_exist(document: Document) -> Iterator[Problem]:
     """Report backups, restores and a UPS whose host is not a node or a guest with ssh."""
     nodes = set(section(document, "nodes"))
     guests = {name for name, body in entries(document, "guests") if body.get("ssh") is True}
@@ -270,7 +272,7 @@ def _dangling_hosts(document: Document) -> Iterator[Problem]:
             yield Problem((*place, "host"), what, did_you_mean(host, sorted(nodes | guests)))
 
 
-def _dangling_servers(document: Document) -> Iterator[Problem]:
+def _check_k3s_servers_exist(document: Document) -> Iterator[Problem]:
     """Report k3s servers that are given by name but are not declared guests."""
     guests, servers = section(document, "guests"), section(document, "k3s").get("servers")
     for index, server in enumerate(servers if isinstance(servers, list) else []):
@@ -280,7 +282,7 @@ def _dangling_servers(document: Document) -> Iterator[Problem]:
             yield Problem(("k3s", "servers", index), f"there is no guest '{server}'", remedy)
 
 
-def _login_of_k3s(document: Document) -> Iterator[Problem]:
+def _check_k3s_login(document: Document) -> Iterator[Problem]:
     """Report a ``k3s`` section that does not have either a token with a CA, or a kubeconfig."""
     k3s = document.get("k3s")
     if not isinstance(k3s, Mapping):
@@ -296,7 +298,7 @@ def _login_of_k3s(document: Document) -> Iterator[Problem]:
         yield Problem(("k3s", "context"), what, "add `kubeconfig:`")
 
 
-def _dangling_holders(document: Document) -> Iterator[Problem]:
+def _check_virtual_address_holders_exist(document: Document) -> Iterator[Problem]:
     """Report holders of a virtual address that are not declared nodes or guests."""
     known = [*section(document, "nodes"), *section(document, "guests")]
     for name, body in entries(document, "virtual_addresses"):
@@ -308,7 +310,7 @@ def _dangling_holders(document: Document) -> Iterator[Problem]:
                 yield Problem(path, what, did_you_mean(holder, known))
 
 
-def _unwatched(document: Document) -> Iterator[Problem]:
+def _check_never_down_members_are_probed(document: Document) -> Iterator[Problem]:
     """Report members of a ``never_down`` group that nothing probes."""
     watched = {f"node/{name}" for name in section(document, "nodes")}
     watched |= {f"guest/{name}" for name in section(document, "guests")}
@@ -327,7 +329,7 @@ def _unwatched(document: Document) -> Iterator[Problem]:
                 yield Problem(("never_down", name, "any_of", index), what, remedy)
 
 
-def _dangling_power(document: Document) -> Iterator[Problem]:
+def _check_ups_machines_exist(document: Document) -> Iterator[Problem]:
     """Report undeclared machines in a UPS's ``host``, ``feeds`` and ``secondaries``."""
     nodes, guests = [*section(document, "nodes")], [*section(document, "guests")]
     devices = [name for _, name in texts(section(document, "power"), "network")]
@@ -351,23 +353,23 @@ def _dangling_power(document: Document) -> Iterator[Problem]:
 
 
 RULES: tuple[Rule, ...] = (
-    _dangling_nodes,
-    _dangling_guests,
-    _duplicate_vmids,
-    _duplicate_ids,
-    _ids,
-    _duplicate_macs,
-    _duplicate_addresses,
-    _shared_names,
-    _duplicate_mounts,
-    _duplicate_controllers,
-    _duplicate_names,
-    _names_of_guests,
-    _dangling_mounts,
-    _dangling_hosts,
-    _dangling_servers,
-    _login_of_k3s,
-    _dangling_holders,
-    _unwatched,
-    _dangling_power,
+    _check_guest_nodes_exist,
+    _check_referenced_guests_exist,
+    _check_unique_vmids,
+    _check_unique_guest_ids,
+    _check_guest_ids_fit_hypervisor,
+    _check_unique_macs,
+    _check_unique_addresses,
+    _check_guest_and_node_names_differ,
+    _check_unique_mount_points,
+    _check_unique_bmcs,
+    _check_unique_dns_names,
+    _check_guest_names_are_in_dns,
+    _check_mount_hosts_exist,
+    _check_ssh_hosts_exist,
+    _check_k3s_servers_exist,
+    _check_k3s_login,
+    _check_virtual_address_holders_exist,
+    _check_never_down_members_are_probed,
+    _check_ups_machines_exist,
 )

@@ -22,7 +22,7 @@ FROM_CACHE = "only from its cache"
 
 
 class Sample(BaseModel):
-    """One result of a probe. ``at`` and ``latency_s`` are seconds on the drill's monotonic clock."""
+    """One result of a probe; ``at`` and ``latency_s`` are seconds on the drill's clock."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -89,15 +89,15 @@ def outages(samples: Sequence[Sample], max_gap_s: float) -> tuple[Outage, ...]:
             failed.append(sample)
             continue
         if failed:
-            found.append(_outage(last_good, failed, sample, max_gap_s))
+            found.append(_build_outage(last_good, failed, sample, max_gap_s))
             failed = []
         last_good = sample.at
     if failed:
-        found.append(_outage(last_good, failed, None, max_gap_s))
+        found.append(_build_outage(last_good, failed, None, max_gap_s))
     return tuple(found)
 
 
-def _outage(
+def _build_outage(
     last_good: float | None, failed: Sequence[Sample], good: Sample | None, max_gap_s: float
 ) -> Outage:
     began = failed[0].at if last_good is None else last_good
@@ -127,10 +127,10 @@ def surely_down(samples: Sequence[Sample], max_gap_s: float) -> tuple[tuple[floa
         else:
             runs.append([sample])
             going_on = True
-    return tuple((_down_since(run), run[-1].at) for run in runs)
+    return tuple((_first_certain_downtime(run), run[-1].at) for run in runs)
 
 
-def _down_since(failed: Sequence[Sample]) -> float:
+def _first_certain_downtime(failed: Sequence[Sample]) -> float:
     """Return when the first failed sample completed or the second began, whichever is earlier.
 
     The first sample's start is not used: on a busy machine its request may have been sent much

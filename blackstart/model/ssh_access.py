@@ -15,7 +15,7 @@ from blackstart.model.parts import FileReference, Part, Port, Reference
 _HOST_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,252}")
 
 
-def _host(text: str) -> str:
+def _validate_host(text: str) -> str:
     if family(text) is None and not _HOST_NAME.fullmatch(text):
         raise ValueError(f"{text!r} is neither an address nor a host name; write it as 192.0.2.1")
     return text
@@ -45,7 +45,7 @@ class SshLogin(Part):
 class JumpHost(SshLogin):
     """A jump host through which ssh connects, like OpenSSH's ``ProxyJump``."""
 
-    address: Annotated[str, AfterValidator(_host)]
+    address: Annotated[str, AfterValidator(_validate_host)]
     """The IP address or name of the jump host."""
 
 
@@ -62,10 +62,10 @@ class SshAccess(SshLogin):
 
 def ssh_command(access: SshAccess, address: str, *program: str) -> str:
     """Return ``program`` with the arguments that log in as blackstart does."""
-    return shlex.join([*program, *_options(access, access.jump), f"{access.user}@{address}"])
+    return shlex.join([*program, *_ssh_options(access, access.jump), f"{access.user}@{address}"])
 
 
-def _options(login: SshLogin, jumps: Sequence[JumpHost]) -> Iterator[str]:
+def _ssh_options(login: SshLogin, jumps: Sequence[JumpHost]) -> Iterator[str]:
     """Yield the ssh(1) options for the login settings that differ from OpenSSH's defaults."""
     usual = SshLogin()
     if login.port != usual.port:
@@ -73,28 +73,28 @@ def _options(login: SshLogin, jumps: Sequence[JumpHost]) -> Iterator[str]:
     for key in filter(None, (login.key, *login.more_keys)):
         yield from ("-i", key.removeprefix("file:"))
     if login.known_hosts != usual.known_hosts:
-        yield from ("-o", f"UserKnownHostsFile={_file(login.known_hosts)}")
+        yield from ("-o", f"UserKnownHostsFile={_quote_file_option(login.known_hosts)}")
     if login.host_key_alias is not None:
         yield from ("-o", f"HostKeyAlias={login.host_key_alias}")
     if login.agent_socket is not None:
-        yield from ("-o", f"IdentityAgent={_file(login.agent_socket)}")
+        yield from ("-o", f"IdentityAgent={_quote_file_option(login.agent_socket)}")
     if not jumps:
         return
-    if all(_fits_dash_j(hop) for hop in jumps):
+    if all(_fits_proxy_jump_option(hop) for hop in jumps):
         yield from ("-J", ",".join(f"{it.user}@{in_url(it.address)}:{it.port}" for it in jumps))
         return
     *before, last = jumps
-    proxy = shlex.join(["ssh", *_options(last, before), f"{last.user}@{last.address}"])
+    proxy = shlex.join(["ssh", *_ssh_options(last, before), f"{last.user}@{last.address}"])
     # Each level of ssh expands the percent signs once.
     yield from ("-o", f"ProxyCommand={proxy.replace('%', '%%')} -W '[%h]:%p'")
 
 
-def _file(reference: str) -> str:
+def _quote_file_option(reference: str) -> str:
     """Return a file as the value of an ssh option, which ssh splits at unquoted spaces."""
     path = reference.removeprefix("file:")
     return f'"{path}"' if " " in path else path
 
 
-def _fits_dash_j(hop: JumpHost) -> bool:
-    """Return whether a jump host has only a user, address and port, which is all ``ssh -J`` takes."""
+def _fits_proxy_jump_option(hop: JumpHost) -> bool:
+    """Return whether a jump host has only a user, address and port, as ``ssh -J`` requires."""
     return set(hop.model_dump(exclude_defaults=True)) <= {"user", "address", "port"}

@@ -44,7 +44,7 @@ class Undo(Step, ABC):
         return host
 
     def under_way(self) -> str | None:
-        """Return a shell test that succeeds while the undo is in progress; ``None`` if it is quick."""
+        """Return a shell test that succeeds while the undo is running; ``None`` if it is quick."""
         return None
 
     def by_hand(self) -> str:
@@ -72,7 +72,7 @@ class Change(Step, ABC):
 
     @abstractmethod
     def possible(self) -> str:
-        """Return a shell test that the undo would restore the current state; if not, no drill runs."""
+        """Return a shell test that the undo would restore the current state; a drill needs that."""
 
     @abstractmethod
     def command(self) -> str:
@@ -87,7 +87,7 @@ class Change(Step, ABC):
         host.pending.update(dict.fromkeys(self.undo(), self))
 
     def drops(self, peer: str | None, port: int) -> bool:  # noqa: ARG002 - for subclasses
-        """Return whether the simulated host drops packets to a port of ``peer`` (``None``: itself)."""
+        """Return whether the simulated host drops packets to a port of ``peer``, or its own."""
         return False
 
 

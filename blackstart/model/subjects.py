@@ -1,4 +1,4 @@
-"""Subjects, the things that are probed, named like ``node/pve1``, ``guest/maas`` or ``dns/dns2``."""
+"""Subjects: the things that are probed, named like ``node/pve1`` or ``dns/dns2``."""
 
 from __future__ import annotations
 

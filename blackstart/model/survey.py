@@ -43,7 +43,7 @@ class StoreSeen(Record):
 
 
 class BackupJob(Record):
-    """A discovered backup job: what it covers, its schedule and its storage; ``guests`` are vmids."""
+    """A discovered backup job: its scope, schedule and storage; ``guests`` are vmids."""
 
     name: str
     covers: str

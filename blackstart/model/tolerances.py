@@ -38,7 +38,7 @@ def fact_sections() -> tuple[str, ...]:
     return tuple(name for name in fields if name not in {*_NOT_COMPARED, "census"})
 
 
-def _tolerances(document: Document) -> Iterator[Problem]:
+def _check_tolerated_paths(document: Document) -> Iterator[Problem]:
     entries = document.get("tolerate")
     sections = fact_sections() if entries else ()
     for index, entry in enumerate(entries if isinstance(entries, list) else []):
@@ -51,22 +51,26 @@ def _tolerances(document: Document) -> Iterator[Problem]:
             what = f"the tolerated path '{path}' does not begin with a known section"
             remedy = f"begin with one of {', '.join(sections)}, as in hosts/*/failed_units"
             yield Problem(at, what, remedy)
-        elif part in _NAMED_IN and below and not _known(below, _declared(document, part)):
+        elif (
+            part in _NAMED_IN
+            and below
+            and not _may_match_a_name(below, _declared_names(document, part))
+        ):
             declared_in = ".".join(_NAMED_IN[part])
             what = f"the tolerated path '{path}' matches no name in {declared_in}"
             name = below.partition("/")[0]
-            yield Problem(at, what, did_you_mean(name, _declared(document, part)))
+            yield Problem(at, what, did_you_mean(name, _declared_names(document, part)))
 
 
-def _declared(document: Document, part: str) -> Document:
+def _declared_names(document: Document, part: str) -> Document:
     return section(document, *_NAMED_IN[part])
 
 
-def _known(below: str, names: Document) -> bool:
+def _may_match_a_name(below: str, names: Document) -> bool:
     """Return whether a path's first part, which may be a wildcard pattern, can match any name."""
     name = below.partition("/")[0]
     plain = next((name[:at] for at, letter in enumerate(name) if letter in _WILD), None)
     return name in names if plain is None else any(other.startswith(plain) for other in names)
 
 
-RULES: tuple[Rule, ...] = (_tolerances,)
+RULES: tuple[Rule, ...] = (_check_tolerated_paths,)

@@ -111,16 +111,17 @@ class StartGuest(Undo):
         runs = self._tool.runs(self.vmid)
         start = (
             f"{runs} || {self.under_way()} || {{ "
-            f"systemd-run --quiet --collect --unit={self._starter} --property=KillMode=process "
-            f"--property=RuntimeMaxSec={START_BOUND_S} {self._start} && "
-            f"{patiently} 'while systemctl is-active --quiet {self._starter}; "
+            f"systemd-run --quiet --collect --unit={self._start_unit} --property=KillMode=process "
+            f"--property=RuntimeMaxSec={START_BOUND_S} {self._start_command} && "
+            f"{patiently} 'while systemctl is-active --quiet {self._start_unit}; "
             f"do sleep 1; done'; {runs} || {self.under_way()} || {{ "
-            f"journalctl --quiet --output=cat --lines=3 --unit={self._starter} >&2; false; }}; }}"
+            f"journalctl --quiet --output=cat --lines=3 --unit={self._start_unit} >&2; "
+            "false; }; }"
         )
         return self._tool.unless_deleted(self.mac, self.vmid, start)
 
     def by_hand(self) -> str:
-        return self._tool.only_with(self.mac, self.vmid, self._start)
+        return self._tool.only_with(self.mac, self.vmid, self._start_command)
 
     def proof(self) -> str:
         """Return a shell test that succeeds if the guest is running or has been deleted."""
@@ -129,10 +130,10 @@ class StartGuest(Undo):
     def under_way(self) -> str:
         """Return a shell test that succeeds while anything is starting the guest."""
         others = f" || {self._tool.starting.format(id=self.vmid)}" if self._tool.starting else ""
-        return f"{{ systemctl is-active --quiet {self._starter}{others}; }}"
+        return f"{{ systemctl is-active --quiet {self._start_unit}{others}; }}"
 
     @property
-    def _starter(self) -> str:
+    def _start_unit(self) -> str:
         return f"blackstart-start-{self.vmid}.service"
 
     @property
@@ -140,7 +141,7 @@ class StartGuest(Undo):
         return TOOLS[self.tool]
 
     @property
-    def _start(self) -> str:
+    def _start_command(self) -> str:
         return self._tool.start.format(id=self.vmid)
 
 

@@ -21,7 +21,7 @@ class Verdict(StrEnum):
 
     @property
     def exit_code(self) -> int:
-        """The exit code of every command for this verdict: 0 for pass, 1 for fail, 3 for unproven."""
+        """The exit code for this verdict in every command: 0 pass, 1 fail, 3 unproven."""
         return {Verdict.PASS: 0, Verdict.FAIL: 1, Verdict.UNPROVEN: 3}[self]
 
 

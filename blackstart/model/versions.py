@@ -27,10 +27,10 @@ def version_key(version: str) -> VersionKey:
     epoch = _EPOCH.match(version)
     upstream, *revision = without_epoch(version).rsplit("-", 1)
     first = (_NUMBER, int(epoch[1]) if epoch else 0, "")
-    return (first, *_tokens(upstream), *_tokens("".join(revision)))
+    return (first, *_sortable_tokens(upstream), *_sortable_tokens("".join(revision)))
 
 
-def _tokens(text: str) -> Iterator[tuple[int, int, str]]:
+def _sortable_tokens(text: str) -> Iterator[tuple[int, int, str]]:
     for token in _TOKEN.findall(text):
         yield (_NUMBER, int(token), "") if token.isdigit() else (_MARKS.get(token, _WORD), 0, token)
     yield (_END, 0, "")

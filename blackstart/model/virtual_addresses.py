@@ -41,28 +41,38 @@ def without_virtual(inventory: Inventory, facts: SiteFacts) -> SiteFacts:
     """Return the facts with the virtual addresses removed from every machine."""
     if not inventory.virtual_addresses:
         return facts
-    hosts = {name: _host(host, virtual_of(inventory, name)) for name, host in facts.hosts.items()}
-    guests = {name: _guest(it, virtual_of(inventory, name)) for name, it in facts.guests.items()}
+    hosts = {
+        name: _host_without_virtual(host, virtual_of(inventory, name))
+        for name, host in facts.hosts.items()
+    }
+    guests = {
+        name: _guest_without_virtual(it, virtual_of(inventory, name))
+        for name, it in facts.guests.items()
+    }
     return facts.model_copy(update={"hosts": hosts, "guests": guests})
 
 
-def _host(host: HostFacts, virtual: frozenset[str]) -> HostFacts:
-    return host.model_copy(update={"addresses": _own(host.addresses, virtual)})
+def _host_without_virtual(host: HostFacts, virtual: frozenset[str]) -> HostFacts:
+    return host.model_copy(update={"addresses": _observed_without_virtual(host.addresses, virtual)})
 
 
-def _guest(guest: GuestFacts, virtual: frozenset[str]) -> GuestFacts:
-    return guest.model_copy(update={"interfaces": _own(guest.interfaces, virtual)})
+def _guest_without_virtual(guest: GuestFacts, virtual: frozenset[str]) -> GuestFacts:
+    return guest.model_copy(
+        update={"interfaces": _observed_without_virtual(guest.interfaces, virtual)}
+    )
 
 
-def _own(
+def _observed_without_virtual(
     seen: Observed[dict[str, tuple[str, ...]]], virtual: frozenset[str]
 ) -> Observed[dict[str, tuple[str, ...]]]:
     if seen.value is None or not virtual:
         return seen
-    return seen.model_copy(update={"value": dict(_cards(seen.value, virtual))})
+    return seen.model_copy(update={"value": dict(_interfaces_without_virtual(seen.value, virtual))})
 
 
-def _cards(cards: Cards, virtual: frozenset[str]) -> Iterator[tuple[str, tuple[str, ...]]]:
+def _interfaces_without_virtual(
+    cards: Cards, virtual: frozenset[str]
+) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield each interface without its virtual addresses, skipping VRRP's own interfaces."""
     for card, addresses in cards.items():
         own = tuple(address for address in addresses if plain(address) not in virtual)

@@ -14,7 +14,7 @@ _NATIVE = " nativeMode='untagged'"
 
 
 def read_vlans(text: str) -> frozenset[int]:
-    """Parse a VLAN list such as ``2-4094`` or ``10 20,30``, skipping other words as ifupdown2 does."""
+    """Parse a VLAN list such as ``2-4094`` or ``10 20,30``; skip other words, like ifupdown2."""
     found: set[int] = set()
     for part in text.replace(",", " ").split():
         first, _, last = part.partition("-")
@@ -60,10 +60,12 @@ def differences(
             untagged = next(vlan for vlan in given if vlan is not None)
             # 0: untagged frames are dropped.
             wanted = (read_vlans(said.vlans or stanza.vlans) | {untagged}) - {0}
-            yield from _on_port(port, bridging.get(port), wanted, untagged or None, said.may_pass)
+            yield from _describe_port_vlan_differences(
+                port, bridging.get(port), wanted, untagged or None, said.may_pass
+            )
 
 
-def _on_port(
+def _describe_port_vlan_differences(
     port: str,
     passes: Bridging | None,
     wanted: frozenset[int],

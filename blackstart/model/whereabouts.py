@@ -36,22 +36,22 @@ def meanings(
     own = address(name)
     if own is not None:
         return {own: "a literal address"}
-    wanted = _short(name, inventory)
+    wanted = _short_host_name(name, inventory)
     found: dict[Address, str] = {}
-    for text, source in _said(wanted, inventory, facts, boots):
+    for text, source in _addresses_of_name(wanted, inventory, facts, boots):
         meant = address(text)
         if meant is not None:
             found.setdefault(meant, source)
     return found
 
 
-def _said(
+def _addresses_of_name(
     wanted: str, inventory: Inventory, facts: SiteFacts, boots: Mapping[str, HostBootFacts]
 ) -> Iterator[tuple[str, str]]:
     """Yield each address that any source gives for a short name, with that source."""
     for host, boot in boots.items():
         for line in boot.hosts_file.value or ():
-            if wanted in {_short(it, inventory) for it in line.names}:
+            if wanted in {_short_host_name(it, inventory) for it in line.names}:
                 yield line.address, f"ssh {host}: {line.where}"
     machines: dict[str, Mapping[str, Node | Guest]] = {
         "nodes": inventory.nodes,
@@ -60,17 +60,17 @@ def _said(
     for kind, declared in machines.items():
         for key, item in declared.items():
             names = item.names if isinstance(item, Guest) else ()
-            if wanted in {key, *(_short(it, inventory) for it in names)}:
+            if wanted in {key, *(_short_host_name(it, inventory) for it in names)}:
                 yield str(item.address), f"inventory: {kind}.{key}"
     for fqdn, known in (inventory.dns.names if inventory.dns else {}).items():
-        if _short(fqdn, inventory) == wanted:
+        if _short_host_name(fqdn, inventory) == wanted:
             yield from ((str(it), f"inventory: dns.names.{fqdn}") for it in known.addresses)
     for asked, answer in facts.names.items():
-        if _short(asked.partition("/")[2], inventory) == wanted:
+        if _short_host_name(asked.partition("/")[2], inventory) == wanted:
             yield from ((text, answer.source) for text in answer.value or ())
 
 
-def _short(name: str, inventory: Inventory) -> str:
+def _short_host_name(name: str, inventory: Inventory) -> str:
     return name.rstrip(".").lower().removesuffix(f".{inventory.domain}")
 
 
@@ -79,14 +79,14 @@ def inside(
 ) -> Mapping[Address, tuple[str, ...]]:
     """Map each known address to the cluster nodes and guests that have it."""
     found: dict[Address, dict[str, None]] = {}
-    for owner, text in _owned(inventory, facts, proxmox):
+    for owner, text in _iter_owners_and_addresses(inventory, facts, proxmox):
         has = address(text)
         if has is not None and not has.is_loopback:
             found.setdefault(has, {})[owner] = None
     return {has: tuple(owners) for has, owners in found.items()}
 
 
-def _owned(
+def _iter_owners_and_addresses(
     inventory: Inventory, facts: SiteFacts, proxmox: ProxmoxFacts
 ) -> Iterator[tuple[str, str]]:
     votes = proxmox.votes.value
@@ -108,10 +108,12 @@ def _owned(
             for name in it.held_by
             if name in members or name in inventory.guests
         )
-    yield from _configured(inventory, proxmox)
+    yield from _configured_guest_addresses(inventory, proxmox)
 
 
-def _configured(inventory: Inventory, proxmox: ProxmoxFacts) -> Iterator[tuple[str, str]]:
+def _configured_guest_addresses(
+    inventory: Inventory, proxmox: ProxmoxFacts
+) -> Iterator[tuple[str, str]]:
     """Yield each guest, declared or not, with the static addresses in its configuration."""
     for row in proxmox.guests.value or ():
         plan = proxmox.plans.get(row.path)

@@ -63,20 +63,20 @@ def table(book: Book) -> Table:
     for name in ("guest", "declared", *COLUMNS):
         found.add_column(name, overflow="fold")
     for row in book.rows:
-        found.add_row(row.guest, row.declared, *_columns(row))
+        found.add_row(row.guest, row.declared, *_format_row_cells(row))
     return found
 
 
-def _columns(row: Row) -> Iterator[Text]:
+def _format_row_cells(row: Row) -> Iterator[Text]:
     for column in COLUMNS:
         cells = row.of(column)
-        words = dict.fromkeys(_word(cell) for cell in cells)
+        words = dict.fromkeys(_format_cell(cell) for cell in cells)
         wrong = any(cell.agrees is False for cell in cells)
         style = "red" if wrong else "yellow" if UNKNOWN in words else ""
         yield Text(", ".join(words) or NOTHING, style=style)
 
 
-def _word(cell: Cell) -> str:
+def _format_cell(cell: Cell) -> str:
     if cell.error is not None:
         return UNKNOWN
     says = "/".join(cell.says) or "none"

@@ -110,9 +110,9 @@ def turns(graph: BootGraph) -> tuple[str, ...]:
     return tuple(f"{PartKind.GUEST}/{turn.partition('/')[2]}" for turn in found)
 
 
-def layout(told: Outlook) -> Layout:
+def layout(outlook: Outlook) -> Layout:
     """Compute the position of every box and lane in the picture."""
-    graph = told.graph
+    graph = outlook.graph
     found = Layout()
     order = {guest: place for place, guest in enumerate(turns(graph))}
     parts = [
@@ -126,29 +126,29 @@ def layout(told: Outlook) -> Layout:
     for host in hosts:
         own = [part for part in parts if (part.host or ELSEWHERE) == host]
         own.sort(key=lambda part: order.get(part.id, len(order)))
-        cycles = tuple(x for x in told.cycles if graph.by_id[x.parts[0]].host == host)
+        cycles = tuple(x for x in outlook.cycles if graph.by_id[x.parts[0]].host == host)
         begins = y + LANE_HEAD + CYCLE_HEAD * len(cycles)
-        rows = _place(found, own, host, begins)
+        rows = _place_lane_boxes(found, own, host, begins)
         bottom = begins + rows * ROW + 0.1
         found.lanes.append(Lane(host, y, bottom, cycles))
         y = bottom + 0.12
     found.height = y + BOTTOM
-    _power(found, graph, y)
+    _place_power_box(found, graph, y)
     return found
 
 
-def _power(found: Layout, graph: BootGraph, bottom: float) -> None:
+def _place_power_box(found: Layout, graph: BootGraph, bottom: float) -> None:
     for part in graph.parts:
         if part.kind is PartKind.POWER:
             found.boxes[part.id] = Box(part, 0, (TOP + bottom) / 2, "")
 
 
-def _place(found: Layout, parts: Sequence[Part], lane: str, top: float) -> int:
+def _place_lane_boxes(found: Layout, parts: Sequence[Part], lane: str, top: float) -> int:
     """Place a lane's boxes below ``top``, and return the number of rows that they take."""
-    guests = _bands(parts)
+    guests = _group_guests_with_services(parts)
     columns: dict[int, list[Part]] = {1: [], 2: [], 3: [], 5: [], 6: []}
     for part in parts:
-        column = _column(part)
+        column = _column_of(part)
         if column in columns and (part.guest is None or column == 6):
             columns[column].append(part)
     beside = 1 + max(len(columns[2]), len(columns[3]) - 1)
@@ -160,32 +160,32 @@ def _place(found: Layout, parts: Sequence[Part], lane: str, top: float) -> int:
     for band, height in guests:
         for place, part in enumerate(band):
             at = row if place == 0 else row + place - 1
-            found.boxes[part.id] = Box(part, _column(part), _middle(top, at), lane)
+            found.boxes[part.id] = Box(part, _column_of(part), _row_centre(top, at), lane)
         row += height
     middle = (rows - beside) // 2
     for column in (1, 3, 5, 6):
         for place, part in enumerate(columns[column]):
-            found.boxes[part.id] = Box(part, column, _middle(top, middle + place), lane)
+            found.boxes[part.id] = Box(part, column, _row_centre(top, middle + place), lane)
     for place, part in enumerate(columns[2], 1):
-        found.boxes[part.id] = Box(part, 2, _middle(top, middle + place), lane)
+        found.boxes[part.id] = Box(part, 2, _row_centre(top, middle + place), lane)
     return rows
 
 
-def _middle(top: float, row: int) -> float:
+def _row_centre(top: float, row: int) -> float:
     return top + (row + 0.5) * ROW
 
 
-def _bands(parts: Sequence[Part]) -> list[tuple[list[Part], int]]:
+def _group_guests_with_services(parts: Sequence[Part]) -> list[tuple[list[Part], int]]:
     """Group each guest with its services, and return each group with its number of rows."""
     found: list[tuple[list[Part], int]] = []
     for guest in parts:
         if guest.kind is PartKind.GUEST:
-            served = [x for x in parts if x.guest == guest.guest and _column(x) == 5]
+            served = [x for x in parts if x.guest == guest.guest and _column_of(x) == 5]
             found.append(([guest, *served], max(1, len(served))))
     return found
 
 
-def _column(part: Part) -> int:
+def _column_of(part: Part) -> int:
     if part.kind in SERVED or (part.kind is PartKind.MOUNT and part.guest is not None):
         return 5
     return {
@@ -218,46 +218,46 @@ class Line:
     back: bool
 
 
-def lines(told: Outlook, found: Layout) -> Iterator[Line]:
+def lines(outlook: Outlook, found: Layout) -> Iterator[Line]:
     """Yield the lines to draw, cycles last so that they are on top.
 
     Dependencies that follow from others are omitted, such as that of a guest on its node.
     """
-    graph = told.graph
-    around = {(link.before, link.after): cycle for cycle in told.cycles for link in cycle.links}
-    shown = [link for link in graph.links if _is_shown(graph, link, around)]
-    plain = {(_box(graph, link.before), _box(graph, link.after)) for link in shown}
+    graph = outlook.graph
+    around = {(link.before, link.after): cycle for cycle in outlook.cycles for link in cycle.links}
+    shown = [link for link in graph.links if _is_link_drawn(graph, link, around)]
+    plain = {(_box_id(graph, link.before), _box_id(graph, link.after)) for link in shown}
     plain -= {(one, other) for one, other in plain if one == other}
-    needed = _reduced(
+    needed = _transitive_reduction(
         {
-            (_box(graph, link.before), _box(graph, link.after))
+            (_box_id(graph, link.before), _box_id(graph, link.after))
             for link in shown
             if link.kind is LinkKind.NEEDS
         },
     )
     done: set[tuple[str, str]] = set()
-    routes = _routes(found)
+    routes = _assign_routes(found)
     for link in sorted(shown, key=lambda link: (link.before, link.after) in around):
-        ends = (_box(graph, link.before), _box(graph, link.after))
+        ends = (_box_id(graph, link.before), _box_id(graph, link.after))
         cycle = around.get((link.before, link.after))
         kept = cycle is not None or link.kind is not LinkKind.NEEDS or ends in needed
         if ends in plain and kept and (ends not in done or cycle is not None):
             done.add(ends)
-            yield _line(found, routes, ends, link, cycle)
+            yield _route_line(found, routes, ends, link, cycle)
 
 
-def _is_shown(graph: BootGraph, link: Link, around: dict[tuple[str, str], Cycle]) -> bool:
+def _is_link_drawn(graph: BootGraph, link: Link, around: dict[tuple[str, str], Cycle]) -> bool:
     """Return whether a link is drawn; start order, leases and quorum are shown in other ways."""
     if link.kind is LinkKind.AFTER and (link.before, link.after) not in around:
         return False
     return drawn_as(graph, link.before) is not None and drawn_as(graph, link.after) is not None
 
 
-def _box(graph: BootGraph, part: str) -> str:
+def _box_id(graph: BootGraph, part: str) -> str:
     return drawn_as(graph, part) or part
 
 
-def _reduced(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
+def _transitive_reduction(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
     """Return the transitive reduction: the edges that no longer path implies."""
     before: dict[str, set[str]] = {}
     for one, other in pairs:
@@ -271,17 +271,17 @@ def _reduced(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
     return {(one, other) for other, ones in before.items() for one in ones}
 
 
-def _line(
+def _route_line(
     found: Layout, routes: _Routes, ends: tuple[str, str], link: Link, cycle: Cycle | None
 ) -> Line:
     one, other = found.boxes[ends[0]], found.boxes[ends[1]]
     if one.column < other.column:
-        points = _forward(routes, one, other)
+        points = _route_forward(routes, one, other)
         return Line(points, link.kind, cycle is not None, back=False)
-    return Line(_back(found, one, other, cycle), link.kind, cycle is not None, back=True)
+    return Line(_route_backward(found, one, other, cycle), link.kind, cycle is not None, back=True)
 
 
-def _forward(routes: _Routes, one: Box, other: Box) -> tuple[Point, ...]:
+def _route_forward(routes: _Routes, one: Box, other: Box) -> tuple[Point, ...]:
     """Return the points of a left-to-right line, which turns just before the box ``other``."""
     if abs(one.middle - other.middle) < 0.01:
         return ((one.right, one.middle), (other.left, other.middle))
@@ -294,8 +294,8 @@ def _forward(routes: _Routes, one: Box, other: Box) -> tuple[Point, ...]:
     )
 
 
-def _routes(found: Layout) -> _Routes:
-    """Assign each box its own route between columns, so that crossing lines can be told apart."""
+def _assign_routes(found: Layout) -> _Routes:
+    """Assign each box its own route between columns, so that crossing lines stay distinct."""
     columns: dict[int, list[float]] = {}
     for box in found.boxes.values():
         columns.setdefault(box.column, []).append(box.middle)
@@ -306,7 +306,7 @@ def _routes(found: Layout) -> _Routes:
     }
 
 
-def _back(found: Layout, one: Box, other: Box, cycle: Cycle | None) -> tuple[Point, ...]:
+def _route_backward(found: Layout, one: Box, other: Box, cycle: Cycle | None) -> tuple[Point, ...]:
     """Return the points of a right-to-left line, which runs back above the lane of ``other``."""
     lane = next(lane for lane in found.lanes if lane.name == other.lane)
     above = above_boxes(lane, cycle)

@@ -56,30 +56,30 @@ class Marks:
     unknown: frozenset[str]
 
 
-def marks_of(told: Outlook) -> Marks:
+def marks_of(outlook: Outlook) -> Marks:
     """Compute the labels and highlights of all boxes."""
-    graph = told.graph
-    when = {item.part: item for item in told.prediction.expected()}
+    graph = outlook.graph
+    when = {item.part: item for item in outlook.prediction.expected()}
     return Marks(
-        left={part.id: _left(part) for part in graph.parts},
-        right={part.id: _right(graph, part, when) for part in graph.parts},
+        left={part.id: _left_label(part) for part in graph.parts},
+        right={part.id: _right_label(graph, part, when) for part in graph.parts},
         never=stuck(graph),
-        cyclic=_boxes(graph, (part for cycle in told.cycles for part in cycle.parts)),
-        unknown=_boxes(graph, (gap.part for gap in graph.unknown if gap.part in graph.by_id)),
+        cyclic=_box_ids(graph, (part for cycle in outlook.cycles for part in cycle.parts)),
+        unknown=_box_ids(graph, (gap.part for gap in graph.unknown if gap.part in graph.by_id)),
     )
 
 
-def _boxes(graph: BootGraph, parts: Iterable[str]) -> frozenset[str]:
+def _box_ids(graph: BootGraph, parts: Iterable[str]) -> frozenset[str]:
     return frozenset(box for part in parts if (box := drawn_as(graph, part)) is not None)
 
 
-def _left(part: Part) -> str:
+def _left_label(part: Part) -> str:
     if part.kind in SERVED or part.kind is PartKind.STORE:
         return f"{'storage' if part.kind is PartKind.STORE else part.kind} {part.label}"
     return part.label
 
 
-def _right(graph: BootGraph, part: Part, when: Mapping[str, Expected]) -> str:
+def _right_label(graph: BootGraph, part: Part, when: Mapping[str, Expected]) -> str:
     """Return a box's right-hand label: its start delay, lease or quorum, and when it is up."""
     words: list[str] = []
     if part.kind is PartKind.GUEST:
@@ -105,42 +105,42 @@ EM = {SIZE: 0.0625, SMALL: 0.053}
 _WORDS = {Verdict.PASS: "GO", Verdict.FAIL: "NO-GO", Verdict.UNPROVEN: "UNPROVEN"}
 
 
-def draw(told: Outlook, path: Path) -> None:
+def draw(outlook: Outlook, path: Path) -> None:
     """Write the boot graph to an SVG file, atomically."""
     with style.look():
-        style.save_svg(figure_of(told), path)
+        style.save_svg(figure_of(outlook), path)
 
 
-def figure_of(told: Outlook) -> Figure:
+def figure_of(outlook: Outlook) -> Figure:
     """Draw the boot graph as a matplotlib figure."""
-    found = layout(told)
+    found = layout(outlook)
     figure = style.new_figure(found.width, found.height)
     axes = figure.add_axes((0.0, 0.0, 1.0, 1.0))
     axes.set_xlim(0, found.width)
     axes.set_ylim(found.height, 0)
     axes.set_axis_off()
-    _frame(axes, told, found)
+    _draw_title_and_legend(axes, outlook, found)
     for number in range(len(found.lanes)):
-        _lane(axes, told, found, number)
-    for line in lines(told, found):
-        _line(axes, line)
-    marks = marks_of(told)
+        _draw_lane(axes, outlook, found, number)
+    for line in lines(outlook, found):
+        _draw_line(axes, line)
+    marks = marks_of(outlook)
     for box in found.boxes.values():
-        _box(axes, box, marks)
+        _draw_box(axes, box, marks)
     return figure
 
 
-def _frame(axes: Axes, told: Outlook, found: Layout) -> None:
-    colour = style.GOOD if told.verdict is Verdict.PASS else style.DOWN
+def _draw_title_and_legend(axes: Axes, outlook: Outlook, found: Layout) -> None:
+    colour = style.GOOD if outlook.verdict is Verdict.PASS else style.DOWN
     axes.text(
         *(MARGIN, 0.32),
-        f"{_WORDS[told.verdict]}: cold start of {told.graph.site}",
+        f"{_WORDS[outlook.verdict]}: cold start of {outlook.graph.site}",
         fontsize=14,
         fontweight="bold",
         color=colour,
         va="center",
     )
-    axes.text(MARGIN, 0.6, _summary(told), fontsize=SIZE, color=style.FAINT, va="center")
+    axes.text(MARGIN, 0.6, _format_subtitle(outlook), fontsize=SIZE, color=style.FAINT, va="center")
     for column, head in enumerate(HEADS[: found.columns]):
         axes.text(left_of(column), TOP - 0.1, head, fontsize=SIZE, color=style.FAINT)
     axes.legend(
@@ -163,12 +163,12 @@ def _frame(axes: Axes, told: Outlook, found: Layout) -> None:
     axes.text(MARGIN, found.height - 0.2, note, fontsize=SMALL, color=style.FAINT, va="center")
 
 
-def _summary(told: Outlook) -> str:
-    stages = [] if told.never else [f"{len(told.prediction.stages())} stages"]
-    return ", ".join([*count_problems(told), *stages])
+def _format_subtitle(outlook: Outlook) -> str:
+    stages = [] if outlook.never else [f"{len(outlook.prediction.stages())} stages"]
+    return ", ".join([*count_problems(outlook), *stages])
 
 
-def _lane(axes: Axes, told: Outlook, found: Layout, number: int) -> None:
+def _draw_lane(axes: Axes, outlook: Outlook, found: Layout, number: int) -> None:
     lane = found.lanes[number]
     axes.add_patch(
         Rectangle(
@@ -190,7 +190,7 @@ def _lane(axes: Axes, told: Outlook, found: Layout, number: int) -> None:
     )
     for place, cycle in enumerate(lane.cycles):
         top = lane.top + LANE_HEAD + CYCLE_HEAD * place
-        begin = title(told.graph.by_id[cycle.parts[0]])
+        begin = title(outlook.graph.by_id[cycle.parts[0]])
         said = [f"✗ {begin} {kind_of(cycle)}", *cycle.evidence[:2]]
         for line, text in enumerate(said):
             axes.text(
@@ -210,7 +210,7 @@ def shorten(text: str, width: float, size: float) -> str:
     return text if len(text) <= most else f"{text[: most - 1]}…"
 
 
-def _line(axes: Axes, line: Line) -> None:
+def _draw_line(axes: Axes, line: Line) -> None:
     wants = line.kind is LinkKind.WANTS
     colour = style.DOWN if line.cycle else style.FAINT
     if not line.cycle and not wants:
@@ -231,7 +231,7 @@ def _line(axes: Axes, line: Line) -> None:
     axes.add_patch(arrow)
 
 
-def _box(axes: Axes, box: Box, marks: Marks) -> None:
+def _draw_box(axes: Axes, box: Box, marks: Marks) -> None:
     part = box.part.id
     never, cyclic, gap = part in marks.never, part in marks.cyclic, part in marks.unknown
     width = WIDTHS[box.column]

@@ -31,7 +31,7 @@ def title(part: Part) -> str:
 
 
 def by_when(item: Expected) -> str:
-    """Format when a component is up: ``≤ 80s`` if measured, ``≥ 30s`` if partly unknown, or empty."""
+    """Format when a component is up: ``≤ 80s`` if measured, ``≥ 30s`` if partly unknown."""
     if item.at_s == 0:
         return ""
     return f"{'≥' if item.lower_bound else '≤'} {format_duration(item.at_s)}"

@@ -64,32 +64,32 @@ def adapt(page: Path, *, single_file: bool) -> None:
     Raises ``NoReport`` if the page does not have the expected structure.
     """
     text = page.read_text("utf-8")
-    text = SCRIPT.sub(lambda found: "" if _tracks(found[0]) else found[0], text)
+    text = SCRIPT.sub(lambda found: "" if _is_tracker_script(found[0]) else found[0], text)
     first = POLICY.format(OWN if single_file else f"'self' {OWN}")
     if single_file:
         first += DATA_FIRST
     text, changed = CHARSET.subn(lambda found: found[0] + first, text, count=1)
-    loaded = _Loaded()
+    loaded = _ResourceCollector()
     loaded.feed(text)
     if not changed:
-        raise _unknown("it has no charset declaration")
+        raise _unusable_page_error("it has no charset declaration")
     if loaded.elsewhere:
-        raise _unknown(f"it would load {loaded.elsewhere[0]} from another server")
+        raise _unusable_page_error(f"it would load {loaded.elsewhere[0]} from another server")
     if single_file and not (READY in "".join(loaded.inline) and READY in loaded.program):
-        raise _unknown("its data is not where expected, so it would stay empty")
+        raise _unusable_page_error("its data is not where expected, so it would stay empty")
     page.write_text(text, "utf-8")
 
 
-def _tracks(script: str) -> bool:
+def _is_tracker_script(script: str) -> bool:
     """Return whether a script is a tracker; embedded data and programs are too long to be one."""
     return len(script) < 10_000 and TRACKERS.search(script) is not None
 
 
-def _unknown(why: str) -> NoReport:
+def _unusable_page_error(why: str) -> NoReport:
     return NoReport(f"the page that Allure {ALLURE_VERSION} generated cannot be used: {why}")
 
 
-class _Loaded(HTMLParser):
+class _ResourceCollector(HTMLParser):
     """Collects the external URLs that an HTML page loads, and the text of its scripts."""
 
     def __init__(self) -> None:
@@ -154,28 +154,28 @@ def render(  # noqa: PLR0913 - a keyword each
     found = contents(results, drills)
     if not found.every and not found.results:
         raise NoReport(f"nothing to show: no results in {results}, no drills in {drills}")
-    if not _may_replace(out):
+    if not _may_replace_folder(out):
         raise UsageError(
             f"{out} contains files that are not a report; choose a new folder with --out"
         )
     with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:
         plain, full = Path(aside) / "plain", Path(aside) / "full"
-        _write_drills(found, plain / DRILLS)
-        _put(plain, out, found, Allure(missing=UNFINISHED))
+        _write_drill_pages(found, plain / DRILLS)
+        _publish_report(plain, out, found, Allure(missing=UNFINISHED))
         say(f"report: {out / INDEX}")
         try:
             # First, since drawing the pictures for Allure takes seconds for each drill.
             launcher = allure_program.launcher(retry=not after_drill)
-            sources = _sources(found, results, Path(aside))
-            _generate(launcher, sources, full, home / HISTORY, single_file=single_file)
-            allure = Allure(PAGE, _places(sources, full), served=not single_file)
+            sources = _prepare_result_directories(found, results, Path(aside))
+            _run_allure_generate(launcher, sources, full, home / HISTORY, single_file=single_file)
+            allure = Allure(PAGE, _drill_urls_in_allure(sources, full), served=not single_file)
         except NoReport as error:
             if not after_drill:
                 say(f"the Allure report was not generated: {error}")
-            _put(plain, out, found, Allure(missing=str(error)))
+            _publish_report(plain, out, found, Allure(missing=str(error)))
         else:
             (plain / DRILLS).rename(full / DRILLS)
-            _put(full, out, found, allure)
+            _publish_report(full, out, found, allure)
     return out / INDEX
 
 
@@ -188,11 +188,11 @@ def render_at_once(drills: Path, since: float, out: Path, later: str) -> Path:
     found = contents(out / "none", drills, since)
     if not found.every:
         raise NoReport(f"nothing to show: no drills in {drills}")
-    if not _may_replace(out):
+    if not _may_replace_folder(out):
         raise UsageError(f"{out} contains files that are not a report; move it elsewhere")
     with tempfile.TemporaryDirectory(prefix="blackstart-report-") as aside:
-        _write_drills(found, Path(aside) / DRILLS)
-        _put(Path(aside), out, found, Allure(missing=later))
+        _write_drill_pages(found, Path(aside) / DRILLS)
+        _publish_report(Path(aside), out, found, Allure(missing=later))
     return out / INDEX
 
 
@@ -202,7 +202,7 @@ def versions() -> dict[str, str]:
     return found | {"Python": platform.python_version(), "Allure": ALLURE_VERSION}
 
 
-def _write_drills(found: Contents, folder: Path) -> None:
+def _write_drill_pages(found: Contents, folder: Path) -> None:
     """Write a page with the full results of each readable drill."""
     folder.mkdir(parents=True)
     for drill in found.every:
@@ -211,8 +211,8 @@ def _write_drills(found: Contents, folder: Path) -> None:
             (folder / f"{drill.directory.name}.html").write_text(text, "utf-8")
 
 
-def _sources(found: Contents, results: Path, aside: Path) -> list[Path]:
-    """Return the directories of Allure results, generating a result for each drill that has none."""
+def _prepare_result_directories(found: Contents, results: Path, aside: Path) -> list[Path]:
+    """Return the directories of Allure results, generating those that drills lack."""
     made_up = aside / "made-up"
     made_up.mkdir()
     known = {drill_of(result) for result in found.results}
@@ -232,13 +232,13 @@ def _sources(found: Contents, results: Path, aside: Path) -> list[Path]:
     return sources
 
 
-def _generate(
+def _run_allure_generate(
     launcher: list[str], sources: list[Path], out: Path, history: Path, *, single_file: bool
 ) -> None:
     aside = out.parent
-    again = _shown_before(history, sources)
+    again = _is_already_in_history(history, sources)
     config = aside / "allurerc.json"
-    config.write_text(json.dumps(_configuration(history, single_file, again), indent=1))
+    config.write_text(json.dumps(_allure_configuration(history, single_file, again), indent=1))
     options = ["--config", str(config), "--output", str(out), "--cwd", str(aside)]
     command = [*launcher, "generate", *options, *map(str, sources)]
     allure_program.run(command, RENDER_TIMEOUT_S, cwd=aside)
@@ -248,7 +248,7 @@ def _generate(
     (out / INDEX).rename(out / PAGE)
 
 
-def _configuration(history: Path, single_file: bool, again: bool) -> dict[str, Any]:
+def _allure_configuration(history: Path, single_file: bool, again: bool) -> dict[str, Any]:
     options: dict[str, Any] = {
         "reportName": NAME,
         "singleFile": single_file,
@@ -265,7 +265,7 @@ def _configuration(history: Path, single_file: bool, again: bool) -> dict[str, A
     }
 
 
-def _shown_before(history: Path, sources: list[Path]) -> bool:
+def _is_already_in_history(history: Path, sources: list[Path]) -> bool:
     """Return whether the latest report in Allure's history was made from the same results.
 
     If so, the trends must not count them twice.
@@ -276,7 +276,7 @@ def _shown_before(history: Path, sources: list[Path]) -> bool:
     return newest in {item["start"] for item in last}
 
 
-def _places(sources: list[Path], made: Path) -> Mapping[str, str]:
+def _drill_urls_in_allure(sources: list[Path], made: Path) -> Mapping[str, str]:
     """Map each drill's id to its URL in the Allure page, omitting drills that are not in it.
 
     Allure names a result by the MD5 of its ``uuid``.
@@ -292,7 +292,7 @@ def _places(sources: list[Path], made: Path) -> Mapping[str, str]:
     return found
 
 
-def _may_replace(out: Path) -> bool:
+def _may_replace_folder(out: Path) -> bool:
     """Return whether a folder may be overwritten: it is new, empty, or contains a report."""
     if not out.exists():
         return True
@@ -305,8 +305,8 @@ def _may_replace(out: Path) -> bool:
     return any(mark in text for mark in REPORTS)
 
 
-def _put(made: Path, out: Path, found: Contents, allure: Allure) -> None:
-    """Add the overview and replace the previous report, keeping its Allure page if none was made."""
+def _publish_report(made: Path, out: Path, found: Contents, allure: Allure) -> None:
+    """Add the overview and replace the old report, keeping its Allure page if none is new."""
     keep = bool(allure.missing) and (out / PAGE).is_file()
     if keep:
         allure = replace(allure, page=PAGE)

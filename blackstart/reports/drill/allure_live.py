@@ -59,22 +59,22 @@ class AllureObserver:
         self._open.pop().__exit__(kind, error, trace)
 
     def note(self, text: str) -> None:
-        """Add a note as a substep of the current phase; judgements get their own steps at the end."""
+        """Add a note as a substep of the current phase; judgements become steps at the end."""
         if self._open and not self._judging:
             with allure.step(text):
                 pass
 
     def drill_end(self, directory: Path) -> None:
-        """Add labels, invariant results and attachments; an unreadable journal is still attached."""
+        """Add labels, invariant results and files; an unreadable journal is still attached."""
         try:
             summary = summarise(directory)
         except BlackstartError as error:
             allure.attach(str(error), "No summary", allure.attachment_type.TEXT)
         else:
-            _label(summary)
+            _add_allure_labels(summary)
             allure.dynamic.description_html(story.description(summary, directory))
             for step in story.promises(summary):
-                _tell(step)
+                _report_step_to_allure(step)
             differences = story.differences(summary)
             if differences is not None:
                 allure.attach(differences, story.DIFFERENCES, allure.attachment_type.CSV)
@@ -83,7 +83,7 @@ class AllureObserver:
             allure.attach.file(str(item.path), item.name, item.mime, suffix)
 
 
-def _label(summary: Summary) -> None:
+def _add_allure_labels(summary: Summary) -> None:
     allure.dynamic.epic(story.EPIC)
     allure.dynamic.feature(summary.fault)
     allure.dynamic.story(summary.scenario.partition("[")[0])
@@ -97,11 +97,11 @@ def _label(summary: Summary) -> None:
         allure.dynamic.parameter(story.WORLD, SIMULATED)
 
 
-def _tell(step: Step) -> None:
+def _report_step_to_allure(step: Step) -> None:
     opened = allure.step(step.title)
     opened.__enter__()
     for inner in step.steps:
-        _tell(inner)
+        _report_step_to_allure(inner)
     error: Exception | None = None
     if step.verdict is Verdict.FAIL:
         error = Failed(step.message)

@@ -67,28 +67,32 @@ def run(command: Sequence[str], timeout_s: float, cwd: Path | None = None) -> st
             timeout=timeout_s,
             check=False,
             cwd=cwd,
-            env=_environment(),
+            env=_node_environment(),
         )
     except subprocess.TimeoutExpired as error:
-        raise NoReport(f"{_shown(command)} timed out after {timeout_s:.0f} s") from error
+        raise NoReport(
+            f"{_command_without_options(command)} timed out after {timeout_s:.0f} s"
+        ) from error
     except OSError as error:
-        raise NoReport(f"{_shown(command)}: {error}") from error
+        raise NoReport(f"{_command_without_options(command)}: {error}") from error
     if done.returncode != 0:
         output = done.stderr.strip() or done.stdout.strip()
         words = output.splitlines()[-5:]
-        failed = NoReport(f"{_shown(command)} exited {done.returncode}: {' | '.join(words)}")
+        failed = NoReport(
+            f"{_command_without_options(command)} exited {done.returncode}: {' | '.join(words)}"
+        )
         failed.output = output
         raise failed
     return done.stdout
 
 
-def _shown(command: Sequence[str]) -> str:
+def _command_without_options(command: Sequence[str]) -> str:
     """Return a command for error messages, without its options."""
     words = takewhile(lambda word: not word.startswith("-"), command)
     return " ".join(Path(word).name for word in words)
 
 
-def _environment() -> dict[str, str]:
+def _node_environment() -> dict[str, str]:
     """Return the environment for Node, passing on ``SSL_CERT_FILE``, which it would ignore."""
     found = dict(os.environ)
     own = found.get("SSL_CERT_FILE")
@@ -104,7 +108,7 @@ def find_node(*, with_npm: bool = True) -> Node:
     Allure.
     """
     tried: list[str] = []
-    for candidate in _candidates():
+    for candidate in _node_candidates():
         try:
             version = run([str(candidate.node), "--version"], ASK_TIMEOUT_S).strip()
             major = re.match(r"v(\d+)\.", version)
@@ -123,7 +127,7 @@ def find_node(*, with_npm: bool = True) -> Node:
     raise NoReport("; ".join([*tried, f"no usable Node.js; {remedy}"]))
 
 
-def _candidates() -> Iterator[Node]:
+def _node_candidates() -> Iterator[Node]:
     node, npm = shutil.which("node"), shutil.which("npm")
     if node is not None and npm is not None:
         yield Node(Path(node), (npm,))
@@ -145,7 +149,7 @@ def program_in(cache: Path) -> Path:
     return cache / f"allure-{ALLURE_VERSION}" / "node_modules" / "allure" / "cli.js"
 
 
-def _trouble(error: NoReport) -> str:
+def _explain_npm_failure(error: NoReport) -> str:
     """Explain in one line why npm could not install Allure, with a remedy."""
     if not error.output:
         return str(error)
@@ -202,7 +206,7 @@ def installed(node: Node, cache: Path) -> Path:
             install = [*node.npm, "install", "--prefix", str(fresh), *quietly, WANTED]
             run(install, INSTALL_TIMEOUT_S, cwd=fresh)
         except NoReport as error:
-            raise NoReport(f"Allure is not installed, and {_trouble(error)}") from error
+            raise NoReport(f"Allure is not installed, and {_explain_npm_failure(error)}") from error
         try:
             fresh.rename(place)
         except OSError:

@@ -58,10 +58,10 @@ CATEGORIES = [
 
 def results_in(directory: Path) -> list[dict[str, Any]]:
     """Read every Allure result in a directory; a damaged one gets an unknown status."""
-    return [_result(path) for path in sorted(directory.glob("*-result.json"))]
+    return [_read_result_file(path) for path in sorted(directory.glob("*-result.json"))]
 
 
-def _result(path: Path) -> dict[str, Any]:
+def _read_result_file(path: Path) -> dict[str, Any]:
     try:
         return dict(json.loads(path.read_bytes()))
     except (ValueError, TypeError):
@@ -81,7 +81,10 @@ def drill_of(result: Mapping[str, Any]) -> str | None:
 def write_metadata(results: Path, summaries: Iterable[Summary], versions: dict[str, str]) -> None:
     """Write Allure's ``environment.properties``, ``categories.json`` and ``executor.json``."""
     results.mkdir(parents=True, exist_ok=True)
-    lines = [f"{_key(name)} = {value}" for name, value in environment(summaries, versions).items()]
+    lines = [
+        f"{_escape_properties_key(name)} = {value}"
+        for name, value in environment(summaries, versions).items()
+    ]
     (results / "environment.properties").write_text("\n".join(lines) + "\n")
     (results / "categories.json").write_text(json.dumps(CATEGORIES, indent=1))
     executor = {"name": "blackstart", "reportName": "blackstart"}
@@ -103,18 +106,18 @@ def environments(summaries: Iterable[Summary]) -> dict[str, dict[str, str]]:
     by_site: dict[str, list[Summary]] = {}
     for summary in summaries:
         by_site.setdefault(summary.site, []).append(summary)
-    return {site: _combined(drills) for site, drills in by_site.items()}
+    return {site: _merge_environments(drills) for site, drills in by_site.items()}
 
 
-def _combined(shown: list[Summary]) -> dict[str, str]:
+def _merge_environments(shown: list[Summary]) -> dict[str, str]:
     gathered: dict[str, list[str]] = {"Site": []}
     for summary in shown:
         gathered["Site"].append(summary.site)
         for part in summary.parts.stand_in:
-            gathered.setdefault(_short(part), []).append("stand-in")
+            gathered.setdefault(_shorten_component_name(part), []).append("stand-in")
     for summary in shown:
         for part in summary.parts.real:
-            gathered.setdefault(_short(part), []).append("real")
+            gathered.setdefault(_shorten_component_name(part), []).append("real")
         for name, value in summary.environment.items():
             gathered.setdefault(name, []).append(value)
     simulated = sum(summary.simulated for summary in shown)
@@ -126,12 +129,12 @@ def _combined(shown: list[Summary]) -> dict[str, str]:
     return {name: value for name, value in joined.items() if value}
 
 
-def _short(part: str) -> str:
+def _shorten_component_name(part: str) -> str:
     """Shorten a component's description to its first phrase; the drill's page has all of it."""
     return re.split(r" \(|, | on | with ", part)[0]
 
 
-def _key(name: str) -> str:
+def _escape_properties_key(name: str) -> str:
     """Escape a key for a Java ``.properties`` file."""
     return "".join(f"\\{mark}" if mark in " :=#!\\" else mark for mark in name)
 
@@ -145,40 +148,45 @@ def write_result(directory: Path, results: Path) -> None:
     summary = summary_of(recorded)
     logger = AllureFileLogger(str(results))
     result = TestResult(uuid=str(uuid.uuid4()), name=story.title(summary))
-    result.fullName = _full_name(summary.test)
+    result.fullName = _allure_full_name(summary.test)
     result.testCaseId = md5(result.fullName)
-    parameter = _parameter(summary.test)
+    parameter = _test_parameter_id(summary.test)
     # As allure-pytest computes it, so that generated and live results of a drill match.
     world = [represent(SIMULATED)] if summary.simulated else []
     result.historyId = md5(result.fullName, *([parameter] if parameter else []), *world)
     result.titlePath = list(Path(summary.test.partition("::")[0]).parts)
     result.status = STATUS[summary.verdict]
     result.descriptionHtml = story.description(summary, directory)
-    result.start, result.stop = _ms(recorded.begin.wall), _ms(recorded.last.wall)
+    result.start, result.stop = (
+        _to_milliseconds(recorded.begin.wall),
+        _to_milliseconds(recorded.last.wall),
+    )
     if summary.verdict is not Verdict.PASS:
         result.statusDetails = StatusDetails(message=summary.reason)
-    result.labels = _labels(summary)
+    result.labels = _allure_labels(summary)
     result.parameters = [
         Parameter(name="fault", value=represent(summary.fault), excluded=True),
         Parameter(name="node", value=represent(parameter)),
         *(Parameter(name=story.WORLD, value=value) for value in world),
     ]
-    result.steps = [_step(step) for step in (*story.phases(recorded), *story.promises(summary))]
-    _attach(result, summary, directory, logger)
+    result.steps = [
+        _to_allure_step(step) for step in (*story.phases(recorded), *story.promises(summary))
+    ]
+    _attach_drill_files(result, summary, directory, logger)
     logger.report_result(result)
 
 
-def _full_name(test: str) -> str:
+def _allure_full_name(test: str) -> str:
     path, _, name = test.partition("::")
     module = path.removesuffix(".py").replace("/", ".")
     return f"{module}#{name.partition('[')[0]}"
 
 
-def _parameter(test: str) -> str:
+def _test_parameter_id(test: str) -> str:
     return test.partition("[")[2].removesuffix("]")
 
 
-def _labels(summary: Summary) -> list[Label]:
+def _allure_labels(summary: Summary) -> list[Label]:
     path = summary.test.partition("::")[0]
     found = {
         LabelType.EPIC: story.EPIC,
@@ -192,16 +200,16 @@ def _labels(summary: Summary) -> list[Label]:
     return [Label(name=name, value=value) for name, value in found.items()]
 
 
-def _step(step: Step) -> TestStepResult:
+def _to_allure_step(step: Step) -> TestStepResult:
     made = TestStepResult(name=step.title, status=STATUS[step.verdict])
-    made.start, made.stop = _ms(step.began), _ms(step.ended)
+    made.start, made.stop = _to_milliseconds(step.began), _to_milliseconds(step.ended)
     if step.message and step.verdict is not Verdict.PASS:
         made.statusDetails = StatusDetails(message=step.message)
-    made.steps = [_step(inner) for inner in step.steps]
+    made.steps = [_to_allure_step(inner) for inner in step.steps]
     return made
 
 
-def _attach(
+def _attach_drill_files(
     result: TestResult, summary: Summary, directory: Path, logger: AllureFileLogger
 ) -> None:
     differences = story.differences(summary)
@@ -216,5 +224,5 @@ def _attach(
         result.attachments.append(Attachment(name=item.name, source=name, type=item.mime))
 
 
-def _ms(wall: float | None) -> int | None:
+def _to_milliseconds(wall: float | None) -> int | None:
     return None if wall is None else round(wall * 1000)

@@ -97,29 +97,33 @@ def contents(results: Path, drills: Path, since: float = 0.0) -> Contents:
     """
     given = results_in(results)
     ended = {name: result for result in given if (name := drill_of(result)) is not None}
-    every = [path for path in _drills_in(drills) if not since or _begun(path) >= since]
+    every = [
+        path
+        for path in _list_drill_directories(drills)
+        if not since or _drill_start_time(path) >= since
+    ]
     recent = every[-MOST_DRILLS:]
     if given:
         oldest = min(result["start"] for result in given) // 1000
         directories = [
             path
             for path in every
-            if path.name in ended or (path in recent and _begun(path) >= oldest)
+            if path.name in ended or (path in recent and _drill_start_time(path) >= oldest)
         ]
     else:
         directories = recent
-    shown = [_drill(path, ended.get(path.name)) for path in directories]
+    shown = [_load_drill(path, ended.get(path.name)) for path in directories]
     names = {path.name for path in directories}
     others = [result for result in given if drill_of(result) not in names]
-    tests = [test for test in map(_test, others) if test is not None]
-    current, earlier = (shown, []) if given else _newest(shown)
+    tests = [test for test in map(_parse_test_result, others) if test is not None]
+    current, earlier = (shown, []) if given else _split_latest_and_superseded(shown)
     older = 0 if given else len(every) - len(recent)
     sites = {it.details.summary.site for it in shown if it.details is not None}
     forecasts = [file for file in saved_files(drills) if not sites or file.stem in sites]
     return Contents(given, current, earlier, tests, len(others) - len(tests), older, forecasts)
 
 
-def _drills_in(drills: Path) -> list[Path]:
+def _list_drill_directories(drills: Path) -> list[Path]:
     """Return the directories of real drills, oldest first; if there are none, of simulated ones."""
     with suppress(JournalError):
         found = tuple(journal.journals(drills)) or tuple(journal.journals(drills, simulated=True))
@@ -127,7 +131,7 @@ def _drills_in(drills: Path) -> list[Path]:
     return []
 
 
-def _begun(directory: Path) -> float:
+def _drill_start_time(directory: Path) -> float:
     """Return when a drill began; for an unreadable journal return now, so that it is shown."""
     try:
         return journal.read(directory / journal.FILE_NAME).entries[0].wall
@@ -135,8 +139,8 @@ def _begun(directory: Path) -> float:
         return datetime.now(UTC).timestamp()
 
 
-def _drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
-    test = None if result is None else _test(result)
+def _load_drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
+    test = None if result is None else _parse_test_result(result)
     try:
         recorded = read_directory(directory)
         summary = summary_of(recorded)
@@ -161,8 +165,8 @@ def _drill(directory: Path, result: Mapping[str, Any] | None) -> Drill:
     return Drill(directory, verdict, reason, details)
 
 
-def _test(result: Mapping[str, Any]) -> Test | None:
-    """Convert an Allure result to a ``Test``; ``None`` if skipped. An unknown status is unproven."""
+def _parse_test_result(result: Mapping[str, Any]) -> Test | None:
+    """Convert an Allure result to a ``Test``, or ``None`` if the test was skipped."""
     message = (result.get("statusDetails") or {}).get("message") or "no reason is recorded"
     verdict = BY_STATUS.get(result.get("status", ""), Verdict.UNPROVEN)
     if verdict is None:
@@ -173,7 +177,7 @@ def _test(result: Mapping[str, Any]) -> Test | None:
     return Test(result["name"], verdict, "" if verdict is Verdict.PASS else reason)
 
 
-def _newest(drills: Iterable[Drill]) -> tuple[list[Drill], list[Drill]]:
+def _split_latest_and_superseded(drills: Iterable[Drill]) -> tuple[list[Drill], list[Drill]]:
     """Split drills into the latest run of each scenario and the runs that it supersedes.
 
     An unproven drill supersedes only other unproven ones.

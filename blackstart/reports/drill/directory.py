@@ -107,7 +107,7 @@ class Recorded:
         return next((entry.at for entry in self.own if entry.step == step), None)
 
     def first(self, *steps: str) -> dict[str, Any]:
-        """Return the data of the first journal entry of any of these steps; empty if there is none."""
+        """Return the data of the first journal entry of any of these steps; empty if none."""
         for entry in self.journal.entries:
             if entry.step in steps:
                 return entry.data
@@ -128,13 +128,13 @@ def read_directory(directory: Path) -> Recorded:
     return Recorded(
         directory=directory,
         journal=journal,
-        series=_load(directory / SAMPLES, _SERIES, unreadable) or (),
-        facts_before=_load(directory / FACTS_BEFORE, TypeAdapter(SiteFacts), unreadable),
+        series=_load_json_file(directory / SAMPLES, _SERIES, unreadable) or (),
+        facts_before=_load_json_file(directory / FACTS_BEFORE, TypeAdapter(SiteFacts), unreadable),
         unreadable=tuple(unreadable),
     )
 
 
-def _load(path: Path, kind: TypeAdapter[T], unreadable: list[str]) -> T | None:
+def _load_json_file(path: Path, kind: TypeAdapter[T], unreadable: list[str]) -> T | None:
     if not path.exists():
         return None
     try:

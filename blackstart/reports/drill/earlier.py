@@ -49,8 +49,8 @@ def comebacks_of(site: str, drills: Path) -> tuple[Comeback, ...]:
     skipped.
     """
     found: list[tuple[int, Comeback]] = []
-    for file in _newest_first(drills):
-        summary = _read(file)
+    for file in _summary_files_newest_first(drills):
+        summary = _read_summary(file)
         if summary is not None and summary.site == site and summary.fault in BOOTS:
             comeback = comeback_of(summary, file.parent)
             if comeback is not None:
@@ -60,7 +60,10 @@ def comebacks_of(site: str, drills: Path) -> tuple[Comeback, ...]:
 
 def comeback_of(summary: Summary, directory: Path) -> Comeback | None:
     """Return one drill's recovery times; ``None`` if nothing went down or nothing was measured."""
-    injected_at, entries = summary.marks.injected_at, _journal_of_a_fault(summary, directory)
+    injected_at, entries = (
+        summary.marks.injected_at,
+        _read_journal_if_fault_held(summary, directory),
+    )
     if entries is None or injected_at is None:
         return None
     held, plan = entries.of("fault.held")[0].data, entries.of("fault.planned")[0].data["plan"]
@@ -76,7 +79,7 @@ def comeback_of(summary: Summary, directory: Path) -> Comeback | None:
 
 def hold_note(recorded: Recorded, summary: Summary) -> str:
     """Explain why the recovery time is shorter than the outages; empty if nothing is excluded."""
-    if not _took_effect(summary) or summary.marks.recovered_at is None:
+    if not _fault_took_effect(summary) or summary.marks.recovered_at is None:
         return ""
     held_s = recorded.first("fault.held").get("withheld_s", 0.0)
     delays = recorded.first("fault.planned").get("plan", {}).get("later_s", {})
@@ -95,8 +98,8 @@ def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[
     """
     found: list[PastDrill] = []
     kinds: dict[tuple[str, tuple[str, ...]], int] = {}
-    for file in _newest_first(drills):
-        summary = _read(file) if before is None or file.parent.name < before else None
+    for file in _summary_files_newest_first(drills):
+        summary = _read_summary(file) if before is None or file.parent.name < before else None
         if summary is None or summary.site != site or not was_real(summary):
             continue
         kind = summary.scenario, summary.targets
@@ -110,18 +113,21 @@ def past_drills(site: str, drills: Path, *, before: str | None = None) -> tuple[
 
 def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
     """Return a drill's fault, measurements and forecast; ``None`` if it was not fully measured."""
-    injected_at, entries = summary.marks.injected_at, _journal_of_a_fault(summary, directory)
+    injected_at, entries = (
+        summary.marks.injected_at,
+        _read_journal_if_fault_held(summary, directory),
+    )
     if entries is None or injected_at is None:
         return None
     held, planned = entries.of("fault.held"), entries.of("fault.planned")
     plan, ended = planned[0].data["plan"], entries.of("recover.end")
     missing = ended[-1].data.get("missing", ()) if ended else ()
-    copies = dict(_copies(summary))
-    seen, stayed_up = _seen(summary, injected_at, frozenset(missing))
+    copies = dict(_restored_copy_times(summary))
+    seen, stayed_up = _outages_by_subject(summary, injected_at, frozenset(missing))
     forecast = None
     with suppress(ValidationError):  # written by another version
         forecast = next((Forecast.model_validate(it.data) for it in entries.of(STEP)), None)
-    placed, settings = _configuration(directory)
+    placed, settings = _read_guest_configuration(directory)
     return PastDrill(
         id=summary.id,
         occasion=Occasion(
@@ -145,7 +151,7 @@ def past_drill(summary: Summary, directory: Path) -> PastDrill | None:
     )
 
 
-def _seen(
+def _outages_by_subject(
     summary: Summary, injected_at: float, missing: frozenset[str]
 ) -> tuple[dict[str, Seen], tuple[str, ...]]:
     """Return each subject's outage across all of its probes, and the subjects that stayed up.
@@ -158,7 +164,7 @@ def _seen(
     trusted = [probe for probe in summary.probes if probe.subject not in distrusted]
     seen: dict[str, Seen] = {}
     for probe in trusted:
-        if one := _outage(probe, injected_at, until):
+        if one := _probe_outage(probe, injected_at, until):
             other = seen.get(probe.subject, one)
             last = max(one, other, key=lambda it: (it.upper_s is None, it.back_s))
             seen[probe.subject] = Seen(
@@ -169,7 +175,7 @@ def _seen(
     return seen, tuple(dict.fromkeys(it.subject for it in trusted if it.subject not in seen))
 
 
-def _outage(probe: ProbeOutcome, injected_at: float, until: float) -> Seen | None:
+def _probe_outage(probe: ProbeOutcome, injected_at: float, until: float) -> Seen | None:
     caused = [it for it in probe.outages if it.ended_at is None or it.ended_at > injected_at]
     if not caused:
         return None
@@ -186,7 +192,7 @@ def _outage(probe: ProbeOutcome, injected_at: float, until: float) -> Seen | Non
     )
 
 
-def _copies(summary: Summary) -> Iterator[tuple[str, Seen]]:
+def _restored_copy_times(summary: Summary) -> Iterator[tuple[str, Seen]]:
     """Yield the time until each restored copy of a rehearsal was serving, as ``copy/GUEST``."""
     for judgement in summary.invariants:
         texts = " ".join((judgement.reason, *judgement.evidence))
@@ -196,8 +202,8 @@ def _copies(summary: Summary) -> Iterator[tuple[str, Seen]]:
             yield f"copy/{judgement.target}", Seen(gone_s=0.0, lower_s=took_s, upper_s=took_s)
 
 
-def _configuration(directory: Path) -> tuple[dict[str, str], dict[str, dict[str, str]]]:
-    """Read each guest's node and settings before a drill, without the cost of validating all facts."""
+def _read_guest_configuration(directory: Path) -> tuple[dict[str, str], dict[str, dict[str, str]]]:
+    """Read each guest's node and settings before a drill, without validating all facts."""
     try:
         guests: dict[str, Any] = json.loads((directory / FACTS_BEFORE).read_bytes())["guests"]
         nodes = {name: it["node"]["value"] for name, it in guests.items()}
@@ -218,8 +224,8 @@ def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[fl
     It is unknown if one of them did not finish, because an earlier, shorter time would mislead.
     """
     stops: dict[str, list[Observed[float]]] = {}
-    for file in _newest_first(drills_dir):
-        summary = _read(file)
+    for file in _summary_files_newest_first(drills_dir):
+        summary = _read_summary(file)
         if summary is None or summary.site != site_name or summary.simulated:
             continue
         hung = next((it.reason for it in summary.invariants if it.name == Reason.NOT_OFF), None)
@@ -232,8 +238,8 @@ def measured_stops(site_name: str, drills_dir: Path) -> Mapping[str, Observed[fl
     }
 
 
-def _newest_first(drills: Path) -> list[Path]:
-    """Return the summary files of real drills, newest first; none if the directory is unreadable."""
+def _summary_files_newest_first(drills: Path) -> list[Path]:
+    """Return the summary files of real drills, newest first; none if they cannot be listed."""
     with suppress(JournalError):
         found = [path.with_name(FILE_NAME) for path in journal.journals(drills)]
         return [file for file in reversed(found) if file.exists()]
@@ -242,12 +248,12 @@ def _newest_first(drills: Path) -> list[Path]:
 
 def was_real(summary: Summary) -> bool:
     """Return whether a drill ran to its end on a real site, and its fault took effect."""
-    return _took_effect(summary) and not summary.simulated
+    return _fault_took_effect(summary) and not summary.simulated
 
 
-def _journal_of_a_fault(summary: Summary, directory: Path) -> journal.Reading | None:
-    """Return the journal of a complete drill whose fault was planned and held; otherwise ``None``."""
-    if not _took_effect(summary):
+def _read_journal_if_fault_held(summary: Summary, directory: Path) -> journal.Reading | None:
+    """Return the journal of a complete drill whose fault was planned and held, or ``None``."""
+    if not _fault_took_effect(summary):
         return None
     try:
         entries = journal.read(directory / journal.FILE_NAME)
@@ -256,11 +262,11 @@ def _journal_of_a_fault(summary: Summary, directory: Path) -> journal.Reading | 
     return entries if entries.of("fault.held") and entries.of("fault.planned") else None
 
 
-def _took_effect(summary: Summary) -> bool:
+def _fault_took_effect(summary: Summary) -> bool:
     return summary.complete and not summary.plan_only and summary.marks.active_at is not None
 
 
-def _read(file: Path) -> Summary | None:
+def _read_summary(file: Path) -> Summary | None:
     """Read a ``summary.json``; return ``None`` if it is unreadable."""
     try:
         return Summary.model_validate_json(file.read_bytes())

@@ -20,12 +20,12 @@ def write_files(directory: Path, *, pictures: bool = True) -> Summary:
     summary = summary_of(recorded)
     write_summary(directory, summary)
     if pictures:
-        _draw(recorded, summary)
+        _draw_charts(recorded, summary)
     keep_private(directory)
     return summary
 
 
-def _draw(recorded: Recorded, summary: Summary) -> None:
+def _draw_charts(recorded: Recorded, summary: Summary) -> None:
     """Draw the charts, or write a file that says what must be installed to draw them."""
     try:
         from blackstart.reports.drill import recovery_chart as recovery  # noqa: PLC0415 - an extra

@@ -82,16 +82,16 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     sites = ", ".join(dict.fromkeys(it.site for it in summaries))
     root, body = new_page(f"blackstart: {sites or 'report'}", STYLE)
     body.set("id", ID)
-    headline(body, "h1", worst(every), _counted(contents))
-    began = sorted(_minute(it.started) for it in summaries)
+    headline(body, "h1", worst(every), _format_verdict_counts(contents))
+    began = sorted(_format_minute(it.started) for it in summaries)
     span = [began[0], began[-1]][: len(set(began))] if began else []
     about = [sites, " to ".join(span), f"written {now:%Y-%m-%d %H:%M} UTC"]
     paragraph(body, " · ".join(filter(None, about)), "faint")
-    _allure(body, allure)
+    _add_allure_link(body, allure)
     brief = len(contents.drills) >= BRIEF_FROM
-    for drill in _worst_first(contents.drills):
-        _drill(body, drill, allure, brief=brief)
-    _tests(body, contents)
+    for drill in _sort_worst_first(contents.drills):
+        _add_drill_card(body, drill, allure, brief=brief)
+    _add_other_tests(body, contents)
     add_forecasts(body, contents.forecasts)
     if contents.older:
         line = (
@@ -103,7 +103,7 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
         label = f"Earlier runs of these drills ({len(contents.earlier)})"
         SubElement(held, "summary").text = label
         for drill in reversed(contents.earlier):
-            _drill(held, drill, allure, brief=True)
+            _add_drill_card(held, drill, allure, brief=True)
     by_site = environments(summaries)
     for site, parts in by_site.items():
         title = "Real and stand-in components" + f": {site}" * (len(by_site) > 1)
@@ -111,7 +111,7 @@ def page(contents: Contents, allure: Allure, now: datetime) -> str:
     return written(root)
 
 
-def _counted(contents: Contents) -> str:
+def _format_verdict_counts(contents: Contents) -> str:
     """Return the headline text, which counts the drills and other tests by verdict."""
     kinds = (("drill", contents.drills), ("test", contents.tests))
     parts = []
@@ -124,13 +124,13 @@ def _counted(contents: Contents) -> str:
     return "; ".join([*parts, *([f"FAULTS NOT REVERTED: {left}"] if left else [])])
 
 
-def _worst_first(drills: Iterable[Drill]) -> list[Drill]:
+def _sort_worst_first(drills: Iterable[Drill]) -> list[Drill]:
     """Sort drills: unreverted faults first, then by verdict, then newest first."""
     newest_first = list(drills)[::-1]
     return sorted(newest_first, key=lambda it: (not it.is_open, ORDER.index(it.verdict)))
 
 
-def _allure(body: Element, allure: Allure) -> None:
+def _add_allure_link(body: Element, allure: Allure) -> None:
     line = SubElement(body, "p")
     if allure.missing:
         line.text = f"The Allure report (steps, attachments, trends) is missing: {allure.missing}"
@@ -142,7 +142,7 @@ def _allure(body: Element, allure: Allure) -> None:
     line[0].tail = " (Allure; opens from a web server only)" if allure.served else " (Allure)"
 
 
-def _drill(body: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
+def _add_drill_card(body: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
     card = SubElement(body, "article", {"data-verdict": drill.verdict.value})
     head = SubElement(card, "header")
     details = drill.details
@@ -154,16 +154,16 @@ def _drill(body: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
     title = drill_title(summary.scenario, summary.targets)
     headline(head, "h2", drill.verdict, title, details.marks)
     done = f"{summary.scenario} on {summary.site}"
-    about = f"{done}, {_minute(summary.started)}"
+    about = f"{done}, {_format_minute(summary.started)}"
     reason = shorten(drill.reason, LONGEST, placeholder=" ...")
     if drill.verdict is Verdict.PASS:
         paragraph(head, f"{about}: {reason}", "faint")
     else:
         paragraph(head, about, "faint")
         paragraph(card, reason, "fail" if drill.is_open else "")
-    _links(head, drill, allure)
+    _add_drill_links(head, drill, allure)
     left = card if details.timeline is None else SubElement(card, "div")
-    _recovery(left, details)
+    _add_recovery_time(left, details)
     if summary.score is not None and summary.score.counted:
         paragraph(left, str(summary.score), "faint")
     if details.timeline is not None:
@@ -178,11 +178,11 @@ def _drill(body: Element, drill: Drill, allure: Allure, *, brief: bool) -> None:
         points(card, to_do)
 
 
-def _minute(started: str) -> str:
+def _format_minute(started: str) -> str:
     return f"{datetime.fromisoformat(started):%Y-%m-%d %H:%M} UTC"
 
 
-def _recovery(body: Element, details: Details) -> None:
+def _add_recovery_time(body: Element, details: Details) -> None:
     """Add a drill's recovery time, and a bar that compares it with its objective (RTO)."""
     took_s, budget_s = details.took_s, details.summary.budget_s
     if took_s is None:
@@ -199,7 +199,7 @@ def _recovery(body: Element, details: Details) -> None:
         paragraph(body, details.hold_note, "faint")
 
 
-def _links(body: Element, drill: Drill, allure: Allure) -> None:
+def _add_drill_links(body: Element, drill: Drill, allure: Allure) -> None:
     """Add links to the drill's own page and to its entry in the Allure page."""
     name = drill.directory.name
     line = SubElement(body, "p", {"class": "faint"})
@@ -209,7 +209,7 @@ def _links(body: Element, drill: Drill, allure: Allure) -> None:
         SubElement(line, "a", href=allure.places[name]).text = "Steps and files"
 
 
-def _tests(body: Element, contents: Contents) -> None:
+def _add_other_tests(body: Element, contents: Contents) -> None:
     """Add a table of the tests without a drill, such as checks, that did not pass."""
     wrong = sorted(
         (it for it in contents.tests if it.verdict is not Verdict.PASS),

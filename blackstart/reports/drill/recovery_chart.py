@@ -38,32 +38,32 @@ def figure_of(summary: Summary) -> Figure:
     figure.subplots_adjust(left=0.17, right=0.76, top=1 - 0.7 / height_in, bottom=0.85 / height_in)
     axes = figure.add_subplot()
     axes.set_ylim(len(found) - 0.4, -0.6)
-    axes.set_xlim(0, _longest(found) * 1.04)
+    axes.set_xlim(0, _axis_limit_s(found) * 1.04)
     for index, guest in enumerate(found):
-        _bar(axes, index, guest)
-    axes.set_yticks(range(len(found)), [_name(guest) for guest in found])
+        _draw_guest_bar(axes, index, guest)
+    axes.set_yticks(range(len(found)), [_guest_label(guest) for guest in found])
     axes.tick_params(axis="y", length=0)
     axes.set_xlabel("seconds from the injection, excluding the time for which the fault was held")
     axes.grid(axis="x", color="#E3E6EA", linewidth=0.6)
     axes.set_axisbelow(True)
     for side in ("top", "right", "left"):
         axes.spines[side].set_visible(False)
-    _frame(figure, summary, height_in)
+    _draw_title_and_legend(figure, summary, height_in)
     return figure
 
 
-def _longest(found: Sequence[GuestRecovery]) -> float:
+def _axis_limit_s(found: Sequence[GuestRecovery]) -> float:
     reached = [
         guest.recovery_s.upper_s or guest.recovery_s.lower_s for guest in found if guest.recovery_s
     ]
     return max([*reached, *(guest.budget_s for guest in found)])
 
 
-def _name(guest: GuestRecovery) -> str:
+def _guest_label(guest: GuestRecovery) -> str:
     return guest.guest if guest.node is None else f"{guest.guest} on {guest.node}"
 
 
-def _bar(axes: Axes, index: int, guest: GuestRecovery) -> None:
+def _draw_guest_bar(axes: Axes, index: int, guest: GuestRecovery) -> None:
     fine = guest.within is True
     sure, unsure = (style.GOOD, style.MAYBE_GOOD) if fine else (style.DOWN, style.MAYBE_DOWN)
     recovery = guest.recovery_s
@@ -84,7 +84,7 @@ def _bar(axes: Axes, index: int, guest: GuestRecovery) -> None:
     budget = guest.budget_s
     axes.plot([budget, budget], [index - 0.42, index + 0.42], color=style.INK, linewidth=2)
     axes.annotate(
-        _figures(recovery, guest),
+        _format_recovery_label(recovery, guest),
         (1.0, index),
         xycoords=("axes fraction", "data"),
         xytext=(8, 0),
@@ -96,7 +96,7 @@ def _bar(axes: Axes, index: int, guest: GuestRecovery) -> None:
     )
 
 
-def _figures(recovery: Bounds | None, guest: GuestRecovery) -> str:
+def _format_recovery_label(recovery: Bounds | None, guest: GuestRecovery) -> str:
     budget = format_duration(guest.budget_s)
     if recovery is None:
         return guest.note
@@ -106,7 +106,7 @@ def _figures(recovery: Bounds | None, guest: GuestRecovery) -> str:
     return f"{mark} ≤ {format_duration(recovery.upper_s)} of {budget}"
 
 
-def _frame(figure: Figure, summary: Summary, height_in: float) -> None:
+def _draw_title_and_legend(figure: Figure, summary: Summary, height_in: float) -> None:
     figure.text(
         0.015,
         1 - 0.3 / height_in,

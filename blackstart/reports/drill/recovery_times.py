@@ -84,7 +84,7 @@ class Held:
     blast_radius: Collection[str] = ()
 
     def for_s(self, subject: Subject) -> float | None:
-        """Return the seconds to exclude for a subject; ``None`` if it is outside the blast radius."""
+        """Return the seconds to exclude for a subject; ``None`` outside the blast radius."""
         names = [full_name.partition("/")[2] for full_name in (subject.name, subject.under or "")]
         beside = self.blast_radius and not any(name in self.blast_radius for name in names)
         return None if self.seconds and beside else self.seconds
@@ -94,22 +94,24 @@ def probes(
     found: Sequence[Series], injected_at: float | None, seen_until: float
 ) -> tuple[ProbeOutcome, ...]:
     """Summarise each probe's samples, up to the time ``seen_until`` on the drill's clock."""
-    return tuple(_outcome(series, injected_at, seen_until) for series in found)
+    return tuple(_summarise_probe(series, injected_at, seen_until) for series in found)
 
 
-def _outcome(series: Series, injected_at: float | None, seen_until: float) -> ProbeOutcome:
+def _summarise_probe(series: Series, injected_at: float | None, seen_until: float) -> ProbeOutcome:
     began_at = series.samples[0].at if series.samples else seen_until
     if injected_at is not None:
         began_at = min(began_at, injected_at)
     every = outages(series.samples, longest_silence_s(series.period_s))
-    caused = [item for item in every if injected_at is None or _after(item, injected_at)]
+    caused = [
+        item for item in every if injected_at is None or _lasts_past_injection(item, injected_at)
+    ]
     return ProbeOutcome(
         probe=series.probe,
         kind=series.kind,
         subject=series.subject,
         period_s=series.period_s,
         samples=len(series.samples),
-        outage=_total(caused),
+        outage=_total_outage_bounds(caused),
         recovered_at=caused[-1].ended_at if caused else None,
         outages=tuple(every),
         gaps=gaps(series, began_at, seen_until),
@@ -118,11 +120,11 @@ def _outcome(series: Series, injected_at: float | None, seen_until: float) -> Pr
     )
 
 
-def _after(outage: Outage, injected_at: float) -> bool:
+def _lasts_past_injection(outage: Outage, injected_at: float) -> bool:
     return outage.ended_at is None or outage.ended_at > injected_at
 
 
-def _total(found: Sequence[Outage]) -> Bounds | None:
+def _total_outage_bounds(found: Sequence[Outage]) -> Bounds | None:
     if not found:
         return None
     uppers = [item.upper_s for item in found if item.upper_s is not None]
@@ -145,7 +147,7 @@ def guests(
         return ()
     reached = {series.subject: series for series in found if series.kind in REACHED_BY}
     return tuple(
-        _guest(
+        _compute_guest_recovery(
             subject,
             reached.get(subject.name),
             injected_at,
@@ -157,7 +159,7 @@ def guests(
     )
 
 
-def _guest(
+def _compute_guest_recovery(
     subject: Subject,
     series: Series | None,
     injected_at: float,
@@ -167,9 +169,9 @@ def _guest(
     recovery, within, note = None, None, "not probed"
     if series is not None:
         if withheld_s is None:
-            recovery = _longest(series, injected_at)
+            recovery = _longest_outage_bounds(series, injected_at)
         else:
-            recovery = _recovery(series, injected_at, withheld_s)
+            recovery = _recovery_time_bounds(series, injected_at, withheld_s)
         note = distrust(series, injected_at, seen_until) or ""
         silent_s = max(
             (gap.ended_at - gap.began_at for gap in gaps(series, injected_at, seen_until)),
@@ -178,7 +180,7 @@ def _guest(
         if not note and recovery is None and silent_s > subject.budget_s:
             note = f"not probed for {format_duration(silent_s)}"
         if not note:
-            within, note = _compare(recovery, subject.budget_s)
+            within, note = _compare_with_budget(recovery, subject.budget_s)
     return GuestRecovery(
         guest=subject.name.removeprefix(GUEST),
         node=subject.under.partition("/")[2] if subject.under else None,
@@ -189,9 +191,9 @@ def _guest(
     )
 
 
-def _longest(series: Series, injected_at: float) -> Bounds | None:
+def _longest_outage_bounds(series: Series, injected_at: float) -> Bounds | None:
     every = outages(series.samples, longest_silence_s(series.period_s))
-    found = [item for item in every if _after(item, injected_at)]
+    found = [item for item in every if _lasts_past_injection(item, injected_at)]
     if not found:
         return None
     longest = max(found, key=lambda item: item.lower_s)
@@ -199,7 +201,7 @@ def _longest(series: Series, injected_at: float) -> Bounds | None:
     return Bounds(lower_s=round(longest.lower_s, 3), upper_s=upper_s)
 
 
-def _recovery(series: Series, injected_at: float, withheld_s: float) -> Bounds | None:
+def _recovery_time_bounds(series: Series, injected_at: float, withheld_s: float) -> Bounds | None:
     """Return the time from the injection to the last failed sample and to the next good one.
 
     The time for which the fault was deliberately held is subtracted.
@@ -219,7 +221,7 @@ def _recovery(series: Series, injected_at: float, withheld_s: float) -> Bounds |
     )
 
 
-def _compare(recovery: Bounds | None, budget_s: float) -> tuple[bool | None, str]:
+def _compare_with_budget(recovery: Bounds | None, budget_s: float) -> tuple[bool | None, str]:
     if recovery is None:
         return True, "stayed up"
     if recovery.lower_s > budget_s:

@@ -15,7 +15,7 @@ from blackstart.reports.drill.summary import summarise
 
 
 def score_so_far(directory: Path) -> Score | None:
-    """Score the forecast of a drill that is about to end; ``None`` without forecast or measurement."""
+    """Score the forecast of a drill that is about to end; ``None`` if it cannot be scored."""
     drill = past_drill(summarise(directory).model_copy(update={"complete": True}), directory)
     if drill is None or drill.forecast is None:
         return None

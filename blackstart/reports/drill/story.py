@@ -64,21 +64,21 @@ def promises(summary: Summary) -> list[Step]:
     by_name: dict[str, list[Judgement]] = {}
     for item in summary.invariants:
         by_name.setdefault(item.name, []).append(item)
-    return [_promise(name, found) for name, found in by_name.items()]
+    return [_invariant_step(name, found) for name, found in by_name.items()]
 
 
-def _promise(name: str, found: list[Judgement]) -> Step:
+def _invariant_step(name: str, found: list[Judgement]) -> Step:
     verdict = worst(item.verdict for item in found)
     wrong = [item.target for item in found if item.verdict is not Verdict.PASS]
     return Step(
         title=f"{name}: {len(found) - len(wrong)} of {len(found)} passed",
         verdict=verdict,
         message=f"did not pass: {', '.join(wrong)}",
-        steps=[_judged(item) for item in found],
+        steps=[_judgement_step(item) for item in found],
     )
 
 
-def _judged(item: Judgement) -> Step:
+def _judgement_step(item: Judgement) -> Step:
     held = item.verdict is Verdict.PASS
     return Step(
         title=f"{item.target}: {item.reason}" if held else item.target,
@@ -89,7 +89,7 @@ def _judged(item: Judgement) -> Step:
 
 
 def phases(recorded: Recorded) -> list[Step]:
-    """Return an Allure step for each phase, with its journal entries; unfinished ones are unproven."""
+    """Return an Allure step for each phase and its journal entries; unfinished is unproven."""
     found: list[Step] = []
     for entry in recorded.own:
         if entry.step == "phase.begin":
@@ -101,14 +101,16 @@ def phases(recorded: Recorded) -> list[Step]:
             found[-1].verdict = Verdict.PASS if done else Verdict.UNPROVEN
             found[-1].message = "" if done else entry.data["ended"]
         elif entry.step not in QUIET and found:
-            line = Step(_line(entry), Verdict.PASS, began=entry.wall, ended=entry.wall)
+            line = Step(
+                _format_journal_entry(entry), Verdict.PASS, began=entry.wall, ended=entry.wall
+            )
             found[-1].steps.append(line)
     for step in found:
         step.ended = step.ended or recorded.last.wall
-    return [*found, *_roll_back(recorded.roll_back)]
+    return [*found, *_recover_steps(recorded.roll_back)]
 
 
-def _roll_back(entries: tuple[Entry, ...]) -> list[Step]:
+def _recover_steps(entries: tuple[Entry, ...]) -> list[Step]:
     """Return the step for a later ``blackstart recover``, if there was one."""
     if not entries:
         return []
@@ -119,12 +121,14 @@ def _roll_back(entries: tuple[Entry, ...]) -> list[Step]:
             Verdict.PASS if held and entries[-1].step == "recover.ended" else Verdict.UNPROVEN,
             began=entries[0].wall,
             ended=entries[-1].wall,
-            steps=[Step(_line(item), Verdict.PASS, began=item.wall) for item in entries],
+            steps=[
+                Step(_format_journal_entry(item), Verdict.PASS, began=item.wall) for item in entries
+            ],
         )
     ]
 
 
-def _line(entry: Entry) -> str:
+def _format_journal_entry(entry: Entry) -> str:
     shown = {key: value for key, value in entry.data.items() if isinstance(value, str | bool)}
     words = [f"{key} {value}" for key, value in shown.items() if value != ""]
     return f"{entry.step}: {', '.join(words)}" if words else entry.step

@@ -135,8 +135,8 @@ class Summary(Record):
     score: Score | None = None
 
     @model_serializer(mode="wrap")
-    def _as_before(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
-        """Omit unused fields that earlier versions do not know, so that they can read the summary."""
+    def _omit_unused_new_fields(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        """Omit unused new fields, so that earlier versions can still read the summary."""
         written: dict[str, Any] = write(self)
         if not self.simulated:
             del written["simulated"], written["not_permitted"]
@@ -178,7 +178,7 @@ def summary_of(recorded: Recorded) -> Summary:
     """Summarise a drill whose directory has already been read."""
     begin, last = recorded.begin, recorded.last
     injected_at = recorded.at("fault.injecting") or recorded.at("fault.injected")
-    seen_until = _seen_until(recorded)
+    seen_until = _probes_stopped_at(recorded)
     outcomes = probes(recorded.series, injected_at, seen_until)
     open_now = open_in(recorded.journal)
     plan = recorded.first("fault.planned").get("plan", {})
@@ -189,23 +189,23 @@ def summary_of(recorded: Recorded) -> Summary:
         site=begin.data["site"],
         targets=tuple(begin.data["targets"]),
         fault=begin.data["fault"],
-        verdict=_verdict(recorded),
-        reason=_reason(recorded),
+        verdict=_drill_verdict(recorded),
+        reason=_explain_verdict(recorded),
         started=datetime.fromtimestamp(begin.wall, UTC).isoformat(timespec="seconds"),
         began_at=begin.at,
         duration_s=round(last.at - begin.at, 3),
         budget_s=begin.data["budget_s"],
         complete=recorded.end is not None,
-        plan_only=_plan_only(recorded),
-        refused=_refused(recorded),
+        plan_only=_is_plan_only(recorded),
+        refused=_refusal_reasons(recorded),
         proof=recorded.first("fault.active", "fault.inactive").get("proof"),
         marks=Marks(
             injected_at=injected_at,
             active_at=recorded.at("fault.active"),
             reverted_at=recorded.at("fault.revert-proven"),
-            recovered_at=_recovered_at(outcomes),
+            recovered_at=_last_recovery_time(outcomes),
         ),
-        phases=_phases(recorded),
+        phases=_read_phases(recorded),
         invariants=recorded.judgements,
         guests=guests(
             recorded.series,
@@ -216,20 +216,20 @@ def summary_of(recorded: Recorded) -> Summary:
         ),
         probes=outcomes,
         compared=bool(recorded.journal.of("differences")),
-        differences=_changes(recorded),
+        differences=_non_volatile_changes(recorded),
         parts=Parts.model_validate(begin.data.get("parts", {})),
-        environment=_environment(recorded),
+        environment=_drill_environment(recorded),
         open_faults=tuple(f"{item['fault']} on {item['target']}" for item in open_now),
         rescue=tuple(plan.get("rescue", ())),
         simulated=begin.data.get(SIMULATED) is True,
-        not_permitted=_not_permitted(recorded),
+        not_permitted=_refusals_waived_in_simulation(recorded),
         stop_s=recorded.first("fault.stopped").get("stop_s"),
-        forecast=_readable(Forecast, recorded.first(STEP)),
-        score=_readable(Score, {"returns": recorded.first(SCORED).get("returns")}),
+        forecast=_validate_or_none(Forecast, recorded.first(STEP)),
+        score=_validate_or_none(Score, {"returns": recorded.first(SCORED).get("returns")}),
     )
 
 
-def _readable(kind: type[T], data: dict[str, Any]) -> T | None:
+def _validate_or_none(kind: type[T], data: dict[str, Any]) -> T | None:
     """Validate journal data as a model; ``None`` if it is missing or from another version."""
     try:
         return kind.model_validate(data)
@@ -246,13 +246,13 @@ def write_summary(directory: Path, summary: Summary | None = None) -> None:
     write_private(directory / FILE_NAME, told.model_dump_json(indent=1, by_alias=True) + "\n")
 
 
-def _seen_until(recorded: Recorded) -> float:
-    """Return when the probes stopped: at the judging phase, or at an interrupted drill's last step."""
-    judged = [span.began_at for span in _phases(recorded) if span.phase == "judge"]
+def _probes_stopped_at(recorded: Recorded) -> float:
+    """Return when the probes stopped: when judging began, or at an interrupted drill's end."""
+    judged = [span.began_at for span in _read_phases(recorded) if span.phase == "judge"]
     return judged[0] if judged else recorded.last.at
 
 
-def _phases(recorded: Recorded) -> tuple[Phase, ...]:
+def _read_phases(recorded: Recorded) -> tuple[Phase, ...]:
     open_phases: dict[str, float] = {}
     found: list[Phase] = []
     for entry in recorded.own:
@@ -266,34 +266,34 @@ def _phases(recorded: Recorded) -> tuple[Phase, ...]:
     return tuple(sorted(found, key=lambda span: span.began_at))
 
 
-def _refused(recorded: Recorded) -> tuple[str, ...]:
+def _refusal_reasons(recorded: Recorded) -> tuple[str, ...]:
     return tuple(recorded.end.data.get("refused", ())) if recorded.end else ()
 
 
-def _not_permitted(recorded: Recorded) -> tuple[str, ...]:
+def _refusals_waived_in_simulation(recorded: Recorded) -> tuple[str, ...]:
     answers = (entry.data for entry in recorded.journal.of("guard.answer"))
     said = [f"{it['guard']}: {it['refusal']}" for it in answers if it.get("waived") == IN_MEMORY]
     return tuple(dict.fromkeys(said))
 
 
-def _plan_only(recorded: Recorded) -> bool:
+def _is_plan_only(recorded: Recorded) -> bool:
     return bool(recorded.end and recorded.end.data.get("plan_only"))
 
 
-def _verdict(recorded: Recorded) -> Verdict:
+def _drill_verdict(recorded: Recorded) -> Verdict:
     end = recorded.end
     return Verdict.UNPROVEN if end is None else Verdict(end.data["verdict"])
 
 
-def _reason(recorded: Recorded) -> str:
+def _explain_verdict(recorded: Recorded) -> str:
     if recorded.end is None:
-        return _where_it_stopped(recorded)
-    refused = _refused(recorded)
+        return _describe_interruption(recorded)
+    refused = _refusal_reasons(recorded)
     if refused:
         return f"refused, nothing was changed: {'; '.join(refused)}"
-    if _plan_only(recorded):
+    if _is_plan_only(recorded):
         return "only planned, nothing was changed"
-    verdict = _verdict(recorded)
+    verdict = _drill_verdict(recorded)
     wrong = [item for item in recorded.judgements if item.verdict is verdict]
     if verdict is Verdict.PASS:
         return f"all {len(wrong)} results passed"
@@ -303,8 +303,8 @@ def _reason(recorded: Recorded) -> str:
     return f"{wrong[0].name} [{wrong[0].target}]: {wrong[0].reason}{more}"
 
 
-def _where_it_stopped(recorded: Recorded) -> str:
-    unfinished = [span.phase for span in _phases(recorded) if span.ended_at is None]
+def _describe_interruption(recorded: Recorded) -> str:
+    unfinished = [span.phase for span in _read_phases(recorded) if span.ended_at is None]
     where = f"in phase {unfinished[-1]}, " if unfinished else ""
     text = f"the drill did not finish: its journal stops {where}after step {recorded.last.step}"
     if recorded.journal.torn:
@@ -317,13 +317,13 @@ def _where_it_stopped(recorded: Recorded) -> str:
     return text + ("; an invariant had already failed" if failed else "")
 
 
-def _recovered_at(outcomes: tuple[ProbeOutcome, ...]) -> float | None:
+def _last_recovery_time(outcomes: tuple[ProbeOutcome, ...]) -> float | None:
     fell = [item for item in outcomes if item.outage is not None]
     back = [item.recovered_at for item in fell if item.recovered_at is not None]
     return max(back) if back and len(back) == len(fell) else None
 
 
-def _changes(recorded: Recorded) -> tuple[Change, ...]:
+def _non_volatile_changes(recorded: Recorded) -> tuple[Change, ...]:
     return tuple(
         Change.model_validate(
             {"class": item.klass}
@@ -334,7 +334,7 @@ def _changes(recorded: Recorded) -> tuple[Change, ...]:
     )
 
 
-def _environment(recorded: Recorded) -> dict[str, str]:
+def _drill_environment(recorded: Recorded) -> dict[str, str]:
     given: dict[str, Any] = recorded.begin.data.get("environment", {})
     hosts = recorded.facts_before.hosts if recorded.facts_before else {}
     kernels = {

@@ -52,17 +52,17 @@ def figure_of(recorded: Recorded, summary: Summary, rows: Sequence[Row]) -> Figu
     end = max([span.ended_at or recorded.last.at for span in summary.phases], default=zero)
     axes.set_xlim(summary.began_at - zero, end - zero)
     axes.set_ylim(len(rows) - 0.4, -0.6)
-    _phases(axes, summary, zero, recorded.last.at)
+    _draw_phases(axes, summary, zero, recorded.last.at)
     outcomes = {outcome.probe: outcome for outcome in summary.probes}
     for index, row in enumerate(rows):
-        _row(axes, index, row, outcomes[row.series.probe], zero)
-    _names(axes, rows, summary)
-    _marks(axes, summary, zero)
-    _frame(figure, axes, summary, height_in)
+        _draw_probe_row(axes, index, row, outcomes[row.series.probe], zero)
+    _draw_row_labels(axes, rows, summary)
+    _draw_fault_markers(axes, summary, zero)
+    _draw_title_and_legend(figure, axes, summary, height_in)
     return figure
 
 
-def _phases(axes: Axes, summary: Summary, zero: float, last: float) -> None:
+def _draw_phases(axes: Axes, summary: Summary, zero: float, last: float) -> None:
     low, high = axes.get_xlim()
     lanes: list[float] = []
     for index, span in enumerate(summary.phases):
@@ -70,7 +70,7 @@ def _phases(axes: Axes, summary: Summary, zero: float, last: float) -> None:
         axes.axvspan(began, ended, color=style.BANDS[index % 2], zorder=0, linewidth=0)
         axes.axvline(began, color="#C8CDD3", linewidth=0.6, zorder=0.5)
         text = span.phase + ("" if span.ended_at is not None else " (not ended)")
-        lane = _lane(lanes, began, len(text) * LABEL_CHARACTER_PART * (high - low))
+        lane = _reserve_label_lane(lanes, began, len(text) * LABEL_CHARACTER_PART * (high - low))
         axes.annotate(
             text,
             (began, 1.0),
@@ -82,14 +82,14 @@ def _phases(axes: Axes, summary: Summary, zero: float, last: float) -> None:
         )
 
 
-def _lane(lanes: list[float], began: float, width: float) -> int:
+def _reserve_label_lane(lanes: list[float], began: float, width: float) -> int:
     """Return the first text line with room for a label, and reserve that room in ``lanes``."""
     lane = next((number for number, free in enumerate(lanes) if began >= free), len(lanes))
     lanes[lane : lane + 1] = [began + width]
     return lane
 
 
-def _row(axes: Axes, index: int, row: Row, outcome: ProbeOutcome, zero: float) -> None:
+def _draw_probe_row(axes: Axes, index: int, row: Row, outcome: ProbeOutcome, zero: float) -> None:
     samples = row.series.samples
     if not samples:
         middle = sum(axes.get_xlim()) / 2
@@ -107,12 +107,12 @@ def _row(axes: Axes, index: int, row: Row, outcome: ProbeOutcome, zero: float) -
         )
     for outage in outcome.outages:
         ended = samples[-1].at if outage.ended_at is None else outage.ended_at
-        _perhaps_down(axes, index, outage.began_at - zero, ended - zero)
+        _draw_possible_outage(axes, index, outage.began_at - zero, ended - zero)
     for began, ended in surely_down(samples, longest_silence_s(row.series.period_s)):
         width = ended - began
         axes.barh(index, width, left=began - zero, height=BAR, color=style.DOWN, zorder=3)
     axes.annotate(
-        _figures(outcome),
+        _format_outage_label(outcome),
         (1.0, index),
         xycoords=("axes fraction", "data"),
         xytext=(6, 0),
@@ -123,7 +123,7 @@ def _row(axes: Axes, index: int, row: Row, outcome: ProbeOutcome, zero: float) -
     )
 
 
-def _perhaps_down(axes: Axes, index: int, began: float, ended: float) -> None:
+def _draw_possible_outage(axes: Axes, index: int, began: float, ended: float) -> None:
     axes.barh(
         index,
         ended - began,
@@ -137,7 +137,7 @@ def _perhaps_down(axes: Axes, index: int, began: float, ended: float) -> None:
     )
 
 
-def _figures(outcome: ProbeOutcome) -> str:
+def _format_outage_label(outcome: ProbeOutcome) -> str:
     if outcome.distrusted is not None:
         return "? unproven"
     if outcome.outage is None:
@@ -148,7 +148,7 @@ def _figures(outcome: ProbeOutcome) -> str:
     return f"≤ {format_duration(outcome.outage.upper_s)}{times}"
 
 
-def _names(axes: Axes, rows: Sequence[Row], summary: Summary) -> None:
+def _draw_row_labels(axes: Axes, rows: Sequence[Row], summary: Summary) -> None:
     axes.set_yticks(range(len(rows)), [""] * len(rows))
     axes.tick_params(axis="y", length=0)
     for index, row in enumerate(rows):
@@ -167,7 +167,7 @@ def _names(axes: Axes, rows: Sequence[Row], summary: Summary) -> None:
             axes.axhline(index - 0.5, color="#C8CDD3", linewidth=0.8, zorder=0.6)
 
 
-def _marks(axes: Axes, summary: Summary, zero: float) -> None:
+def _draw_fault_markers(axes: Axes, summary: Summary, zero: float) -> None:
     marks = summary.marks
     shown = (
         (marks.injected_at, "injected", "-"),
@@ -181,7 +181,7 @@ def _marks(axes: Axes, summary: Summary, zero: float) -> None:
             continue
         label = f"{text} {at - zero:.0f} s" if at != zero else text
         width = len(label) * LABEL_CHARACTER_PART * (high - low)
-        lane = _lane(lanes, at - zero - width / 2, width)
+        lane = _reserve_label_lane(lanes, at - zero - width / 2, width)
         axes.axvline(at - zero, color=style.INK, linewidth=1.1, linestyle=dashes, zorder=4)
         axes.annotate(
             label,
@@ -196,7 +196,7 @@ def _marks(axes: Axes, summary: Summary, zero: float) -> None:
         )
 
 
-def _frame(figure: Figure, axes: Axes, summary: Summary, height_in: float) -> None:
+def _draw_title_and_legend(figure: Figure, axes: Axes, summary: Summary, height_in: float) -> None:
     began = "injection" if summary.marks.injected_at is not None else "the start of the drill"
     axes.set_xlabel(f"seconds from {began}", labelpad=24)
     for side in ("top", "right", "left"):

@@ -49,14 +49,14 @@ def in_order(found: Sequence[Series], subjects: Sequence[Subject]) -> tuple[Row,
     undeclared = sorted({series.subject for series in found} - declared)
     ordered += [(name, 0) for name in undeclared]
     return tuple(
-        Row(_label(series), depth, series)
+        Row(_probe_label(series), depth, series)
         for name, depth in ordered
         for series in found
         if series.subject == name
     )
 
 
-def _label(series: Series) -> str:
+def _probe_label(series: Series) -> str:
     name = series.subject.partition("/")[2] or series.subject
     return f"{name}  {series.kind}"
 
@@ -163,35 +163,37 @@ def timeline_of(recorded: Recorded, summary: Summary) -> Timeline | None:
     began, injected_at = spans[0].began, summary.marks.injected_at
     ended = max(began + 1.0, *(span.ended for span in spans))
     scale = Scale(began, ended, began if injected_at is None else injected_at)
-    lanes = tuple(_lanes(recorded, summary))
+    lanes = tuple(_build_outage_lanes(recorded, summary))
     return Timeline(scale, spans, lanes, len(summary.probes) - len(lanes))
 
 
 def draw(body: Element, given: Timeline, *, brief: bool = False) -> None:
     """Add the timeline table to a page; ``brief`` merges all targets into one expandable row."""
     if brief and len(given.lanes) > 1:
-        shown, more, counted = [_together(given.lanes)], given.lanes, "show each target"
+        shown, more, counted = [_merge_lanes(given.lanes)], given.lanes, "show each target"
     else:
         shown, more, counted = list(given.lanes[:MOST]), given.lanes[MOST:], "more targets"
-    _table(body, given, shown or [Lane("" if given.steady else "no samples", "", (), "")])
+    _add_timeline_table(
+        body, given, shown or [Lane("" if given.steady else "no samples", "", (), "")]
+    )
     if more:
         held = SubElement(body, "details")
         SubElement(held, "summary").text = f"{counted} ({len(more)})"
-        _table(held, given, more)
+        _add_timeline_table(held, given, more)
 
 
-def _lanes(recorded: Recorded, summary: Summary) -> list[Lane]:
+def _build_outage_lanes(recorded: Recorded, summary: Summary) -> list[Lane]:
     """Return a row for each probe that saw an outage or is unreliable, problems first."""
     outcomes = {item.probe: item for item in summary.probes}
     late = {f"{GUEST}{item.guest}" for item in summary.guests if item.within is False}
     found = [
-        _lane(row, outcomes[row.series.probe], late=row.series.subject in late)
+        _build_lane(row, outcomes[row.series.probe], late=row.series.subject in late)
         for row in in_order(recorded.series, recorded.subjects)
     ]
     return sorted((lane for lane in found if lane.figure), key=lambda lane: not lane.verdict)
 
 
-def _lane(row: Row, outcome: ProbeOutcome, *, late: bool) -> Lane:
+def _build_lane(row: Row, outcome: ProbeOutcome, *, late: bool) -> Lane:
     series, verdict = row.series, ""
     if outcome.distrusted is not None:
         figure, verdict = "unproven", "unproven"
@@ -204,10 +206,10 @@ def _lane(row: Row, outcome: ProbeOutcome, *, late: bool) -> Lane:
         figure = "unknown" if upper_s is None else f"≤ {format_duration(upper_s)}"
         verdict = "fail" if late else ""
     name = series.subject.partition("/")[2] or series.subject
-    return Lane(name, series.kind, tuple(_bars(series, outcome, verdict)), figure, verdict)
+    return Lane(name, series.kind, tuple(_lane_bars(series, outcome, verdict)), figure, verdict)
 
 
-def _bars(series: Series, outcome: ProbeOutcome, verdict: str) -> Iterator[Bar]:
+def _lane_bars(series: Series, outcome: ProbeOutcome, verdict: str) -> Iterator[Bar]:
     samples = series.samples
     if not samples:
         return
@@ -220,18 +222,18 @@ def _bars(series: Series, outcome: ProbeOutcome, verdict: str) -> Iterator[Bar]:
         yield Bar(down, began, ended)
 
 
-def _together(lanes: Sequence[Lane]) -> Lane:
+def _merge_lanes(lanes: Sequence[Lane]) -> Lane:
     """Merge rows into one that is down whenever any of them was."""
     bars = [bar for lane in lanes for bar in lane.bars if bar.kind != "unasked"]
     bars.sort(key=lambda bar: list(HEIGHTS).index(bar.kind))
     return Lane(f"{len(lanes)} targets", "", tuple(bars), "")
 
 
-def _table(body: Element, given: Timeline, lanes: Sequence[Lane]) -> None:
+def _add_timeline_table(body: Element, given: Timeline, lanes: Sequence[Lane]) -> None:
     held = SubElement(body, "table", {"class": "track"})
     line = SubElement(SubElement(held, "thead"), "tr")
     SubElement(line, "th").text = "target"
-    _phases(SubElement(line, "th"), given)
+    _add_phase_header(SubElement(line, "th"), given)
     SubElement(line, "th").text = "outage" if lanes else ""
     inner = SubElement(held, "tbody")
     for lane in lanes:
@@ -240,40 +242,40 @@ def _table(body: Element, given: Timeline, lanes: Sequence[Lane]) -> None:
         title.text = lane.name
         if lane.probe:
             SubElement(title, "small").text = f" {lane.probe}"
-        _picture(SubElement(line, "td"), given, lane)
+        _add_lane_svg(SubElement(line, "td"), given, lane)
         SubElement(line, "td", {"class": lane.verdict}).text = lane.figure
     line = SubElement(SubElement(held, "tfoot"), "tr")
     SubElement(line, "td").text = f"{given.steady} stayed up" if given.steady else ""
-    _ticks(SubElement(line, "td"), given.scale)
+    _add_time_axis(SubElement(line, "td"), given.scale)
     SubElement(line, "td")
 
 
-def _phases(cell: Element, given: Timeline) -> None:
+def _add_phase_header(cell: Element, given: Timeline) -> None:
     """Add the names of the phases to the table's header, where there is room for them."""
     held = SubElement(cell, "div", {"class": "phases"})
     for number, span in enumerate(given.phases):
         width = given.scale.x(span.ended) - given.scale.x(span.began)
-        place = f"left:{_percent(given.scale.x(span.began))};width:{_percent(width)}"
+        place = f"left:{_css_percent(given.scale.x(span.began))};width:{_css_percent(width)}"
         shown = SubElement(held, "span", {"class": BANDS[number % 2], "style": place})
         SubElement(shown, "b").text = span.kind
 
 
-def _percent(x: float) -> str:
+def _css_percent(x: float) -> str:
     return f"{100 * x / WIDTH:.2f}%"
 
 
-def _picture(cell: Element, given: Timeline, lane: Lane) -> None:
+def _add_lane_svg(cell: Element, given: Timeline, lane: Lane) -> None:
     size = {"viewBox": f"0 0 {WIDTH} {HEIGHT}", "preserveAspectRatio": "none"}
     drawn = SubElement(cell, "svg", {"class": "lane", "aria-hidden": "true", **size})
     for span in given.phases[1::2]:
-        _bar(drawn, given.scale, span._replace(kind=BANDS[1]))
+        _add_bar_rect(drawn, given.scale, span._replace(kind=BANDS[1]))
     for bar in lane.bars:
-        _bar(drawn, given.scale, bar)
+        _add_bar_rect(drawn, given.scale, bar)
     at = f"{given.scale.x(given.scale.zero):g}"
     SubElement(drawn, "line", {"x1": at, "x2": at, "y1": "0", "y2": f"{HEIGHT}"})
 
 
-def _bar(drawn: Element, scale: Scale, bar: Bar) -> None:
+def _add_bar_rect(drawn: Element, scale: Scale, bar: Bar) -> None:
     height = HEIGHTS[bar.kind]
     began = scale.x(bar.began)
     place = {"x": began, "y": (HEIGHT - height) / 2, "height": height}
@@ -281,7 +283,7 @@ def _bar(drawn: Element, scale: Scale, bar: Bar) -> None:
     SubElement(drawn, "rect", {"class": bar.kind, **{key: f"{it:g}" for key, it in place.items()}})
 
 
-def _ticks(cell: Element, scale: Scale) -> None:
+def _add_time_axis(cell: Element, scale: Scale) -> None:
     """Add the time axis, counted from the injection."""
     held = SubElement(cell, "div", {"class": "ticks"})
     room_s = scale.ended - scale.zero
@@ -290,5 +292,5 @@ def _ticks(cell: Element, scale: Scale) -> None:
     for number in range(int(room_s / step_s) + 1):
         at = scale.zero + number * step_s
         if scale.x(at) <= WIDTH * LAST_TICK:
-            shown = SubElement(held, "span", style=f"left:{_percent(scale.x(at))}")
+            shown = SubElement(held, "span", style=f"left:{_css_percent(scale.x(at))}")
             shown.text = f"{number * step_s // unit_s}{unit}" if number else "0"

@@ -96,26 +96,26 @@ def pack(
         for path in sorted(directory.rglob("*"))
         if path.is_file() and not path.is_symlink()
     }
-    files[f"{DRILL}{SUMMARY}"] = _summary(summary)
-    places = tuple(_places(directory.parent, summary.site))
+    files[f"{DRILL}{SUMMARY}"] = _serialise_summary(summary)
+    places = tuple(_chain_entries(directory.parent, summary.site))
     told = tuple(it for it in findings if it.closed is None or it.closed_by == directory.name)
     files[FINDINGS] = _FINDINGS.dump_json(told, indent=1) + b"\n"
     missed = missed_runs(directory.parent, summary.site)
-    standing = _standing(places, directory.name)
+    standing = _describe_chain_position(places, directory.name)
     files[PAGE] = page(recorded, summary, standing, told, missed).encode()
     manifest = Manifest(
         site=summary.site,
         drill=directory.name,
         made_at=made_at,
         made_by=made_by,
-        files={name: _sum(content) for name, content in files.items()},
+        files={name: _sha256_hex(content) for name, content in files.items()},
         chain=places,
         missed=missed,
     )
     return {MANIFEST: f"{manifest.model_dump_json(indent=1)}\n".encode(), **files}
 
 
-def _summary(summary: Summary) -> bytes:
+def _serialise_summary(summary: Summary) -> bytes:
     """Serialise a summary for a pack, without the forecast, which is no evidence about the site."""
     proven = summary.model_copy(update={"forecast": None, "score": None})
     return f"{proven.model_dump_json(indent=1, by_alias=True)}\n".encode()
@@ -128,12 +128,14 @@ def _summary_matches(stored: bytes | None, summary: Summary) -> bool:
     protected only by the checksums and the signature.
     """
     try:
-        return _without_wording(stored or b"") == _without_wording(_summary(summary))
+        return _summary_without_wording(stored or b"") == _summary_without_wording(
+            _serialise_summary(summary)
+        )
     except (ValueError, LookupError, TypeError):
         return False
 
 
-def _without_wording(content: bytes) -> dict[str, Any]:
+def _summary_without_wording(content: bytes) -> dict[str, Any]:
     document: dict[str, Any] = json.loads(content)
     del document["reason"]
     for guest in document["guests"]:
@@ -143,11 +145,11 @@ def _without_wording(content: bytes) -> dict[str, Any]:
     return document
 
 
-def _sum(content: bytes) -> str:
+def _sha256_hex(content: bytes) -> str:
     return hashlib.sha256(content).hexdigest()
 
 
-def _places(drills: Path, site: str) -> Iterator[Place]:
+def _chain_entries(drills: Path, site: str) -> Iterator[Place]:
     every = tuple(chain(drills, site))
     found_next = [*(link.hash for _, link in every[1:]), ""]
     for (directory, link), following in zip(every, found_next, strict=False):
@@ -164,7 +166,7 @@ def _places(drills: Path, site: str) -> Iterator[Place]:
         )
 
 
-def _standing(places: Sequence[Place], drill: str) -> str:
+def _describe_chain_position(places: Sequence[Place], drill: str) -> str:
     own = [place.number for place in places if place.drill == drill]
     return f"number {own[0]} of {places[-1].number} on this site" if own else "not numbered"
 
@@ -203,14 +205,16 @@ def unzip(file: Path) -> Mapping[str, bytes]:
 
 
 def check(files: Mapping[str, bytes]) -> Manifest:
-    """Verify a pack's checksums, chain and summary, and return its manifest. Raises ``Unproven``."""
-    manifest = _manifest(files)
-    held = {name: _sum(it) for name, it in files.items() if name not in {MANIFEST, SIGNATURE}}
+    """Verify a pack's checksums, chain and summary; return its manifest or raise ``Unproven``."""
+    manifest = _parse_manifest(files)
+    held = {
+        name: _sha256_hex(it) for name, it in files.items() if name not in {MANIFEST, SIGNATURE}
+    }
     if wrong := sorted(set(held.items()) ^ set(manifest.files.items())):
         names = ", ".join(dict.fromkeys(name for name, _ in wrong))
         raise Unproven(f"files in the pack were changed, added or removed: {names}")
     _check_chain(manifest)
-    if outside := [name for name in (manifest.drill, *files) if not _stays_inside(name)]:
+    if outside := [name for name in (manifest.drill, *files) if not _is_safe_relative_path(name)]:
         raise Unproven(f"the pack has a path that leads outside its directory: {outside[0]!r}")
     with TemporaryDirectory() as scratch:
         directory = Path(scratch) / manifest.drill
@@ -234,13 +238,13 @@ def check(files: Mapping[str, bytes]) -> Manifest:
     return manifest
 
 
-def _stays_inside(name: str) -> bool:
+def _is_safe_relative_path(name: str) -> bool:
     """Return whether an untrusted file name from a pack stays inside the extraction directory."""
     path = PurePosixPath(name)
     return name.isprintable() and not path.is_absolute() and ".." not in path.parts
 
 
-def _manifest(files: Mapping[str, bytes]) -> Manifest:
+def _parse_manifest(files: Mapping[str, bytes]) -> Manifest:
     try:
         document: Any = json.loads(files[MANIFEST])
         if isinstance(document, dict) and document.get("format", 0) > FORMAT:
@@ -253,7 +257,7 @@ def _manifest(files: Mapping[str, bytes]) -> Manifest:
 
 
 def _check_chain(manifest: Manifest) -> None:
-    """Raise ``Unproven`` unless the drills are numbered from 1 and each refers to the one before."""
+    """Raise ``Unproven`` unless the drills count up from 1 and each refers to the one before."""
     for before, place in zip(manifest.chain, manifest.chain[1:], strict=False):
         if place.number != before.number + 1:
             raise Unproven(
@@ -279,7 +283,7 @@ SIGN_S, CHECK_S = paced(120.0), paced(20.0)
 
 def sign(content: bytes, key: Path) -> bytes:
     """Sign content with an ssh key. Raises ``UsageError`` with ssh-keygen's error message."""
-    done = _run(["sign", "-n", NAMESPACE, "-f", str(key)], content, SIGN_S)
+    done = _run_ssh_keygen(["sign", "-n", NAMESPACE, "-f", str(key)], content, SIGN_S)
     if done.returncode != 0 or not done.stdout:
         raise UsageError(f"cannot sign with {key}: {_last_line(done.stderr)}")
     return done.stdout
@@ -294,9 +298,9 @@ def signer(content: bytes, signature: bytes, signers: Path, at: datetime | None 
         held, allowed = Path(scratch, "signature"), Path(scratch, "allowed_signers")
         held.write_bytes(signature)
         allowed.write_text(decode(signers.read_bytes(), "replace").replace("\r\n", "\n"), "utf-8")
-        for time in _time_options(at):
+        for time in _verify_time_options(at):
             given = ["-f", str(allowed), "-s", str(held), *time]
-            found = _run(["find-principals", *given], b"", CHECK_S)
+            found = _run_ssh_keygen(["find-principals", *given], b"", CHECK_S)
             if b"verify-time" not in found.stderr:
                 break
         names = found.stdout.decode(errors="replace").splitlines()
@@ -306,14 +310,16 @@ def signer(content: bytes, signature: bytes, signers: Path, at: datetime | None 
             stderr = found.stderr.decode(errors="replace").replace(str(allowed), str(signers))
             reason = "; ".join(stderr.strip().splitlines()[-2:]) or "no reason given"
             raise Unproven(f"the pack was not signed by anyone in {signers}{when}: {reason}")
-        valid = _run(["verify", *given, "-I", names[0], "-n", NAMESPACE], content, CHECK_S)
+        valid = _run_ssh_keygen(
+            ["verify", *given, "-I", names[0], "-n", NAMESPACE], content, CHECK_S
+        )
     if valid.returncode != 0:
         reason = _last_line(valid.stderr or valid.stdout).replace(str(allowed), str(signers))
         raise Unproven(f"the signature is not valid: {reason}")
     return names[0]
 
 
-def _time_options(at: datetime | None) -> list[list[str]]:
+def _verify_time_options(at: datetime | None) -> list[list[str]]:
     """Return the ``verify-time`` options to try: UTC, then local time for OpenSSH before 9.1."""
     if at is None:
         return [[]]
@@ -321,7 +327,9 @@ def _time_options(at: datetime | None) -> list[list[str]]:
     return [[f"-Overify-time={time}"] for time in times]
 
 
-def _run(words: list[str], content: bytes, timeout_s: float) -> subprocess.CompletedProcess[bytes]:
+def _run_ssh_keygen(
+    words: list[str], content: bytes, timeout_s: float
+) -> subprocess.CompletedProcess[bytes]:
     try:
         return subprocess.run(
             ["ssh-keygen", "-Y", *words],

@@ -45,14 +45,14 @@ def page(
     scheduled runs that never began.
     """
     root, body = new_page(f"{summary.scenario} on {summary.site}", track.STYLE)
-    _first_screen(body, recorded, summary)
-    table(body, "Scope", (), _scope(recorded, summary, standing))
+    _add_verdict_section(body, recorded, summary)
+    table(body, "Scope", (), _scope_rows(recorded, summary, standing))
     table(
         body,
         "Recovery against its objective (RTO)",
         ("guest", "recovered after", "objective", "result"),
         [
-            (item.guest, _took(item), format_duration(item.budget_s), item.note)
+            (item.guest, _format_recovery_time(item), format_duration(item.budget_s), item.note)
             for item in summary.guests
         ],
     )
@@ -85,19 +85,19 @@ def page(
         body,
         "Findings and their owners",
         ("finding", "problem", "since", "owner", "due"),
-        [_finding(item) for item in findings],
+        [_finding_row(item) for item in findings],
     )
     table(
         body,
         "Notifications",
         ("sent", "message", "service", "delivered"),
-        _told(recorded),
+        _notification_rows(recorded),
     )
     table(
         body,
         "Backups known before the drill",
         ("backup of", "newest", "age", "objective (RPO)"),
-        _backups(recorded),
+        _backup_rows(recorded),
     )
     table(
         body,
@@ -105,12 +105,12 @@ def page(
         ("schedule", "noticed", "why"),
         [(it.schedule, f"{it.seen:%Y-%m-%d %H:%M} UTC", it.why) for it in missed],
     )
-    table(body, "Guards before the drill", ("guard", "answer"), _guards(recorded))
-    table(body, "Assumptions", (), _assumptions(summary))
+    table(body, "Guards before the drill", ("guard", "answer"), _guard_rows(recorded))
+    table(body, "Assumptions", (), _assumption_rows(summary))
     return written(root)
 
 
-def _first_screen(body: Element, recorded: Recorded, summary: Summary) -> None:
+def _add_verdict_section(body: Element, recorded: Recorded, summary: Summary) -> None:
     """Add the top of the page: the verdict, its cause, the recovery time, and what to do."""
     gist = gist_of(recorded, summary)
     title = f"{summary.scenario} on {summary.site}"
@@ -126,7 +126,7 @@ def _first_screen(body: Element, recorded: Recorded, summary: Summary) -> None:
         points(body, gist.to_do)
 
 
-def _scope(recorded: Recorded, summary: Summary, standing: str) -> Iterable[Row]:
+def _scope_rows(recorded: Recorded, summary: Summary, standing: str) -> Iterable[Row]:
     yield "fault", f"{summary.fault} of {', '.join(summary.targets)}"
     yield "started", f"{summary.begun}, ran for {format_duration(summary.duration_s)}"
     begin = recorded.begin.data
@@ -142,7 +142,7 @@ def _scope(recorded: Recorded, summary: Summary, standing: str) -> Iterable[Row]
     yield "objective", f"everything recovered and stable within {format_duration(summary.budget_s)}"
 
 
-def _took(item: GuestRecovery) -> str:
+def _format_recovery_time(item: GuestRecovery) -> str:
     if item.recovery_s is None:
         return "-"
     if item.recovery_s.upper_s is None:
@@ -150,13 +150,13 @@ def _took(item: GuestRecovery) -> str:
     return f"at most {format_duration(item.recovery_s.upper_s)}"
 
 
-def _finding(item: Deficiency) -> Row:
+def _finding_row(item: Deficiency) -> Row:
     state = "fixed, as this drill shows" if item.closed is not None else item.problem
     due = f"{item.due}" if item.due else "no date"
     return item.name, state, f"{item.since:%Y-%m-%d}", item.owner or "no owner", due
 
 
-def _guards(recorded: Recorded) -> Iterable[Row]:
+def _guard_rows(recorded: Recorded) -> Iterable[Row]:
     for entry in recorded.journal.of("guard.answer"):
         refusal, waived = entry.data.get("refusal"), entry.data.get("waived")
         if refusal and waived:
@@ -166,21 +166,26 @@ def _guards(recorded: Recorded) -> Iterable[Row]:
         yield str(entry.data["guard"]), said
 
 
-def _told(recorded: Recorded) -> Iterable[Row]:
+def _notification_rows(recorded: Recorded) -> Iterable[Row]:
     found = recorded.journal.of(TOLD)
     if not any(entry.data["to"] for entry in found):
         yield "-", "no notification was recorded", "-", "-"
     for entry in found:
         for item in entry.data["to"]:
             arrived = "yes" if item["arrived"] else f"NO: {item['why']}"
-            yield _in_utc(entry.data["sent"]), entry.data["title"], item["service"], arrived
+            yield (
+                _format_utc_timestamp(entry.data["sent"]),
+                entry.data["title"],
+                item["service"],
+                arrived,
+            )
 
 
-def _in_utc(iso: str) -> str:
+def _format_utc_timestamp(iso: str) -> str:
     return iso.replace("T", " ").replace("+00:00", " UTC")
 
 
-def _backups(recorded: Recorded) -> Iterable[Row]:
+def _backup_rows(recorded: Recorded) -> Iterable[Row]:
     found = recorded.journal.of(KNOWN)
     if not found:
         yield "-", "not recorded", "-", "-"
@@ -189,18 +194,23 @@ def _backups(recorded: Recorded) -> Iterable[Row]:
     for document in found[-1].data["backups"] if found else ():
         item = KnownBackup.model_validate(document)
         known = " ".join(filter(None, [item.name, item.note]))
-        age = "-" if item.age_s is None else _age(item.age_s)
+        age = "-" if item.age_s is None else _format_backup_age(item.age_s)
         late = item.age_s is not None and item.age_s > item.rpo_s
-        yield item.of, known, f"{age}{', TOO OLD' * late}", f"at most {_age(item.rpo_s)}"
+        yield (
+            item.of,
+            known,
+            f"{age}{', TOO OLD' * late}",
+            f"at most {_format_backup_age(item.rpo_s)}",
+        )
 
 
-def _age(seconds: float) -> str:
+def _format_backup_age(seconds: float) -> str:
     """Format a backup's age, in days once it is a day or more."""
     days = seconds / 86400
     return f"{days:.1f} days" if days >= 1 else format_duration(max(seconds, 0.0))
 
 
-def _assumptions(summary: Summary) -> Iterable[Row]:
+def _assumption_rows(summary: Summary) -> Iterable[Row]:
     yield "real", "; ".join(summary.parts.real) or "not declared"
     yield "stand-ins", "; ".join(summary.parts.stand_in) or "none declared"
     yield from summary.environment.items()

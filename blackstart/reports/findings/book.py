@@ -24,7 +24,7 @@ WAIT_S, LOOK_S = paced(10.0), 0.05
 
 
 class Book(Record):
-    """A site's tracked findings, the ``drills`` already counted, and the time of the last verify."""
+    """A site's tracked findings, the ``drills`` already counted, and when verify last ran."""
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)
     site: str
@@ -67,7 +67,7 @@ def change(file: Path, act: Callable[[Book], Book]) -> Book:
     Raises ``OSError``, or ``UsageError`` if the file is damaged or stays locked.
     """
     private_directory(file.parent)
-    with _alone(file.with_suffix(".lock")):
+    with _exclusive_lock(file.with_suffix(".lock")):
         before = read(file)
         now = act(before)
         if now != before:
@@ -96,7 +96,7 @@ def current(drills: Path, site: str) -> Book:
 
 
 @contextmanager
-def _alone(lock: Path) -> Iterator[None]:
+def _exclusive_lock(lock: Path) -> Iterator[None]:
     """Hold an exclusive lock on a file. Raises ``UsageError`` if it is not free within 10 s."""
     with lock.open("a") as held:
         private_file(held.fileno(), lock.parent)

@@ -66,12 +66,12 @@ class Deficiency(Record):
 
     @property
     def name(self) -> str:
-        """The finding's display name: its check and target, and the scenario if a drill found it."""
+        """The finding's check and target for display, with the scenario if a drill found it."""
         within = "" if self.source == VERIFY else f", {self.source}"
         return f"{self.claim} [{self.target}]{within}"
 
     def set_aside(self, inventory: Inventory, today: date) -> str:
-        """Return why the inventory accepts the finding or declares it not applicable; empty if not."""
+        """Return the inventory's reason to accept the finding or call it not applicable."""
         if self.source != VERIFY:
             return ""
         declared = reasons_of(inventory).get(self.key[1:])
@@ -82,14 +82,14 @@ class Deficiency(Record):
         return f"accepted until {in_force[0].until}: {in_force[0].reason}" if in_force else ""
 
     def is_overdue(self, inventory: Inventory, today: date) -> bool:
-        """Return whether the finding is open past its due date, and not accepted in the inventory."""
+        """Return whether the finding is open past its due date, and not accepted."""
         late = self.closed is None and self.due is not None and self.due < today
         return late and not self.set_aside(inventory, today)
 
 
 @dataclass(frozen=True, slots=True)
 class Said:
-    """One run's result for a check or invariant; ``unproven`` leaves a tracked finding unchanged."""
+    """One run's result for a check or invariant; ``unproven`` leaves a finding unchanged."""
 
     verdict: Verdict
     problem: str = ""
@@ -125,13 +125,13 @@ def after(known: Iterable[Deficiency], runs: Iterable[Run]) -> tuple[Deficiency,
                     told.setdefault((item.claim, item.target), Said(Verdict.PASS))
         for (claim, target), said in told.items():
             key = (run.source, claim, target)
-            now = _decided(held.get(key), key, run, said)
+            now = _apply_result(held.get(key), key, run, said)
             if now is not None:
                 held[key] = now
     return tuple(held.values())
 
 
-def _decided(before: Deficiency | None, key: Key, run: Run, said: Said) -> Deficiency | None:
+def _apply_result(before: Deficiency | None, key: Key, run: Run, said: Said) -> Deficiency | None:
     """Open, update or close one finding according to a run's result; ``None`` if there is none.
 
     A finding that reopens keeps its owner, but needs a new due date.
@@ -198,7 +198,7 @@ def runs_of_drills(
         except (JournalError, ValueError, LookupError, OSError):
             continue
         if summary.site == site:
-            run = None if summary.plan_only else _run_of(summary)
+            run = None if summary.plan_only else _run_from_drill_summary(summary)
             yield (directory.name if summary.complete else ""), run
 
 
@@ -207,7 +207,7 @@ def judged_for(summary: Summary, item: Judgement) -> str:
     return summary.site if item.name in RENUMBERED else item.target
 
 
-def _run_of(summary: Summary) -> Run:
+def _run_from_drill_summary(summary: Summary) -> Run:
     """Convert a drill to a ``Run``; a pass counts only if the fault took effect and it finished."""
     heard: dict[tuple[str, str], list[tuple[Verdict, str]]] = {}
     for item in summary.invariants:

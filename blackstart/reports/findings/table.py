@@ -95,11 +95,11 @@ def show(
     """Print the open findings, the most urgent first; with ``everything`` also closed ones."""
     word, colour = _worst_state(book, inventory, today)
     headline = Text(word, style=COLOURS[colour])
-    counted = _counted(book, inventory, today)
+    counted = _format_finding_counts(book, inventory, today)
     console.print(Text.assemble(headline, f"  findings of {book.site}: {counted}"))
     shown = urgent_first(book.findings if everything else book.open, inventory, today)
     if shown:
-        console.print(_table(shown, inventory, today))
+        console.print(_build_findings_table(shown, inventory, today))
 
 
 def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Verdict]:
@@ -114,7 +114,7 @@ def _worst_state(book: Book, inventory: Inventory, today: date) -> tuple[str, Ve
     return "ON TIME", Verdict.PASS
 
 
-def _counted(book: Book, inventory: Inventory, today: date) -> str:
+def _format_finding_counts(book: Book, inventory: Inventory, today: date) -> str:
     if verdict(book, inventory, today) is Verdict.UNPROVEN:
         return f"nothing has been checked yet; start with: {command_line('verify')}"
     active = [item for item in book.open if not item.set_aside(inventory, today)]
@@ -128,7 +128,7 @@ def _counted(book: Book, inventory: Inventory, today: date) -> str:
     return ", ".join([f"{len(book.open)} open", *parts])
 
 
-def _table(shown: Iterable[Deficiency], inventory: Inventory, today: date) -> Table:
+def _build_findings_table(shown: Iterable[Deficiency], inventory: Inventory, today: date) -> Table:
     table = Table(box=None, pad_edge=False)
     for name in ("id", "finding", "since", "owner", "due", "problem"):
         table.add_column(name, overflow="fold")
@@ -141,12 +141,12 @@ def _table(shown: Iterable[Deficiency], inventory: Inventory, today: date) -> Ta
             f"{item.since:%Y-%m-%d}",
             Text(item.owner or "-"),
             Text(due, style=COLOURS[Verdict.FAIL] if late else ""),
-            Text(_description(item, inventory, today)),
+            Text(_describe_finding(item, inventory, today)),
         )
     return table
 
 
-def _description(item: Deficiency, inventory: Inventory, today: date) -> str:
+def _describe_finding(item: Deficiency, inventory: Inventory, today: date) -> str:
     """Return the problem, or else when it was closed or why it is accepted."""
     if item.closed is not None:
         return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}"

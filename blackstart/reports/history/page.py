@@ -68,14 +68,14 @@ def page(sites: Sequence[Status], now: datetime) -> str:
     title = f"{ordered[0].headline.word}: {names} - blackstart"
     root, body = new_page(title, picture.STYLE + page_style.STYLE)
     for site in ordered:
-        section = _add(body, "section", "site")
-        _banner(section, site, now)
-        tiles = _add(section, "div", "tiles")
+        section = _add_element(body, "section", "site")
+        _add_banner(section, site, now)
+        tiles = _add_element(section, "div", "tiles")
         for host in site.hosts:
-            _tile(tiles, host, now)
-        _history(section, site, now)
-        _findings(section, site)
-        _appendix(section, site)
+            _add_host_tile(tiles, host, now)
+        _add_history_section(section, site, now)
+        _add_findings_section(section, site)
+        _add_appendix(section, site)
     paragraph(SubElement(body, "footer"), LEGEND, "faint")
     return written(root)
 
@@ -94,157 +94,171 @@ def age(then: datetime, now: datetime) -> str:
     return "just now"
 
 
-def _add(parent: Element, tag: str, kind: str = "", text: str = "", verdict: str = "") -> Element:
+def _add_element(
+    parent: Element, tag: str, kind: str = "", text: str = "", verdict: str = ""
+) -> Element:
     attributes = {"class": kind, "data-verdict": str(verdict)}
     element = SubElement(parent, tag, {key: value for key, value in attributes.items() if value})
     element.text = text
     return element
 
 
-def _minute(at: datetime) -> str:
+def _format_minute(at: datetime) -> str:
     return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
 
 
-def _brief(text: str) -> str:
+def _truncate_reason(text: str) -> str:
     return text if len(text) <= MAX_REASON else f"{text[:MAX_REASON].rstrip()}..."
 
 
-def _banner(parent: Element, site: Status, now: datetime) -> None:
-    top = _add(parent, "div", "top")
-    _add(top, "b", text=site.inventory.site)
-    _add(top, "span", "faint", f"Updated {_minute(now)}")
+def _add_banner(parent: Element, site: Status, now: datetime) -> None:
+    top = _add_element(parent, "div", "top")
+    _add_element(top, "b", text=site.inventory.site)
+    _add_element(top, "span", "faint", f"Updated {_format_minute(now)}")
     headline = site.headline
-    banner = _add(parent, "header", "banner", verdict=headline.verdict)
-    word = _add(SubElement(banner, "h1"), "span", headline.verdict.value, headline.word)
+    banner = _add_element(parent, "header", "banner", verdict=headline.verdict)
+    word = _add_element(SubElement(banner, "h1"), "span", headline.verdict.value, headline.word)
     word.tail = f" {headline.text}"
     if headline.detail:
-        paragraph(banner, _brief(headline.detail))
+        paragraph(banner, _truncate_reason(headline.detail))
     if any(it.open_faults and not it.simulated for ln in site.history.lines for it in ln.attempts):
-        _command(banner, "Revert it: ", "recover", site)
+        _add_command_hint(banner, "Revert it: ", "recover", site)
     elif not site.verified.runs and headline.verdict is Verdict.UNPROVEN:
-        _command(banner, "Check the hosts: ", "verify", site)
+        _add_command_hint(banner, "Check the hosts: ", "verify", site)
 
 
-def _command(parent: Element, label: str, words: str, site: Status) -> None:
+def _add_command_hint(parent: Element, label: str, words: str, site: Status) -> None:
     command = command_line(words, inventory=site.inventory_file)
-    _add(_add(parent, "p", text=label), "code", text=command)
+    _add_element(_add_element(parent, "p", text=label), "code", text=command)
 
 
-def _tile(parent: Element, host: Host, now: datetime) -> None:
-    tile = _add(parent, "div", "card tile", verdict=host.verdict)
-    _add(tile, "h2", text=host.name)
+def _add_host_tile(parent: Element, host: Host, now: datetime) -> None:
+    tile = _add_element(parent, "div", "card tile", verdict=host.verdict)
+    _add_element(tile, "h2", text=host.name)
     decisive = host.result
     state = STATES.get((host.method, host.verdict), "Unproven")
     if decisive is not None and decisive.power_cut_only:
         state = "Not safe in a power cut"
-    _add(tile, "p", "state", state)
+    _add_element(tile, "p", "state", state)
     reason = decisive.reason if decisive else ""
-    paragraph(tile, _brief(reason) or LIMITS.get(host.method, ""), "faint")
-    methods = _add(tile, "dl", "methods")
+    paragraph(tile, _truncate_reason(reason) or LIMITS.get(host.method, ""), "faint")
+    methods = _add_element(tile, "dl", "methods")
     for method in Method:
         found = host.results.get(method)
         kind = "decides" if method is host.method else ""
-        cell = _add(methods, "div", kind, verdict=found.verdict if found else NONE)
-        _add(cell, "dt", text=method.capitalize())
-        _add(cell, "dd", text=found.verdict.value if found else "not run")
+        cell = _add_element(methods, "div", kind, verdict=found.verdict if found else NONE)
+        _add_element(cell, "dt", text=method.capitalize())
+        _add_element(cell, "dd", text=found.verdict.value if found else "not run")
         if found is not None:
-            _add(cell, "dd", text=age(found.at, now)).set("title", _minute(found.at))
+            _add_element(cell, "dd", text=age(found.at, now)).set("title", _format_minute(found.at))
 
 
-def _history(parent: Element, site: Status, now: datetime) -> None:
+def _add_history_section(parent: Element, site: Status, now: datetime) -> None:
     """Add a row for ``verify`` and for each scenario, the worst first."""
-    _add(parent, "h2", text="History")
-    rows = _add(parent, "div", "card rows")
+    _add_element(parent, "h2", text="History")
+    rows = _add_element(parent, "div", "card rows")
     if site.verified.runs:
-        _verify_row(rows, site.verified.runs, now)
+        _add_verify_row(rows, site.verified.runs, now)
     for line in site.history.lines:
-        _drill_row(rows, site, line, now)
+        _add_drill_row(rows, site, line, now)
     rows[:] = sorted(rows, key=lambda row: WORST_FIRST.index(Verdict(row.attrib["data-verdict"])))
     if not site.history.lines:
-        _command(rows, "No drills yet. Plan the first one: ", "drill --plan", site)
+        _add_command_hint(rows, "No drills yet. Plan the first one: ", "drill --plan", site)
     for run in site.history.missed:
-        row = _add(rows, "p", verdict=Verdict.UNPROVEN)
-        _add(row, "span", "tag", "MISSED").tail = f" {run.schedule}, {run.seen:%Y-%m-%d}: {run.why}"
+        row = _add_element(rows, "p", verdict=Verdict.UNPROVEN)
+        _add_element(
+            row, "span", "tag", "MISSED"
+        ).tail = f" {run.schedule}, {run.seen:%Y-%m-%d}: {run.why}"
     for error in (*site.errors, *site.history.unreadable):
-        row = _add(rows, "p", verdict=Verdict.UNPROVEN)
-        _add(row, "span", "tag", "UNREADABLE").tail = f" {error}"
+        row = _add_element(rows, "p", verdict=Verdict.UNPROVEN)
+        _add_element(row, "span", "tag", "UNREADABLE").tail = f" {error}"
 
 
-def _row(parent: Element, verdict: Verdict, word: str, title: str, subtitle: str) -> Element:
-    row = _add(parent, "div", "run", verdict=verdict)
+def _add_history_row(
+    parent: Element, verdict: Verdict, word: str, title: str, subtitle: str
+) -> Element:
+    row = _add_element(parent, "div", "run", verdict=verdict)
     label = SubElement(row, "div")
-    _add(SubElement(label, "h3"), "span", "tag", word.upper()).tail = f" {title}"
+    _add_element(SubElement(label, "h3"), "span", "tag", word.upper()).tail = f" {title}"
     paragraph(label, subtitle, "faint")
     return row
 
 
-def _strip(parent: Element, results: Sequence[tuple[str, str]]) -> None:
+def _add_verdict_strip(parent: Element, results: Sequence[tuple[str, str]]) -> None:
     """Add a bar for each verdict, with its tooltip; the latest is on the right."""
     shown = results[-STRIP_LENGTH:]
-    strip = _add(parent, "div", "strip")
+    strip = _add_element(parent, "div", "strip")
     summary = ", ".join(verdict for verdict, _ in shown)
     strip.attrib |= {"role": "img", "aria-label": f"Results, oldest first: {summary}"}
     for _ in range(STRIP_LENGTH - len(shown)):
         SubElement(strip, "span")
     for verdict, tooltip in shown:
-        _add(strip, "span", verdict=verdict).set("title", tooltip)
+        _add_element(strip, "span", verdict=verdict).set("title", tooltip)
 
 
-def _verify_row(parent: Element, runs: Sequence[Verification], now: datetime) -> None:
+def _add_verify_row(parent: Element, runs: Sequence[Verification], now: datetime) -> None:
     def scope(run: Verification) -> str:
         method = "checks and twin" if run.twin else "checks"
         return f"{method}, for {operation_title(run.act)}" if run.act else method
 
     last = runs[-1]
-    row = _row(parent, last.verdict, last.decision, "Verify", f"{age(last.at, now)}; {scope(last)}")
-    _strip(row, [(it.verdict, f"{_minute(it.at)}: {it.decision}; {scope(it)}") for it in runs])
+    row = _add_history_row(
+        parent, last.verdict, last.decision, "Verify", f"{age(last.at, now)}; {scope(last)}"
+    )
+    _add_verdict_strip(
+        row, [(it.verdict, f"{_format_minute(it.at)}: {it.decision}; {scope(it)}") for it in runs]
+    )
     if last.reason:
-        paragraph(row, _brief(last.reason))
+        paragraph(row, _truncate_reason(last.reason))
 
 
-def _drill_row(parent: Element, site: Status, line: Line, now: datetime) -> None:
+def _add_drill_row(parent: Element, site: Status, line: Line, now: datetime) -> None:
     last = line.last
     title = drill_title(line.scenario, line.targets) + " (simulated)" * last.simulated
     subtitle = age(last.started, now)
     if last.verdict is not Verdict.PASS:
         subtitle += f"; last passed {age(line.proven, now)}" if line.proven else "; never passed"
-    row = _row(parent, line.verdict, result(line), title, subtitle)
+    row = _add_history_row(parent, line.verdict, result(line), title, subtitle)
     row[0].set("title", line.scenario)
-    _strip(row, [(it.verdict, _tooltip(it)) for it in line.attempts])
-    _recovery(SubElement(row, "div"), last)
-    for note in _notes(site, line):
-        paragraph(row, _brief(note))
+    _add_verdict_strip(row, [(it.verdict, _attempt_tooltip(it)) for it in line.attempts])
+    _add_recovery_time(SubElement(row, "div"), last)
+    for note in _drill_row_notes(site, line):
+        paragraph(row, _truncate_reason(note))
 
 
-def _tooltip(attempt: Attempt) -> str:
-    text = f"{_minute(attempt.started)}: {attempt.verdict}{' (simulated)' * attempt.simulated}"
+def _attempt_tooltip(attempt: Attempt) -> str:
+    text = (
+        f"{_format_minute(attempt.started)}: {attempt.verdict}{' (simulated)' * attempt.simulated}"
+    )
     if attempt.recovery_s is None:
         return text
     return f"{text}, recovered in {format_duration(attempt.recovery_s)}"
 
 
-def _recovery(parent: Element, attempt: Attempt) -> None:
+def _add_recovery_time(parent: Element, attempt: Attempt) -> None:
     """Add the recovery time, and a bar that compares it with its objective (RTO)."""
     objective, took_s = format_duration(attempt.budget_s), attempt.recovery_s
     if took_s is None:
         paragraph(parent, f"No recovery time; objective {objective}", "took")
         return
     late = took_s > attempt.budget_s
-    time = _add(_add(parent, "p", "took"), "b", "fail" * late, format_duration(took_s))
+    time = _add_element(
+        _add_element(parent, "p", "took"), "b", "fail" * late, format_duration(took_s)
+    )
     time.tail = f" {'exceeds the' if late else 'of the'} {objective} objective"
     share = took_s / attempt.budget_s
     bar(parent, share, f"Recovery took {share:.0%} of the objective")
 
 
-def _notes(site: Status, line: Line) -> Iterator[str]:
+def _drill_row_notes(site: Status, line: Line) -> Iterator[str]:
     if line.last.verdict is not Verdict.PASS:
-        yield _cause(site, line.last)
+        yield _root_cause_of(site, line.last)
     yield from slower_recoveries(line)
     if line.flaky:
         yield FLAKY
 
 
-def _cause(site: Status, attempt: Attempt) -> str:
+def _root_cause_of(site: Status, attempt: Attempt) -> str:
     """Return the root cause of a verdict, or the stored reason if the drill's files are damaged."""
     try:
         recorded = read_directory(site.drills / attempt.drill)
@@ -253,45 +267,49 @@ def _cause(site: Status, attempt: Attempt) -> str:
         return attempt.reason
 
 
-def _findings(parent: Element, site: Status) -> None:
+def _add_findings_section(parent: Element, site: Status) -> None:
     """Add the open findings; accepted ones and the tail of a long list are folded."""
     findings = urgent_first(site.book.open, site.inventory, site.today)
     if not findings:
         return
     active = [it for it in findings if not it.set_aside(site.inventory, site.today)]
     rest, accepted = active[MAX_FINDINGS:], findings[len(active) :]
-    _add(parent, "h2", text=f"Open findings ({len(active)})")
+    _add_element(parent, "h2", text=f"Open findings ({len(active)})")
     for label, group in (
         ("", active[:MAX_FINDINGS]),
         (f"{len(rest)} more", rest),
         (f"{len(accepted)} accepted in the inventory", accepted),
     ):
         if group:
-            rows = _add(_folded(parent, label) if label else parent, "div", "card rows")
+            rows = _add_element(
+                _add_collapsed_section(parent, label) if label else parent, "div", "card rows"
+            )
             for item in group:
-                _finding(rows, site, item)
+                _add_finding_row(rows, site, item)
 
 
-def _folded(parent: Element, label: str) -> Element:
+def _add_collapsed_section(parent: Element, label: str) -> Element:
     details = SubElement(parent, "details")
-    _add(details, "summary", text=label)
+    _add_element(details, "summary", text=label)
     return details
 
 
-def _finding(parent: Element, site: Status, item: Deficiency) -> None:
+def _add_finding_row(parent: Element, site: Status, item: Deficiency) -> None:
     accepted = item.set_aside(site.inventory, site.today)
     colour = Verdict.FAIL if item.severity is Severity.CRITICAL else Verdict.UNPROVEN
-    row = _add(parent, "div", "finding", verdict=NONE if accepted else colour)
+    row = _add_element(parent, "div", "finding", verdict=NONE if accepted else colour)
     heading = SubElement(row, "h3")
-    _add(heading, "span", "tag", item.severity.upper()).tail = " "
+    _add_element(heading, "span", "tag", item.severity.upper()).tail = " "
     if item.is_overdue(site.inventory, site.today):
-        _add(heading, "span", "tag", "OVERDUE", Verdict.FAIL).tail = " "
+        _add_element(heading, "span", "tag", "OVERDUE", Verdict.FAIL).tail = " "
     problem = item.problem.removeprefix(f"{item.target} ")
-    _add(heading, "b", text=item.target).tail = f"{':' * (problem == item.problem)} {problem}"
+    _add_element(
+        heading, "b", text=item.target
+    ).tail = f"{':' * (problem == item.problem)} {problem}"
     if item.source == VERIFY:
         origin = f"found by verify on {item.since:%Y-%m-%d}"
         if fix := site.verified.fixes.get(item.claim, {}).get(item.target):
-            _add(row, "code", text=fix)
+            _add_element(row, "code", text=fix)
     else:
         origin = f"found on {item.since:%Y-%m-%d}"
         title, evidence = drill_title(item.source, ()), site.drills / item.found_by
@@ -307,15 +325,17 @@ def _finding(parent: Element, site: Status, item: Deficiency) -> None:
     paragraph(row, " · ".join(filter(None, facts)), "faint")
 
 
-def _appendix(parent: Element, site: Status) -> None:
+def _add_appendix(parent: Element, site: Status) -> None:
     history = site.history
     if site.inventory.supplies:
         add_forecasts(parent, [file_of(site.drills, history.site)])
     if undrilled := undrilled_faults(history):
-        details = _folded(parent, f"Permitted but never drilled ({len(history.undrilled)})")
+        details = _add_collapsed_section(
+            parent, f"Permitted but never drilled ({len(history.undrilled)})"
+        )
         points(details, (f"{target}: {faults}" for target, faults in undrilled.items()))
     if history.forecasts:
-        details = _folded(parent, "Accuracy of the outage forecasts")
+        details = _add_collapsed_section(parent, "Accuracy of the outage forecasts")
         table(details, "", ("drills", "result"), forecast_accuracy(history))
     for warning in forecast_warnings(history):
         paragraph(parent, warning, "unproven")

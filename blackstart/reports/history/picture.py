@@ -33,11 +33,11 @@ def draw(history: History, file: Path) -> bool:
     if not lines:
         return False
     with style.look():
-        style.save_svg(_figure(history.site, lines), file)
+        style.save_svg(_draw_history_figure(history.site, lines), file)
     return True
 
 
-def _figure(site: str, lines: list[Line]) -> Figure:
+def _draw_history_figure(site: str, lines: list[Line]) -> Figure:
     height_in = FRAME_IN + ROW_IN * len(lines)
     figure = style.new_figure(WIDTH_IN, height_in)
     figure.subplots_adjust(
@@ -45,7 +45,7 @@ def _figure(site: str, lines: list[Line]) -> Figure:
     )
     every = figure.subplots(len(lines), 1, sharex=True, squeeze=False)[:, 0]
     for axes, line in zip(every, lines, strict=True):
-        _strip(axes, line)
+        _draw_scenario_times(axes, line)
     every[-1].xaxis.set_major_locator(locator := AutoDateLocator())
     every[-1].xaxis.set_major_formatter(ConciseDateFormatter(locator))
     figure.text(
@@ -65,7 +65,7 @@ def _figure(site: str, lines: list[Line]) -> Figure:
     return figure
 
 
-def _strip(axes: Axes, line: Line) -> None:
+def _draw_scenario_times(axes: Axes, line: Line) -> None:
     measured = [
         (date2num(item.started), item.recovery_s, item.verdict)
         for item in line.attempts

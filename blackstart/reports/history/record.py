@@ -103,17 +103,17 @@ def slower(recoveries: Sequence[Mapping[str, float]]) -> tuple[Slower, ...]:
     *earlier, newest = recoveries
     found: list[Slower] = []
     for name, took_s in newest.items():
-        known = _usual([item[name] for item in earlier if name in item])
-        if len(known) >= LEAST and took_s > _limit(known):
+        known = _baseline_recovery_times([item[name] for item in earlier if name in item])
+        if len(known) >= LEAST and took_s > _slow_recovery_threshold(known):
             found.append(Slower(subject=name, took_s=took_s, usual_s=round(median(known), 3)))
     return tuple(sorted(found, key=lambda item: item.usual_s - item.took_s))
 
 
-def _usual(times: Sequence[float]) -> list[float]:
+def _baseline_recovery_times(times: Sequence[float]) -> list[float]:
     usual: list[float] = []
     slow: list[float] = []
     for took_s in times:
-        if len(usual) >= LEAST and took_s > _limit(usual):
+        if len(usual) >= LEAST and took_s > _slow_recovery_threshold(usual):
             slow.append(took_s)
             if len(slow) == LASTING:
                 usual = slow
@@ -124,7 +124,7 @@ def _usual(times: Sequence[float]) -> list[float]:
     return usual
 
 
-def _limit(known: Sequence[float]) -> float:
+def _slow_recovery_threshold(known: Sequence[float]) -> float:
     usual_s = median(known)
     deviation_s = ROBUST * median(abs(item - usual_s) for item in known)
     return usual_s + max(SHARE * usual_s, DEVIATIONS * deviation_s, FLOOR_S)
@@ -278,12 +278,12 @@ def history(inventory: Inventory, drills: Path, today: date) -> History:
             continue
         if summary.site == inventory.site and not summary.plan_only:
             found.append(summary)
-            attempts[summary.id] = _attempt(summary, directory, inventory)
+            attempts[summary.id] = _attempt_from_summary(summary, directory, inventory)
     found.sort(key=lambda summary: summary.started)
     return History(
         site=inventory.site,
-        lines=tuple(_lines(found, attempts)),
-        undrilled=tuple(_undrilled(inventory, found, today)),
+        lines=tuple(_group_by_scenario(found, attempts)),
+        undrilled=tuple(_find_undrilled_consents(inventory, found, today)),
         unreadable=tuple(unreadable),
         missed=tuple(
             it for it in missed_runs(drills, inventory.site) if today - it.seen.date() <= MISSED
@@ -296,7 +296,7 @@ def history(inventory: Inventory, drills: Path, today: date) -> History:
     )
 
 
-def _attempt(summary: Summary, directory: Path, inventory: Inventory) -> Attempt:
+def _attempt_from_summary(summary: Summary, directory: Path, inventory: Inventory) -> Attempt:
     comeback = comeback_of(summary, directory)
     back_s = comeback.back_s if comeback is not None else {}
     hosts = tuple(name for name in inventory.nodes if _was_injected_into(name, summary))
@@ -328,7 +328,7 @@ def _was_injected_into(node: str, summary: Summary) -> bool:
     return kind_of(summary.fault).takes_all_down and subject("node", node) in probed
 
 
-def _lines(found: Iterable[Summary], attempts: dict[str, Attempt]) -> Iterator[Line]:
+def _group_by_scenario(found: Iterable[Summary], attempts: dict[str, Attempt]) -> Iterator[Line]:
     grouped: dict[tuple[str, str, tuple[str, ...]], list[Attempt]] = {}
     for summary in found:
         key = summary.scenario, summary.fault, summary.targets
@@ -344,7 +344,9 @@ def _lines(found: Iterable[Summary], attempts: dict[str, Attempt]) -> Iterator[L
         )
 
 
-def _undrilled(inventory: Inventory, found: Iterable[Summary], today: date) -> Iterator[Undrilled]:
+def _find_undrilled_consents(
+    inventory: Inventory, found: Iterable[Summary], today: date
+) -> Iterator[Undrilled]:
     """Yield the unused consents. The target of a site-wide fault is the site."""
     real = [summary for summary in found if was_real(summary)]
     done = {(target, summary.fault) for summary in real for target in summary.targets}

@@ -64,13 +64,13 @@ class Status:
     def problems(self) -> tuple[Headline, ...]:
         """Everything that has failed or is unproven, the worst first."""
         found = (
-            *self._open_faults(),
-            *self._failed_verification(),
-            *self._failed_drills(),
-            *self._findings(),
-            *self._failed_power_forecast(),
+            *self._open_fault_headlines(),
+            *self._failed_verify_headlines(),
+            *self._failed_drill_headlines(),
+            *self._finding_headlines(),
+            *self._power_forecast_headlines(),
             *self.notices,
-            *self._gaps(),
+            *self._unproven_headlines(),
         )
         return tuple(sorted(found, key=lambda item: WORST_FIRST.index(item.verdict)))
 
@@ -98,7 +98,7 @@ class Status:
             detail += " 1 warning is open." if count == 1 else f" {count} warnings are open."
         return Headline(PASS, word, text, detail.strip())
 
-    def _open_faults(self) -> Iterator[Headline]:
+    def _open_fault_headlines(self) -> Iterator[Headline]:
         for line in self.history.lines:
             for attempt in line.attempts:
                 if attempt.open_faults and not attempt.simulated:
@@ -106,7 +106,7 @@ class Status:
                     text = f"A fault has not been reverted: {faults}"
                     yield Headline(FAIL, "FAIL", text, f"Left by the drill {attempt.drill}.")
 
-    def _failed_verification(self) -> Iterator[Headline]:
+    def _failed_verify_headlines(self) -> Iterator[Headline]:
         failed = [
             (host.name, result)
             for host in self.hosts
@@ -116,13 +116,14 @@ class Status:
         if failed:
             reboot = [(name, result) for name, result in failed if not result.power_cut_only]
             names = list(dict.fromkeys(name for name, _ in reboot or failed))
-            text = f"{_are(names)} not safe {'to reboot' if reboot else 'in a power cut'}"
+            when = "to reboot" if reboot else "in a power cut"
+            text = f"{_format_hosts_with_verb(names)} not safe {when}"
             yield Headline(FAIL, "NO-GO", text, (reboot or failed)[0][1].reason)
         elif self.verified.runs and (run := self.verified.runs[-1]).verdict is FAIL:
             what = operation_title(run.act) if run.act else "maintenance"
             yield Headline(FAIL, "NO-GO", f"The site is not ready for {what}", run.reason)
 
-    def _failed_drills(self) -> Iterator[Headline]:
+    def _failed_drill_headlines(self) -> Iterator[Headline]:
         for line in sorted(self.history.lines, key=lambda it: it.last.started, reverse=True):
             title = drill_title(line.scenario, line.targets)
             title += " (simulated)" * line.last.simulated
@@ -135,7 +136,7 @@ class Status:
                 text = f"{title} has no result"
                 yield Headline(UNPROVEN, "UNPROVEN", text, line.last.reason, of_drills=True)
 
-    def _findings(self) -> Iterator[Headline]:
+    def _finding_headlines(self) -> Iterator[Headline]:
         failing = {line.scenario for line in self.history.lines if line.decided.verdict is FAIL}
         urgent = critical(self.book, self.inventory, self.today)
         for word, state, found in (
@@ -146,18 +147,18 @@ class Status:
                 count = "1 finding is" if len(found) == 1 else f"{len(found)} findings are"
                 yield Headline(FAIL, word, f"{count} {state}", found[0].problem)
 
-    def _failed_power_forecast(self) -> Iterator[Headline]:
+    def _power_forecast_headlines(self) -> Iterator[Headline]:
         if self.power_problem:
             text = "The site is not ready for a power failure"
             yield Headline(FAIL, "FAIL", text, self.power_problem)
 
-    def _gaps(self) -> Iterator[Headline]:
+    def _unproven_headlines(self) -> Iterator[Headline]:
         unproven = [host for host in self.hosts if host.verdict is UNPROVEN]
         if not any(host.results for host in self.hosts):
             yield Headline(UNPROVEN, "UNPROVEN", "No host has been verified or rebooted yet")
         elif unproven:
             reason = next((it.result.reason for it in unproven if it.result), "")
-            text = f"{_are([it.name for it in unproven])} not known to come back"
+            text = f"{_format_hosts_with_verb([it.name for it in unproven])} not known to come back"
             yield Headline(UNPROVEN, "UNPROVEN", text, reason)
         elif self.verified.runs and (run := self.verified.runs[-1]).verdict is UNPROVEN:
             yield Headline(UNPROVEN, "UNPROVEN", "The last verify was incomplete", run.reason)
@@ -165,7 +166,7 @@ class Status:
             yield Headline(UNPROVEN, "UNPROVEN", "A stored result cannot be read", error)
 
 
-def _are(names: Sequence[str]) -> str:
+def _format_hosts_with_verb(names: Sequence[str]) -> str:
     """Return the hosts as the subject of a sentence, with its verb."""
     if len(names) == 1:
         return f"{names[0]} is"

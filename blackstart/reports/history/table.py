@@ -34,15 +34,15 @@ def document(history: History) -> Mapping[str, Any]:
     return {
         "site": history.site,
         "verdict": history.verdict.value,
-        "drills": [_plain(line) for line in history.lines],
+        "drills": [_line_as_json(line) for line in history.lines],
         "never_drilled": [item.model_dump() for item in history.undrilled],
         "unreadable": list(history.unreadable),
         "missed": [item.model_dump(mode="json") for item in history.missed],
-        **({"forecasts": _forecasts(history)} if history.forecasts else {}),
+        **({"forecasts": _forecast_accuracy_as_json(history)} if history.forecasts else {}),
     }
 
 
-def _forecasts(history: History) -> Mapping[str, Any]:
+def _forecast_accuracy_as_json(history: History) -> Mapping[str, Any]:
     def plain(result: Calibration) -> dict[str, Any]:
         return {**result.model_dump(mode="json"), "coverage": result.coverage}
 
@@ -60,7 +60,7 @@ def _forecasts(history: History) -> Mapping[str, Any]:
     }
 
 
-def _plain(line: Line) -> Mapping[str, Any]:
+def _line_as_json(line: Line) -> Mapping[str, Any]:
     given = line.model_dump(mode="json", exclude={"attempts"})
     attempts = [item.model_dump(mode="json") for item in line.attempts]
     proven = line.proven.isoformat() if line.proven else None
@@ -84,10 +84,14 @@ def show(console: Console, history: History, now: datetime, *, everything: bool)
     """Print the drills. Without ``everything``, each label gets at most five lines."""
     verdict = history.verdict
     headline = Text(verdict.upper(), style=COLOURS[verdict])
-    console.print(Text.assemble(headline, f"  past drills of {history.site}: {_tally(history)}"))
+    console.print(
+        Text.assemble(
+            headline, f"  past drills of {history.site}: {_summarise_latest_results(history)}"
+        )
+    )
     if history.lines:
-        console.print(_table(history, now))
-    for label, items in _remarks(history).items():
+        console.print(_build_history_table(history, now))
+    for label, items in _remarks_by_label(history).items():
         shown = items if everything else items[:MOST]
         for item in shown:
             print_text(console, f"{label}: {item}")
@@ -104,19 +108,19 @@ def forecast_accuracy(history: History, *, each: bool = False) -> Iterator[tuple
     """Yield coverage and width for each period, or for ``each`` drill, and then overall."""
     drills = history.forecasts
     if each:
-        yield from ((it.drill, _coverage(Period.of([it]).result)) for it in drills)
+        yield from ((it.drill, _format_forecast_coverage(Period.of([it]).result)) for it in drills)
     elif len(parts := periods(drills)) > 1:
         for part in parts:
             days = " to ".join(dict.fromkeys(f"{it:%Y-%m-%d}" for it in (part.first, part.last)))
-            yield f"{days}, {part.result.drills} drills", _coverage(part.result)
+            yield f"{days}, {part.result.drills} drills", _format_forecast_coverage(part.result)
     if drills:
         yield (
             "1 drill" if len(drills) == 1 else f"all {len(drills)} drills",
-            _coverage(Period.of(drills).result),
+            _format_forecast_coverage(Period.of(drills).result),
         )
 
 
-def _coverage(result: Calibration) -> str:
+def _format_forecast_coverage(result: Calibration) -> str:
     width = "" if result.width is None else f", median width {result.width:.0%} of the outage"
     hits = f"{result.hits} of {result.counted} recovery times as forecast"
     return f"{hits} ({result.coverage:.0%}){width}"
@@ -132,7 +136,7 @@ def forecast_warnings(history: History) -> Iterator[str]:
         )
 
 
-def _tally(history: History) -> str:
+def _summarise_latest_results(history: History) -> str:
     if not history.lines:
         return f"there are none yet; plan one with: {command_line('drill --plan')}"
     wrong = sum(line.verdict is not Verdict.PASS for line in history.lines)
@@ -142,7 +146,7 @@ def _tally(history: History) -> str:
     return f"{wrong} of {total} scenario{'s' * (total > 1)} need{'s' * (wrong == 1)} attention"
 
 
-def _table(history: History, now: datetime) -> Table:
+def _build_history_table(history: History, now: datetime) -> Table:
     table = Table(box=None, pad_edge=False)
     for name in COLUMNS:
         table.add_column(name, overflow="fold")
@@ -152,10 +156,10 @@ def _table(history: History, now: datetime) -> Table:
             Text(line.scenario),
             f"{line.last.started:%Y-%m-%d}",
             shown,
-            _took(line.last.recovery_s),
-            _spread(line),
+            _format_optional_duration(line.last.recovery_s),
+            _format_earlier_time_range(line),
             str(len(line.attempts)),
-            _days_ago(line.proven, now),
+            _format_days_ago(line.proven, now),
         )
     return table
 
@@ -167,11 +171,11 @@ def result(line: Line) -> str:
     return "flaky" if line.flaky else line.last.verdict.value
 
 
-def _took(seconds: float | None) -> str:
+def _format_optional_duration(seconds: float | None) -> str:
     return "-" if seconds is None else format_duration(seconds)
 
 
-def _spread(line: Line) -> str:
+def _format_earlier_time_range(line: Line) -> str:
     """Return the range of the recovery times before the newest drill."""
     before = [item.recovery_s for item in line.attempts[:-1] if item.recovery_s is not None]
     if not before:
@@ -179,7 +183,7 @@ def _spread(line: Line) -> str:
     return " to ".join(dict.fromkeys(map(format_duration, (min(before), max(before)))))
 
 
-def _days_ago(proven: datetime | None, now: datetime) -> str:
+def _format_days_ago(proven: datetime | None, now: datetime) -> str:
     if proven is None:
         return "never"
     days = (now - proven).days
@@ -203,24 +207,24 @@ def undrilled_faults(history: History) -> Mapping[str, str]:
     return {target: ", ".join(names) for target, names in faults.items()}
 
 
-def _remarks(history: History) -> Mapping[str, list[str]]:
+def _remarks_by_label(history: History) -> Mapping[str, list[str]]:
     """Return the lines below the table, by label."""
     return {
-        "failed": list(_ended(history, Verdict.FAIL)),
+        "failed": list(_describe_drills_with_verdict(history, Verdict.FAIL)),
         "slower": [
             f"{line.scenario}: {text} ({line.decided.drill})"
             for line in history.lines
             for text in slower_recoveries(line)
         ],
         "flaky": [f"{line.scenario}: {FLAKY}" for line in history.lines if line.flaky],
-        "unproven": list(_ended(history, Verdict.UNPROVEN)),
+        "unproven": list(_describe_drills_with_verdict(history, Verdict.UNPROVEN)),
         "missed": [f"{it.schedule}, {it.seen:%Y-%m-%d}: {it.why}" for it in history.missed],
         "never drilled": [f"{name}: {it}" for name, it in undrilled_faults(history).items()],
         "cannot be read": list(history.unreadable),
     }
 
 
-def _ended(history: History, verdict: Verdict) -> Iterator[str]:
+def _describe_drills_with_verdict(history: History, verdict: Verdict) -> Iterator[str]:
     for line in history.lines:
         if line.last.verdict is verdict:
             yield f"{line.scenario}: {line.last.reason} ({line.last.drill})"

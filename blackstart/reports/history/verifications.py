@@ -117,14 +117,16 @@ def with_run(
         at=at,
         act=document["act"],
         decision=document["decision"],
-        reason="".join(map(_problem, against)),
+        reason="".join(map(_describe_problem, against)),
         twin=bool(booted),
     )
     twins = {
-        host: _result(host, [it for it in of_twins if it.target == host], inventory, at, TWIN_BOOTS)
+        host: _decide_host_result(
+            host, [it for it in of_twins if it.target == host], inventory, at, TWIN_BOOTS
+        )
         for host in booted
     }
-    checks = {host: _result(host, of_checks, inventory, at) for host in inventory.nodes}
+    checks = {host: _decide_host_result(host, of_checks, inventory, at) for host in inventory.nodes}
     node = (run.act or "").partition(":")[2]
     if against and not _is_of_twin(against[0]) and node in checks:
         # The decision also covers the node's guests that this inventory does not declare.
@@ -147,7 +149,7 @@ def _is_of_twin(finding: Finding) -> bool:
     return finding.own is None and finding.check.startswith(TWIN_PREFIX)
 
 
-def _problem(finding: Finding) -> str:
+def _describe_problem(finding: Finding) -> str:
     """Return the finding's root cause, or else its problem with the target named."""
     if finding.because:
         return finding.because.problem
@@ -155,7 +157,7 @@ def _problem(finding: Finding) -> str:
     return finding.problem if named else f"{finding.target}: {finding.problem}"
 
 
-def _result(
+def _decide_host_result(
     host: str, findings: Sequence[Finding], inventory: Inventory, at: datetime, required: str = ""
 ) -> HostResult:
     """Decide on a reboot of the host; what would fail in a power cut also fails it.
@@ -165,21 +167,23 @@ def _result(
     act = Act(kind=REBOOT, node=host)
     reboot = decide(findings, act, inventory, at.date())
     if reboot.blockers:
-        return HostResult(verdict=Verdict.FAIL, at=at, reason=_problem(reboot.blockers[0]))
+        return HostResult(verdict=Verdict.FAIL, at=at, reason=_describe_problem(reboot.blockers[0]))
     scope = act.touches(inventory)
     relevant = (item for item in findings if item.is_touched_by(scope))
     if blockers := decide(relevant, Act(kind=COLD_START), inventory, at.date()).blockers:
-        reason = _problem(blockers[0])
+        reason = _describe_problem(blockers[0])
         return HostResult(verdict=Verdict.FAIL, at=at, reason=reason, power_cut_only=True)
     if reboot.unseen:
-        return HostResult(verdict=Verdict.UNPROVEN, at=at, reason=_problem(reboot.unseen[0]))
-    if not any(check == required or not required for check in _passed(host, findings)):
+        return HostResult(
+            verdict=Verdict.UNPROVEN, at=at, reason=_describe_problem(reboot.unseen[0])
+        )
+    if not any(check == required or not required for check in _checks_passed_on(host, findings)):
         reason = "its twin did not boot" if required else "no check has passed on it"
         return HostResult(verdict=Verdict.UNPROVEN, at=at, reason=reason)
     return HostResult(verdict=Verdict.PASS, at=at)
 
 
-def _passed(host: str, findings: Sequence[Finding]) -> Iterator[str]:
+def _checks_passed_on(host: str, findings: Sequence[Finding]) -> Iterator[str]:
     for item in findings:
         if item.target == host and item.verdict is Verdict.PASS and item.not_applicable is None:
             yield item.check

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.collect.host.survey import understand
 from blackstart.discover.document import MaasFound, hosts_text, machines_text
-from blackstart.discover.domains import _free
+from blackstart.discover.domains import _unused_guest_name
 from blackstart.discover.hosts import HostFound, Hosts
 from blackstart.drivers.libvirt.domains import list_domains, survey_domains
 from blackstart.drivers.sections import Answer
@@ -145,5 +145,5 @@ def test_beside_the_machines_of_maas(tmp_path: Path) -> None:
 
 def test_a_name_that_is_taken_gets_that_of_its_node_and_then_a_number() -> None:
     web = DomainSeen.model_construct(name="web")
-    names = [_free(web, "kvm1", taken) for taken in ((), {"web"}, {"web", "web-kvm1"})]
+    names = [_unused_guest_name(web, "kvm1", taken) for taken in ((), {"web"}, {"web", "web-kvm1"})]
     assert names == ["web", "web-kvm1", "web-2"]
