@@ -1,7 +1,7 @@
-"""Gathers what a forecast rests on, and has it calculated.
+"""Collect the inputs of a downtime forecast, and run the calculation.
 
-A forecast is advice. Each step here has a time limit and raises nothing, not even for a defect, so
-that no decision and no drill depends on one.
+A forecast is only advice. Every step here has a timeout and never raises, not even for a bug, so
+that no decision and no drill depends on it.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ from blackstart.pace import paced
 from blackstart.redaction import mask
 
 READ_S = paced(20.0)
-"""For the journals of all hosts."""
+"""The timeout for reading the journals of all hosts."""
 CALCULATE_S = paced(20.0)
 
 Boots = Mapping[str, Observed[PastBoots]]
 
 
 def booting(inventory: Inventory, occasion: Occasion) -> tuple[str, ...]:
-    """The hosts with a login that boot on this occasion."""
+    """Return the hosts with a login that boot during this operation."""
     nodes = set(occasion.nodes_down)
     if occasion.fault in (COLD_START, UPGRADE):
         nodes |= inventory.nodes.keys()
@@ -50,8 +50,10 @@ def booting(inventory: Inventory, occasion: Occasion) -> tuple[str, ...]:
 
 
 def read_boots(site: Site, facts: SiteFacts, occasion: Occasion) -> Boots:
-    """The past boots of the hosts that will boot. One that did not answer for ``facts`` is not
-    waited for again, and a slow one does not cost the answers of the others."""
+    """Read the past boots of the hosts that will boot during this operation.
+
+    Hosts that did not answer for ``facts`` are skipped, and a slow host does not block the others.
+    """
     silent = {name for name, host in facts.hosts.items() if not host.boot_id.known}
     hosts = [host for host in booting(site.inventory, occasion) if host not in silent]
 
@@ -77,9 +79,9 @@ def expect(  # noqa: PLR0913 - a keyword each
     advise: bool = True,
     bound_s: float = CALCULATE_S,
 ) -> Expectation:
-    """The forecast, and with ``advise`` its longest chain and what would shorten that.
+    """Calculate the forecast and, with ``advise``, its critical path and suggested changes.
 
-    A forecast that is ready is kept when the advice fails or takes too long.
+    A finished forecast is kept even if the advice fails or times out.
     """
     made = Expectation(
         unread={host: mask(it.error or "no answer") for host, it in boots.items() if not it.known}

@@ -1,6 +1,6 @@
-"""The longest chain of an outage, and changes that would shorten it.
+"""Find the critical path of an outage, and suggest changes that would shorten it.
 
-Each change is tried on the forecast. Only a few chains are looked at, so the work stays linear.
+Each change is tested against the forecast. Only a few paths are examined, so the work stays linear.
 """
 
 from __future__ import annotations
@@ -27,23 +27,23 @@ from blackstart.model.inventory import Guest, Node
 from blackstart.model.quantities import whole_duration
 
 LEAST_GAIN_S, LEAST_SHARE = 10.0, 0.05
-"""A smaller gain, in seconds or as a share of the outage, is not worth a change."""
+"""The minimum gain, in seconds and as a share of the outage, that justifies a change."""
 CHAINS, DELAYS = 4, 3
-"""How many chains of name and DHCP servers are looked at, and how many delays on a chain."""
+"""How many paths of DNS and DHCP servers are examined, and how many start delays on each."""
 SHORT_TIMEOUT_S = 30
 NETWORK_S = 3.0
-"""What a host still waits for its own address."""
+"""The time that a host still needs to bring up its own address."""
 INFRASTRUCTURE = (PartKind.DNS, PartKind.DHCP)
 WAITS_ONLINE = {
     "systemd-networkd.service": "systemd-networkd-wait-online.service",
     "NetworkManager.service": "NetworkManager-wait-online.service",
 }
 
-# --- The longest chain.
+# --- The critical path.
 
 
 def longest_chain(sources: Sources, occasion: Occasion, subject: str | None = None) -> Chain | None:
-    """Of a subject, or of the one that is away longest; ``None`` where no interval is known."""
+    """Return the critical path of ``subject``, or of the longest outage; ``None`` if unknown."""
     away = (
         (item, calculation)
         for calculation in calculations(sources, occasion)
@@ -55,7 +55,7 @@ def longest_chain(sources: Sources, occasion: Occasion, subject: str | None = No
 
 
 def _timed(calculation: Calculation) -> list[Return]:
-    """The returns with an interval and a known chain, the longest outage first."""
+    """Return the recoveries that have an interval and a known path, longest outage first."""
     timed = (
         item
         for item in calculation.returns
@@ -67,7 +67,7 @@ def _timed(calculation: Calculation) -> list[Return]:
 
 
 def _path(calculation: Calculation, subject: str) -> list[str]:
-    """What a subject waits for last, and so on; the first step first."""
+    """Return the chain of parts that a subject waits for longest, in chronological order."""
     path = [subject]
     while (before := calculation.likely[path[-1]].by) is not None:
         path.append(before)
@@ -75,7 +75,7 @@ def _path(calculation: Calculation, subject: str) -> list[str]:
 
 
 def _chain(item: Return, calculation: Calculation) -> Chain:
-    """Configured delays are exact; the other steps share the rest of the forecast's outage."""
+    """Split an outage into steps; configured delays are exact, and the others are scaled to fit."""
     path, walk, away_s = _path(calculation, item.subject), calculation.likely, item.away_s or 0.0
     clock_s = (item.back.likely_s if item.back else 0.0) - away_s
     last_of_turns, last = {}, ""
@@ -126,7 +126,7 @@ def _doing(calculation: Calculation, name: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Change:
-    """What to try: other settings of some guests, and seconds saved in the own time of parts."""
+    """A candidate change: new settings for some guests, and seconds saved in some parts."""
 
     kind: ProposalKind
     host: str
@@ -139,10 +139,10 @@ class _Change:
 
 
 def proposals(sources: Sources, occasion: Occasion) -> tuple[Proposal, ...]:
-    """Changes for the longest chain and for those of name and DHCP servers, the best first.
+    """Suggest changes that shorten the longest outage and those of DNS and DHCP, best first.
 
-    Each gain is that of the one change alone. No start moves ahead where it needs another machine,
-    or where its needs are not known: a start that comes too early fails.
+    Each gain applies to that change alone. A guest's start is never moved earlier if it needs
+    another machine or has unknown dependencies, because a start that comes too early fails.
     """
     best: dict[str, Proposal] = {}
     for calculation in calculations(sources, occasion):
@@ -158,7 +158,7 @@ def proposals(sources: Sources, occasion: Occasion) -> tuple[Proposal, ...]:
 
 
 def _with(settings: Settings, changed: Settings) -> Settings:
-    """Without a copy of those of all guests."""
+    """Overlay changed settings on the current ones, without copying those of all guests."""
     return ChainMap(dict(changed), cast("dict[str, Mapping[str, str]]", settings))
 
 
@@ -190,7 +190,7 @@ def _tried(calculation: Calculation, change: _Change, item: Return) -> Proposal 
 
 
 class _Advisor:
-    """Finds the changes that are safe for a chain."""
+    """Finds the changes to a critical path that are safe to suggest."""
 
     def __init__(self, calculation: Calculation) -> None:
         self._calculation, self._sources = calculation, calculation.sources
@@ -215,7 +215,7 @@ class _Advisor:
                 changes.append(self._shorter_timeouts(name_of(name)))
         return filter(None, changes)
 
-    # -- what must not break ----------------------------------------------------------
+    # -- dependencies that must not break ---------------------------------------------
 
     def _serves_the_site(self, guest: str) -> bool:
         return any(part.kind in INFRASTRUCTURE for part in self._layout.in_guest[guest])
@@ -230,8 +230,10 @@ class _Advisor:
         return start.id not in self._layout.unknown and not any(map(self._elsewhere, stores))
 
     def _elsewhere(self, name: str) -> frozenset[str]:
-        """What a store or mount needs beyond its node and the mounts that the boot waits for; the
-        part itself where that is not known."""
+        """Return what a storage or mount needs besides its node and the mounts that boot waits for.
+
+        If that is unknown, return the part itself.
+        """
         if name not in self._foreign:
             part = self._graph.by_id[name]
             awaited = {link.before for link in self._graph.needs.get(f"boot/{part.host}", ())}
@@ -243,14 +245,17 @@ class _Advisor:
                 self._foreign[name] = frozenset().union(*map(self._elsewhere, needs))
         return self._foreign[name]
 
-    # -- the order and the delays of starts -------------------------------------------
+    # -- start order and start delays -------------------------------------------------
 
     def _node_of(self, guest: str) -> str:
         return self._graph.by_id[f"start/{guest}"].host or ""
 
     def _shorter_delay(self, guest: str) -> _Change | None:
-        """Only down to when it and all before it answer in a slow boot: later guests may need them
-        in ways that the graph does not see."""
+        """Suggest a shorter delay after a guest's start.
+
+        The delay must still let this guest and all earlier ones respond in a slow boot, because
+        later guests may have dependencies that the graph does not know.
+        """
         calculation, node = self._calculation, self._node_of(guest)
         order = self._layout.order(node, self._settings)
         names = [*order]
@@ -263,7 +268,7 @@ class _Advisor:
             return None
         ready_s = max(calculation.upper[part].at_s for part in parts)
         boot = f"{PartKind.BOOT}/{node}"
-        # Without a journal, what looks like the node's boot may be the guest's.
+        # Without a journal, time attributed to the node's boot may belong to the guest's.
         doubt_s = (
             0.0 if boot in self._sources.logged else calculation.estimates[boot].seconds.upper_s
         )
@@ -279,7 +284,7 @@ class _Advisor:
         )
 
     def _earlier_turn(self, guest: str) -> _Change | None:
-        """Ahead of the guests before it that nothing needs."""
+        """Suggest starting a guest before the earlier guests that nothing depends on."""
         node = self._node_of(guest)
         order = self._layout.order(node, self._settings)
         if guest not in order or not self._may_start_sooner(guest):
@@ -315,7 +320,7 @@ class _Advisor:
         return self._is_incus(guest) or "order" in startup_of(self._settings[guest])
 
     def _set(self, guest: str, **values: int) -> dict[str, str]:
-        """Its settings with another ``order``, ``up`` or ``down``, in its hypervisor's words."""
+        """Return a guest's settings with a new ``order``, ``up`` or ``down`` value."""
         settings = dict(self._settings[guest])
         if self._is_incus(guest):
             keys = {"order": (PRIORITY, -1), "up": (DELAY, 1)}
@@ -360,7 +365,7 @@ class _Advisor:
     # -- the shutdown -----------------------------------------------------------------
 
     def _shorter_timeouts(self, node: str) -> _Change | None:
-        """For guests that did not shut down the last times, and were killed at their timeout."""
+        """Suggest a shorter timeout for guests that were killed in the most recent shutdowns."""
         if hypervisor_of(self._inventory, node).api != "proxmox":
             return None
         order = self._layout.order(node, self._settings)
@@ -376,7 +381,7 @@ class _Advisor:
             ]
         killed = [it for it in order if evidence and all(it in each for each in evidence)]
         saved_s: dict[int | str, float] = {}
-        for guest in killed:  # those of one order are stopped together
+        for guest in killed:  # guests with the same order are stopped together
             place, timeout_s = order[guest].place[0], stop_timeout_s(self._settings[guest])
             saved_s[place] = max(saved_s.get(place, 0.0), timeout_s - SHORT_TIMEOUT_S)
         killed = [it for it in killed if stop_timeout_s(self._settings[it]) > SHORT_TIMEOUT_S]
@@ -396,7 +401,7 @@ class _Advisor:
     # -- the boot of a node -----------------------------------------------------------
 
     def _shorter_wait(self, node: str) -> _Change | None:
-        """A wait for every network link becomes one for the node's own address."""
+        """Suggest waiting only for the node's own address instead of every interface."""
         past = self._sources.boots.get(node)
         waits = [_idle_wait(boot) for boot in (past.ordinary[-2:] if past else ())]
         if not waits or waits[-1] is None:
@@ -429,7 +434,7 @@ class _Advisor:
         )
 
     def _are_near(self, mounts: Iterable[Part], address: str) -> bool:
-        """Whether all their servers are known, and likely on the link that has this address."""
+        """Return whether the mounts' servers are all known and probably in the address's subnet."""
         near = ip_network((address, 24 if ip_address(address).version == 4 else 64), strict=False)
         machines: Mapping[PartKind, Mapping[str, Node | Guest]] = {
             PartKind.NODE: self._inventory.nodes,
@@ -448,9 +453,9 @@ class _Advisor:
 
 
 def _idle_wait(boot: Boot) -> tuple[str, float] | None:
-    """The wait-online unit of a boot, and for how long nothing else started before it ended.
+    """Return a boot's wait-online unit, and for how long it alone held up the boot.
 
-    A wait that ran into its timeout failed, and shows only in a late ``network-online.target``.
+    A unit that timed out has failed, and shows only as a late ``network-online.target``.
     """
     waited = [name for name in boot.units if name.endswith("wait-online.service")]
     unit = max(waited, key=lambda name: boot.units[name].done_s, default=None)

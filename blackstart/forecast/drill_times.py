@@ -1,5 +1,4 @@
-"""Takes a past drill apart into the own times of its parts, and puts them together again with the
-start order and the timeouts of today."""
+"""Split a past drill into the startup times of its parts, and replay it with today's settings."""
 
 from __future__ import annotations
 
@@ -14,24 +13,27 @@ from blackstart.model.boot_graph import PartKind
 from blackstart.model.guest_ids import hypervisor_of
 
 LAG_S = 1.0
-"""From the last of its other needs until a part answers, where it never had to wait for them."""
+"""The assumed time from a part's last secondary dependency until it responds, if never measured."""
 KILLED_WITHIN_S = (-3.0, 20.0)
-"""A guest that is off this close to its timeout was killed."""
+"""A guest that went off within this range around its shutdown timeout was killed."""
 
 
 def ran_out(took_s: float, settings: Mapping[str, str]) -> bool:
-    """Whether a guest's shutdown on Proxmox VE lasted until its timeout."""
+    """Return whether a Proxmox VE guest's shutdown lasted until its timeout."""
     return KILLED_WITHIN_S[0] <= took_s - stop_timeout_s(settings) <= KILLED_WITHIN_S[1]
 
 
 class Replay:
-    """One past drill as it would go today; ``event`` is its place among the site's drills.
+    """A past drill, recalculated for today's start order and timeouts.
 
-    ``back`` and ``gone`` have a sample of each subject that was back, ``fixed_s`` the configured
-    delays in it. ``own``: of each part that was measured. ``waited``: parts that were ready before
-    another need, so that their own time is a guess. ``killed``: guests that did not shut down.
-    ``changed``: subjects whose configuration is another one by now. ``held_up``: parts that were
-    only back after a machine that was kept off, for which they may have waited unseen.
+    ``event`` is the drill's position in the site's history. ``back`` and ``gone`` have a sample for
+    each subject that recovered, and ``fixed_s`` the configured delays in it. ``own`` has the own
+    startup time of each measured part.
+
+    ``waited``: parts that were ready before another dependency, so their own time is a guess.
+    ``killed``: guests that did not shut down. ``changed``: subjects whose configuration has changed
+    since. ``held_up``: parts that recovered only after a machine that was kept off, and may have
+    been waiting for it.
     """
 
     def __init__(
@@ -80,12 +82,12 @@ class Replay:
                 self.changed.add(name)
 
     def has_moved(self, subject: str) -> bool:
-        """Whether its guest was on another node then."""
+        """Return whether the subject's guest was on another node during the drill."""
         part = self._layout.graph.by_id.get(subject)
         return part is not None and self.drill.placed.get(part.guest or "", part.host) != part.host
 
     def came_back_by_itself(self, subject: str) -> bool:
-        """Whether it was back while the fault was still held."""
+        """Return whether the subject recovered while the fault was still active."""
         return self.drill.occasion.held and self._seen[subject].back_s < self.drill.measured.held_s
 
     def _back_s(self, subject: str) -> float:
@@ -93,7 +95,7 @@ class Replay:
         return self._seen[subject].back_s - held_s
 
     def _gone_s(self, subject: str) -> float:
-        """With today's timeouts for the guests that were killed before it went."""
+        """Return when the subject went down, adjusted to today's timeouts of the killed guests."""
         gone_s = self._seen[subject].gone_s
         by_place: dict[int | str, list[str]] = {}
         for guest, place in self.killed.items():
@@ -106,7 +108,10 @@ class Replay:
         )
 
     def _killed(self) -> dict[str, int | str]:
-        """Each with its order: Proxmox VE stops the last first, and those of one order together."""
+        """Return the guests that were killed at their timeout, each with its start order.
+
+        Proxmox VE stops guests in reverse order, and those with the same order together.
+        """
         killed = {}
         for node in self.scene.nodes if self.scene.stops else ():
             if hypervisor_of(self._layout.inventory, node).api != "proxmox":
@@ -136,7 +141,7 @@ class Replay:
                 back_s - since_s, lag_s if part in self.waited else min(lag_s, LAG_S)
             )
         elif part.startswith(f"{PartKind.BOOT}/") and (first_s := self._first_s(name_of(part))):
-            # No probe sees when a node begins to start guests: its journal tells, or half-way.
+            # No probe shows when a node begins to start guests: use its journal, or else half.
             most_s = max(0.0, first_s - since_s)
             logged = self._logged.get(part)
             self.own[part] = Own(min(logged.usual_s, 0.9 * most_s) if logged else most_s / 2)
@@ -146,7 +151,7 @@ class Replay:
         return self.own[part]
 
     def _first_s(self, node: str) -> float | None:
-        """When the quickest guest of a node would have been back, had it been started first."""
+        """Return when a node's fastest guest would have been back, had it been started first."""
         waited_s: dict[str, float] = {}
         for guest in self._layout.order(node, self._then):
             if turn := self._turns.get(f"start/{guest}"):
@@ -156,7 +161,7 @@ class Replay:
         return min((self._back_s(it.id) - waited_s.get(it.label, 0.0) for it in seen), default=None)
 
     def _guess_waited(self) -> None:
-        """What waited would have taken as long as its like that did not."""
+        """Estimate the own time of parts that waited, from parts of the same kind that did not."""
         unhindered: dict[str, list[float]] = {}
         for part in self.own.keys() - self.waited:
             unhindered.setdefault(part.partition("/")[0], []).append(self.own[part].seconds)

@@ -1,4 +1,4 @@
-"""All that a forecast rests on, and the best estimate of each part's own time from it."""
+"""Hold the inputs of a forecast, and estimate each part's own startup time from them."""
 
 from __future__ import annotations
 
@@ -33,42 +33,46 @@ from blackstart.model.subjects import subjects_of
 RETURNS = Spread(variance=0.1**2, uncertainty=1.4, offset_s=5.0)
 DEPARTURES = Spread(variance=0.2**2, uncertainty=0.7, offset_s=5.0)
 OWN_TIMES = Spread(variance=0.12**2, uncertainty=0.7, offset_s=2.0)
-"""The priors: of whole returns, of the instants at which subjects go, and of single steps."""
+"""The prior spreads of total recovery times, of the times of going down, and of single steps."""
 RELATED = 0.8
-"""How much the spread of past boots says of a node's return, and that of one class of acts of the
-other's."""
+"""The assumed correlation between the spread of past boots and that of a node's recovery, and
+between operations that boot a node and those that do not.
+"""
 MIXED = 0.35
-"""The same for past boots that differ: they may be a first boot, a cold start and a reboot."""
+"""That correlation for past boots that vary: they may mix a first boot, cold starts and reboots."""
 
 OTHER_ACT, OTHER_WAY, WAITED, JOURNAL = 0.15, 0.45, 0.3, 0.1
-"""Standard deviations of logarithms, for a sample that is of another act; of a start with its node
-where one without is wanted, or the reverse; of a part that waited; of a journal and not a probe."""
+"""Extra log standard deviations for a sample that comes from: another operation; a start with its
+node instead of alone, or the reverse; a part that waited; a journal instead of a probe.
+"""
 
 CROWD, TOGETHER = log(2.5), log(1.5)
-"""How much longer a guest may take when it starts with all others of its node, and not alone; and
-any step when more nodes boot at once, which share storage and servers."""
+"""Log slowdown factors: for a guest that starts together with all others on its node, and for any
+step when more nodes boot at once and share storage and servers.
+"""
 
 BUSY = 10.0
-"""How much slower than usual the only boot on record may have been: it may be the first after the
-installation, or one on an overloaded hypervisor."""
+"""How many times slower than usual a host's only recorded boot may have been: it may be the first
+after installation, or one on an overloaded hypervisor.
+"""
 
 NOTHING = between(0, 0, 0)
 LAG = between(0, 1, 15)
-"""From a lease or a server being there until its client has asked again."""
+"""The time from a lease or server becoming available until its client retries."""
 USUAL = {
     "shutdown": between(2, 20, 120),
     "firmware": between(1, 15, 90),
     "qemu": between(5, 20, 90),
     "lxc": between(1, 4, 20),
 }
-"""For steps that no journal of the site shows, while the rest of the boot is known."""
+"""Typical durations, for steps that no journal shows while the rest of the boot is known."""
 
 WIDEN_BY, FREE_MISSES, WIDEST = 0.3, 1.0, 3.0
-"""A drill that misses wholly widens intervals by 30%, but the first; hits take that back."""
+"""Each drill that misses entirely, after the first, widens intervals by 30%; hits undo that."""
 
 
 class Estimate(NamedTuple):
-    """A part's own time, as in ``Own``, and where it comes from."""
+    """The estimated own startup time of a part (see ``timing.py``), with its sources."""
 
     seconds: Interval
     basis: Basis
@@ -77,10 +81,11 @@ class Estimate(NamedTuple):
 
 
 class Variation(NamedTuple):
-    """How returns vary between drills of one act.
+    """How much recovery times vary between drills of the same operation.
 
-    ``newest`` is the last drill that repeated an act, ``shift`` how far it was off as a whole, or
-    0. The machines may have become slower or faster, which other acts have yet to show.
+    ``newest`` is the last drill that repeated an operation, and ``shift`` its overall deviation, or
+    0. The machines may have become slower or faster, which drills of other operations do not show
+    yet.
     """
 
     spread: Spread
@@ -89,7 +94,7 @@ class Variation(NamedTuple):
 
 
 class Wanted(NamedTuple):
-    """The act that a time is for: the events of its own drills, and how many nodes it boots."""
+    """The operation to estimate for: the indexes of its own drills, and how many nodes it boots."""
 
     same: frozenset[int] = frozenset()
     nodes: int = 0
@@ -98,11 +103,14 @@ class Wanted(NamedTuple):
 AT_ONCE = Estimate(NOTHING, Basis.DRILLS)
 UNMEASURED = Estimate(NOTHING, Basis.BUDGET)
 Kind = tuple[str, str, str, tuple[tuple[str, float], ...]]
-"""What drills of the same act share: fault, target, scenario, and what they keep off longer."""
+"""The key that drills of one operation share: fault, target, scenario, and delayed power-ons."""
 
 
 def kind_of_occasion(occasion: Occasion) -> Kind:
-    """A rehearsal restores a guest in the same way in every scenario."""
+    """Return the key that groups drills of the same operation.
+
+    The scenario is ignored for a rehearsal, which restores a guest the same way in every scenario.
+    """
     row = kind_of(occasion.fault)
     later = tuple(sorted(item for item in occasion.later_s.items() if item[1]))
     target = "" if row.takes_all_down else occasion.target
@@ -110,15 +118,15 @@ def kind_of_occasion(occasion: Occasion) -> Kind:
 
 
 def counted(count: int, what: str) -> str:
-    """``1 drill``, ``3 drills``."""
+    """Format a count with its noun: ``1 drill``, ``3 drills``."""
     return f"{count} {what}{'' if count == 1 else 's'}"
 
 
 @dataclass
 class Sources:
-    """A site as it is, its past drills (the oldest first), and the past boots of its hosts.
+    """The inputs of a forecast: the site, its past drills (oldest first) and its past boots.
 
-    ``graph`` was built from ``facts``. What is worked out once is kept for further forecasts.
+    ``graph`` was built from ``facts``. Derived values are cached for further forecasts.
     """
 
     inventory: Inventory
@@ -129,22 +137,22 @@ class Sources:
 
     @cached_property
     def layout(self) -> Layout:
-        """The graph with its indexes."""
+        """Return the boot graph, indexed by host and guest."""
         return Layout(self.inventory, self.graph, self.facts, start_times(self.boots))
 
     @cached_property
     def budgets(self) -> Mapping[str, float]:
-        """Every probed subject, with its budget."""
+        """Return the recovery budget of every probed subject."""
         return {subject.name: subject.budget_s for subject in subjects_of(self.inventory)}
 
     @cached_property
     def logged(self) -> Mapping[str, Logged]:
-        """The own times in the journals."""
+        """Return the parts' own startup times according to the hosts' journals."""
         return journal_times(self.layout, self.boots)
 
     @cached_property
     def replays(self) -> Mapping[Kind, Sequence[Replay]]:
-        """The drills of each kind, the oldest first."""
+        """Return the replayed drills, grouped by operation, oldest first."""
         replays: dict[Kind, list[Replay]] = {}
         for event, drill in enumerate(self.drills):
             replay = Replay(self.layout, self.logged, drill, event)
@@ -152,7 +160,10 @@ class Sources:
         return replays
 
     def same_act(self, occasion: Occasion) -> Sequence[Replay]:
-        """Its own drills; for an act, those of the plain scenario that was drilled last."""
+        """Return the past drills of this operation.
+
+        If no scenario is given, use those of the most recently drilled single-fault scenario.
+        """
         fault, target, scenario, later = kind = kind_of_occasion(occasion)
         if scenario or kind in self.replays:
             return self.replays.get(kind, ())
@@ -167,8 +178,11 @@ class Sources:
     # --- How much times vary on this site.
 
     def variation(self, occasion: Occasion) -> Variation:
-        """Of acts that boot a node, or of all others: a few seconds of a guest or a service may
-        double, while the many steps of a boot even out. Each is only the prior of the other."""
+        """Return the variation for operations that boot a node, or for all others, as applicable.
+
+        The two differ: the few seconds of a guest or service may double, while the many steps of a
+        boot average out. Each class serves only as the prior of the other.
+        """
         return self._variations[occasion.fault in BOOTS_NODES]
 
     @cached_property
@@ -181,7 +195,10 @@ class Sources:
         return {it: _variation(series[it], priors[it]) for it in series}
 
     def _with_past_boots(self, prior: Spread) -> Spread:
-        """By when nodes answered: the end of a boot waits for units that nothing needs."""
+        """Update a prior with the times at which nodes responded in past boots.
+
+        The end of the boot is not used, because it waits for units that nothing needs.
+        """
         boots = [
             [Sample(seconds, event_of(it)) for it in past.ordinary if (seconds := answers_s(it))]
             for host, past in self.boots.items()
@@ -192,7 +209,7 @@ class Sources:
 
     @cached_property
     def departure_spread(self) -> Spread:
-        """Of the instants at which subjects go down in a shutdown."""
+        """Return the spread of the times at which subjects go down during a shutdown."""
         series = (
             [it.gone[subject] for it in replays if subject in it.gone]
             for replays in self.replays.values()
@@ -203,7 +220,10 @@ class Sources:
 
     @cached_property
     def widening(self) -> Mapping[bool, float]:
-        """The factor for widths after past misses, by whether drills of the same act were known."""
+        """Return the factor that widens intervals after past misses.
+
+        The key is whether the forecast is based on drills of the same operation.
+        """
         excess = {True: 0.0, False: 0.0}
         most = FREE_MISSES + log(WIDEST) / WIDEN_BY
         for drill in self.drills:
@@ -221,11 +241,11 @@ class Sources:
                     excess[repeated] = min(most, max(0, before + COVERAGE - sum(hits) / len(hits)))
         return {key: exp(WIDEN_BY * max(0.0, it - FREE_MISSES)) for key, it in excess.items()}
 
-    # --- The own time of a part.
+    # --- The own startup time of each part.
 
     @cached_property
     def _drilled(self) -> Mapping[str, Sequence[Replay]]:
-        """The drills that tell of each part in general, the oldest first."""
+        """Return, for each part, the single-fault drills that measured its boot, oldest first."""
         drilled: dict[str, list[Replay]] = {}
         every = (replay for replays in self.replays.values() for replay in replays)
         for replay in sorted(every, key=lambda it: it.event):
@@ -249,7 +269,7 @@ class Sources:
         return pooled((logged.samples for logged in self.logged.values()), OWN_TIMES)
 
     def estimates(self, scene: Scene) -> dict[str, Estimate]:
-        """Of every part and shutdown of a scene."""
+        """Estimate the own time of every part and every shutdown in an outage."""
         same = frozenset(replay.event for replay in self.same_act(scene.occasion))
         wanted = Wanted(same, len(scene.nodes))
         estimates = {
@@ -281,13 +301,16 @@ class Sources:
             gap = self.from_journal(GAP + part.id) or _usual("firmware", "a typical firmware time")
             return _one_after_the_other(logged, gap)
         if part.kind is PartKind.MOUNT and not booting:
-            return None  # a client's boot says nothing of its server's
+            return None  # a client's boot says nothing about its server's boot
         return logged._replace(lag=LAG)
 
     def _from_drills(
         self, part: str, wanted: Wanted, way: tuple[str | None, bool] | None = None
     ) -> Estimate | None:
-        """From the drills that are most like this one. ``way``: its node, and whether it boots."""
+        """Estimate a part's own time from the most similar drills.
+
+        ``way`` is the part's node and whether that node boots too.
+        """
 
         def doubt(replay: Replay) -> float:
             if replay.event in wanted.same:
@@ -327,7 +350,7 @@ class Sources:
         )
 
     def from_journal(self, key: str) -> Estimate | None:
-        """By a key of ``logged``."""
+        """Estimate a part's own time from the journals; ``key`` is a key of ``logged``."""
         logged = self.logged.get(key)
         if logged is None:
             return None
@@ -346,7 +369,11 @@ class Sources:
 
     @cached_property
     def _similar(self) -> Mapping[str, Estimate]:
-        """What guests, services and mounts take on this site. Nodes differ too much for that."""
+        """Return a rough estimate for each kind of guest, service and mount, from this site's
+        others.
+
+        Nodes differ too much for that.
+        """
         known: dict[str, list[Interval]] = {}
         for name in self.budgets:
             part = self.graph.by_id.get(name)
@@ -364,15 +391,18 @@ class Sources:
         }
 
     def _assumed(self, part: Part) -> Estimate:
-        """A guest without a login, whose node is known to start guests."""
+        """Assume a typical boot time for a guest without a login, given its node's journal."""
         if part.kind is PartKind.GUEST and f"{PartKind.BOOT}/{part.host}" in self.logged:
             return _usual(self._likeness(part), "a typical guest boot time")._replace(lag=LAG)
         return UNMEASURED
 
 
 def returns_of(replays: Sequence[Replay], subject: str) -> list[Sample]:
-    """A subject's returns in drills of one kind, without the configured delays, which have no
-    spread. The newest drill that has it decides whether they count from the revert."""
+    """Return a subject's recovery times in these drills, minus the configured delays.
+
+    Configured delays do not vary. The newest drill with the subject decides whether the times count
+    from the revert.
+    """
     having = [replay for replay in replays if subject in replay.back]
     fixed_s, by_itself = (
         having[-1].fixed_s.get(subject, 0.0),
@@ -393,7 +423,7 @@ def _variation(series: Sequence[Sequence[Sample]], prior: Spread) -> Variation:
 
 
 def worst(*bases: Basis) -> Basis:
-    """The weakest of them."""
+    """Return the least reliable of these bases."""
     return max(bases, key=_RANK.__getitem__)
 
 
@@ -415,7 +445,7 @@ def _one_after_the_other(one: Estimate, other: Estimate) -> Estimate:
 
 
 def _loosely(intervals: Sequence[Interval]) -> Interval:
-    """For something that is only like what these are of."""
+    """Return a wide interval for a part that only resembles the ones measured."""
     return between(
         min(it.lower_s for it in intervals) / 3,
         median(it.likely_s for it in intervals),

@@ -1,4 +1,4 @@
-"""All that is said beforehand about an outage: its forecast, and what makes it so long."""
+"""The complete prediction for an outage: the forecast, its critical path and suggested changes."""
 
 from __future__ import annotations
 
@@ -8,12 +8,16 @@ from blackstart.forecast.model import Chain, Forecast, Proposal
 from blackstart.model.observed import Record
 
 SCORED, NOT_MADE = "forecast.scored", "forecast.not-made"
-"""Steps of a drill's journal: how its forecast did, and why it has none."""
+"""Step names in a drill's journal: the forecast's score, and the reason why there is no forecast.
+"""
 
 
 class Expectation(Record):
-    """Without a ``forecast``, ``error`` says why. ``unread``: hosts whose past boots could not be
-    read, each with the reason."""
+    """A forecast with its critical path and suggested changes.
+
+    If there is no ``forecast``, ``error`` says why. ``unread`` maps each host whose past boots
+    could not be read to the reason.
+    """
 
     forecast: Forecast | None = None
     chain: Chain | None = None

@@ -1,9 +1,9 @@
-"""From a few durations to an interval for the next one.
+"""Calculate a prediction interval for the next duration from a few past ones.
 
-Durations are skewed and vary in proportion to their length, so this works on logarithms. The
-spread is that of the errors which the same calculation would have made in the past, so it includes
-drift. It is pooled over the site. One site repeats itself within 1% and another within 30%, so the
-prior only says the order of magnitude, and two or three repeats outweigh it.
+Durations are skewed and vary in proportion to their length, so the calculation uses logarithms. The
+spread is that of the errors that the same method would have made in the past, so it includes drift,
+and it is pooled over the site. One site repeats within 1% and another within 30%, so the prior
+gives only the order of magnitude, and two or three repeats outweigh it.
 """
 
 from __future__ import annotations
@@ -17,25 +17,28 @@ from typing import NamedTuple
 from blackstart.forecast.model import Interval
 
 BELOW, ABOVE = NormalDist().inv_cdf(0.955), NormalDist().inv_cdf(0.97)
-"""A little more than nine in ten, and more above: delays have a long tail even in logarithms."""
+"""Quantiles for slightly over 90% coverage; wider above, as delays have a long tail even in logs.
+"""
 LEVEL_DECAY, SPREAD_DECAY = 0.65, 0.93
-"""The weight of a sample against the next newer one, for the median and for the spread."""
+"""The weight of a sample relative to the next newer one, for the level and for the spread."""
 FAR = 3.0
-"""Standard deviations beyond which a sample is an outlier, or the first of a new level."""
+"""A sample beyond this many standard deviations is an outlier, or the first of a new level."""
 TAILS = 4.0
-"""Degrees of freedom of the errors: one stall among calm drills moves the spread little."""
+"""Degrees of freedom of the errors, so that one stall among steady drills has little effect."""
 DEVIATIONS = tuple(log(0.01) + step / 6 for step in range(28))
-"""The logarithms of the standard deviations that a site may have: from 1% to 90%."""
+"""The grid of log standard deviations that a site may have, from 1% to 90%."""
 ROUNDS = 3
 POOL_WEIGHT = 6.0
-"""As how many of a series' own errors the site's spread counts."""
+"""The weight of the site's spread, measured in errors of a single series."""
 LEAST_SHARE = 0.8
-"""Of the site's variance, for a series that has been calmer so far."""
+"""The minimum variance of a series, as a share of the site's, however steady it has been."""
 
 
 class Sample(NamedTuple):
-    """A duration known to within ``resolution_s``. Samples of one drill or boot share ``event``,
-    which grows with time."""
+    """A duration, known to within ``resolution_s``.
+
+    Samples from one drill or boot share their ``event``, which increases with time.
+    """
 
     seconds: float
     event: int
@@ -43,10 +46,11 @@ class Sample(NamedTuple):
 
 
 class Spread(NamedTuple):
-    """A variance of logarithms.
+    """The variance of log durations, and how well it is known.
 
-    ``uncertainty``: the variance of the logarithm of its standard deviation; 1 is a factor of 2.7.
-    ``offset_s`` is added before the logarithm: short times vary by seconds, not in proportion.
+    ``uncertainty`` is the variance of the log of the standard deviation; 1 means a factor of 2.7.
+    ``offset_s`` is added before taking the log, because short durations vary by seconds and not in
+    proportion.
     """
 
     variance: float
@@ -55,13 +59,12 @@ class Spread(NamedTuple):
 
     @property
     def cautious(self) -> float:
-        """The factor for the variance with which normal quantiles hold: for the long tails, and
-        for its uncertainty."""
+        """Return the factor that inflates the variance for long tails and for its uncertainty."""
         return 1.4 + 2 * self.uncertainty
 
 
 class Error(NamedTuple):
-    """How far a prediction was off, squared, and how much of that resolution would explain."""
+    """A squared prediction error, and the part of it that measurement resolution would explain."""
 
     squared: float
     blur: float
@@ -69,10 +72,10 @@ class Error(NamedTuple):
 
 @dataclass
 class Level:
-    """Where a series of samples stands, as a logarithm.
+    """The weighted mean of a series of log durations.
 
-    ``outlier``: how far the newest sample is from it, if too far to count yet. ``errors``: by
-    event, that of each step's prediction.
+    ``outlier`` is the newest sample's distance from the mean, if it is too far to be included yet.
+    ``errors`` has the prediction error of each sample, keyed by event.
     """
 
     mean: float
@@ -84,11 +87,11 @@ class Level:
 
     @property
     def inflation(self) -> float:
-        """A prediction's variance over that of one sample: the mean is uncertain, too."""
+        """Return the ratio of a prediction's variance to one sample's, given the uncertain mean."""
         return 1 + self.squared_weights / self.weights**2
 
     def add(self, sample: Sample, spread: Spread) -> None:
-        """Take in the next sample. Two outliers in a row on one side are a new level."""
+        """Add the next sample. Two consecutive outliers on the same side start a new level."""
         error = _logarithm(sample.seconds, spread) - self.mean
         blur = _blur(sample, spread)
         limit = FAR * sqrt((spread.variance * spread.cautious + blur) * self.inflation)
@@ -108,12 +111,12 @@ def _logarithm(seconds: float, spread: Spread) -> float:
 
 
 def _blur(sample: Sample, spread: Spread) -> float:
-    """The variance of an instant that lies anywhere between two questions of a probe."""
+    """Return the variance that a sample has because it lies somewhere between two probes."""
     return (sample.resolution_s / (max(sample.seconds, 0.0) + spread.offset_s)) ** 2 / 12
 
 
 def level_of(samples: Sequence[Sample], spread: Spread) -> Level:
-    """The level after these samples, the oldest first; there is at least one."""
+    """Return the level of a series of at least one sample, given oldest first."""
     level = Level(_logarithm(samples[0].seconds, spread), samples[0])
     for sample in samples[1:]:
         level.add(sample, spread)
@@ -121,12 +124,12 @@ def level_of(samples: Sequence[Sample], spread: Spread) -> Level:
 
 
 def pooled(series: Iterable[Sequence[Sample]], prior: Spread, likeness: float = 1.0) -> Spread:
-    """The spread of all series together.
+    """Estimate one spread from all series together.
 
-    The times of one event are late together, so it counts once however many they are. What is an
-    outlier depends on the spread, hence the rounds; from the narrowest, or an outlier would hide in
-    the spread that it causes. ``likeness``: the correlation of their spread with the one that is
-    wanted, where the series are of something else.
+    The durations of one event tend to be late together, so each event counts once. Which samples
+    are outliers depends on the spread, so the estimate is iterated, starting narrow; otherwise an
+    outlier would hide in the spread that it causes. If the series measure something else than what
+    is wanted, ``likeness`` is the correlation between the two spreads.
     """
     repeated = [samples for samples in series if len(samples) > 1]
     if not repeated:
@@ -146,13 +149,13 @@ def pooled(series: Iterable[Sequence[Sample]], prior: Spread, likeness: float = 
 
 
 def _together(errors: Sequence[Error], spread: Spread) -> Error:
-    """Their mean, in which a slow probe counts for little."""
+    """Return the weighted mean of errors; those from infrequent probes count less."""
     weights = [(spread.variance + it.blur) ** -2 for it in errors]
     return Error(*(fmean(column, weights) for column in zip(*errors, strict=True)))
 
 
 def _learnt(prior: Spread, errors: Sequence[Error]) -> Spread:
-    """Bayes' rule over ``DEVIATIONS``, for errors (the oldest first) that follow Student's t."""
+    """Update the prior by Bayes' rule over ``DEVIATIONS``, for t-distributed errors."""
     centre, fits = log(prior.variance) / 2, []
     for deviation in DEVIATIONS:
         fit = 0.0
@@ -169,7 +172,7 @@ def _learnt(prior: Spread, errors: Sequence[Error]) -> Spread:
 
 
 def _own_variance(level: Level, spread: Spread) -> float:
-    """The site's variance, moved towards that of this series."""
+    """Return the site's variance, adjusted towards that of this series."""
     total, weight = spread.variance * POOL_WEIGHT, POOL_WEIGHT
     for squared, blur in level.errors.values():
         beyond = min(squared, FAR**2 * (spread.variance + blur)) - blur
@@ -180,11 +183,11 @@ def _own_variance(level: Level, spread: Spread) -> float:
 def interval(
     level: Level, spread: Spread, *, doubt: float = 0.0, widen: float = 1.0, shift: float = 0.0
 ) -> Interval:
-    """The interval for the next sample.
+    """Return the prediction interval for the next sample.
 
-    ``doubt``: a further standard deviation, where the samples are of something slightly different.
-    ``widen``: a factor for the width. ``shift``: a change of level that may or may not have come;
-    the interval covers both, as it does after an outlier.
+    ``doubt`` is an extra standard deviation, for samples of something slightly different. ``widen``
+    multiplies the width. ``shift`` is a possible change of level; the interval covers both levels,
+    as it does after an outlier.
     """
     variance = _own_variance(level, spread) * spread.cautious + _blur(level.newest, spread)
     deviation = widen * sqrt(variance * level.inflation + doubt**2)
@@ -194,7 +197,7 @@ def interval(
 
 
 def between(lower_s: float, likely_s: float, upper_s: float) -> Interval:
-    """An interval in order, not below zero, to a tenth of a second."""
+    """Build an ordered, non-negative interval, rounded to a tenth of a second."""
     likely_s = max(0.0, likely_s)
     return Interval(
         lower_s=round(max(0.0, min(lower_s, likely_s)), 1),

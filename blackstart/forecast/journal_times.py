@@ -1,4 +1,4 @@
-"""The own times of the boot graph's parts, as the journals of hosts and guests have them."""
+"""Extract the own startup time of each boot graph part from the journals of hosts and guests."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from blackstart.forecast.timing import STOP, Layout
 from blackstart.model.boot_graph import Part, PartKind
 
 GAP = "gap/"
-"""Before the id of a node: from the end of its shutdown until its kernel starts."""
+"""Key prefix for a node: the time from the end of its shutdown until its kernel starts."""
 GONE = "gone/"
-"""Before the id of a guest: from the start of its node's shutdown until it is off."""
+"""Key prefix for a guest: the time from the start of its node's shutdown until it is off."""
 LOADER_S = {"qemu": 5.0, "lxc": 1.0}
-"""From a guest's start until its own clock runs, where no boot of its host tells."""
+"""The assumed time from a guest's start until its own clock runs, if no host journal shows it."""
 LATE_MOUNT_S = 30.0
-"""A mount that is there so long after its node began to start guests has waited for its server."""
+"""A mount that appears this long after its node began to start guests has waited for its server."""
 STARTERS = ("pve-guests.service", "libvirtd.service", "virtqemud.service", "incus.service")
 UNITS = {
     PartKind.DNS: (
@@ -36,9 +36,9 @@ UNITS = {
 
 @dataclass(frozen=True, slots=True)
 class Logged:
-    """The samples of one part, the oldest first, from the journal of ``host``.
+    """The durations of one part in the journal of ``host``, oldest first.
 
-    ``rough``: its unit is not known, so the end of the boot stands in for it.
+    ``rough`` means that the part's unit is unknown, so the end of the boot was used instead.
     """
 
     samples: tuple[Sample, ...]
@@ -49,7 +49,7 @@ class Logged:
 
     @property
     def usual_s(self) -> float:
-        """The median of the last three."""
+        """Return the median of the last three samples."""
         return median(sample.seconds for sample in self.samples[-3:])
 
     def __str__(self) -> str:
@@ -60,7 +60,7 @@ class Logged:
 
 
 def start_times(boots: Mapping[str, PastBoots]) -> dict[str, float]:
-    """How long starting each guest usually takes its node."""
+    """Return the median time that each guest's node takes to launch it."""
     spans: dict[str, list[float]] = {}
     for past in boots.values():
         for boot in past.ordinary:
@@ -70,25 +70,30 @@ def start_times(boots: Mapping[str, PastBoots]) -> dict[str, float]:
 
 
 def event_of(boot: Boot) -> int:
-    """Boots of the same ten minutes, as those of a node and its guests, are slow together."""
+    """Return a boot's ten-minute time slot; a node and its guests in one slot are slow together."""
     return int(boot.began_at // 600)
 
 
 def answers_s(boot: Boot) -> float | None:
-    """When a host answered; ``network-online.target`` may wait for links that it does not need."""
+    """Return how many seconds into a boot the host was reachable.
+
+    ``network-online.target`` is only a fallback, because it may wait for unneeded interfaces.
+    """
     times = (boot.ready_s("network.target"), boot.ssh_s, boot.network_s, boot.finished_s)
     return next((seconds for seconds in times if seconds is not None), None)
 
 
 def guests_from_s(boot: Boot) -> float | None:
-    """When a node began to start guests."""
+    """Return how many seconds into a boot the node began to start guests."""
     begun = [span.begun_s for span in boot.guests.values()]
     begun = begun or [boot.units[unit].begun_s for unit in STARTERS if unit in boot.units]
     return min(begun, default=None)
 
 
 def journal_times(layout: Layout, boots: Mapping[str, PastBoots]) -> dict[str, Logged]:
-    """By the id of a part, or with ``STOP``, ``GAP`` or ``GONE`` before it."""
+    """Return the durations in the journals, by part id, optionally prefixed (``STOP``, ``GAP``,
+    ``GONE``).
+    """
     journals = _Journals(layout, boots)
     for host in boots:
         journals.add_ends(host)
@@ -125,7 +130,7 @@ class _Journals:
             self.times[key] = Logged(samples, host, what, present, rough)
 
     def _with_storage_of(self, host: str) -> Sequence[Boot]:
-        """Its boots but those that waited for a NAS, as after a power failure; unless all did."""
+        """Return a host's boots, without those that waited for a NAS unless all of them did."""
         parts = self._layout.on_host.get(host, ())
         units = [_mount_unit(it.label) for it in parts if it.kind is PartKind.MOUNT]
 
@@ -137,7 +142,7 @@ class _Journals:
         return [boot for boot in boots if not waited(boot)] or boots
 
     def add_ends(self, host: str) -> None:
-        """The shutdowns of a host and of its guests, and the gaps of its reboots."""
+        """Add the shutdown times of a host and its guests, and the firmware time of its reboots."""
         past, is_node = self._boots[host], host in self._layout.inventory.nodes
         whole = {id(shutdown) for shutdown in past.shutdowns}
         ended = [(it, it.shutdown) for it in past.boots if it.shutdown and id(it.shutdown) in whole]
@@ -151,7 +156,9 @@ class _Journals:
             self._add(GAP + part, host, ((it, it.gap_s) for it in past.boots), what="reboot")
 
     def add_start(self, part: Part) -> None:
-        """How long after the first guest it is started; the turn of one in order tells that."""
+        """Add the delay between the node's first guest start and this one, if it has no start
+        order.
+        """
         node, guest = part.host or "", part.label
         boots = self._with_storage(node) if node in self._boots else ()
         if guest not in self._layout.in_turn:
@@ -159,7 +166,7 @@ class _Journals:
             self._add(part.id, node, ((it, _less(at, self._first_s[id(it)])) for it, at in started))
 
     def add_part(self, host: str, part: Part) -> None:
-        """A part that the journal of this host has."""
+        """Add the own startup time of a part from this host's journal."""
         boots = self._boots[host].ordinary
         if part.kind is PartKind.NODE:
             self._add(part.id, host, ((it, answers_s(it)) for it in boots))
@@ -182,7 +189,7 @@ class _Journals:
             self._add(part.id, host, ready, rough=rough)
 
     def _guest(self, part: Part) -> Iterator[tuple[Boot, float | None]]:
-        """From its start by its node until it answers."""
+        """Yield each boot of a guest, with the seconds from its launch until it was reachable."""
         name, own = part.label, self._boots[part.label]
         node = self._boots.get(part.host or "", PastBoots())
         loaders = [
@@ -199,7 +206,7 @@ def _less(seconds: float | None, other_s: float | None) -> float | None:
 
 
 def _mount_unit(path: str) -> str:
-    """As systemd-escape(1) names it."""
+    """Return the name of a mount point's unit, as systemd-escape(1) does."""
     escaped = re.sub(
         r"^\.|[^A-Za-z0-9:_./]",
         lambda match: "".join(f"\\x{byte:02x}" for byte in match[0].encode()),

@@ -1,5 +1,6 @@
-"""A forecast of an outage as data: when each subject is away, how it turned out, and what would
-shorten it. ``blackstart.forecast.predict`` calculates it.
+"""Records for a downtime forecast, its score against a drill, and the suggested changes.
+
+A *subject* is a probed node, guest, mount or service. ``predict.py`` calculates the forecast.
 """
 
 from __future__ import annotations
@@ -14,19 +15,19 @@ from blackstart.model.observed import Record
 from blackstart.model.quantities import format_duration
 
 COVERAGE = 0.9
-"""The share of returns that a forecast promises to contain."""
+"""The share of recovery times that forecast intervals are meant to contain."""
 WIDE_S, WIDE_RATIO = 600.0, 5.0
 """An interval is useless if it exceeds both this width and this ratio of its ends."""
 STEP = "forecast"
-"""The step of a drill's journal whose data is its ``Forecast``."""
+"""The name of the drill journal step whose data is the ``Forecast``."""
 
 
 class Occasion(Record):
-    """What is done to the site: a drill's fault with the values of its plan, or an act.
+    """The operation to forecast: a drill's fault, or a planned reboot, cold start or upgrade.
 
-    ``scenario`` tells drills of one fault and target apart; it is empty for an act. ``held``: the
-    fault lasts until it is reverted. ``followed``: further faults follow it. ``copies``: the guests
-    that a rehearsal restores.
+    ``scenario`` distinguishes drills with the same fault and target, and is empty outside drills.
+    ``held``: the fault lasts until it is reverted. ``followed``: further faults follow it.
+    ``copies``: the guests that a rehearsal restores.
     """
 
     fault: str
@@ -42,12 +43,12 @@ class Occasion(Record):
 
     @classmethod
     def of(cls, act: Act) -> Occasion:
-        """The occasion of a reboot, a cold start or an upgrade."""
+        """Build the record for a planned reboot, cold start or upgrade."""
         return cls(fault=act.kind, target=act.node or "")
 
 
 class Interval(Record):
-    """Seconds from ``lower_s`` to ``upper_s`` in nine of ten cases; ``likely_s`` is the median."""
+    """A 90% prediction interval in seconds; ``likely_s`` is the median."""
 
     lower_s: float
     likely_s: float
@@ -55,12 +56,12 @@ class Interval(Record):
 
     @property
     def width_s(self) -> float:
-        """Seconds between its ends."""
+        """Return the width of the interval in seconds."""
         return self.upper_s - self.lower_s
 
     @property
     def is_too_wide(self) -> bool:
-        """Whether the interval is too wide to plan with, so that it is neither given nor scored."""
+        """Return whether the interval is too wide to be worth showing or scoring."""
         return self.width_s > WIDE_S and self.upper_s > WIDE_RATIO * self.lower_s
 
     def __str__(self) -> str:
@@ -69,9 +70,11 @@ class Interval(Record):
 
 
 class Basis(StrEnum):
-    """What a return rests on, the best first. The last three give no interval.
+    """The kind of data behind a forecast recovery time, best first. The last three give no
+    interval.
 
-    ``estimate``: some step was never measured, and is taken from similar parts or usual values.
+    ``estimate`` means that some step was never measured, and comes from similar parts or typical
+    values.
     """
 
     DRILLS = "drills"
@@ -85,18 +88,19 @@ class Basis(StrEnum):
 
 
 Origin = Literal["start", "power", "revert"]
-"""From what seconds count: the start of the act or fault, the return of power, or the revert."""
+"""The zero point of a time: the start of the operation, the return of power, or the revert."""
 
 
 class Return(Record):
-    """When one subject goes away and when it is back for good.
+    """The forecast for one subject: when it goes down, and when it has recovered for good.
 
-    ``gone`` counts from the start of the act, and is ``None`` where that is not known; ``back``
-    counts from ``counted_from``. ``source`` says in words what it rests on, or why there is no
-    interval. With only a budget, ``budget_s`` is what the subject may take, which is no forecast,
-    and ``not_before_s`` is when what it waits for is back at the earliest. ``during``: in an
-    upgrade, the node from whose reboot the seconds count. ``too_wide``: there was an interval, but
-    a useless one.
+    ``gone`` counts from the start of the operation, and is ``None`` if unknown. ``back`` counts
+    from ``counted_from``. ``source`` describes the data behind the interval, or why there is none.
+
+    If only a budget is known, ``budget_s`` is the allowed time (not a forecast), and
+    ``not_before_s`` the earliest recovery of the subject's dependencies. In an upgrade, ``during``
+    is the node from whose reboot the times count. ``too_wide``: an interval was calculated but
+    discarded as useless.
     """
 
     subject: str
@@ -112,7 +116,7 @@ class Return(Record):
 
     @property
     def away_s(self) -> float | None:
-        """The likely outage, without the time for which a fault is held."""
+        """Return the likely downtime, excluding the time for which a fault is held."""
         if self.back is None:
             return None
         gone_s = self.gone.likely_s if self.gone and self.counted_from == "start" else 0.0
@@ -120,10 +124,10 @@ class Return(Record):
 
 
 class Forecast(Record):
-    """The returns of all that an occasion takes down, the earliest first.
+    """The recovery times of everything that an operation takes down, earliest first.
 
-    A subject that comes back while the fault is still held counts from the start, whatever
-    ``counted_from`` says of the others.
+    A subject that recovers while the fault is still held counts from the start, regardless of
+    ``counted_from``.
     """
 
     occasion: Occasion
@@ -131,14 +135,15 @@ class Forecast(Record):
     returns: tuple[Return, ...]
 
 
-# --- What drills measured, and how a forecast did.
+# --- What drills measured, and how accurate the forecasts were.
 
 
 class Seen(Record):
-    """One subject's outage in a drill, in seconds since the injection.
+    """One subject's measured outage in a drill, in seconds since the injection.
 
-    It was back for good between ``lower_s`` and ``upper_s``, which are a period of its probe apart.
-    ``upper_s`` is ``None`` when it was not back, or had not held, when the probes stopped.
+    The subject recovered for good between ``lower_s`` and ``upper_s``, which are one probe interval
+    apart. ``upper_s`` is ``None`` if it had not recovered, or not for the hold time, when the
+    probes stopped.
     """
 
     gone_s: float
@@ -147,14 +152,15 @@ class Seen(Record):
 
     @property
     def back_s(self) -> float:
-        """The middle of the bounds; the lower one where it was not back."""
+        """Return the midpoint of the bounds, or the lower bound if the subject did not recover."""
         return self.lower_s if self.upper_s is None else (self.lower_s + self.upper_s) / 2
 
 
 class Measured(Record):
-    """The subjects that went down in a drill; ``held_s``: until the revert or the power's return.
+    """The outages measured in a drill, by subject.
 
-    ``stayed_up``: those whose probes worked and saw no outage.
+    ``held_s`` is the time until the revert or the return of power. ``stayed_up`` lists the subjects
+    whose probes worked and saw no outage.
     """
 
     held_s: float = 0.0
@@ -165,14 +171,14 @@ class Measured(Record):
 SETTINGS = frozenset(
     {"startup", "onboot", "boot.autostart.priority", "boot.autostart.delay", "cores", "memory"}
 )
-"""The keys of a guest's configuration that bear on the time of its boot."""
+"""The keys of a guest's configuration that affect its boot time."""
 
 
 class PastDrill(Record):
-    """A complete real drill, and the configuration of its time.
+    """A completed real drill, with the site's configuration at that time.
 
-    ``placed`` has the node of each guest, ``settings`` its ``SETTINGS``; both lack the guests that
-    were not read. ``forecast`` is the one made for it.
+    ``placed`` has each guest's node and ``settings`` its ``SETTINGS``; both omit guests that could
+    not be read. ``forecast`` is the forecast that was made for the drill.
     """
 
     id: str
@@ -184,7 +190,7 @@ class PastDrill(Record):
 
 
 class Outcome(StrEnum):
-    """How a return turned out. Only the first three count."""
+    """How a measured recovery time compares with its forecast. Only the first three are scored."""
 
     WITHIN = "within"
     EARLY = "early"
@@ -194,9 +200,10 @@ class Outcome(StrEnum):
 
 
 class Scored(Record):
-    """One return beside its forecast. ``back_s`` counts as that does; ``None`` if it was not back.
+    """One subject's measured recovery time compared with its forecast.
 
-    ``width`` is that of the interval, as a share of the measured outage.
+    ``back_s`` has the forecast's zero point, and is ``None`` if the subject did not recover.
+    ``width`` is the interval's width as a share of the measured outage.
     """
 
     subject: str
@@ -208,37 +215,37 @@ class Scored(Record):
 
 
 class Score(Record):
-    """How the forecast of one drill did."""
+    """The accuracy of one drill's forecast."""
 
     returns: tuple[Scored, ...]
 
     def of(self, *outcomes: Outcome) -> tuple[Scored, ...]:
-        """The returns with any of these outcomes."""
+        """Return the scored recoveries with any of these outcomes."""
         return tuple(item for item in self.returns if item.outcome in outcomes)
 
     @property
     def hits(self) -> int:
-        """Returns within their interval."""
+        """Return how many recovery times were within their interval."""
         return len(self.of(Outcome.WITHIN))
 
     @property
     def misses(self) -> tuple[Scored, ...]:
-        """Returns outside their interval."""
+        """Return the recoveries that were outside their interval."""
         return self.of(Outcome.EARLY, Outcome.LATE)
 
     @property
     def counted(self) -> int:
-        """Returns that had an interval and were measured."""
+        """Return how many recoveries had an interval and were measured."""
         return self.hits + len(self.misses)
 
     @property
     def widths(self) -> tuple[float, ...]:
-        """The width of each counted interval, as a share of its outage."""
+        """Return the width of each scored interval, as a share of its outage."""
         return tuple(item.width for item in self.returns if item.width is not None)
 
     @property
     def width(self) -> float | None:
-        """The median of ``widths``."""
+        """Return the median of ``widths``."""
         return median(self.widths) if self.widths else None
 
     def __str__(self) -> str:
@@ -257,10 +264,11 @@ class Score(Record):
 
 
 class Calibration(Record):
-    """How the forecasts of several drills did. ``width`` is the median share of the outage.
+    """The accuracy of the forecasts over several drills.
 
-    ``chance``: how probable so many misses are if the forecasts hold what they promise.
-    ``too_narrow``: too improbable; they miss more than they say.
+    ``width`` is the median interval width as a share of the outage. ``chance`` is the probability
+    of this many misses if the intervals really cover 90%. ``too_narrow`` is set if that is too
+    improbable.
     """
 
     drills: int
@@ -272,15 +280,15 @@ class Calibration(Record):
 
     @property
     def coverage(self) -> float | None:
-        """The share of counted returns that were within their forecast."""
+        """Return the share of scored recovery times that were within their interval."""
         return self.hits / self.counted if self.counted else None
 
 
-# --- What takes longest, and what would shorten it.
+# --- The critical path, and changes that would shorten it.
 
 
 class Step(Record):
-    """A stretch of a chain. ``what`` follows its seconds: "because maas starts after app1"."""
+    """One step of a critical path. ``what`` is printed after the time: "while pve1 boots"."""
 
     part: str
     seconds: float
@@ -288,7 +296,7 @@ class Step(Record):
 
 
 class Chain(Record):
-    """What a subject waits for while it is away, in order; the steps add up to ``away_s``."""
+    """The critical path of a subject's outage; the steps add up to the downtime ``away_s``."""
 
     subject: str
     away_s: float
@@ -296,7 +304,7 @@ class Chain(Record):
 
     @property
     def longest(self) -> Step:
-        """The step that takes the most time."""
+        """Return the step that takes the most time."""
         return max(self.steps, key=lambda step: step.seconds)
 
     def __str__(self) -> str:
@@ -309,11 +317,11 @@ ProposalKind = Literal["start-delay", "start-order", "stop-timeout", "slow-unit"
 
 
 class Proposal(Record):
-    """A change that brings ``subject`` back ``gain_s`` seconds sooner, by the forecast.
+    """A suggested change that is forecast to bring ``subject`` back ``gain_s`` seconds sooner.
 
-    ``command`` makes it, as root on ``host``; ``undo`` takes it back. ``helps`` has every subject
-    that gains, ``delays`` every one that comes back later for it, each with its seconds.
-    ``caution`` is what the owner must know and the graph cannot.
+    Run ``command`` as root on ``host`` to apply it, and ``undo`` to revert it. ``helps`` and
+    ``delays`` have the seconds that each subject gains or loses. ``caution`` is a condition that
+    the user must check, because the boot graph cannot.
     """
 
     kind: ProposalKind

@@ -1,8 +1,8 @@
-"""What a host's journal knows of its last boots, shutdowns and restarts of units.
+"""Records for a host's recent boots, shutdowns and unit restarts, as found in its journal.
 
-The seconds of a boot count from its start: that of the kernel or, in a container, of the first
-process. The seconds of a shutdown count from its own start. A reboot takes
-``Shutdown.took_s``, then the next boot's ``gap_s``, then that boot's seconds.
+Times in a boot count from the start of the kernel or, in a container, of the first process. Times
+in a shutdown count from its start. A reboot takes ``Shutdown.took_s``, then the next boot's
+``gap_s``, then that boot's own time.
 """
 
 from __future__ import annotations
@@ -13,28 +13,30 @@ from typing import Literal, NamedTuple
 from blackstart.model.observed import Record
 
 LATE_S = 180.0
-"""What starts later than this after the end of a boot was not started by it."""
+"""Anything that starts more than this long after a boot finished is not part of that boot."""
 LOADER_S, CONTAINER_S = 120.0, 30.0
-"""The most seconds from the start of a guest by its host to the start of its own boot. A container
-has no firmware: a later boot of it is a restart."""
+"""The maximum time from a host launching a guest to the start of the guest's own boot. A container
+has no firmware, so a later boot of it is a restart.
+"""
 CLOCKS_DIFFER_S = 5.0
 
 Ending = Literal["reboot", "poweroff", "abrupt", "unknown"]
-"""``abrupt`` is a crash, a reset or a power cut."""
+"""How a boot ended; ``abrupt`` is a crash, a reset or a power cut."""
 Unusual = Literal["emergency mode", "passphrase", "file system check", "slow start", "unfinished"]
-"""``slow start``: far longer before systemd than in the host's other boots, as when the initramfs
-waits for a passphrase or checks the root file system."""
+"""Why a boot is atypical. ``slow start`` means far longer before systemd than in the host's other
+boots, as when the initramfs waits for a passphrase or checks the root file system.
+"""
 
 
 class Span(Record):
-    """When a start or a stop began and when it was done; equal where only one is logged."""
+    """The begin and end of a start or stop; both are equal if only one was logged."""
 
     begun_s: float
     done_s: float
 
 
 class Shutdown(Record):
-    """An orderly shutdown, up to the last entry of the journal. Keys are as in ``Boot``."""
+    """An orderly shutdown, up to the last journal entry. The keys are the same as in ``Boot``."""
 
     took_s: float
     units: Mapping[str, Span] = {}
@@ -42,65 +44,65 @@ class Shutdown(Record):
 
 
 class Boot(Record):
-    """One boot of a host.
+    """The timings of one boot of a host.
 
-    ``units`` has the first successful start of each service, mount and target, by its full name.
-    ``guests`` has the start of each guest's process (not the end of its boot), by its name in the
-    inventory or, for an undeclared one, by its id on the hypervisor.
+    ``units`` has the first successful start of each service, mount and target, by full name.
+    ``guests`` has the launch of each guest's process (not the end of its boot), by inventory name
+    or, for an undeclared guest, by its id on the hypervisor.
     """
 
     began_at: float
-    """Seconds since 1970, by the host's clock after any correction during the boot."""
+    """Unix time, by the host's clock after any correction during the boot."""
     after: Ending = "unknown"
-    """How the boot before it ended."""
+    """How the previous boot ended."""
     gap_s: float | None = None
-    """Since the last entry of the boot before; only after a reboot, and with a reliable clock."""
+    """Seconds since the previous boot's last entry; only after a reboot, with a reliable clock."""
     firmware_s: float | None = None
-    """Firmware and loader as EFI reports them: a part of the gap. Only for the present boot."""
+    """The firmware and boot loader time that EFI reports: part of the gap. Current boot only."""
     finished_s: float | None = None
     units: Mapping[str, Span] = {}
     guests: Mapping[str, Span] = {}
     unusual: tuple[Unusual, ...] = ()
     shutdown: Shutdown | None = None
-    """The one that ended this boot."""
+    """The shutdown that ended this boot."""
 
     @property
     def ordinary(self) -> bool:
-        """Whether its start is known and says something about the next one."""
+        """Return whether the boot was logged and is typical enough to predict the next one."""
         return bool(self.units) and not self.unusual
 
     @property
     def network_s(self) -> float | None:
-        """When the network was set up."""
+        """Return when the network was configured."""
         return self.ready_s("network-online.target", "network.target")
 
     @property
     def ssh_s(self) -> float | None:
-        """When sshd or its socket listened, and the network was there."""
+        """Return when both sshd (or its socket) and the network were up."""
         listens_s = self.ready_s("ssh.socket", "sshd.socket", "ssh.service", "sshd.service")
         return None if listens_s is None else max(listens_s, self.ready_s("network.target") or 0)
 
     @property
     def docker_s(self) -> float | None:
-        """When Docker had started, which includes starting its containers."""
+        """Return when Docker had started, which includes starting its containers."""
         return self.ready_s("docker.service", "snap.docker.dockerd.service")
 
     def ready_s(self, *units: str) -> float | None:
-        """When the first of these units that the boot started was there."""
+        """Return when the first of these units that this boot started was ready."""
         return next((self.units[unit].done_s for unit in units if unit in self.units), None)
 
 
 class Restart(Record):
-    """A restart of a unit outside a boot; ``start_s`` counts from the end of the stop."""
+    """The duration of a unit's restart outside a boot; ``start_s`` counts from the stop's end."""
 
     stop_s: float
     start_s: float
 
 
 class PastBoots(Record):
-    """The last boots and the last restarts of each unit, oldest first; the present boot is last.
+    """A host's recent boots and unit restarts, oldest first; the current boot is last.
 
-    ``persistent`` is false where the journal is lost at each boot.
+    ``persistent`` is false if the journal is lost at each boot.
     """
 
     boots: tuple[Boot, ...] = ()
@@ -110,12 +112,12 @@ class PastBoots(Record):
 
     @property
     def ordinary(self) -> tuple[Boot, ...]:
-        """The boots to forecast from."""
+        """Return the typical boots, which forecasts are based on."""
         return tuple(boot for boot in self.boots if boot.ordinary)
 
     @property
     def shutdowns(self) -> tuple[Shutdown, ...]:
-        """The orderly shutdowns, but those out of emergency mode or of an unfinished boot."""
+        """Return the orderly shutdowns, except those from emergency mode or an unfinished boot."""
         partial = {"emergency mode", "unfinished"}
         return tuple(
             boot.shutdown for boot in self.boots if boot.shutdown and not partial & {*boot.unusual}
@@ -123,7 +125,7 @@ class PastBoots(Record):
 
     @property
     def gaps_s(self) -> tuple[float, ...]:
-        """The gap of each reboot."""
+        """Return the time between shutdown and kernel start for each reboot."""
         return tuple(boot.gap_s for boot in self.boots if boot.gap_s is not None)
 
 
@@ -136,10 +138,10 @@ class GuestBoot(NamedTuple):
 
 
 def boots_with_host(host: PastBoots, name: str, guest: PastBoots) -> Iterator[GuestBoot]:
-    """The boots of the guest ``name`` that were part of a boot of its host, oldest first.
+    """Yield the boots of the guest ``name`` that were part of a boot of its host, oldest first.
 
-    They are matched by the time of day: LXC and systemd-nspawn give a container a boot id of its
-    own, and a virtual machine has its own monotonic clock, too.
+    They are matched by wall-clock time: LXC and systemd-nspawn give a container its own boot id,
+    and a virtual machine also has its own monotonic clock.
     """
     loader_s = CONTAINER_S if guest.container else LOADER_S
     for boot in host.boots:

@@ -1,8 +1,9 @@
-"""From when until when each subject is away, as an interval that holds in nine of ten cases.
+"""Forecast when each subject goes down and recovers, as 90% prediction intervals.
 
-A subject that drills of the same act have measured is forecast from its whole returns in these.
-Any other is added up along the boot graph, once each from the lower, likely and upper own times of
-its parts: a boot that is slow in one step is usually slow in all.
+A subject that was measured in drills of the same operation is forecast from its total recovery
+times in those. For any other, the own times of its parts are summed along the boot graph,
+separately for the lower, likely and upper values: a boot that is slow in one step is usually slow
+in all.
 """
 
 from __future__ import annotations
@@ -25,22 +26,23 @@ from blackstart.upgrades.order import upgrade_order
 __all__ = ["Calculation", "Sources", "calculations", "forecast"]
 
 CHANGED = 0.1
-"""A further standard deviation for a return that is corrected for another configuration."""
+"""An extra standard deviation for a recovery time that was adjusted to a changed configuration."""
 RECENT = 3
-"""The newest drills of an act that say what it takes down."""
+"""How many of an operation's newest drills determine what it takes down."""
 SOURCES_NAMED = 4
 ABRUPT = ("power-cut", COLD_START)
 SERVED = (PartKind.DNS, PartKind.DHCP, PartKind.SERVICE)
 BLUR_S = {PartKind.MOUNT: 5.0}
-"""Half the period of a slow probe: what was never probed is not known any better."""
+"""Half the interval of a slow probe; an unmeasured time is not known more precisely than that."""
 
 End = Literal["lower_s", "likely_s", "upper_s"]
 
 
 def forecast(sources: Sources, occasion: Occasion) -> Forecast:
-    """Of an act, a drill or a rehearsal.
+    """Forecast the downtime of a planned operation, a drill or a rehearsal.
 
-    An upgrade is a reboot of each node; a subject that two of them take down has the longer one.
+    An upgrade is a reboot of each node; a subject that several reboots affect gets the longest
+    time.
     """
     returns: dict[str, Return] = {}
     for calculation in calculations(sources, occasion):
@@ -55,7 +57,7 @@ def forecast(sources: Sources, occasion: Occasion) -> Forecast:
 
 
 def calculations(sources: Sources, occasion: Occasion) -> Iterator[Calculation]:
-    """One for each reboot of an upgrade, in their order; one for anything else."""
+    """Yield one calculation for each reboot of an upgrade, in order, or one for anything else."""
     if occasion.fault != UPGRADE:
         yield Calculation(sources, occasion)
         return
@@ -74,7 +76,7 @@ def _lateness(item: Return) -> tuple[bool, bool, float]:
 
 
 class Calculation:
-    """The forecast of one occasion, and what it is made of."""
+    """The forecast of one operation, with its intermediate results."""
 
     def __init__(self, sources: Sources, occasion: Occasion) -> None:
         self.sources, self.occasion = sources, occasion
@@ -89,7 +91,10 @@ class Calculation:
         settings: Settings | None = None,
         saved_s: Mapping[str, float] | None = None,
     ) -> Walk:
-        """With one end of each own time; with other settings, and seconds saved in some parts."""
+        """Calculate when each part is back, using the lower, likely or upper own times.
+
+        ``settings`` and ``saved_s`` (seconds saved, by part) try out a change.
+        """
 
         def own_of(part: str, *_: float | None) -> Own:
             estimate = self.estimates[part]
@@ -102,12 +107,12 @@ class Calculation:
 
     @cached_property
     def likely(self) -> Walk:
-        """When each part is likely to be back."""
+        """Return when each part is likely to be back."""
         return self.walk("likely_s")
 
     @cached_property
     def upper(self) -> Walk:
-        """When each part is back in a slow boot."""
+        """Return when each part is back in a slow boot."""
         return self.walk("upper_s")
 
     @cached_property
@@ -116,7 +121,7 @@ class Calculation:
 
     @cached_property
     def summed(self) -> Mapping[str, Estimate]:
-        """Of each part: the weakest basis of all it waits for, and the sources of its chain."""
+        """Return, for each part, the weakest basis among its dependencies, and their sources."""
         summed: dict[str, Estimate] = {}
         for part, reached in self.likely.items():
             own = self.estimates[part]
@@ -130,7 +135,7 @@ class Calculation:
 
     @cached_property
     def returns(self) -> tuple[Return, ...]:
-        """The earliest first, those without an interval last."""
+        """Return the forecast of each subject, earliest first and unknown ones last."""
         returns = (self._without_useless(self._return(it)) for it in self._subjects())
         return tuple(sorted(returns, key=_lateness))
 
@@ -161,8 +166,11 @@ class Calculation:
         return None
 
     def _subjects(self) -> list[str]:
-        """What the graph or the plan takes down and what usually went down in its drills, without
-        what always stayed up in them."""
+        """Return the subjects that are expected to go down.
+
+        These come from the graph, the fault's plan and recent drills, minus those that always
+        stayed up in these drills.
+        """
         budgets, recent = self.sources.budgets, self.replays[-RECENT:]
         copies = [f"copy/{guest}" for guest in self.occasion.copies]
         falls: dict[str, int] = {}
@@ -182,7 +190,7 @@ class Calculation:
         return [*copies, *(it for it in dict.fromkeys((*expected, *fallen)) if it in budgets)]
 
     def _by_the_plan(self) -> Iterator[str]:
-        """For a fault that the graph cannot time: what it may take down."""
+        """Yield the subjects that a fault may take down, if the boot graph cannot model it."""
         occasion, layout = self.occasion, self.sources.layout
         if self.scene.down or occasion.copies:
             return
@@ -200,7 +208,7 @@ class Calculation:
         having = [it for it in self.replays if subject in it.drill.measured.seen]
         last = next((it for it in reversed(having) if not it.has_moved(subject)), None)
         is_back = last is not None and subject in last.back
-        # A graph from few facts does not know high availability; a drill has seen it work.
+        # A graph built from few facts misses high availability, but a drill has seen it work.
         proven = last is not None and is_back and subject not in last.changed
         if subject in self.scene.down and subject not in self.scene.returning and not proven:
             return self._without_interval(subject, Basis.NEVER, self._why_never[subject])
@@ -281,7 +289,7 @@ class Calculation:
         return Return(subject=subject, basis=basis, source=why, counted_from=origin, gone=gone)
 
     def _gone(self, subject: str) -> Interval | None:
-        """When it goes down, without a drill of this act: at once, or during a shutdown."""
+        """Estimate when a subject goes down, without a drill: immediately, or during a shutdown."""
         if self.occasion.fault in ABRUPT:
             return NOTHING
         part, stops = self.scene.down.get(subject), [*self.scene.stops.values()]
@@ -306,12 +314,12 @@ class Calculation:
 
     @cached_property
     def _why_never(self) -> Mapping[str, str]:
-        """For each part that does not return: the first cause behind it."""
+        """Return the root cause for each part that would not come back."""
         scene = self.scene
         stuck = {name: part for name, part in scene.down.items() if name not in scene.returning}
         why = {name: reason for name, part in stuck.items() if (reason := scene.why_not(part))}
         queue = [*why]
-        for cause in queue:  # grows meanwhile
+        for cause in queue:  # the loop appends to the queue
             for part in self.sources.layout.needed_by.get(cause, ()):
                 if part.id in stuck and part.id not in why:
                     why[part.id] = why[cause]

@@ -1,6 +1,6 @@
-"""Reads the last boots, shutdowns and restarts of units from the journals of hosts.
+"""Read recent boots, shutdowns and unit restarts from the journals of hosts.
 
-Only times, names of units and message ids leave a host; the text of a message never does.
+Only times, unit names and message ids leave a host; message texts never do.
 """
 
 from __future__ import annotations
@@ -49,17 +49,17 @@ from blackstart.pace import paced_seconds
 BOOTS = 6
 RESTARTS = 5
 LONGEST_S = 1800
-"""No shutdown, and no gap of a reboot, takes longer."""
+"""The maximum plausible duration of a shutdown, or of the gap before the next boot."""
 SETTLED_S = 600.0
-"""A clock that a time server corrects is right this long after the boot."""
+"""A clock that a time server corrects is assumed to be right this long after the boot."""
 STEP_S = 2.0
-"""A larger change of the time of day against the monotonic clock is a step."""
+"""A larger jump of the wall clock relative to the monotonic clock counts as a clock step."""
 AT_ONCE_S = 2.0
-"""Entries that are closer belong to one transaction of systemd."""
+"""Journal entries that are closer than this belong to one systemd transaction."""
 LAG_S = 30.0
-"""The longest that a message waits for journald; a larger difference is a step of the clock."""
+"""The maximum time that a message waits for journald; a larger difference is a clock step."""
 HELD_UP_S = 30.0
-"""A boot that waited longer for a passphrase or a check is not an ordinary one."""
+"""A boot that waited longer than this for a passphrase or a file system check is atypical."""
 
 # Message ids of systemd (sd-messages.h).
 JOURNAL_STARTED = "f77379a8490b408bbe5f6940505a777b"
@@ -102,11 +102,11 @@ SECTIONS = (
     where_there_is(shell("started", 4, _SH("started")), "/run/incus", "/run/libvirt"),
 )
 HOST_S = longest(SECTIONS) + LOGIN_S
-"""The most seconds for one host."""
+"""The timeout for reading one host."""
 
 
 def past_boots(site: Site, hosts: Iterable[str]) -> Mapping[str, Observed[PastBoots]]:
-    """Read these nodes and guests in parallel; those without a login are left out."""
+    """Read the past boots of these nodes and guests in parallel, skipping those without a login."""
     inventory = site.inventory
     with_login = set(hosts_with_login(inventory))
     calls = {
@@ -144,7 +144,7 @@ def _read(runner: CommandRunner, inventory: Inventory, host: str) -> Observed[Pa
 
 
 def read_past_boots(answers: Mapping[str, Answer], names: Mapping[str, str]) -> PastBoots:
-    """From the answers to ``SECTIONS``; ``names`` has the inventory's name for a guest's id.
+    """Parse the output of ``SECTIONS``; ``names`` maps guest ids to inventory names.
 
     Raises ``ValueError`` or ``LookupError``.
     """
@@ -177,15 +177,15 @@ def read_past_boots(answers: Mapping[str, Answer], names: Mapping[str, str]) -> 
 
 class _Entry(NamedTuple):
     at_s: float
-    """By the monotonic clock."""
+    """The entry's time on the monotonic clock."""
     offset_s: float
-    """The time of day minus the monotonic clock."""
+    """The wall-clock time minus the monotonic time."""
     message: str
     unit: str = ""
     action: str = ""
-    """What logind was asked for."""
+    """The action requested from logind, such as ``reboot``."""
     early_s: float = 0.0
-    """Of "Startup finished": the time in kernel and initrd, and the time since."""
+    """For "Startup finished": the time in kernel and initrd, and then the time in userspace."""
     userspace_s: float = 0.0
 
     @property
@@ -194,7 +194,7 @@ class _Entry(NamedTuple):
 
 
 def _parts(lines: Iterable[str]) -> tuple[list[str], dict[str, list[str]]]:
-    """The lines before the first ``boot=ID`` or ``part=NAME``, and those after each."""
+    """Split output at ``boot=ID`` and ``part=NAME`` lines; return the preamble and the parts."""
     head: list[str] = []
     parts: dict[str, list[str]] = {}
     current = head
@@ -207,7 +207,7 @@ def _parts(lines: Iterable[str]) -> tuple[list[str], dict[str, list[str]]]:
 
 
 def _records(lines: Iterable[str]) -> Iterator[dict[str, str]]:
-    """The fields of each entry. The first and last may be cut off by a bound on lines."""
+    """Yield the fields of each journal entry. A line limit may truncate the first and the last."""
     fields: dict[str, str] = {}
     for line in (*lines, "__REALTIME_TIMESTAMP="):
         key, _, value = line.partition("=")
@@ -254,7 +254,7 @@ def _by_boot(lines: Iterable[str]) -> defaultdict[str, list[_Entry]]:
 
 
 def _spans(entries: Iterable[_Entry], begins: str, ends: Sequence[str]) -> dict[str, Span]:
-    """Of each unit, the first of the messages ``ends`` and the first ``begins`` before it."""
+    """Return each unit's span from its first ``begins`` message to its first ``ends`` message."""
     begun: dict[str, float] = {}
     spans: dict[str, Span] = {}
     for entry in entries:
@@ -283,12 +283,15 @@ _UNIT = re.compile(
 
 
 def _units(spans: Mapping[str, Span]) -> dict[str, Span]:
-    """Without sessions, guests and what is made for one run."""
+    """Drop the units of sessions and guests, and transient units."""
     return {unit: span for unit, span in spans.items() if _UNIT.fullmatch(unit)}
 
 
 def _restarts(lines: Sequence[str]) -> dict[str, tuple[Restart, ...]]:
-    """A stop that a start follows at once. A unit that died and was started again has no stop."""
+    """Return each unit's recent restarts: a stop that is immediately followed by a start.
+
+    A unit that crashed and was started again has no stop, and is not included.
+    """
     restarts: defaultdict[str, list[Restart]] = defaultdict(list)
     for entries in reversed(_by_boot(lines).values()):
         runs: dict[str, list[_Entry]] = {}
@@ -319,10 +322,10 @@ _TASK = re.compile(r"([0-9A-F]{8}):(?:qm|vz)(start|shutdown):(\d+): ([0-9A-F]{8}
 
 
 class _Guests:
-    """What a hypervisor's units, tasks and files say about its guests."""
+    """Finds guest starts and stops in a hypervisor's units, task log and runtime files."""
 
     def __init__(self, names: Mapping[str, str], tasks: Iterable[str]) -> None:
-        # For machined, libvirt drops what a host name may not have.
+        # For machined, libvirt removes the characters that are invalid in a host name.
         self._names = {re.sub(r"[^A-Za-z0-9.-]", "", key): it for key, it in names.items()}
         self._names.update(names)
         self._tasks = [match for match in map(_TASK.fullmatch, tasks) if match]
@@ -331,7 +334,7 @@ class _Guests:
         return self._names.get(guest_id, guest_id)
 
     def of_units(self, spans: Mapping[str, Span]) -> dict[str, Span]:
-        """The first unit of each guest."""
+        """Return the span of each guest's first unit."""
         guests: dict[str, Span] = {}
         for unit, span in spans.items():
             if match := _GUEST_UNIT.fullmatch(unit.replace(r"\x2d", "-")):
@@ -339,12 +342,12 @@ class _Guests:
         return guests
 
     def of_files(self, lines: Iterable[str]) -> dict[str, float]:
-        """The time of day at which each running guest was started."""
+        """Return the wall-clock time at which each running guest was started."""
         matches = filter(None, map(_GUEST_FILE.fullmatch, lines))
         return {self._name(match[2] or match[3]): int(match[1]) + 0.5 for match in matches}
 
     def tasks(self, kind: str, offset_s: float) -> Iterator[tuple[str, Span]]:
-        """Tasks of Proxmox VE by the monotonic clock; they are logged in whole seconds."""
+        """Yield Proxmox VE's tasks of one kind on the monotonic clock; they have whole seconds."""
         for match in self._tasks:
             if match[2] == kind:
                 begun_s, done_s = (int(match[it], 16) + 0.5 - offset_s for it in (1, 4))
@@ -366,7 +369,7 @@ _HELD_UP: Mapping[Unusual, str] = {
 
 @dataclass
 class _Log:
-    """The entries of one boot, in order. All seconds are those of its monotonic clock."""
+    """The journal entries of one boot, in order. All times are on that boot's monotonic clock."""
 
     entries: list[_Entry]
     container: bool
@@ -376,7 +379,7 @@ class _Log:
     started: Mapping[str, float] = field(default_factory=dict)
 
     def add_present(self, lines: Sequence[str], shown: Sequence[str], files: Sequence[str]) -> None:
-        """Add what systemd and the hypervisor know, which is only the present boot."""
+        """Add the data from systemd and the hypervisor, which exists only for the current boot."""
         self.present = True
         self.manager = dict(line.partition("=")[::2] for line in lines)
         self.started = self.guests.of_files(files)
@@ -402,7 +405,7 @@ class _Log:
         self.entries.sort(key=lambda it: (it.at_s, it.message != STARTING))
 
     def boot(self, before: _Log | None, usual_early_s: float) -> Boot:
-        """``before`` is the boot before it."""
+        """Build the ``Boot`` record; ``before`` is the log of the previous boot."""
         finished, origin_s = self.finished, self.origin_s
         spans = self._starts()
         firmware_s = _seconds(self.manager, "FirmwareTimestampMonotonic")
@@ -428,7 +431,7 @@ class _Log:
 
     @property
     def origin_s(self) -> float:
-        """The monotonic clock of a container is that of its host."""
+        """Return the monotonic time at which the boot began; a container uses its host's clock."""
         if not self.container:
             return 0.0
         if self.finished is None:
@@ -446,7 +449,10 @@ class _Log:
         return any(abs(a.offset_s - b.offset_s) > STEP_S for a, b in pairwise(self.entries))
 
     def _gap_s(self, before: _Log) -> float | None:
-        """Where this boot's clock had to be corrected, that of the boot before must have been."""
+        """Return the seconds since the previous boot ended, if both clocks are reliable.
+
+        If this boot's clock had to be corrected, the previous boot's must have been corrected too.
+        """
         offset_s, last = self.settled_offset_s, before.entries[-1]
         if abs(self.entries[-1].offset_s - offset_s) > STEP_S:
             return None
@@ -456,7 +462,7 @@ class _Log:
         return round(gap_s, 2) if 0 < gap_s <= LONGEST_S else None
 
     def _starts(self) -> dict[str, Span]:
-        """From the switch to the real root until ``LATE_S`` after the end of the boot."""
+        """Return the unit starts from the switch-root until ``LATE_S`` after the boot."""
         if self.finished is None:
             return {}
         last_s = min(self.finished.at_s + LATE_S, self.shutdown_at_s or float("inf"))
@@ -481,7 +487,7 @@ class _Log:
 
     def _unusual(self, usual_early_s: float) -> Iterator[Unusual]:
         if self.finished is None:
-            # Otherwise its start has been rotated away.
+            # In any other case the start of the boot has been rotated out of the journal.
             first = self.entries[0]
             if self.present or (first.message == JOURNAL_STARTED and first.at_s < LATE_S):
                 yield "unfinished"
@@ -501,12 +507,12 @@ class _Log:
 
     @cached_property
     def _after_start(self) -> list[_Entry]:
-        """The initrd stops its units, too."""
+        """Return the entries after the boot finished, which excludes the initrd's unit stops."""
         return [it for it in self.entries if it.at_s >= (self.finished or it).at_s]
 
     @cached_property
     def shutdown_at_s(self) -> float | None:
-        """When logind said so; without logind, the first of the stops that came together."""
+        """Return when the shutdown began: logind's message, or the first of the final stops."""
         if self.present:
             return None
         entries = self._after_start
@@ -533,7 +539,7 @@ class _Log:
 
     @cached_property
     def _in_shutdown(self) -> list[_Entry]:
-        """Empty unless the shutdown got to its end, or to where a separate /var is unmounted."""
+        """Return the shutdown's entries; none unless it finished or unmounted a separate /var."""
         if (first_s := self.shutdown_at_s) is None:
             return []
         entries = [it for it in self.entries if it.at_s >= first_s]

@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2086 # lists of matches
 
 #: boots
-# Every question is one of indexed fields, and only the listed fields leave the host.
-# journalctl -q does not say that it leaves out what this user may not read.
+# Every query uses indexed fields, and only the listed fields leave the host. journalctl -q silently
+# omits what this user may not read, so check access first.
 for file in /run/log/journal/*/ /run/log/journal/*/system.journal /var/log/journal/*/system.journal
 do ! closed "$file" || exit 0; done
 for file in /var/log/journal/*/system.journal; do [ ! -e "$file" ] || echo persistent=yes; done
@@ -12,7 +12,7 @@ fields=MESSAGE_ID,UNIT,SHUTDOWN,KERNEL_USEC,INITRD_USEC,USERSPACE_USEC,_SOURCE_R
 kept='^(__(REALTIME|MONOTONIC)_TIMESTAMP|_SOURCE_REALTIME_TIMESTAMP|MESSAGE_ID|UNIT|SHUTDOWN'
 kept="$kept|(KERNEL|INITRD|USERSPACE)_USEC"
 journal() { journalctl --system -q --no-pager -o export --output-fields=$fields "$@"; }
-# A boot of months has a million entries of units: the reader ends soon after "Startup finished".
+# A boot that lasts months has a million unit entries: stop reading soon after "Startup finished".
 start_of() {
     journal "$1" _PID=1 @STARTS@ MESSAGE_ID=@FINISHED@ MESSAGE_ID=@IN_CONTAINER@ |
         grep -E -m 12000 "$kept)=" | grep -m 1 -B 12000 -A 1500 '^USERSPACE_USEC='
@@ -44,7 +44,7 @@ if [ -z "$start" ]; then
         head -n 8000
 fi
 
-# Newest first, and older ones only while there is time.
+# Read the newest boot first, and older ones only while time remains.
 listed=$present count=1 boot='' at=''
 for line in $index; do
     case $line in
@@ -75,12 +75,12 @@ journal -r -n 800 _PID=1 $units @JOBS@ |
 :
 
 #: tasks
-# START:KIND:VMID: END of Proxmox VE's tasks, without their user and result.
+# Print START:KIND:VMID: END for Proxmox VE's tasks, without their user and result.
 grep -hsE '^UPID(:[^:]*){4}:(qm|vz)(start|shutdown):' /var/log/pve/tasks/index.1 \
     /var/log/pve/tasks/index | tail -n 1000 | cut -d: -f5-7,9 | cut -d' ' -f1,2
 
 #: started
-# Incus has no unit for a guest, nor has libvirt without machined. Both write these at its start.
+# Incus has no unit per guest, nor has libvirt without machined. Both write these files at a start.
 stat -c '%Y %n' /run/incus/*/lxc.conf /run/incus/*/qemu.pid /run/libvirt/qemu/*.pid \
     /run/libvirt/lxc/*.pid 2>/dev/null
 :

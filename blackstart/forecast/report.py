@@ -1,4 +1,4 @@
-"""A forecast in words: the whole in one line, each return, the longest chain, and proposals."""
+"""Format a forecast: the headline, each recovery time, the critical path and suggested changes."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from blackstart.forecast.model import (
 from blackstart.model.quantities import format_duration, whole_duration
 
 FEW = 3
-"""Returns that are shown unless all are asked for."""
+"""How many recovery times are shown without ``--all``."""
 NOTE = "forecast: "
-"""Begins the note in which a drill gives the whole of it."""
+"""The prefix of the drill note that contains the forecast's headline."""
 NOT_KNOWN = "downtime unknown"
 TOO_WIDE = "the past measurements are too few or vary too much"
 Line = tuple[str, str]
-"""The label to search for, and the text."""
+"""A line of output: its label and its text."""
 
 _ORIGINS = {"start": "after {}", "power": "{} after power returns", "revert": "{} after the revert"}
 _BASES = {
@@ -34,12 +34,12 @@ _BASES = {
 
 
 def is_timed(expectation: Expectation) -> bool:
-    """Whether any return has an interval."""
+    """Return whether the forecast has an interval for any subject."""
     return expectation.forecast is not None and any(it.back for it in expectation.forecast.returns)
 
 
 def headline(expectation: Expectation) -> str:
-    """How many go down, when the last is back, and what that rests on."""
+    """Summarise how many subjects go down, when the last is back, and the data behind that."""
     forecast = expectation.forecast
     if forecast is None:
         return f"{NOT_KNOWN}: no forecast could be made ({expectation.error})"
@@ -67,7 +67,7 @@ def headline(expectation: Expectation) -> str:
 
 
 def _longest_first(forecast: Forecast, returns: Iterable[Return]) -> list[Return]:
-    """Those with an interval first, the last to come back at the top."""
+    """Sort recoveries by latest first, with those that have no interval at the end."""
     return sorted(
         returns,
         key=lambda it: (
@@ -86,7 +86,7 @@ def _back(item: Return) -> str:
 
 
 def in_words(item: Return) -> str:
-    """From when until when one subject is away, and where that comes from."""
+    """Describe when one subject goes down and recovers, and the source of that forecast."""
     if item.back is not None:
         when = _back(item)
     elif item.basis is Basis.NEVER:
@@ -105,7 +105,7 @@ def _gone(item: Return) -> str:
 
 
 def returns(expectation: Expectation, most: int | None) -> list[Line]:
-    """All returns in order of time, or the ``most`` last that have an interval."""
+    """Return a line for each subject in order of time, or only for the ``most`` latest."""
     forecast = expectation.forecast
     if forecast is None:
         return []
@@ -120,7 +120,7 @@ def returns(expectation: Expectation, most: int | None) -> list[Line]:
 
 
 def chain(expectation: Expectation, *, steps: bool) -> list[Line]:
-    """The longest chain in a sentence; with ``steps``, every stretch of it below."""
+    """Return a line that summarises the critical path and, with ``steps``, one for each step."""
     longest = expectation.chain
     if longest is None:
         return []
@@ -129,7 +129,7 @@ def chain(expectation: Expectation, *, steps: bool) -> list[Line]:
 
 
 def shorter(expectation: Expectation, most: int | None) -> list[Line]:
-    """The best proposals. A command is never shown without its caution."""
+    """Return the lines for the best suggested changes; a command always comes with its caution."""
     shown = expectation.proposals[:most]
     lines = [line for item in shown for line in _proposal(item, undo=most is None)]
     rest = len(expectation.proposals) - len(shown)
@@ -152,7 +152,7 @@ def _proposal(item: Proposal, *, undo: bool) -> Iterator[Line]:
 
 
 def details(expectation: Expectation, *, everything: bool) -> list[list[Line]]:
-    """What follows the headline, in blocks that are shown whole or not at all."""
+    """Return the lines that follow the headline, in blocks that must not be split."""
     gaps = [
         f"  could not read the past boots of {host}: {why}"
         for host, why in expectation.unread.items()
@@ -172,22 +172,22 @@ def details(expectation: Expectation, *, everything: bool) -> list[list[Line]]:
 
 
 def lines(expectation: Expectation, *, everything: bool, label: str = "down") -> list[Line]:
-    """The headline and its details."""
+    """Return the headline and its details as labelled lines."""
     blocks = details(expectation, everything=everything)
     return [(label, headline(expectation)), *(line for block in blocks for line in block)]
 
 
 def notes(expectation: Expectation) -> list[str]:
-    """All of it for the log of a drill, which has no labels."""
+    """Return the whole forecast as unlabelled notes for a drill's log."""
     (_, first), *others = lines(expectation, everything=True)
     return [NOTE + first, *(f"{label}: {text}" if label else text for label, text in others)]
 
 
-# --- How it did.
+# --- Accuracy.
 
 
 def result(score: Score) -> str:
-    """How many returns were within their forecast, and the first that were not."""
+    """Summarise how many recovery times were within their forecast, and name the first misses."""
     misses = [_miss(item) for item in score.misses]
     more = f" and {len(misses) - FEW} more" * (len(misses) > FEW)
     return f"{score}: {', '.join(misses[:FEW])}{more}" if misses else str(score)
@@ -202,7 +202,7 @@ def _miss(item: Scored) -> str:
 
 
 def rows(forecast: Forecast | None, score: Score | None) -> Iterator[tuple[str, ...]]:
-    """For a table: the subject, its forecast, when it was back, the outcome, and the source."""
+    """Yield table rows of subject, forecast, measured recovery time, outcome and source."""
     sources = {it.subject: it.source for it in forecast.returns} if forecast else {}
     for item in score.returns if score else ():
         back = "-" if item.back_s is None else format_duration(max(item.back_s, 0.0))

@@ -1,4 +1,4 @@
-"""How forecasts did: in one drill, and over a history."""
+"""Score forecasts against measured recovery times, for one drill and over many."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ from blackstart.forecast.model import (
 )
 
 RECENT = 20
-"""The newest drills that say whether forecasts are too narrow now."""
+"""How many of the newest drills decide whether the forecasts are currently too narrow."""
 ALARM = 0.02
-"""Misses less probable than this are a finding."""
+"""A number of misses that is less probable than this is reported as a finding."""
 VAGUE = 2.0
-"""A measurement so many times as wide as the forecast cannot decide it."""
+"""A measurement this many times wider than the forecast is too imprecise to score it."""
 _UNSCORED = (Outcome.NOT_MEASURED, Outcome.NO_FORECAST)
 
 
 def score(forecast: Forecast, measured: Measured) -> Score:
-    """Each return beside its forecast, and then what went down without one.
+    """Compare each forecast with its measurement, then list what went down without a forecast.
 
-    A return is taken to be in the middle of its probe's bounds.
+    The measured recovery time is the midpoint between the two probes around it.
     """
     scored = [_scored(item, measured) for item in forecast.returns]
     expected = {item.subject for item in forecast.returns}
@@ -80,11 +80,11 @@ def _outcome(expected: Return, seen: Seen | None, origin_s: float) -> Outcome:
 
 
 def calibration(scores: Iterable[Score]) -> Calibration:
-    """Coverage and width of drills (the oldest first), and whether the last 20 missed too often.
+    """Return coverage and width over drills (oldest first), and whether the last 20 miss too often.
 
-    The returns of one drill miss together, so a drill is one trial whatever their number, and
-    counts with the share of them that missed. Of all such trials with a mean of one in ten, those
-    that miss wholly or not at all spread the most: the binomial tail is the cautious one.
+    The recoveries of one drill tend to miss together, so each drill is one trial, weighted by the
+    share that missed. Among trials with a mean of 10%, all-or-nothing ones vary the most, so the
+    binomial tail is the conservative choice.
     """
     counted = [item for item in scores if item.counted]
     widths = [width for item in counted for width in item.widths]

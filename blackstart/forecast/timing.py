@@ -1,4 +1,7 @@
-"""What an occasion takes down of the boot graph, and when each part is back, given its own time."""
+"""Find the boot graph parts that an operation takes down, and calculate when each is back.
+
+A part's *own time* is how long it takes to start once its dependencies are ready.
+"""
 
 from __future__ import annotations
 
@@ -21,21 +24,24 @@ from blackstart.model.inventory import Inventory
 BOOTS_NODES = (REBOOT, "power-cut", COLD_START, "ups-shutdown")
 BOOTS_A_GUEST = ("guest-stop", "guest-reboot")
 ORDERLY = (REBOOT, "guest-reboot")
-"""Faults whose seconds begin with a shutdown."""
+"""The faults that begin with an orderly shutdown."""
 ANY_OF = (PartKind.QUORUM, PartKind.LEASE, PartKind.NAME)
 STOP = "stop/"
-"""Before the id of a node or guest: its shutdown, as a step of its own."""
+"""Key prefix for a node or guest: its shutdown, as a separate step."""
 VM_PAUSE_S = 3.0
-"""Proxmox VE waits so long after a virtual machine that has no ``up``."""
+"""Proxmox VE's pause after starting a virtual machine that has no ``up`` setting."""
 DOWN_S = 180
-"""And so long for a guest to shut down that has no ``down``."""
+"""Proxmox VE's shutdown timeout for a guest that has no ``down`` setting."""
 
 Settings = Mapping[str, Mapping[str, str]]
 
 
 class Turn(NamedTuple):
-    """A guest starts after the guest ``after``: a configured delay later, and the pause that the
-    start itself takes."""
+    """A guest's place in the start order: it starts after the guest ``after``.
+
+    It waits for the configured ``delay_s``, plus ``pause_s``, the time that the earlier start
+    takes.
+    """
 
     after: str
     delay_s: float
@@ -45,8 +51,10 @@ class Turn(NamedTuple):
 
 @dataclass
 class Layout:
-    """A site's graph, indexed by host and guest. ``start_s``: how long starting each guest takes
-    its node, where that is known."""
+    """A site's boot graph, indexed by host and guest.
+
+    ``start_s`` is the time that a node takes to launch each guest, where known.
+    """
 
     inventory: Inventory
     graph: BootGraph
@@ -67,7 +75,7 @@ class Layout:
 
     @cached_property
     def settings(self) -> Settings:
-        """The present ``SETTINGS`` of each guest that was read."""
+        """Return the current boot-related settings of each guest that could be read."""
         configs = {name: facts.config.value for name, facts in self.facts.guests.items()}
         return {
             name: {key: config[key] for key in SETTINGS if key in config}
@@ -77,17 +85,17 @@ class Layout:
 
     @cached_property
     def in_turn(self) -> frozenset[str]:
-        """The guests that their node starts one after the other."""
+        """Return the guests that are part of their node's start order."""
         links = (link for link in self.graph.links if link.kind is LinkKind.AFTER)
         return frozenset(name_of(end) for link in links for end in (link.before, link.after))
 
     @cached_property
     def unknown(self) -> frozenset[str]:
-        """The parts of which something could not be read."""
+        """Return the parts for which something could not be read."""
         return frozenset(item.part for item in self.graph.unknown)
 
     def order(self, node: str, settings: Settings) -> dict[str, StartTurn]:
-        """The guests of a node in the order of their starts; those without settings have none."""
+        """Return a node's guests in start order, omitting those without settings."""
         hypervisor, turns = hypervisor_of(self.inventory, node), {}
         for part in self.on_host.get(node, ()):
             name = part.label
@@ -98,39 +106,46 @@ class Layout:
         return dict(sorted(turns.items(), key=lambda item: item[1].place))
 
     def pause_s(self, guest: str, settings: Settings) -> float:
-        """What the start of a guest delays the next one by, apart from a configured delay."""
+        """Return how long starting a guest delays the next one, excluding a configured delay."""
         is_vm = identity(self.inventory, guest).tool.name == "qm"
         waits = is_vm and "up" not in startup_of(settings[guest])
         return self.start_s.get(guest, 0.0) + (VM_PAUSE_S if waits else 0.0)
 
 
 def name_of(part: str) -> str:
-    """``maas`` of ``guest/maas``."""
+    """Return the name in a part id: ``maas`` for ``guest/maas``."""
     return part.partition("/")[2]
 
 
 def startup_of(settings: Mapping[str, str]) -> dict[str, str]:
-    """``order``, ``up`` and ``down`` of a guest on Proxmox VE, as far as they are set."""
+    """Return those of ``order``, ``up`` and ``down`` that a Proxmox VE guest has set."""
     given = properties(settings.get("startup", ""), "order")
     return {key: given[key] for key in ("order", "up", "down") if given.get(key, "").isdecimal()}
 
 
 def stop_timeout_s(settings: Mapping[str, str]) -> float:
-    """How long Proxmox VE waits for a guest to shut down before it kills it."""
+    """Return how long Proxmox VE waits for a guest to shut down before killing it."""
     return float(startup_of(settings).get("down", DOWN_S))
 
 
 class Own(NamedTuple):
-    """A part is back ``seconds`` after what carries it, and at least ``lag_s`` after its other
-    needs: a guest boots while it waits for a lease, not afterwards."""
+    """A part's own startup time.
+
+    The part is back ``seconds`` after what it runs on, and at least ``lag_s`` after its other
+    dependencies: a guest boots while it waits for a lease, not afterwards.
+    """
 
     seconds: float
     lag_s: float = 0.0
 
 
 class Reached(NamedTuple):
-    """When a part is back. ``by`` is what it waited for last, ``turn`` is set if that was its turn,
-    and ``waited`` has all that it waited for. ``fixed_s`` of its time are configured delays."""
+    """The time at which a part is back, and what it waited for.
+
+    ``by`` is the last dependency to be ready, and ``turn`` is set if that was the start order.
+    ``waited`` lists all dependencies. ``fixed_s`` is the part of the time that is configured
+    delays.
+    """
 
     at_s: float
     fixed_s: float
@@ -140,14 +155,14 @@ class Reached(NamedTuple):
 
 
 OwnOf = Callable[[str, float, float | None], Own]
-"""Of a part, given when what carries it was back, and when its other needs that were down."""
+"""Returns a part's own time, given when its carrier and its other dependencies were back."""
 Walk = dict[str, Reached]
 
 
 class Scene:
-    """The parts that go down on one occasion; none for a fault that boots nothing.
+    """The parts that go down in one operation; none for a fault that boots nothing.
 
-    ``returning`` are those that come back by themselves, ``nodes`` the machines that boot.
+    ``returning`` are the parts that come back by themselves, and ``nodes`` the machines that boot.
     """
 
     def __init__(self, layout: Layout, occasion: Occasion) -> None:
@@ -178,8 +193,11 @@ class Scene:
                 self._leads_to[need].append(part)
 
     def _with_their_clients(self, parts: Iterable[Part]) -> dict[str, Part]:
-        """With what others mount from them. A running guest keeps its lease, and its node runs on
-        without quorum: these only count for what starts."""
+        """Add the mounts that these parts serve, and the quorum, leases and names that they need.
+
+        A running guest keeps its lease, and a node keeps running without quorum, so these matter
+        only for parts that start.
+        """
         graph, down = self.layout.graph, {part.id: part for part in parts}
         for server in [*down]:
             clients = self.layout.needed_by.get(server, ())
@@ -188,14 +206,17 @@ class Scene:
         return down | {part.id: part for part in needs if part.kind in ANY_OF}
 
     def _needed(self, part: Part) -> int:
-        """How many of its needs that are down a part waits for."""
+        """Return for how many of its dependencies that are down a part must wait."""
         graph = self.layout.graph
         needs = [graph.by_id[link.before] for link in graph.needs[part.id]]
         up = sum(it.id not in self.down and not _is_off(it) for it in needs)
         return (len(needs) if part.at_least is None else part.at_least) - up
 
     def why_not(self, part: Part) -> str | None:
-        """Why a part does not start whatever its needs do. A drill starts its guest itself."""
+        """Return why a part would not start even if its dependencies did, or ``None``.
+
+        A guest that is the target of a drill is started by the drill.
+        """
         if part.host not in self.nodes:
             return None
         if part.kind is PartKind.START and part.id in self.layout.graph.too_early:
@@ -204,12 +225,12 @@ class Scene:
 
     @cached_property
     def stops(self) -> Mapping[str, str]:
-        """The shutdown that each first part follows, if the fault begins with one."""
+        """Return the shutdown step that precedes each root part, if the fault begins with one."""
         orderly = self.occasion.fault in ORDERLY
         return {part: STOP + what for part, what in self._roots.items() if orderly}
 
     def turns(self, settings: Settings) -> dict[str, Turn]:
-        """The turn of each start that follows another one."""
+        """Return the place in the start order of each guest start that follows another."""
         turns = {}
         for node in self.nodes:
             order = self.layout.order(node, settings)
@@ -219,7 +240,7 @@ class Scene:
         return turns
 
     def walk(self, turns: Mapping[str, Turn], own_of: OwnOf) -> Walk:
-        """Every returning part and shutdown, each after all that it waited for."""
+        """Calculate when each shutdown ends and each returning part is back again."""
         there: Walk = {
             stop: Reached(own_of(stop, 0.0, None).seconds, 0.0, None, None, ())
             for stop in self.stops.values()
@@ -281,7 +302,7 @@ class Scene:
         return Reached(since_s + own.seconds, fixed_s, by, turn, tuple(met))
 
     def _carrier(self, part: str) -> str | None:
-        """The first need of a part is what it runs on."""
+        """Return the part that this part runs on, which is its first dependency."""
         return next((link.before for link in self.layout.graph.needs[part]), None)
 
 

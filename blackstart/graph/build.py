@@ -1,4 +1,4 @@
-"""Builds the boot graph from inventory and facts."""
+"""Build the boot graph from the inventory and the facts."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from blackstart.model.families import endpoint_parts
 from blackstart.model.inventory import Service
 from blackstart.model.subjects import subject
 
-# --- Services in the boot graph: DNS, DHCP, Compose projects, declared services.
+# --- Services: DNS, DHCP, Compose projects and declared services.
 
 
 def add_served(grow: Growing) -> None:
-    """Every declared server, project and service, on its guest or machine."""
+    """Add every declared DNS server, DHCP server, Compose project and service to the graph."""
     inventory = grow.given.inventory
     for name, server in (inventory.dns.servers if inventory.dns else {}).items():
         carried = _by(grow, f"inventory: dns.servers.{name}", server.guest, str(server.address))
@@ -38,7 +38,7 @@ def add_served(grow: Growing) -> None:
 
 
 def _address(service: Service) -> str:
-    """The address or name of a service's endpoint."""
+    """Return the address or host name of a service's endpoint."""
     if service.tcp is not None:
         return endpoint_parts(service.tcp)[0]
     return urlsplit(service.http or "").hostname or ""
@@ -46,14 +46,14 @@ def _address(service: Service) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Carried:
-    """The part on which something runs, and the evidence."""
+    """The graph part that a service runs on, with the evidence for that."""
 
     part: str
     evidence: tuple[str, ...]
 
 
 def _by(grow: Growing, key: str, guest: str | None, address: str) -> _Carried:
-    """The guest or node named in the inventory entry, else the machine with its address."""
+    """Return the guest or node named in an inventory entry, or else the machine at ``address``."""
     if guest in grow.given.inventory.nodes:
         return _Carried(subject("node", guest), (f"{key}.guest {guest}",))
     if guest is not None:
@@ -74,7 +74,7 @@ def _served(grow: Growing, kind: PartKind, name: str, carried: _Carried) -> None
 
 
 def _where(grow: Growing, guest: str) -> tuple[str, ...]:
-    """Evidence for a guest's node."""
+    """Return the evidence for which node a guest is on."""
     facts = grow.given.facts.guests.get(guest)
     if facts is not None and facts.node.value is not None:
         return (f"{facts.node.source}: {guest} is on {facts.node.value}",)
@@ -82,19 +82,19 @@ def _where(grow: Growing, guest: str) -> tuple[str, ...]:
 
 
 def node_of(grow: Growing, guest: str) -> str:
-    """The guest's present node; the declared one when that is unknown."""
+    """Return the guest's current node, or its declared node if that is unknown."""
     facts = grow.given.facts.guests.get(guest)
     seen = facts.node.value if facts else None
     return seen or grow.given.inventory.guests[guest].node
 
 
-# --- Builds the boot graph from inventory and facts.
+# --- Entry point.
 
 
 def boot_graph(given: BootInputs) -> BootGraph:
-    """What waits for what after a cold start of the whole site, each link with its evidence.
+    """Build the graph of what waits for what after a cold start, with evidence for each link.
 
-    A pure function. Unknown parts are in ``unknown``, never left out.
+    This is a pure function. Anything that could not be read is listed in ``unknown``.
     """
     grow = Growing(given)
     add_hosts(grow)

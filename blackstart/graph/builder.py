@@ -1,4 +1,4 @@
-"""Builds a boot graph step by step; a part or link that is added twice counts once."""
+"""The inputs of the boot graph, and a builder that collects its parts and links."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ from blackstart.model.proxmox_facts import ProxmoxFacts, StoreDefinition
 from blackstart.model.redundancy import etcd_members
 from blackstart.model.subjects import mounts_asked
 
-# --- The inputs of the boot graph: inventory, facts, and facts for checks only.
+# --- Inputs.
 
 NOT_READ = "not read"
 
 
 @dataclass(frozen=True, slots=True)
 class HostNames:
-    """How a host resolves names: first by its own table (hosts(5)), then by its resolvers.
+    """How a host resolves names: first from its hosts(5) file, then through its DNS servers.
 
-    ``table`` maps names to file and line, ``resolvers`` are addresses.
+    ``table`` maps each name to its file and line; ``resolvers`` are IP addresses.
     """
 
     table: Observed[dict[str, str]]
@@ -38,7 +38,7 @@ class HostNames:
 class BootInputs:
     """Everything that the graph is built from; missing facts become unknown parts.
 
-    ``fstab`` and ``names`` are by host. ``high_availability`` is ``None`` without a cluster.
+    ``fstab`` and ``names`` are keyed by host. ``high_availability`` is ``None`` without a cluster.
     """
 
     inventory: Inventory
@@ -55,7 +55,7 @@ def boot_inputs(
     boots: Mapping[str, HostBootFacts],
     proxmox: ProxmoxFacts | None,
 ) -> BootInputs:
-    """Selects the inputs from the facts of a site."""
+    """Select the boot graph's inputs from the facts of a site."""
     unasked: Observed[tuple[StoreDefinition, ...]] = Observed(
         source="api GET storage", error=NOT_READ
     )
@@ -80,17 +80,17 @@ def _names(boot: HostBootFacts) -> HostNames:
     )
 
 
-# --- Builds a boot graph step by step; a part or link that is added twice counts once.
+# --- The builder.
 
 
 def part_id(kind: PartKind, name: str) -> str:
-    """``KIND/NAME``, the same as the subject's name where there is one."""
+    """Return the id ``KIND/NAME``, which equals the name of the probed subject if there is one."""
     return f"{kind}/{name}"
 
 
 @dataclass
 class Growing:
-    """Collects parts, links and gaps. ``given`` is what the graph is built from."""
+    """Collects the parts, links and unknowns of a boot graph, ignoring duplicates."""
 
     given: BootInputs
     _parts: dict[str, Part] = field(default_factory=dict)
@@ -98,11 +98,11 @@ class Growing:
     _unknown: list[Unknown] = field(default_factory=list)
 
     def has(self, part: str) -> bool:
-        """Whether the part exists already."""
+        """Return whether the part has been added."""
         return part in self._parts
 
     def part(self, part: Part) -> str:
-        """Add a part unless it exists; returns its id."""
+        """Add a part unless it exists, and return its id."""
         self._parts.setdefault(part.id, part)
         return part.id
 
@@ -111,29 +111,29 @@ class Growing:
         self._links.setdefault((link.before, link.after, link.kind), link)
 
     def needs(self, after: str, before: str, why: str, *evidence: str) -> None:
-        """Add a link of kind ``needs``."""
+        """Record that ``after`` cannot work without ``before``."""
         kind = LinkKind.NEEDS
         self.link(Link(before=before, after=after, kind=kind, why=why, evidence=evidence))
 
     def unknown(self, part: str, what: str, source: str, because: Cause | None = None) -> None:
-        """Record an unreadable fact about a part."""
+        """Record that a fact about a part could not be read."""
         self._unknown.append(Unknown(part=part, what=what, source=source, because=because))
 
     @cached_property
     def mounts(self) -> dict[tuple[str, str], str]:
-        """Names of the declared mounts, by host and path."""
+        """Return the names of the declared mounts, keyed by host and path."""
         found: dict[tuple[str, str], str] = {}
         for name, mount in mounts_asked(self.given.inventory).items():
             found.setdefault((mount.host, mount.path), name)
         return found
 
     def outside(self, name: str) -> str:
-        """A part that the inventory does not declare; it is assumed to be up."""
+        """Add a part for a machine outside the inventory, assumed to be up; return its id."""
         kind = PartKind.OUTSIDE
         return self.part(Part(id=part_id(kind, name), kind=kind, label=name))
 
     def at_address(self, address: str) -> tuple[str, str | None]:
-        """The machine or guest at an address, and the inventory's key that says so."""
+        """Return the part id of the node or guest at an address, and its inventory key."""
         address = canonical(address)
         kind, name = self._declared.get(address, (None, ""))
         if kind is None:
@@ -142,7 +142,7 @@ class Growing:
 
     @cached_property
     def _declared(self) -> dict[str, tuple[PartKind, str]]:
-        """The machine or guest at each declared address; the first one counts."""
+        """Return the node or guest at each declared address; the first declaration wins."""
         inventory, found = self.given.inventory, dict[str, tuple[PartKind, str]]()
         for kind, declared in (
             (PartKind.NODE, inventory.nodes),
@@ -153,7 +153,11 @@ class Growing:
         return found
 
     def whole(self) -> BootGraph:
-        """The graph. A guest that is meant to be off never starts, nor does what needs it."""
+        """Return the finished graph.
+
+        A guest that is declared as not running never starts, and neither does anything that needs
+        it.
+        """
         needed = {end for link in self._links.values() for end in (link.before, link.after)}
         needed -= self._parts.keys()
         for name in self.given.inventory.guests:

@@ -1,4 +1,4 @@
-"""Finds what never starts: parts that wait for themselves, and parts that start too early."""
+"""Find the parts that never start: dependency cycles, and guests that start too early."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ _RESOLVERS = (PartKind.DNS, PartKind.DHCP)
 
 
 class Cycle(Record):
-    """Links that lead back to their first part.
+    """A chain of dependencies that leads back to its first part.
 
-    A ``deadlock`` waits for ever. Otherwise the start order contradicts what a guest needs: its
-    turn comes too early, and its start fails.
+    A ``deadlock`` waits forever. Otherwise the start order contradicts a dependency: a guest is
+    started too early, and its start fails.
     """
 
     links: tuple[Link, ...]
@@ -23,15 +23,15 @@ class Cycle(Record):
 
     @property
     def parts(self) -> tuple[str, ...]:
-        """Ids of its parts, in order."""
+        """Return the ids of the cycle's parts, in order."""
         return tuple(link.before for link in self.links)
 
     @property
     def evidence(self) -> tuple[str, ...]:
-        """The configuration lines that cause it.
+        """Return the configuration lines that cause the cycle.
 
-        For a mount or store whose server is a guest: its line, and the line about that server;
-        otherwise every line of its links.
+        For a mount or storage whose server is a guest, these are its own line and the server's.
+        Otherwise there is one line for each link.
         """
         asking = [link for link in self.links if _kind(link.after) in _ASKERS]
         named = [link for link in asking if _kind(link.before) == PartKind.NAME] or asking
@@ -42,7 +42,7 @@ class Cycle(Record):
 
     @property
     def fix(self) -> str:
-        """A fix that destroys nothing."""
+        """Return a non-destructive way to break the cycle."""
         by_name = [link for link in self.links if _kind(link.before) == PartKind.NAME]
         waited = [link for link in self.links if _kind(link.after) == PartKind.BOOT]
         if by_name:
@@ -66,14 +66,14 @@ def _kind(part: str) -> str:
 
 
 def stuck(graph: BootGraph) -> frozenset[str]:
-    """Ids of everything that would not start by itself."""
+    """Return the ids of all parts that would not start by themselves."""
     return frozenset(graph.by_id) - graph.starting()
 
 
 def cycles(graph: BootGraph) -> tuple[Cycle, ...]:
-    """Every deadlock, and every start that comes too early, each by its shortest cycle.
+    """Return the shortest cycle for every deadlock and for every start that comes too early.
 
-    A part that needs any one of several is in a cycle only when none of them starts.
+    A part that needs any one of several alternatives is in a cycle only if none of them starts.
     """
     return (*_deadlocks(graph), *(_early(graph, *item) for item in graph.too_early.items()))
 
@@ -90,7 +90,7 @@ def _deadlocks(graph: BootGraph) -> Iterator[Cycle]:
 
 
 def _early(graph: BootGraph, part: str, later: frozenset[str]) -> Cycle:
-    """The cycle from a part to one with a later turn, and back along what the part needs."""
+    """Return the cycle of a part that starts before something that it depends on."""
     lacking = graph.ready() - graph.ready(gone=later)
     links = [
         link
@@ -105,7 +105,7 @@ def _among(graph: BootGraph, parts: frozenset[str]) -> Iterator[Link]:
 
 
 _Before = Mapping[str, Mapping[str, Link]]
-"""The links to each part, by the part that they come from."""
+"""The incoming links of each part, keyed by the part that they come from."""
 
 
 def _before(links: Iterable[Link]) -> _Before:
@@ -117,10 +117,7 @@ def _before(links: Iterable[Link]) -> _Before:
 
 
 def _knots(before: Mapping[str, Collection[str]]) -> Iterator[set[str]]:
-    """Parts that all lead to each other: strongly connected components, by Kosaraju's algorithm.
-
-    A part that is in no cycle is in none of them.
-    """
+    """Yield the strongly connected components that contain a cycle (Kosaraju's algorithm)."""
     after: dict[str, list[str]] = {part: [] for part in before}
     for part, others in before.items():
         for other in others:
@@ -139,7 +136,7 @@ def _knots(before: Mapping[str, Collection[str]]) -> Iterator[set[str]]:
 
 
 def _finished(before: Mapping[str, Collection[str]]) -> list[str]:
-    """All parts in the order in which a depth-first search leaves them."""
+    """Return all parts in depth-first post-order."""
     entered: set[str] = set()
     found: list[str] = []
     for root in before:
@@ -158,9 +155,9 @@ def _finished(before: Mapping[str, Collection[str]]) -> list[str]:
 
 
 def _shortest(before: _Before, begin: str) -> tuple[Link, ...]:
-    """The shortest cycle through a part, which must exist; of several the first by their ids.
+    """Return the shortest cycle through ``begin``, which must exist; ties are broken by id.
 
-    It is searched backwards, because a part needs few others and may be needed by thousands.
+    The search runs backwards, because a part needs few others but may be needed by thousands.
     """
     onward: dict[str, Link] = {}
     last = [begin]

@@ -1,7 +1,7 @@
-"""Finds single points of failure, and the failure domains that redundant guests share.
+"""Find single points of failure, and the failure domains that redundant guests share.
 
-Not by dominators of a flow graph: those assume that any one path suffices, but here most parts need
-everything before them, and a few need some of several. So each part is removed in turn.
+Each part is removed in turn. Dominators of a flow graph would not work: they assume that any one
+path suffices, but here most parts need all their predecessors, and a few need some of several.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _SHARED = (PartKind.NODE, PartKind.MOUNT, PartKind.STORE, PartKind.GUEST, PartKi
 
 
 class Failure(Record):
-    """One part that does not come back, and everything that fails with it.
+    """The impact of one part failing to come back: ``takes`` lists what fails with it.
 
     ``groups`` are the redundant groups that would have too few members left.
     """
@@ -33,9 +33,10 @@ class Failure(Record):
 
 
 class Shared(Record):
-    """The failure domains of a group: each of ``domains`` alone leaves fewer than ``needed``.
+    """The failure domains that the members of a redundant group share.
 
-    ``starts``: enough of its ``members`` start at all.
+    Losing any one of ``domains`` leaves fewer than ``needed`` members. ``starts`` is whether enough
+    members start at all.
     """
 
     name: str
@@ -46,10 +47,10 @@ class Shared(Record):
 
 
 def failures(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Failure, ...]:
-    """Every part whose failure affects others at a cold start, the most severe first.
+    """Return every part whose failure affects others in a cold start, most severe first.
 
-    Without guests that only take their own services along, and without parts that depend on a
-    single other part, such as a disk on its machine.
+    Omits guests that affect only their own services, and parts that depend on exactly one other
+    listed part, such as a disk on its machine.
     """
     whole = graph.starting()
     place = {part.id: turn for turn, part in enumerate(graph.parts) if part.kind in SEEN}
@@ -68,16 +69,16 @@ def failures(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Failure, ..
 
 
 def _one_of(graph: BootGraph, part: str, fails: set[str]) -> bool:
-    """Whether a part needs exactly one other, and that one fails."""
+    """Return whether a part needs exactly one other part, and that part is in ``fails``."""
     needs = graph.needs[part]
     return len(needs) == 1 and needs[0].before in fails
 
 
 def shared(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Shared, ...]:
-    """The failure domains of each group while everything runs.
+    """Return the failure domains of each redundant group while the site is running.
 
-    Without power, which all share, and without leases: a running guest keeps its address for a
-    while when the DHCP server is down.
+    Power is ignored because all members share it. DHCP leases are ignored because a running guest
+    keeps its address for a while when the server is down.
     """
     whole = graph.starting(given=_RUNNING)
     standing = {name: group for name, group in groups.items() if _stands(group, whole)}
@@ -103,9 +104,9 @@ def shared(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Shared, ...]:
 def _domains(
     name: str, group: Group, whole: frozenset[str], fatal: Mapping[str, frozenset[str]]
 ) -> Iterator[Failure]:
-    """Each domain once, without those that only fail with another, as a store with its host.
+    """Yield each failure domain once, omitting those implied by another (a storage by its host).
 
-    ``fatal``: the parts that a group cannot do without, and what is lost with each.
+    ``fatal`` maps each part that the group cannot do without to what is lost with it.
     """
     for part, lost in fatal.items():
         if not any(part in more and other not in lost for other, more in fatal.items()):

@@ -1,4 +1,4 @@
-"""Guests in the boot graph: their start order, and what they need to start and to answer."""
+"""Add guests to the boot graph: their start order, storage and DHCP dependencies."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from blackstart.model.inventory import Guest
 from blackstart.model.proxmox_facts import StoreDefinition
 from blackstart.model.subjects import subject
 
-# --- Stores in the boot graph: those that guests' volumes need, and what a store needs.
+# --- Storage that guests need, and what that storage needs.
 
 
 def need_volumes(
     grow: Growing, start: str, node: str, config: Mapping[str, str], source: str
 ) -> None:
-    """A guest's start needs the stores of all its volumes, and the mounts of its bind mounts."""
+    """Make a guest's start depend on the storage of its volumes and on its bind mounts."""
     for item in opened(config):
         said = f"{source}: {item.key}: {config.get(item.key, item.volid)}"
         if item.store is not None:
@@ -56,7 +56,7 @@ def _store(grow: Growing, node: str, name: str, said: str) -> str:
 
 
 def _lies_on(grow: Growing, store: str, node: str, found: StoreDefinition) -> None:
-    """A network store contacts its server itself; a directory needs its mount, or the node."""
+    """Add a storage's dependency: its server if it is remote, else the mount that holds it."""
     said = f"{grow.given.stores.source}: {found.kind} {found.name}"
     if found.servers:
         server = found.servers[0]
@@ -67,13 +67,13 @@ def _lies_on(grow: Growing, store: str, node: str, found: StoreDefinition) -> No
             grow.needs(store, mount, f"is located at {found.path}", f"{said}, path {found.path}")
 
 
-# --- Guests in the boot graph: their start order, and what they need to start and to answer.
+# --- Guests.
 
 _ADDRESS_KEY = re.compile(r"^(ipconfig|net)\d+$")
 
 
 def add_guests(grow: Growing) -> None:
-    """Every guest that is meant to run, on its present node."""
+    """Add every guest that is declared as running, on its current node."""
     turns: dict[str, dict[str, StartTurn]] = {}
     for name, guest in grow.given.inventory.guests.items():
         if guest.running:
@@ -139,9 +139,9 @@ def _guest(grow: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | Non
 
 
 def _managed(grow: Growing, start: str, own: Identity) -> tuple[Managed | None, bool]:
-    """What high availability does with it, and whether its node starts it in turn.
+    """Return a guest's high availability entry, and whether it takes part in the start order.
 
-    What is managed is started whatever ``onboot`` says, later and in no order (ha-manager(1)).
+    A managed guest is started regardless of ``onboot``, later and in no order (ha-manager(1)).
     """
     managing = grow.given.high_availability
     if managing is None or own.tool.managed_as is None:
@@ -158,7 +158,7 @@ def _managed(grow: Growing, start: str, own: Identity) -> tuple[Managed | None, 
 
 
 def _in_turn(grow: Growing, turns: Mapping[str, StartTurn]) -> None:
-    """One after the other, even when the previous one did not come up."""
+    """Link the guests of a node in start order; each follows even if the previous one failed."""
     for one, other in pairwise(sorted(turns, key=lambda name: turns[name].place)):
         grow.link(
             Link(
@@ -173,7 +173,7 @@ def _in_turn(grow: Growing, turns: Mapping[str, StartTurn]) -> None:
 
 
 def _leases(grow: Growing) -> None:
-    """Guests with an address by DHCP answer once any declared server does."""
+    """Make guests that use DHCP depend on any one of the declared DHCP servers."""
     inventory = grow.given.inventory
     lease = part_id(PartKind.LEASE, inventory.site)
     servers = dhcp_servers(grow)
@@ -194,7 +194,7 @@ def _leases(grow: Growing) -> None:
 
 
 def dhcp_servers(grow: Growing) -> dict[str, str]:
-    """Parts of the declared DHCP servers, and the inventory's key of each."""
+    """Return the part id of each declared DHCP server, with its inventory key."""
     inventory = grow.given.inventory
     found = {subject("dhcp", name): f"inventory: dhcp.{name}" for name in inventory.dhcp}
     if not found and inventory.maas is not None and inventory.maas.guest is not None:
@@ -203,7 +203,7 @@ def dhcp_servers(grow: Growing) -> dict[str, str]:
 
 
 def by_dhcp(config: Mapping[str, str]) -> str | None:
-    """The configuration key that sets a guest's address to DHCP, as far as its node knows."""
+    """Return the guest's configuration key that selects DHCP, or ``None`` if there is none."""
     for key, value in config.items():
         if _ADDRESS_KEY.fullmatch(key) and "ip=dhcp" in value.split(","):
             return key

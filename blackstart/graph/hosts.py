@@ -1,4 +1,4 @@
-"""Machines in the boot graph: power, mounts, and when they begin to start guests."""
+"""Add nodes to the boot graph: power, mounts, name resolution, quorum and the start of guests."""
 
 from __future__ import annotations
 
@@ -16,9 +16,7 @@ from blackstart.model.host_boot import FstabLine
 from blackstart.model.inventory import Inventory, NfsMount
 from blackstart.model.subjects import mounts_asked, subject
 
-# --- Which resolvers a host needs for a name, and which machine a server's name means.
-#
-# A name that is in no host table needs any one of the resolvers that know it.
+# --- Name resolution. A name that is not in /etc/hosts needs any one DNS server that knows it.
 
 TABLE = "/etc/hosts"
 RESOLVERS = "/etc/resolv.conf"
@@ -26,14 +24,14 @@ RESOLVERS = "/etc/resolv.conf"
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """A resolver that may answer: its part, and the two sources for that."""
+    """A DNS server that may resolve a name: its part id and the evidence."""
 
     part: str
     evidence: tuple[str, ...]
 
 
 def need_server(grow: Growing, host: str, asker: str, server: str, *evidence: str) -> None:
-    """``asker``, on ``host``, needs the machine behind ``server``, and the name if it is one."""
+    """Make ``asker``, a part on ``host``, depend on ``server`` and on resolving its name."""
     part, known = behind(grow, server)
     grow.needs(asker, part, f"connects to {server}", *evidence, *([known] if known else []))
     if not mounting.is_address(server) and _in_table(grow, host, server) is None:
@@ -42,16 +40,16 @@ def need_server(grow: Growing, host: str, asker: str, server: str, *evidence: st
 
 
 def full_name(inventory: Inventory, name: str) -> str:
-    """The name as resolvers are asked: a short one gets the site's domain."""
+    """Return the fully qualified name; a short name gets the site's domain."""
     name = name.rstrip(".").lower()
     return name if "." in name else f"{name}.{inventory.domain}"
 
 
 def behind(grow: Growing, server: str) -> tuple[str, str | None]:
-    """The machine or guest behind an address or a name, and the source.
+    """Return the part id of the node or guest at an address or name, and the evidence.
 
-    A name is looked up in the inventory, then in the resolvers' answers. An undeclared machine
-    becomes an ``outside`` part.
+    A name is looked up in the inventory, then in the DNS answers. An undeclared machine becomes an
+    ``outside`` part.
     """
     if mounting.is_address(server):
         return grow.at_address(server)
@@ -72,7 +70,7 @@ def behind(grow: Growing, server: str) -> tuple[str, str | None]:
 
 
 def _in_table(grow: Growing, host: str, server: str) -> str | None:
-    """File and line with which the host itself resolves a name."""
+    """Return the file and line of the host's /etc/hosts entry for a name, if it has one."""
     names = grow.given.names.get(host)
     table = (names.table.value if names else None) or {}
     fqdn = full_name(grow.given.inventory, server)
@@ -80,7 +78,7 @@ def _in_table(grow: Growing, host: str, server: str) -> str | None:
 
 
 def _name(grow: Growing, host: str, fqdn: str) -> str:
-    """The part for a name on one host, with that host's resolvers."""
+    """Add the part for resolving a name on one host, with its DNS servers; return its id."""
     name = part_id(PartKind.NAME, f"{fqdn} for {host}")
     if grow.has(name):
         return name
@@ -91,7 +89,7 @@ def _name(grow: Growing, host: str, fqdn: str) -> str:
 
 
 def _resolvers(grow: Growing, host: str, fqdn: str, name: str) -> Iterator[Asked]:
-    """The host's resolvers that know the name; the declared ones where the host's were not read."""
+    """Yield the host's DNS servers that know the name, or the declared ones if it is unreadable."""
     given = grow.given
     names = given.names.get(host)
     if names is None or not names.table.known:
@@ -119,14 +117,14 @@ def _resolvers(grow: Growing, host: str, fqdn: str, name: str) -> Iterator[Asked
 
 
 def _declared(grow: Growing, fqdn: str, address: str | None, *evidence: str) -> Iterator[Asked]:
-    """Declared servers (at an address) that know the name, or were not asked for it."""
+    """Yield the declared DNS servers, optionally at ``address``, that may know the name."""
     dns = grow.given.inventory.dns
     for server, declared in (dns.servers if dns else {}).items():
         if address is not None and str(declared.address) != address:
             continue
         answer = grow.given.facts.names.get(f"{server}/{fqdn}")
         if answer is not None and answer.known and not answer.value:
-            continue  # it was asked and does not know the name
+            continue  # the server was queried and does not know the name
         said = f"{answer.source}: {', '.join(answer.value)}" if answer and answer.value else None
         yield Asked(
             part_id(PartKind.DNS, server),
@@ -140,20 +138,20 @@ def _is_declared(inventory: Inventory, address: str) -> bool:
 
 
 def _is_stub(address: str) -> bool:
-    """Whether a resolver is the host's own stub, which forwards to others (resolved.conf(5))."""
+    """Return whether a resolver is a local stub that forwards to others (resolved.conf(5))."""
     try:
         return ip_address(address).is_loopback
     except ValueError:
         return False
 
 
-# --- Machines in the boot graph: power, mounts, and when they begin to start guests.
+# --- Nodes, their mounts and quorum.
 
 FSTAB = "/etc/fstab"
 
 
 def add_hosts(grow: Growing) -> None:
-    """Power, every machine, its boot, and its network mounts."""
+    """Add the power supply, every node, its boot, and its network mounts."""
     site = grow.given.inventory.site
     power = grow.part(Part(id=part_id(PartKind.POWER, site), kind=PartKind.POWER, label="power"))
     for name, node in grow.given.inventory.nodes.items():
@@ -176,16 +174,16 @@ def add_hosts(grow: Growing) -> None:
 
 
 def mount_on(grow: Growing, host: str, path: str) -> str | None:
-    """The mount that holds a path, by the host's fstab; ``None`` for the root file system."""
+    """Add the fstab mount that holds a path and return its id; ``None`` for the root."""
     entries = {line.path: line for line in fstab_of(grow, host)}
     top = lies_on(path, list(entries))
     return None if top is None else _mount(grow, host, entries[top], entries)
 
 
 def fstab_of(grow: Growing, host: str) -> tuple[FstabLine, ...]:
-    """The host's mounts at boot; empty when unknown, with a gap recorded.
+    """Return the host's fstab entries that are mounted at boot; record an unknown if unreadable.
 
-    A NAS without a login is taken for one that needs nothing of this site to boot.
+    A NAS without a login is assumed to need nothing from this site to boot.
     """
     if is_seen_by_clients(grow.given.inventory, host):
         return ()
@@ -202,7 +200,7 @@ def fstab_of(grow: Growing, host: str) -> tuple[FstabLine, ...]:
 
 
 def _mounts(grow: Growing, host: str) -> None:
-    """Add network mounts and bind mounts of them; local ones only where something is on them."""
+    """Add a host's network mounts and bind mounts of them; local mounts are added on demand."""
     entries = {line.path: line for line in fstab_of(grow, host)}
     for line in entries.values():
         if mounting.is_from_network(mounting.origin(line, entries.values())):
@@ -218,7 +216,7 @@ def _mount(grow: Growing, host: str, line: FstabLine, entries: dict[str, FstabLi
     grow.needs(mount, subject("node", host), f"is mounted by {host}", said)
     for server in mounting.servers(line)[:1] if mounting.is_from_network(line) else ():
         need_server(grow, host, mount, server, said)
-    # It needs the mount that holds its mount point, and the one that holds a bound directory.
+    # A mount needs the mount that holds its mount point, and the one that holds a bind source.
     others = [path for path in entries if path != line.path]
     is_file = line.spec.startswith("/") and not line.spec.startswith(("//", "/dev/"))
     tops = (lies_on(path, others) for path in (*[line.spec] * is_file, line.path))
@@ -241,13 +239,13 @@ def _waited_for(grow: Growing, host: str, mount: str, line: FstabLine, said: str
 
 
 def mount_id(grow: Growing, host: str, path: str) -> str:
-    """The declared mount's name, as for probes; otherwise host and path."""
+    """Return the part id of a mount: its declared name, as for probes, or else host and path."""
     name = grow.mounts.get((host, path))
     return part_id(PartKind.MOUNT, f"{host}:{path}") if name is None else subject("mount", name)
 
 
 def _declared_elsewhere(grow: Growing) -> None:
-    """Declared mounts that are in no known fstab: they need host and server as declared."""
+    """Add the declared mounts that are in no known fstab, depending on their host and server."""
     for name, mount in mounts_asked(grow.given.inventory).items():
         declared = subject("mount", name)
         if grow.has(declared):
@@ -287,7 +285,7 @@ def _nobody_mounts(grow: Growing, declared: str, mount: NfsMount) -> None:
 
 
 def _quorum(grow: Growing) -> None:
-    """Guests start only once the cluster has quorum (pvecm(1)); a standalone node always has it."""
+    """Make guest starts depend on cluster quorum (pvecm(1)); a standalone node always has it."""
     inventory, cluster = grow.given.inventory, grow.given.facts.cluster
     members = cluster_members(inventory)
     if len(members) < 2:

@@ -1,4 +1,4 @@
-"""Everything that follows from a boot graph, and its verdict."""
+"""Analyse a boot graph: cycles, start times, points of failure, and the verdict."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ from blackstart.model.redundancy import groups
 from blackstart.model.subjects import subjects_of
 from blackstart.model.verdict import Verdict
 
-# --- Predicts a cold start from a graph and the times measured in earlier drills.
+# --- Start times, from the graph and from earlier drills.
 
 
 def predict(
     graph: BootGraph, inventory: Inventory, measured: Sequence[tuple[str, Mapping[str, float]]]
 ) -> Prediction:
-    """When everything would be back after a cold start.
+    """Predict when each part would be back after a cold start.
 
-    ``measured`` has drills by id, the most relevant first, each with the seconds after which a
-    subject came back. A part's own time is from the first drill in which it went down.
+    ``measured`` has (drill id, recovery seconds by subject), most relevant first. A part's own
+    startup time comes from the first drill in which it went down.
     """
     own: dict[str, Own] = {}
     for drill, back_s in measured:
@@ -34,7 +34,7 @@ def predict(
 
 
 def critical_path(expected: Sequence[Expected]) -> tuple[Expected, ...]:
-    """The chain of parts that delays the last one, from power on; empty when nothing starts."""
+    """Return the chain of parts that delays the last one, from power-on; it may be empty."""
     by_part = {item.part: item for item in expected}
     last = max(expected, key=lambda item: (item.at_s, item.stage), default=None)
     path: list[Expected] = []
@@ -44,13 +44,13 @@ def critical_path(expected: Sequence[Expected]) -> tuple[Expected, ...]:
     return tuple(reversed(path))
 
 
-# --- Everything that follows from a boot graph, and its verdict.
+# --- The whole analysis.
 
 
 class Outlook(Record):
-    """The forecast of a site's cold start.
+    """The analysis of a site's cold start.
 
-    ``never`` are ids of parts that users would miss and that would not start by themselves.
+    ``never`` has the ids of user-visible parts that would not start by themselves.
     """
 
     prediction: Prediction
@@ -62,7 +62,7 @@ class Outlook(Record):
 
     @property
     def graph(self) -> BootGraph:
-        """The graph it follows from."""
+        """Return the boot graph that was analysed."""
         return self.prediction.graph
 
     @property
@@ -76,7 +76,7 @@ class Outlook(Record):
 
     @property
     def verdict(self) -> Verdict:
-        """Fail when something would not start, unproven when something is unknown."""
+        """Return fail if something would not start, and unproven if something could not be read."""
         if self.cycles or self.never:
             return Verdict.FAIL
         if self.graph.unknown or not self.path:
@@ -89,7 +89,7 @@ def outlook(
     inventory: Inventory,
     measured: Sequence[tuple[str, Mapping[str, float]]] = (),
 ) -> Outlook:
-    """The forecast of a graph; ``measured`` as for ``predict``."""
+    """Analyse a boot graph; ``measured`` has the recovery times of earlier drills, by drill id."""
     prediction = predict(graph, inventory, measured)
     declared = groups(inventory, graph.etcd)
     waiting = stuck(graph)

@@ -14,23 +14,23 @@ def server_of(spec: str, fstype: str) -> str | None:
 
 
 def is_mounted_at_boot(line: FstabLine) -> bool:
-    """Return whether it is a file system that is mounted at boot or at the first access."""
+    """Return whether an fstab entry is a file system mounted at boot or on first access."""
     return mounting.at_boot(line) and not mounting.is_swap(line) and line.path.startswith("/")
 
 
 def below(path: str, top: str) -> bool:
-    """Whether a path is ``top`` or lies below it."""
+    """Return whether a path is ``top`` or is below it."""
     path, top = normpath(path), normpath(top)
     return path == top or path.startswith(top.rstrip("/") + "/")
 
 
 def lies_on(path: str, tops: list[str]) -> str | None:
-    """The mount, of ``tops``, that holds a path: the longest one, except the root file system."""
+    """Return the deepest mount point in ``tops`` that holds a path, ignoring ``/``."""
     found = [top for top in tops if normpath(top) != "/" and below(path, top)]
     return max(found, key=lambda top: len(normpath(top)), default=None)
 
 
 def written(host: str, line: FstabLine) -> str:
-    """An entry as evidence: host, file, line and text."""
+    """Format an fstab entry as evidence: host, file, line and text."""
     options = ",".join(line.options)
     return f"{host}:{line.where}: {line.spec} {line.path} {line.fstype} {options}"

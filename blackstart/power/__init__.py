@@ -1,1 +1,12 @@
-"""What a failure of the mains does to a site: its setup, histories on a virtual clock, windows."""
+"""Predict what a mains failure does to a site with a UPS, for every outage length.
+
+Entry point: ``forecast.site_forecast``, used by ``blackstart power`` and the power checks.
+
+- ``readings``, ``setup``: turn the inventory and host facts into the records in ``topology``.
+- ``rules``: simulate a UPS, NUT and apcupsd. ``unknowns`` builds variants for unknown inputs.
+- ``play`` simulates one outage sequence (a "history"), and ``outlook`` all outage lengths.
+- ``remedies``: explain each problem and find a fix. ``model`` has the result records.
+- ``forecast``: derive the verdict, the problems and the unproven items.
+- ``report``, ``picture``, ``page``: terminal and JSON, the SVG chart, the stored file and its HTML.
+- ``faults``, ``ups_shutdown``: the faults ``power-history`` and ``ups-shutdown``.
+"""

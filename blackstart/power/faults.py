@@ -1,8 +1,8 @@
-"""A history of the mains, played by the rack's UPS; the machines' own NUT decides what follows.
+"""The ``power-history`` fault: the rack's UPS plays an outage sequence, and real NUT reacts to it.
 
-Only the rack has a UPS that takes orders. It gets the whole history in one command, plays it
-without the harness, and afterwards switches on what stayed off, also when the harness is gone. What
-will stay off is foretold from the hosts' files before anything is touched.
+Only the rack has a UPS that accepts commands. It receives the whole sequence at once, plays it
+without the harness, and then switches on any machine that stayed off, even if the harness is gone.
+The outcome is predicted from the hosts' configuration before anything is changed.
 """
 
 from __future__ import annotations
@@ -30,24 +30,24 @@ NOT_THE_RACK = (
     "Use `blackstart power` to simulate outages of your site, or the fault ups-shutdown on a node"
 )
 NOTICE_S = paced(15.0)
-"""What a busy machine may need beyond its timers to begin its shutdown."""
+"""The extra time that a busy machine may need, beyond its timers, to start its shutdown."""
 ANSWER_S = paced(30.0)
 
 
 @dataclass(frozen=True, slots=True)
 class PowerHistory:
-    """The ``history`` on the whole site ``target``."""
+    """A fault that plays the outage sequence ``history`` on the whole site ``target``."""
 
     target: str
     history: tuple[PowerStep, ...] = ()
 
     @property
     def name(self) -> str:
-        """``power-history``; every machine must consent to it."""
+        """Return ``power-history``, the fault name to which every machine must consent."""
         return "power-history"
 
     def plan(self, site: Site) -> Plan:
-        """Read the hosts' NUT, and foretell the end. Raises ``DriverError``."""
+        """Read the hosts' NUT configuration and predict the outcome. Raises ``DriverError``."""
         inventory, machines = site.inventory, in_order(site.inventory)
         if (phase := _ups(site).course().phase) != "idle":
             raise Rejected(
@@ -96,13 +96,13 @@ class PowerHistory:
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Hand the whole history to the UPS."""
+        """Send the whole outage sequence to the UPS."""
         _ups(site).play(Order.model_validate(plan.parameters["order"]))
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Wait until the history is over; every step must have happened, and NUT have answered.
+        """Wait until the sequence has ended, and check that every step ran and NUT reacted.
 
-        A machine that stays off is a result, also where the history never came to rest.
+        A machine that stays off is a valid result, even if the site never reached a steady state.
         """
 
         def over() -> Proof:
@@ -125,11 +125,11 @@ class PowerHistory:
         return until(site, over, bound_s=bound_s, otherwise=late)
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
-        """A history that is over cannot be undone early."""
+        """Always succeed, because a finished sequence cannot be reverted early."""
         return Proof(True, "the outage sequence ran to its end")
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
-        """Every machine ran when the history was over; also says whether that was foretold."""
+        """Check that every machine came back by itself, and compare that with the prediction."""
         course = _ups(site).course()
         lost = course.lost
         foretold, unproven = plan.parameters["lost"], plan.parameters["unproven"]
@@ -144,11 +144,13 @@ class PowerHistory:
         return Proof(True, f"every machine came back by itself ({score})")
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """End the history; the UPS clears a forced shutdown and switches on what is off."""
+        """End the sequence; the UPS clears a forced shutdown and switches on any machine that is
+        off.
+        """
         _ups(site).restore()
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """The UPS has finished and is on mains, and every boot has ended."""
+        """Wait until the UPS is idle and on mains power, and every machine has finished booting."""
         booted: set[str] = set()
 
         def restored() -> Proof:
@@ -188,7 +190,7 @@ def _ups(site: Site) -> PracticeUps:
 
 
 def _traits(setup: PowerSetup) -> Traits:
-    """The UPS behaves as its driver and the inventory describe it."""
+    """Return the behaviour that the rack's UPS must emulate, from its driver and the inventory."""
     if len(setup.supplies) != 1:
         raise Rejected(f"the rack has one UPS, not {len(setup.supplies)}; correct `power:`")
     (supply,) = setup.supplies.values()
@@ -199,7 +201,7 @@ def _traits(setup: PowerSetup) -> Traits:
 
 
 def _longest_delay_s(setup: PowerSetup) -> float:
-    """For how long a monitor may show nothing, and then still stop its machine."""
+    """Return the longest time that a monitor may appear idle and still shut its machine down."""
     delays = [0.0]
     for monitor in (it.monitor for it in setup.machines.values() if it.monitor is not None):
         waits = [monitor.alert_poll_s, monitor.host_sync_s, monitor.final_delay_s]
@@ -222,8 +224,11 @@ def _story(course: Course) -> str:
 
 
 def power_history(site: str, *history: PowerStep) -> PowerHistory:
-    """What the mains do to the rack, step by step: ``mains_fail``, ``battery_low``,
-    ``mains_return``. Raises ``ScenarioError`` for steps that cannot follow each other."""
+    """Play an outage sequence on the rack's UPS.
+
+    The steps are ``mains_fail``, ``battery_low`` and ``mains_return``. Raises ``ScenarioError`` if
+    they are in an impossible order.
+    """
     if not all(isinstance(step, PowerStep) for step in history):
         raise scenario_error("power_history takes one step per argument, such as mains_fail()")
     try:

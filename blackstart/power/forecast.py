@@ -1,6 +1,6 @@
-"""A site's power outlook as people get it: a verdict, problems with their sources, and gaps.
+"""The power forecast as presented to users: a verdict, problems with fixes, and unproven items.
 
-The terminal, the JSON, the picture and the checks all read this, so they agree.
+The terminal output, the JSON, the chart and the checks all use this module, so they agree.
 """
 
 from __future__ import annotations
@@ -24,13 +24,14 @@ from blackstart.power.topology import PowerSetup
 
 NO_UPS = "the inventory declares no UPS (`ups:`)"
 Kind = Literal["window", "battery", "cut", "nas", "history"]
-"""A dead window; a battery that is empty, outlets that are cut, or a NAS that is gone before a
-machine has stopped; the shortest history that leaves something off."""
+"""The kinds of problem: a dead window; a battery that runs out, outlets that go off, or a NAS that
+stops before a machine has shut down; the shortest outage sequence that leaves a machine off.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """A fix, and the reason for it unless the problem itself says that."""
+    """A fix, with its reason unless the problem's text already gives it."""
 
     why: str
     fix: str
@@ -38,7 +39,7 @@ class Remedy:
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One thing that goes wrong, in a sentence, and the machines that take part in it."""
+    """One predicted problem: a sentence, the machines involved, and the fixes."""
 
     kind: Kind
     text: str
@@ -48,7 +49,7 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class Gap:
-    """Why it is not known whether a machine has a problem of this kind."""
+    """The reason why it is unknown whether a machine has a problem of this kind."""
 
     kind: Kind
     machine: str
@@ -56,7 +57,7 @@ class Gap:
 
 
 class Forecast(Record):
-    """``supplies`` are the site's UPS, ``machines`` its nodes with the UPS that feeds each."""
+    """The power forecast of a site. ``machines`` maps each node to the UPS that feeds it."""
 
     site: str
     supplies: tuple[str, ...]
@@ -65,17 +66,17 @@ class Forecast(Record):
 
     @property
     def verdict(self) -> Verdict:
-        """A pass only when nothing goes wrong and nothing that matters is unknown."""
+        """Return pass only if there is no problem and no relevant input is unknown."""
         if self.problems():
             return Verdict.FAIL
         return Verdict.UNPROVEN if self.gaps() else Verdict.PASS
 
     def problems(self, *kinds: Kind) -> tuple[Problem, ...]:
-        """What goes wrong: of these kinds, or of all."""
+        """Return the problems of these kinds, or all problems."""
         return tuple(it for it in _problems(self.outlook) if not kinds or it.kind in kinds)
 
     def gaps(self, *kinds: Kind) -> tuple[Gap, ...]:
-        """What is unproven: of these kinds, or of all."""
+        """Return the unproven items of these kinds, or all unproven items."""
         missing = [it.missing for it in self.outlook.numbers if it.missing]
         gaps = dict.fromkeys(
             Gap(gap.kind, gap.machine, why)
@@ -90,13 +91,13 @@ class Forecast(Record):
         return any(it.field == "monitor" and it.cause for it in self.outlook.numbers)
 
     def numbers_of(self, machines: Iterable[str]) -> tuple[Number, ...]:
-        """The numbers of these machines and of every UPS."""
+        """Return the inputs that belong to these machines or to any UPS."""
         wanted = {*machines, *(f"ups/{name}" for name in self.supplies)}
         return tuple(it for it in self.outlook.numbers if it.of in wanted)
 
 
 def forecast_of(site: str, setup: PowerSetup) -> Forecast:
-    """Play the histories of a site."""
+    """Simulate the outages of a site and return its forecast."""
     return Forecast(
         site=site,
         supplies=tuple(setup.supplies),
@@ -111,18 +112,18 @@ def site_forecast(
     readiness: Readiness,
     stops: Mapping[str, Observed[float]],
 ) -> Forecast:
-    """The forecast from what hosts and controllers say, and the stop times of earlier drills."""
+    """Build the forecast from host facts, BMC facts and the shutdown times of earlier drills."""
     policies = {name: it.restore_policy for name, it in readiness.controllers.items()}
     return forecast_of(inventory.site, setup_of(inventory, hosts, policies, stops))
 
 
 def cited(number: Number) -> str:
-    """``pve1: stop time: 4m10s (ssh pve1: journalctl)``."""
+    """Format an input with its source: ``pve1: shutdown time: 4m10s (ssh pve1: journalctl)``."""
     return f"{number.of}: {number.what}: {number.value or 'unknown'} ({number.source})"
 
 
 def by_reason(gaps: Iterable[Gap]) -> list[str]:
-    """Each reason once, after the machines that it leaves unproven."""
+    """Return one line for each reason, prefixed with the machines that it leaves unproven."""
     machines: dict[str, dict[str, None]] = {}
     for gap in gaps:
         machines.setdefault(gap.why, {})[gap.machine] = None
@@ -130,7 +131,10 @@ def by_reason(gaps: Iterable[Gap]) -> list[str]:
 
 
 def _reasons(text: str, missing: Iterable[str]) -> Iterator[str]:
-    """A list of reasons taken apart: each of the ``missing`` numbers, then anything else."""
+    """Split a joined list of reasons into the ``missing`` texts that it contains, and the rest.
+
+    The texts come from the same forecast, so this does not depend on their wording.
+    """
     for reason in missing:
         if reason in text:
             text = text.replace(reason, "")
@@ -140,7 +144,7 @@ def _reasons(text: str, missing: Iterable[str]) -> Iterator[str]:
 
 
 def _remedies(*harms: Mapping[str, Loss]) -> tuple[Remedy, ...]:
-    """One for all machines with the same cause and fix."""
+    """Return one remedy for each group of machines with the same cause and fix."""
     alike: dict[tuple[str, str], dict[str, Loss]] = {}
     for name, loss in (item for losses in harms for item in losses.items()):
         alike.setdefault((loss.cause, loss.fix), {})[name] = loss

@@ -1,4 +1,4 @@
-"""What a failure of the mains would do to a site, for every moment at which they may return."""
+"""Result records of the power simulation: what happens for each possible outage length."""
 
 from __future__ import annotations
 
@@ -10,22 +10,26 @@ from blackstart.model.quantities import whole_duration
 
 
 def and_list(names: Sequence[str]) -> str:
-    """``nas1, pve1 and pve2``."""
+    """Join names as in ``nas1, pve1 and pve2``."""
     return " and ".join(filter(None, [", ".join(names[:-1]), *names[-1:]]))
 
 
 class Edge(Record):
-    """Seconds after the mains fail. Polling may move the moment by ``margin_s`` either way."""
+    """A window boundary, in seconds after mains power fails.
+
+    Polling may move the boundary by ``margin_s`` in either direction.
+    """
 
     at_s: float
     margin_s: float = 0.0
 
 
 class Window(Record):
-    """What happens if the mains return from ``start`` until ``end``; no end: or any time later.
+    """A range of outage lengths that all have the same outcome.
 
-    ``example`` is a history that ends in its middle. ``close_calls``: machines whose end depends
-    on when the programs poll even there.
+    Mains power returns between ``start`` and ``end``; without an ``end`` the range is open.
+    ``example`` is an outage sequence that ends in the middle of the range. ``close_calls`` lists
+    the machines whose outcome depends on polling times even in that example.
     """
 
     start: Edge
@@ -38,12 +42,12 @@ class Window(Record):
 
     @property
     def alarming(self) -> bool:
-        """Whether a machine stays off, or is cut although a UPS and a monitor should protect it."""
+        """Return whether a machine stays off, or loses power despite a UPS and a monitor."""
         return bool(self.lost) or any(not loss.expected for loss in self.hard_cut.values())
 
     @property
     def when(self) -> str:
-        """``between 2m10s and 3m40s after they fail``."""
+        """Describe the range, as in ``between 2m10s and 3m40s after it fails``."""
         start = whole_duration(self.start.at_s)
         if self.end is None:
             return f"{start} or more after it fails" if self.start.at_s else "at any time"
@@ -68,10 +72,10 @@ class Window(Record):
 
 
 class Need(Record):
-    """A machine's time to stop against the battery, with the slowest polling.
+    """A machine's shutdown time compared with the battery time, with the slowest polling.
 
-    Both count from what starts the shutdown: "battery low", or a timer. ``unproven`` says why one
-    of them is missing. ``fix`` is there if the battery is too short.
+    Both times count from the shutdown trigger: "battery low" or a timer. ``unproven`` says why one
+    of them is unknown. ``fix`` is set if the battery is too short.
     """
 
     machine: str
@@ -83,7 +87,7 @@ class Need(Record):
 
     @property
     def short(self) -> bool:
-        """Whether the battery is known to be empty before the machine is off."""
+        """Return whether the battery is known to run out before the machine is off."""
         return self.needs_s is not None and self.gives_s is not None and self.needs_s > self.gives_s
 
     def __str__(self) -> str:
@@ -93,10 +97,10 @@ class Need(Record):
 
 
 class Race(Record):
-    """``machine`` is down ``late_s`` after ``other`` has gone: a UPS's outlets, or a NAS.
+    """A machine that finishes its shutdown ``late_s`` seconds after it lost ``other``.
 
-    With ``unproven``, which says what is missing, that is only possible. ``late_s`` is ``None``
-    if it is not known.
+    ``other`` is a UPS whose outlets went off, or a NAS. If ``unproven`` is set, it names the
+    missing value, and the race is only a possibility. ``late_s`` is ``None`` if unknown.
     """
 
     machine: str
@@ -108,10 +112,12 @@ class Race(Record):
 
 
 class Number(Record):
-    """A number or flag that the outlook uses. ``of`` is a machine or ``ups/NAME``.
+    """One input of the simulation, for display. ``of`` is a machine or ``ups/NAME``.
 
-    ``value`` is for people (``3m00s``, ``yes``). It is ``None`` if it is not known or cannot be
-    right; then ``missing`` says so, and how to supply it.
+    ``value`` is formatted (``3m00s``, ``yes``), or ``None`` if unknown or implausible; then
+    ``missing`` explains why and how to supply it. ``field`` is the input's key, such as ``stop_s``.
+    ``cause`` names a cause that hides several inputs, such as an unreadable host. Files of older
+    versions have neither ``field`` nor ``cause``.
     """
 
     of: str
@@ -124,20 +130,21 @@ class Number(Record):
 
 
 class Losing(Record):
-    """A history that leaves something off, and how it ends."""
+    """An outage sequence that leaves a machine off, with its outcome."""
 
     history: tuple[PowerStep, ...]
     outcome: Outcome
 
 
 class PowerOutlook(Record):
-    """Everything is empty for a site without a UPS.
+    """The complete result of the power simulation; empty for a site without a UPS.
 
-    ``windows`` follow each other without a gap, from 0 on; harmless ones are among them.
-    ``course`` is what happens if the mains never return; every machine runs at first.
-    ``needs`` has every machine that a monitor stops on a UPS; ``early_cuts`` and ``nas_first`` only
-    what is wrong or unproven. ``shortest`` has the fewest steps, and then the least time, of the
-    ``searched`` histories that leave a machine off; ``None`` if none is known to.
+    ``windows`` cover all outage lengths from 0 without gaps, including the harmless ones.
+    ``course`` lists the state changes if mains power never returns, starting with every machine
+    running. ``needs`` has every machine on a UPS that a monitor shuts down. ``early_cuts`` and
+    ``nas_first`` list only failed or unproven cases. Of the ``searched`` outage sequences that
+    leave a machine off, ``shortest`` has the fewest steps and then the shortest duration; it is
+    ``None`` if there is no such sequence.
     """
 
     windows: tuple[Window, ...] = ()
@@ -150,5 +157,5 @@ class PowerOutlook(Record):
     searched: int = 0
 
     def window_at(self, seconds: float) -> Window:
-        """The window for mains that return so long after they fail."""
+        """Return the window for an outage of this length."""
         return next(it for it in self.windows if it.end is None or seconds < it.end.at_s)

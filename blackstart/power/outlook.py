@@ -1,4 +1,4 @@
-"""For every moment at which the mains may return, what happens then; and what decides it."""
+"""Calculate the outcome of a power failure for every possible outage length."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ History = tuple[PowerStep, ...]
 _Sample = tuple[float, object, Run]
 FAIL = mains_fail()
 NEAR_S = 0.02
-"""So close to a moment lie the returns that are played on either side of it."""
+"""The offset before and after an event at which the return of mains power is simulated."""
 MOMENTS = 9
-"""Of a shutdown, at which a search lets the mains return before they fail again."""
+"""How many moments of a shutdown are tried for a return that a second failure follows."""
 
 
 def outlook(setup: PowerSetup) -> PowerOutlook:
-    """What a failure of the mains would do to this site. It agrees with ``play``."""
+    """Calculate what a power failure would do to this site, consistently with ``play.py``."""
     if not setup.supplies:
         return PowerOutlook()
     site = _Outlook(setup)
@@ -74,7 +74,7 @@ def _back_after(seconds: float) -> History:
 
 
 def _inside(start_s: float, end_s: float | None) -> float:
-    """A moment well inside a window, in whole seconds if it has room for that."""
+    """Return a moment in the middle of a window, in whole seconds if the window is long enough."""
     middle = start_s + 60 if end_s is None else (start_s + end_s) / 2
     return float(round(middle)) if middle - start_s > 1 else middle
 
@@ -88,10 +88,11 @@ def _moments(played: Run) -> list[float]:
 
 
 class _Pieces:
-    """How one plan ends, as a step function of the moment at which the mains return.
+    """The outcome of one plan as a step function of the outage length.
 
-    It can only step where the return overtakes an event of the outage, or where something that the
-    return sets off does. The former are played from both sides, the latter found by bisection.
+    The outcome can only change where the return of mains power overtakes an event of the outage, or
+    where something that the return triggers does. The former points are simulated from both sides,
+    and the latter are found by bisection.
     """
 
     def __init__(self, plan: Plan, outage: Run, *, paths: bool) -> None:
@@ -196,7 +197,7 @@ class _Outlook:
 
     @cached_property
     def _shifts(self) -> list[tuple[float, float]]:
-        """Each event of the outage, with how far polling can move it."""
+        """Return the time of each event of the outage, and how far polling can move it."""
         timed = []
         for phase in (USUAL_PHASE, 0.0, 1.0):
             seen: Counter[tuple[str, str]] = Counter()
@@ -214,7 +215,7 @@ class _Outlook:
         if not at_s:
             return Edge(at_s=0.0)
         margins = [shift for moment, shift in self._shifts if abs(moment - at_s) < NEAR_S]
-        if not margins:  # a race between an event and the news that the mains are back
+        if not margins:  # a race between an event and the monitor noticing that mains power is back
             plan = self.possible.usual
             periods = (
                 plan.supplies[it.monitor.supply].poll_s
@@ -225,11 +226,11 @@ class _Outlook:
             margins = [max(shift for _, shift in self._shifts) + max(periods, default=0.0) / 2]
         return Edge(at_s=at_s, margin_s=math.ceil(max(margins) * 10 - 1e-6) / 10)
 
-    # Stop times against the battery, the cut and the NAS
+    # Shutdown times compared with the battery, the outlet cut and the NAS
 
     @cached_property
     def _unhindered(self) -> list[tuple[Run, Run]]:
-        """For each plan, an outage in which nothing is cut: with slow and with fast polling."""
+        """Simulate each plan without any power cut, with the slowest and the fastest polling."""
         return [
             (run(it, [FAIL], 1.0, patient=True), run(it, [FAIL], 0.0, patient=True))
             for it in self.plans
@@ -250,7 +251,7 @@ class _Outlook:
         return ""
 
     def _missing(self, name: str, values: Sequence[object]) -> list[str]:
-        """What is not known, if the plans do not all give the same value."""
+        """Return the unknown inputs that make ``values``, one for each plan, differ."""
         doubts = Doubts({})
         for variant, value in zip(self.variants, values[1:], strict=True):
             if value != values[0]:
@@ -322,10 +323,13 @@ class _Outlook:
                 why = CAUSES["nas-goes-first"].format(name=name, other=nas)
                 yield from self._race(name, nas, why, gone)
 
-    # The shortest history that leaves something off
+    # The shortest outage sequence that leaves a machine off
 
     def histories(self, windows: Sequence[Window]) -> list[History]:
-        """One failure or two, with a battery that lasts or is low at once; the shortest first."""
+        """Return the outage sequences to search, shortest first.
+
+        They have one or two failures, with a battery that either lasts or is low immediately.
+        """
         low = battery_low()
         steps = cache(lambda make, seconds: make(after_s=seconds))
         plan = self.possible.usual
@@ -349,7 +353,10 @@ class _Outlook:
         return sorted(histories, key=lambda it: (len(it), sum(step.after_s for step in it)))
 
     def shortest(self, histories: Sequence[History]) -> Losing | None:
-        """One that loses a machine however the programs poll is preferred among equally short."""
+        """Return the shortest sequence that leaves a machine off, if any.
+
+        Among equally short ones, prefer one whose outcome does not depend on polling times.
+        """
         for _, equals in groupby(histories, key=len):
             chancy = None
             for history in equals:
@@ -372,20 +379,22 @@ class _Outlook:
         for variant in self._doubters if names else ():
             unproven = differing(names, usual, variant, run(variant.plan, history))
             if not (names := [it for it in names if it not in unproven]):
-                # It is likely to settle the next history, too.
+                # Try this variant first next time: it is likely to rule out that sequence too.
                 self._doubters.insert(0, self._doubters.pop(self._doubters.index(variant)))
                 break
         return names
 
 
 def _spread(values: Sequence[float], count: int) -> list[float]:
-    """At most ``count`` of them, evenly from the first to the last."""
+    """Return at most ``count`` evenly spaced values, including the first and the last."""
     places = {round(it * (len(values) - 1) / (count - 1)) for it in range(count)}
     return [values[it] for it in sorted(places)]
 
 
 def _need(plan: Plan, played: Run, name: str, supply: str) -> tuple[float | None, float]:
-    """From what starts a machine's shutdown: until it is down, and until its battery is empty."""
+    """Return the seconds from a machine's shutdown trigger until it is off, and until the battery
+    is empty.
+    """
     monitor = plan.machines[name].monitor
     watched = monitor.supply if monitor else supply
     starts = [plan.supplies[watched].runtime_s - plan.supplies[watched].low_s]

@@ -1,4 +1,4 @@
-"""The last forecast of each site: its file, and its part of the report and of the status page."""
+"""Store the latest power forecast of each site, and add it to the report and the status page."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from blackstart.ui import web
 
 
 class Saved(Record):
-    """A forecast, and when the site was read for it."""
+    """A stored power forecast, with the time at which the site was read."""
 
     taken_at: datetime
     forecast: Forecast
@@ -49,7 +49,7 @@ def saved_files(drills: Path) -> list[Path]:
 
 
 def predicted_failure(file: Path) -> str:
-    """Return the headline of a saved forecast that fails; nothing for any other."""
+    """Return the headline of a saved forecast if its verdict is fail, else an empty string."""
     try:
         forecast = Saved.model_validate_json(file.read_bytes()).forecast
     except (OSError, ValueError):
@@ -58,7 +58,7 @@ def predicted_failure(file: Path) -> str:
 
 
 def add_forecasts(body: Element, files: Iterable[Path]) -> None:
-    """Add a section for each file that exists, to a page that has the picture's ``STYLE``."""
+    """Add a section for each existing forecast file; the page must include ``picture.STYLE``."""
     for file in files:
         try:
             saved = Saved.model_validate_json(file.read_bytes())

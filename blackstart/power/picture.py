@@ -1,6 +1,6 @@
-"""An outage as a picture: time from left to right, a row for each UPS and each machine.
+"""Draw an outage as an SVG timeline, with a row for each UPS and each machine.
 
-States differ in shape and dead windows are hatched, so nothing depends on colour. Places are
+States differ in shape and dead windows are hatched, so nothing depends on colour. Positions are
 percentages of the width, so the same SVG fits a phone and its text keeps its size.
 """
 
@@ -47,19 +47,19 @@ LEGEND = (
     ("doubt", "unproven window"),
 )
 ROW, LINE, COLUMN = 46, 18, 170
-"""Pixels: the height of a row and of a line of text, and the width of an entry of the legend."""
+"""In pixels: the height of a row, the height of a text line, and the width of a legend entry."""
 TICK_GAP = 15.0
-"""Percent between two labels of a line of the axis, so that they fit on a phone."""
+"""The minimum gap between two axis labels, in percent, so that they fit on a phone."""
 SHORTEST = 0.8
-"""Percent: a window of one second is still visible."""
+"""The minimum width of a window, in percent, so that one of a second is still visible."""
 LABEL = 52
-"""Characters of a row's label that fit on a phone."""
+"""The number of characters of a row label that fit on a phone."""
 FILE_WIDTH, FILE_MARGIN, FILE_COLUMNS = 920, 20, 118
 
 
 @dataclass(frozen=True, slots=True)
 class Lane:
-    """A row: the shape that begins at each moment, and the shape and ends of its windows."""
+    """One row of the timeline: the shape that starts at each time, and the windows to mark."""
 
     name: str
     note: str
@@ -93,10 +93,10 @@ def _lanes(forecast: Forecast) -> Iterator[Lane]:
 
 
 class Axis:
-    """From seconds after the mains fail to percent of the width.
+    """Maps seconds since the power failure to a percentage of the chart's width.
 
-    Half an hour on battery would squeeze the minutes that matter into a corner, so a stretch in
-    which nothing happens is drawn shorter when it is longer than all shorter ones together.
+    Half an hour on battery would squeeze the important minutes into a corner, so an idle stretch is
+    compressed if it is longer than all shorter stretches together.
     """
 
     def __init__(self, moments: Iterable[float]) -> None:
@@ -114,7 +114,7 @@ class Axis:
         ]
 
     def x(self, at_s: float | None) -> float:
-        """The place of one of its moments; ``None`` is the right edge."""
+        """Return the position of one of the axis's moments; ``None`` is the right edge."""
         return 100.0 if at_s is None else self._places[bisect_right(self.moments, at_s) - 1]
 
 
@@ -123,7 +123,7 @@ def _dwarfs(longest: Sequence[float], count: int) -> bool:
 
 
 def picture(forecast: Forecast) -> Element | None:
-    """The picture for a page that has ``STYLE``; ``None`` when no time is known."""
+    """Return the SVG for a page that includes ``STYLE``, or ``None`` if no time is known."""
     lanes = list(_lanes(forecast))
     ends = sorted({at for lane in lanes for it in lane.windows for at in it[1:] if at is not None})
     moments = {*ends, *(at for lane in lanes for at, _ in lane.shapes)}
@@ -185,7 +185,7 @@ def _shape(  # noqa: PLR0913 - a keyword each
 
 
 def _axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int:
-    """Label as many moments as fit, the ends of windows first. Returns the height reached."""
+    """Draw the time axis with as many labels as fit, window boundaries first; return its bottom."""
     SubElement(svg, "line", {"class": "grid"}, x1="0", x2="100%", y1=f"{top}", y2=f"{top}")
     lines: tuple[list[float], ...] = ([], [])
     for at_s in dict.fromkeys([0.0, *ends, *reversed(axis.moments)]):

@@ -1,4 +1,4 @@
-"""Plays one power history on a virtual clock, and says who stays off and why."""
+"""Simulate one outage sequence on a virtual clock, and report which machines stay off and why."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ USUAL_PHASE = 0.5
 
 
 def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL_PHASE) -> Outcome:
-    """How a history ends, once nothing happens any more.
+    """Simulate an outage sequence until nothing changes any more, and return its outcome.
 
-    The moments at which the programs poll are not known: with ``phase`` 0 every shutdown comes as
-    early as it can, with 1 as late. A step ``while_stopping`` or ``once_dark`` counts from the step
-    before it if its machine has begun to stop and has not started again, or the outlets of any UPS
-    are off, by then; otherwise from when that next comes about.
+    Polling times are unknown: with ``phase`` 0 every shutdown starts as early as possible, with 1
+    as late as possible. A step with ``while_stopping`` or ``once_dark`` counts from the previous
+    step if its condition already holds (the machine has begun to stop and not restarted, or the
+    outlets of any UPS are off); otherwise from when the condition next holds.
 
-    Raises ``ValueError`` for a site without a UPS, for steps that cannot follow each other, and for
-    a step that waits for something that never happens.
+    Raises ``ValueError`` for a site without a UPS, for steps in an impossible order, and for a step
+    whose condition never holds.
     """
     check_history(history)
     if not 0 <= phase <= 1:
@@ -40,7 +40,7 @@ def play(setup: PowerSetup, history: tuple[PowerStep, ...], phase: float = USUAL
 def outcome(
     possible: Possible, variants: Sequence[Variant], history: Sequence[PowerStep], phase: float
 ) -> Outcome:
-    """``play`` for a setup that is already prepared."""
+    """Simulate an outage sequence for a setup whose variants are already built."""
     usual = run(possible.usual, history, phase)
     others = [(it, run(it.plan, history, phase)) for it in variants]
     if usual.stalled and all(other.stalled for _, other in others):
@@ -63,7 +63,7 @@ def outcome(
 
 
 def course(possible: Possible, usual: Run, others: Sequence[Run]) -> tuple[Change, ...]:
-    """Each row as far as all the runs agree on it; from there on it is ``unknown``."""
+    """Return the state changes of each machine and UPS; ``unknown`` once the runs differ."""
     hidden = possible.machines.keys() - possible.setup.machines.keys()
     runs: list[dict[str, list[tuple[float, int, str]]]] = []
     for played in (usual, *others):

@@ -1,6 +1,7 @@
-"""The numbers of a UPS, from what it says and how its driver is set up.
+"""Derive the runtime and delays of a UPS from its reported values and its driver options.
 
-Many a UPS says 65535, -1, 0 or nothing where it has no answer. Such a value is never ``known``.
+Many UPS models report 65535, -1, 0 or nothing when they have no reading. Such a value is never
+``known``.
 """
 
 from __future__ import annotations
@@ -13,23 +14,26 @@ from blackstart.model.observed import Observed
 from blackstart.power.topology import Seconds
 
 NO_VALUE = 65535
-"""All bits of a register set: this and above is no measurement."""
+"""A 16-bit register with all bits set. Values from here up are not measurements."""
 CYBERPOWER_STEP_S = 60
 _NUMBER = re.compile(r"(\d+(?:\.\d+)?)(?: (?:Minutes|Seconds|Percent))?")
 _DELAYS = {"offdelay": "ups.delay.shutdown", "ondelay": "ups.delay.start"}
-"""The variable of each option of ups.conf."""
+"""The UPS variable that corresponds to each delay option of ups.conf."""
 
 
 def number(text: str | None) -> float | None:
-    """A plain number from 0 up to, not including, ``NO_VALUE``; else ``None``."""
+    """Parse a number from 0 to below ``NO_VALUE``; return ``None`` for anything else."""
     match = _NUMBER.fullmatch(text or "")
     return float(match[1]) if match and float(match[1]) < NO_VALUE else None
 
 
 @dataclass(frozen=True)
 class Readings:
-    """``values`` as ``asked`` gave them; ``options`` are the UPS's section of ups.conf, or the
-    settings of apcupsd.conf, as read from ``file``."""
+    """The values that a UPS reported to the command ``asked``, and its driver options.
+
+    ``options`` is the UPS's section of ups.conf, or the settings of apcupsd.conf, read from
+    ``file``.
+    """
 
     asked: str
     values: Mapping[str, str] = field(default_factory=dict)
@@ -40,32 +44,34 @@ class Readings:
 
     @property
     def driver(self) -> str:
-        """The name of NUT's driver; empty where it is not known."""
+        """Return the name of the NUT driver, or an empty string if it is unknown."""
         return self.options.get("driver") or self.values.get("driver.name", "")
 
     @property
     def is_cyberpower(self) -> bool:
-        """Whether usbhid-ups drives it as a CyberPower, which counts its delays in minutes."""
+        """Return whether this is a CyberPower UPS on usbhid-ups, which counts delays in minutes."""
         maker = self.values.get("driver.version.data", "").startswith("CyberPower")
         return self.driver == "usbhid-ups" and (maker or self.values.get("ups.vendorid") == "0764")
 
     @property
     def first_order(self) -> str:
-        """The command that ``sdcommands`` puts first for the cut; empty for the driver's own."""
+        """Return the first command in ``sdcommands``; empty if the driver uses its default."""
         return self.options.get("sdcommands", "").partition(",")[0].strip()
 
     @property
     def ignores_own_low(self) -> bool:
-        """Whether the driver decides when the battery is low, and not the UPS (``ignorelb``)."""
+        """Return whether the driver, not the UPS, detects a low battery (``ignorelb``)."""
         return "ignorelb" in self.options or "driver.flag.ignorelb" in self.values
 
     @property
     def restart_charge(self) -> Observed[float]:
-        """The charge, in percent, that it waits for before it switches its outlets on again."""
+        """Return the charge, in percent, that the UPS waits for before switching its outlets on."""
         return self.positive("RETPCT" if self.apcupsd else "battery.charge.restart", most=100)
 
     def positive(self, key: str, scale: float = 1.0, most: float = NO_VALUE) -> Seconds:
-        """A value that must be above 0."""
+        """Return the reported value of ``key`` times ``scale``; unknown unless positive and
+        plausible.
+        """
         source, text = f"{self.asked}: {key}", self.values.get(key)
         value = number(text)
         if value and value <= most and value * scale < NO_VALUE:
@@ -80,12 +86,14 @@ class Readings:
         )
 
     def runtime(self) -> Seconds:
-        """From the failure of the mains until the battery is empty."""
+        """Return the seconds from a mains failure until the battery is empty."""
         return self.positive("TIMELEFT", 60) if self.apcupsd else self.positive("battery.runtime")
 
     def low(self) -> Seconds:
-        """From "battery low" until it is empty. A UPS that cannot tell its runtime cannot tell
-        this either."""
+        """Return the seconds from "battery low" until the battery is empty.
+
+        The result is unknown if the runtime is unknown.
+        """
         runtime = self.runtime()
         if runtime.value is None:
             return runtime
@@ -114,7 +122,7 @@ class Readings:
         return Observed(source=source, value=runtime_s * low.value / charge.value)
 
     def _low_of_apcupsd(self, runtime_s: float) -> Seconds:
-        """Whichever of MINUTES and BATTERYLEVEL is reached first (apcupsd.conf(5))."""
+        """Return the low-battery time from MINUTES or BATTERYLEVEL, whichever is first."""
         if not self.file:
             return Observed(source=self.asked, error="the server's apcupsd.conf could not be read")
         minutes, level = (number(self.options.get(key)) or 0 for key in ("MINUTES", "BATTERYLEVEL"))
@@ -126,7 +134,7 @@ class Readings:
         return Observed(source=source, value=low_s)
 
     def poll(self) -> Seconds:
-        """Between two readings of its driver."""
+        """Return the polling interval of the UPS driver."""
         if self.apcupsd:
             return Observed(source="apcupsd is notified of changes immediately", value=0.0)
         if seconds := number(self.options.get("pollinterval")):
@@ -137,7 +145,7 @@ class Readings:
         return Observed(source="NUT's default of pollinterval (ups.conf(5))", value=2.0)
 
     def delay(self, option: str) -> Seconds:
-        """``offdelay`` or ``ondelay``, as it is asked of the UPS."""
+        """Return the configured ``offdelay`` or ``ondelay``, before the UPS rounds it."""
         if self.apcupsd:
             return self._delay_of_apcupsd(option)
         # The blazer drivers take ondelay in minutes; their variable has it in seconds.
@@ -158,7 +166,7 @@ class Readings:
         return Observed(source=f"{off.source} and DWAKE", value=off.value + wake_s)
 
     def real_delay(self, option: str) -> Seconds:
-        """The delay as the UPS keeps it."""
+        """Return the ``offdelay`` or ``ondelay`` that the UPS actually applies."""
         asked = self.delay(option)
         if asked.value is None or not self.is_cyberpower:
             return asked

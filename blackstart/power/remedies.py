@@ -1,4 +1,4 @@
-"""Why a machine is lost or cut, in words, and a fix that was played and seen to work."""
+"""Explain why a machine stays off or loses power, and find a fix that works in the simulation."""
 
 from __future__ import annotations
 
@@ -48,19 +48,19 @@ CAUSES: Mapping[str, str] = {
     "flat-battery": "{name} boots again while the battery is too low for another shutdown",
     "reboots-too-early": "POWEROFF_WAIT reboots {name} before the outlets go off",
 }
-"""Every ``Loss.cause``, with its ``why``."""
+"""The explanation template for each ``Loss.cause``."""
 MOST_STEPS = 12
-"""A fix grows by one step for each further cause that shows once the last is removed."""
+"""The maximum number of steps in a fix; removing one cause may reveal the next."""
 SPARE_S = 15.0
-"""Added to a delay that a fix prints, for polling and for a slower day."""
+"""The margin added to a suggested delay, for polling and for slower shutdowns."""
 WAIT_S = 60.0
 HOOK_SPARE_S = 5.0
-"""The part of systemd's timeout that a hook needs for everything but its wait."""
+"""The part of systemd's hook timeout that is reserved for everything except the wait."""
 History = Sequence[PowerStep]
 
 
 def apply(setup: PowerSetup, edits: Iterable[Edit]) -> PowerSetup:
-    """The setup as it is once a fix has been carried out."""
+    """Return the setup with the edits of a fix applied."""
     supplies, machines, network = dict(setup.supplies), dict(setup.machines), dict(setup.network)
     for edit in edits:
         if edit.part == "network":
@@ -108,7 +108,7 @@ def _edited_monitor(setup: PowerSetup, monitor: Monitor | None, edit: Edit) -> M
 
 
 class _Step(NamedTuple):
-    """A sentence of a fix. A later one with the same ``key`` replaces it."""
+    """One instruction of a fix, with its edits. A later step with the same ``key`` replaces it."""
 
     key: str
     text: str
@@ -131,7 +131,7 @@ def _up(seconds: float, unit: int = 5) -> float:
 
 
 class _Advice:
-    """The steps that may help one machine in one run, the best first."""
+    """Suggests fix steps for one machine in one simulation run, best first."""
 
     def __init__(self, plan: Plan, played: Run, name: str) -> None:
         self.plan, self.played, self.name = plan, played, name
@@ -250,7 +250,7 @@ class _Advice:
             yield _step(text, "supply", self.supply, "forced", False)
 
     def server(self) -> Iterator[_Step]:
-        """Whatever keeps the host of the UPS from leading a shutdown."""
+        """Yield the steps that enable the UPS's host to coordinate a shutdown."""
         host = self.ups.host
         yield from self.plug(host)
         yield from self.install(host)
@@ -337,9 +337,9 @@ class _Advice:
         yield _step(text, "monitor", name, "reboots_after_s", "none")
 
     def wait(self) -> Iterator[_Step]:
-        """Have the machines reboot by themselves if their power stays on.
+        """Yield the step that makes the machines reboot themselves if their power stays on.
 
-        In a long outage the cut must come first, and systemd limits the wait.
+        In a long outage the outlets must go off before the reboot, and systemd limits the wait.
         """
         monitors = {
             name: it.monitor
@@ -398,7 +398,7 @@ def _wait_texts(monitors: Mapping[str, MonitorPlan], seconds: float) -> Iterator
 
 
 class Remedies:
-    """Finds fixes that hold in each of some histories, by playing them with the fix applied."""
+    """Finds fixes that work in all the given outage sequences, by simulating them with the fix."""
 
     def __init__(self, possible: Possible, histories: Sequence[History], phase: float) -> None:
         self.possible, self.histories, self.phase = possible, histories, phase
@@ -412,7 +412,7 @@ class Remedies:
         return self._played[edits]
 
     def _harms(self, runs: list[Run], name: str, lost: bool) -> Iterator[tuple[Run, str, Harm]]:
-        """The loss that is to be fixed if it is still there, then those that the fix has caused."""
+        """Yield the machine's problem if it remains, then any new problems that the fix causes."""
         for played in runs:
             if harm := (played.lost if lost else played.hard_cut).get(name):
                 yield played, name, harm
@@ -421,7 +421,7 @@ class Remedies:
                 yield from ((played, it, harm) for it, harm in new.items() if it not in old)
 
     def loss(self, name: str, harm: Harm, *, lost: bool) -> Loss:
-        """The words for a machine that is ``lost``, or else hard cut."""
+        """Return the cause and the fix for a machine that stays off (``lost``) or loses power."""
         steps: dict[str, _Step] = {}
         enough: list[_Step] = []
         for _ in range(MOST_STEPS):
@@ -450,5 +450,5 @@ class Remedies:
     def losses(
         self, harms: Mapping[str, Harm], names: Iterable[str], *, lost: bool
     ) -> dict[str, Loss]:
-        """``loss`` for each of ``names`` that came to harm."""
+        """Return the cause and the fix for each of ``names`` that is in ``harms``."""
         return {it: self.loss(it, harms[it], lost=lost) for it in sorted(names) if it in harms}

@@ -1,7 +1,7 @@
-"""The power forecast for the terminal and as JSON.
+"""Format the power forecast for the terminal and as JSON.
 
-The decision first; then what happens for each moment at which the mains may return, the battery,
-the shortest history that leaves something off, what is unproven, and the source of each number.
+The order is: the decision, the outcome for each outage length, the battery, the shortest outage
+sequence that leaves a machine off, what is unproven, and the source of each input.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ DECISIONS = {
 
 
 def headline(forecast: Forecast) -> tuple[str, str]:
-    """The decision, and its reasons in a line."""
+    """Return the decision and a one-line summary of its reasons."""
     windows = forecast.outlook.windows
     late = {it.machines[0] for it in forecast.problems("battery", "cut", "nas")}
     late |= {name for it in windows for name, loss in it.hard_cut.items() if not loss.expected}
@@ -45,7 +45,7 @@ def headline(forecast: Forecast) -> tuple[str, str]:
 
 
 def sentences(forecast: Forecast) -> list[str]:
-    """What belongs beside the picture."""
+    """Return the explanation that accompanies the chart, in the SVG file and on the pages."""
     texts = [problem.text for problem in forecast.problems()]
     if forecast.outlook.shortest is None and not forecast.has_unread_hosts:
         texts.append(_no_history(forecast))
@@ -53,7 +53,7 @@ def sentences(forecast: Forecast) -> list[str]:
 
 
 def show(console: Console, forecast: Forecast, *, everything: bool) -> None:
-    """Print it; without ``everything``, only the numbers of each UPS and the stop times."""
+    """Print the forecast; without ``everything``, list only the main inputs."""
     for label, text, style in _lines(forecast, everything=everything):
         print_line(console, label, text, style)
 
@@ -102,7 +102,7 @@ def _is_main_input(number: Number) -> bool:
 
 
 def _problem(label: str, problem: Problem, explained: set[str]) -> Iterator[Line]:
-    """A problem, and those of its reasons and fixes that are not yet ``explained``."""
+    """Yield the lines for a problem, omitting reasons and fixes that are in ``explained``."""
     yield label, problem.text, RED
     for remedy in problem.remedies:
         for begin, text in (("because", remedy.why), ("fix:", remedy.fix)):
@@ -127,7 +127,7 @@ def _next(forecast: Forecast) -> str:
 
 
 def document(forecast: Forecast) -> Mapping[str, Any]:
-    """All of it as plain data."""
+    """Return the whole forecast as JSON-compatible data."""
     told = forecast.outlook
     plain = told.model_dump(mode="json")
     for key, items in (("windows", told.windows), ("needs", told.needs)):

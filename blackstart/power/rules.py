@@ -1,11 +1,12 @@
-"""The rules of a UPS, NUT and apcupsd, played on a virtual clock with every number given.
+"""A discrete-event simulation of a UPS, NUT and apcupsd, for a plan with no unknown values.
 
-Polling is a delay. News that lead to a shutdown reach a monitor after ``phase`` times its polling
-periods, news that call one off after the rest of them, and neither arrives if it is out of date by
-then. So phase 0 stops everything as early as the real programs can, and phase 1 as late.
+Polling is modelled as a delay. A status change that leads to a shutdown reaches a monitor after
+``phase`` times its polling interval, and one that cancels a shutdown after ``1 - phase`` times.
+Neither arrives if it is out of date by then. So phase 0 shuts everything down as early as the real
+programs can, and phase 1 as late.
 
-A server and its shares are there while their machine runs, and go when it begins to stop. A client
-unmounts at the very end of its own stop. Switches work as soon as they have power.
+A UPS server and file shares are available while their machine runs, and disappear when it begins to
+stop. A client unmounts at the very end of its shutdown. Switches work as soon as they have power.
 """
 
 from __future__ import annotations
@@ -21,26 +22,27 @@ from blackstart.model.power_history import PowerStep
 HOOK_LIMIT_S = HOOK_TIMEOUT_S
 """systemd's default timeout for shutdown hooks; an alias that users' checks import."""
 NO_ANSWER_S = 5.0
-"""A monitor waits so long for a server that has gone silent."""
+"""How long a monitor waits for a server that has stopped responding."""
 IDLE_LOGIN_S = 60.0
-"""upsd keeps the login of a client that has gone silent for so long."""
+"""How long upsd keeps the login of a client that has stopped responding."""
 APCUPSD_CONFIRMS_S = 5.0
-"""apcupsd acts when the battery has been low, or its server lost, for so long."""
+"""How long the battery must be low, or the server lost, before apcupsd acts."""
 APCUPSD_FAST_POLL_S = 1.0
-"""On battery apcupsd polls so often, whatever POLLTIME says."""
+"""apcupsd's polling interval on battery, regardless of POLLTIME."""
 APCUPSD_KILLPOWER_S = 10.0
-"""``apccontrol killpower`` sleeps so long before it gives the order."""
+"""How long ``apccontrol killpower`` sleeps before it sends the command to the UPS."""
 RECHARGE_S = 3600.0
-"""Stands for the time that a UPS with ``waits_for_charge`` takes."""
+"""The assumed recharge time of a UPS with ``waits_for_charge``."""
 ROUNDS = 3
-"""After so many reboots into the same FSD a machine is left waiting until something changes."""
+"""After this many reboots into the same forced shutdown, a machine waits until something changes.
+"""
 DECIDED = "decided"
-"""In the log only: a monitor has decided to shut down, and nothing can call that off."""
+"""A state that appears only in the log: a monitor has irrevocably decided to shut down."""
 
 
 @dataclass(frozen=True, slots=True)
 class UpsPlan:
-    """A ``Supply`` in plain numbers."""
+    """The simulation parameters of a UPS: a ``Supply`` with a concrete value for every field."""
 
     host: str
     name: str
@@ -55,7 +57,7 @@ class UpsPlan:
 
 
 class TimerPlan(NamedTuple):
-    """A ``Timer`` in plain numbers."""
+    """The simulation parameters of a timer: a ``Timer`` with concrete values."""
 
     after_s: float
     action: str
@@ -64,7 +66,10 @@ class TimerPlan(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class MonitorPlan:
-    """A ``Monitor`` in plain numbers. ``impatient``: it does not wait for DEADTIME."""
+    """The simulation parameters of a UPS monitor: a ``Monitor`` with concrete values.
+
+    An ``impatient`` monitor does not wait for DEADTIME when it loses its server.
+    """
 
     supply: str
     primary: bool
@@ -86,19 +91,19 @@ class MonitorPlan:
 
     @property
     def reboots(self) -> bool:
-        """Whether its hook reboots the machine before systemd kills the hook."""
+        """Return whether the shutdown hook reboots the machine before systemd kills the hook."""
         wait_s = self.reboots_after_s
         return self.runs_hook and wait_s is not None and wait_s < self.hook_timeout_s
 
     def first_poll_after(self, seconds: float) -> float:
-        """From one poll to the first that is more than ``seconds`` later."""
+        """Return the time from one poll to the first poll that is more than ``seconds`` later."""
         period = max(self.alert_poll_s, 1.0)
         return (seconds // period + 1) * period
 
 
 @dataclass(frozen=True, slots=True)
 class MachinePlan:
-    """A ``Machine`` in plain numbers."""
+    """The simulation parameters of a node: a ``Machine`` with concrete values."""
 
     supply: str | None
     monitor: MonitorPlan | None
@@ -110,7 +115,7 @@ class MachinePlan:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """A ``PowerSetup`` in which nothing is unknown."""
+    """The input of one simulation run: a ``PowerSetup`` with no unknown values."""
 
     supplies: Mapping[str, UpsPlan]
     machines: Mapping[str, MachinePlan]
@@ -118,7 +123,7 @@ class Plan:
 
 
 class Harm(NamedTuple):
-    """A cause, the other machine or UPS that has a part in it, and the seconds that were short."""
+    """Why a machine stayed off or lost power: cause, other party, and seconds lacking."""
 
     cause: str
     other: str = ""
@@ -126,7 +131,11 @@ class Harm(NamedTuple):
 
 
 class Run(NamedTuple):
-    """``log``: time, who, state. ``stalled``: the step, from 1, that waited in vain; or 0."""
+    """The result of one simulation run.
+
+    ``log`` has (time, machine or UPS, state). ``stalled`` is the 1-based number of the step whose
+    condition never held, or 0.
+    """
 
     log: list[tuple[float, str, str]]
     lost: dict[str, Harm]
@@ -134,11 +143,11 @@ class Run(NamedTuple):
     stalled: int
 
     def first(self, who: str, *states: str) -> float | None:
-        """When ``who`` first took one of these states."""
+        """Return the time at which ``who`` first entered one of these states."""
         return next((at for at, it, state in self.log if it == who and state in states), None)
 
     def paths(self) -> dict[str, str]:
-        """The states that each went through, without their times."""
+        """Return the sequence of states of each machine and UPS, without times."""
         paths: dict[str, str] = {}
         for _, who, state in self.log:
             if state != DECIDED:
@@ -157,7 +166,7 @@ class _Ups:
         self.low = self.dark = self.ordered = self.dropped = False
         self.forced = plan.forced
         self.dark_until = 0.0
-        # An event carries the count that it was made under, and is void once that has moved on.
+        # Each event carries this counter's value, and is ignored once the counter has changed.
         self.drain = 0
 
 
@@ -214,7 +223,8 @@ class _Site:
     def run(self) -> Run:
         for ups in self.supplies.values():
             for monitor in ups.monitors if ups.forced else ():
-                if monitor.plan.primary:  # or it would have stopped its machine long ago
+                # a running primary would have shut its machine down long ago
+                if monitor.plan.primary:
                     monitor.alive = monitor.polling = monitor.logged_in = False
                 else:
                     self.later(0.0, self.sees_forced, monitor, monitor.link)
@@ -234,7 +244,7 @@ class _Site:
         self.count += 1
         heappush(self.queue, (self.now + seconds, self.count, act, whom, token))
 
-    # The history
+    # The outage sequence
 
     def next_step(self) -> None:
         if self.done == len(self.steps):
@@ -292,7 +302,7 @@ class _Site:
     # A UPS
 
     def settle(self, ups: _Ups) -> None:
-        """Take what was used from the battery; with its outlets off a UPS uses nothing."""
+        """Deduct the battery time used so far; a UPS whose outlets are off uses none."""
         if not self.mains and not ups.dark:
             ups.left_s = max(ups.left_s - (self.now - ups.since), 0.0)
         ups.drain += 1
@@ -474,7 +484,7 @@ class _Site:
             if machine.hangs_on:
                 self.stopped(machine, machine.life)
 
-    # The way from a monitor to its server
+    # The connection from a monitor to its server
 
     def network_changes(self) -> None:
         self.network = all(self.mains if it is None else not it.dark for it in self.switches)
@@ -509,7 +519,7 @@ class _Site:
                 self.server_goes(monitor, NO_ANSWER_S if silent else 0.0)
 
     def server_goes(self, monitor: _Monitor, timeout_s: float) -> None:
-        """It was last seen on battery, so it will count as empty."""
+        """Schedule the shutdown of a monitor that lost its server while the UPS was on battery."""
         plan = monitor.plan
         seconds = self.phase * (plan.alert_poll_s + timeout_s)
         if plan.apcupsd:
@@ -725,9 +735,9 @@ class _Site:
 def run(
     plan: Plan, steps: Sequence[PowerStep], phase: float = 0.5, *, patient: bool = False
 ) -> Run:
-    """Play the steps, and then until nothing happens any more.
+    """Simulate the steps, and continue until nothing changes any more.
 
-    ``patient`` shows how long everything takes when nothing gets in its way: the outlets stay on,
+    ``patient`` measures how long each shutdown takes when nothing interferes: the outlets stay on,
     no unmount hangs, and no hook reboots.
     """
     return _Site(plan, steps, phase, patient).run()

@@ -1,4 +1,4 @@
-"""Makes a site's ``PowerSetup`` of what its owner declares and what its hosts say."""
+"""Build a site's ``PowerSetup`` from the inventory and the facts read from its hosts."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ NUT_DEFAULTS_S = {
 }
 APCUPSD_POLL_S = 60.0
 _STILL_MOUNTED = ("/", "/usr", "/run")
-"""When systemd runs its shutdown hooks."""
+"""The file systems that are still mounted when systemd runs its shutdown hooks."""
 _EARLY_HOOK = "ix-upsshutdown.service"
 """TrueNAS runs NUT's hook from this unit, while /etc is still mounted."""
 _UPS_DEVICE = re.compile(r"/dev(/?$|/(bus|usb|hidraw|tty|serial))")
@@ -50,11 +50,11 @@ def setup_of(
     policies: Mapping[str, Observed[str]],
     stops: Mapping[str, Observed[float]] = {},
 ) -> PowerSetup:
-    """The setup; it has no supplies on a site without a UPS.
+    """Build the power setup of a site; it has no supplies if the site has no UPS.
 
-    ``policies`` are the controllers' restore policies, ``stops`` the stop times that earlier drills
-    measured. Where nothing says what a UPS feeds, a host is assumed to hang on the one that it
-    monitors.
+    ``policies`` are the power restore policies from the BMCs, and ``stops`` the shutdown times from
+    earlier drills. If ``feeds`` is not declared, a host is assumed to be plugged into the UPS that
+    it monitors.
     """
     site = PowerSite.of(inventory, hosts)
     devices = inventory.power.network if inventory.power is not None else ()
@@ -71,9 +71,9 @@ def setup_of(
 
 @dataclass(frozen=True)
 class PowerSite:
-    """Every UPS, declared or only monitored, and which of them each host's monitor obeys.
+    """All UPS units of a site, declared or only monitored, and which of them each host monitors.
 
-    ``obeyed`` is by host, then by the label of the supply.
+    ``obeyed`` is keyed by host, then by the label of the UPS.
     """
 
     inventory: Inventory
@@ -83,7 +83,7 @@ class PowerSite:
 
     @classmethod
     def of(cls, inventory: Inventory, hosts: Hosts) -> PowerSite:
-        """Match what the monitors watch with the declared supplies."""
+        """Build the site by matching the monitored UPS units with the declared ones."""
         supplies = inventory.supplies
         obeyed: dict[str, dict[str, WatchedUps]] = {}
         for host, facts in hosts.items():
@@ -101,16 +101,19 @@ class PowerSite:
         return cls(inventory, hosts, supplies, obeyed)
 
     def server_of(self, label: str) -> str:
-        """The host of a supply, by its name in the inventory if it has one."""
+        """Return the host of a UPS, by its inventory name if it has one."""
         return machine_called(self.supplies[label].host, "", self.inventory, {})
 
     def declared_feed(self, name: str) -> str | None:
-        """The supply that is declared to feed a node or device."""
+        """Return the UPS that is declared to feed a node or device, if any."""
         return next((label for label, it in self.supplies.items() if name in it.feeds), None)
 
     def feed(self, node: str) -> str | None:
-        """The supply of a node. Where ``feeds`` are not declared, it is assumed: the UPS that the
-        node monitors or serves, and for a node that was not read, the first one."""
+        """Return the UPS that feeds a node, if any.
+
+        If ``feeds`` is not declared, assume the UPS that the node monitors or serves, or the first
+        UPS for a node that could not be read.
+        """
         undeclared = [label for label, it in self.supplies.items() if not it.feeds]
         own = {node, *self.inventory.guests_of(node)}
         is_read = node in self.hosts and self.hosts[node].power.known
@@ -123,7 +126,7 @@ class PowerSite:
         return next(filter(None, candidates), None)
 
     def readings(self, label: str) -> Readings:
-        """What a UPS says, to its primary if possible, and how its driver is set up."""
+        """Return the values of a UPS, preferably from its primary, and its driver options."""
         supply, primary = self.supplies[label], self.server_of(label)
         server = monitor_of(self.hosts.get(primary))
         options: Mapping[str, str] = {}
@@ -143,8 +146,11 @@ class PowerSite:
         return Readings(asked, watched.values, watched.commands, options, file, apcupsd)
 
     def cycles_on_mains(self, label: str) -> Observed[bool]:
-        """What the owner has seen. A UPS that lacks ``shutdown.return``, or is only told to switch
-        its load off, does not; any other may."""
+        """Return whether a UPS cycles its outlets on mains power, as declared in the inventory.
+
+        Without a declaration it is false for a UPS that lacks ``shutdown.return`` or is only told
+        to switch its load off, and unknown for any other.
+        """
         key = f"power.supplies.{label}.cycles_on_mains"
         declared = self.supplies[label].cycles_on_mains
         if declared is not None:
@@ -161,13 +167,16 @@ class PowerSite:
 
 
 def monitor_of(facts: HostBootFacts | None) -> UpsSoftware | None:
-    """The UPS monitor that runs on a host; ``None`` without one, or if that was not read."""
+    """Return the UPS monitor that runs on a host; ``None`` if there is none or it is unreadable."""
     power = facts.power.value if facts is not None else None
     return power.monitor if power is not None else None
 
 
 def machine_called(written: str, on: str, inventory: Inventory, hosts: Hosts) -> str:
-    """The node or guest that the host ``on`` means by a name or address; else that text."""
+    """Resolve a name or address, as used on the host ``on``, to a node or guest of the inventory.
+
+    Return ``written`` unchanged if it matches none.
+    """
     own = hosts.get(on)
     listed = (own.hosts_file.value if own is not None else None) or ()
     names = {written.lower(), *(line.address for line in listed if written in line.names)}
@@ -192,7 +201,7 @@ def _label_of(
     for label, supply in named.items():
         if machine_called(supply.host, "", inventory, {}) == server:
             return label
-    # A server that is written in a way that nothing here resolves: the name alone must do.
+    # The server name cannot be resolved, so match by the name of the UPS alone.
     declared = [label for label in named if label in inventory.supplies]
     is_machine = server in inventory.nodes or server in inventory.guests
     return declared[0] if len(declared) == 1 and not is_machine else None
@@ -318,7 +327,7 @@ def _policy(inventory: Inventory, name: str, policy: Observed[str] | None) -> Ob
 
 
 def stop_time(site: PowerSite, name: str, drilled: Seconds | None = None) -> Seconds:
-    """The longest shutdown of a node that was measured, else its budget."""
+    """Return the longest measured shutdown time of a node, or else its ``stop_budget``."""
     facts, key = site.hosts.get(name), f"nodes.{name}.stop_budget"
     if drilled is not None and not drilled.known:  # its shutdown hung
         return drilled
@@ -427,7 +436,7 @@ def _runs_hook(
 
 
 def hook_obstacle(facts: HostBootFacts, software: UpsSoftware) -> str:
-    """What keeps a hook from acting at the end of a shutdown for a power failure; may be empty."""
+    """Return why no hook would run after a shutdown for a power failure, or an empty string."""
     if facts.container.value:
         return f"the UPS monitor runs in a container ({facts.container.value})"
     if not software.flag:
@@ -440,7 +449,7 @@ def hook_obstacle(facts: HostBootFacts, software: UpsSoftware) -> str:
 
 
 def unmounted_before_hooks(facts: HostBootFacts, software: UpsSoftware) -> str:
-    """The file system with the flag or the configuration, if it is gone when hooks run."""
+    """Return the mount with the flag file or configuration, if it is unmounted before hooks run."""
     if any(it.name == _EARLY_HOOK and it.active == "active" for it in facts.units.value or ()):
         return ""
     targets = [it.target for it in facts.mounted.value or ()]
@@ -471,7 +480,7 @@ def _hook_wait_s(software: UpsSoftware, hook: ShutdownHook) -> float | None:
 
 
 def unread_monitor(host: str, facts: HostBootFacts) -> str:
-    """Names a UPS monitor of the host whose course of a shutdown is not read; empty without one."""
+    """Describe a UPS monitor on the host that blackstart cannot analyse; empty if there is none."""
     if facts.power.value is not None and (appliance := facts.power.value.appliance):
         return f"{appliance.system} shuts {host} down with its own scripts, which are not analysed"
     if containers := nut_containers(facts):
@@ -480,8 +489,11 @@ def unread_monitor(host: str, facts: HostBootFacts) -> str:
 
 
 def nut_containers(facts: HostBootFacts) -> tuple[str, ...]:
-    """Docker containers that are named after UPS software and have a USB or serial device, or all
-    of /dev, as the add-ons of Home Assistant do."""
+    """Return the Docker containers that probably run UPS software.
+
+    They are named after that software and have a USB or serial device, or all of /dev, as Home
+    Assistant's add-ons do.
+    """
     docker = facts.docker.value
     return tuple(
         it.name

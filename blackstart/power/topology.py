@@ -1,6 +1,6 @@
-"""Who hangs on which power, with every timer and time that decides a power history.
+"""The power setup of a site: which UPS feeds which machine, and all relevant timers.
 
-Each number has its source. One that was not seen, or that a UPS gives wrongly, is not ``known``.
+Each value records its source. A value that could not be read, or is implausible, is not ``known``.
 """
 
 from __future__ import annotations
@@ -16,40 +16,40 @@ Seconds = Observed[float]
 
 
 class Supply(Record):
-    """One UPS. ``host`` is the machine with its cable, driver and server."""
+    """One UPS. ``host`` is the machine that has its data cable and runs its driver and server."""
 
     host: str
     name: str
     runtime_s: Seconds
-    """From the failure of the mains until the battery is empty."""
+    """Seconds from the failure of mains power until the battery is empty."""
     low_s: Seconds
-    """From "battery low" until it is empty."""
+    """Seconds from "battery low" until the battery is empty."""
     poll_s: Seconds
-    """Between two readings of its driver."""
+    """The polling interval of the UPS driver."""
     off_delay_s: Seconds
-    """From the order to cut its outlets until it does."""
+    """Seconds from the command to cut the outlets until they go off."""
     on_delay_s: Seconds
-    """From that order until the outlets are on again, at the earliest."""
+    """The minimum number of seconds from that command until the outlets are on again."""
     cycles_on_mains: Observed[bool]
-    """Whether it still cuts and restores its outlets when the mains are back by then."""
+    """Whether the UPS still cycles its outlets if mains power has returned by then."""
     forced: bool = False
-    """Whether its server orders a shutdown at present (``FSD``)."""
+    """Whether the UPS server currently signals a forced shutdown (``FSD``)."""
     waits_for_charge: bool = False
-    """Whether it recharges before it switches its outlets on again (``battery.charge.restart``)."""
+    """Whether the UPS recharges before it switches its outlets on (``battery.charge.restart``)."""
 
 
 class Timer(Record):
-    """Something that acts after ``after_s`` seconds on battery (upssched, TIMEOUT of apcupsd)."""
+    """A timer that fires after ``after_s`` seconds on battery (upssched, or apcupsd's TIMEOUT)."""
 
     after_s: Seconds
     action: Literal["force", "stop", "unknown"]
-    """``force``: ``upsmon -c fsd``; ``stop``: a shutdown that the monitor knows nothing of."""
+    """``force`` runs ``upsmon -c fsd``; ``stop`` shuts the machine down without the monitor."""
     cancelled: bool = True
-    """Whether the return of the mains cancels it."""
+    """Whether the return of mains power cancels the timer."""
 
 
 class Monitor(Record):
-    """The program that shuts a machine down for the UPS ``supply`` (a key of ``supplies``)."""
+    """The UPS monitor that shuts a machine down. ``supply`` is a key of ``PowerSetup.supplies``."""
 
     supply: str
     primary: bool
@@ -63,45 +63,48 @@ class Monitor(Record):
     final_delay_s: Seconds
     dead_time_s: Seconds
     stays_logged_in: bool = False
-    """``SHUTDOWNEXIT no``."""
+    """Whether upsmon stays logged in during the shutdown (``SHUTDOWNEXIT no``)."""
     stops: Observed[bool]
-    """Whether its shutdown command really stops the machine."""
+    """Whether the shutdown command actually powers the machine off."""
     runs_hook: Observed[bool]
-    """Whether the flag is written and a hook acts on it at the end of a shutdown. On the host of a
-    UPS the hook orders the cut."""
+    """Whether the power-down flag is written and a shutdown hook acts on it. On the UPS's host,
+    that hook tells the UPS to cut its outlets.
+    """
     reboots_after_s: float | None = None
-    """POWEROFF_WAIT: the hook sleeps so long, then reboots the machine."""
+    """POWEROFF_WAIT: the seconds that the hook sleeps before it reboots the machine."""
     timers: tuple[Timer, ...] = ()
     hook_timeout_s: float = HOOK_TIMEOUT_S
-    """systemd powers the machine off when its hooks have run so long."""
+    """The time after which systemd kills the shutdown hooks and powers the machine off."""
     ignores_poweroff_wait: bool = False
-    """Its hook does not read that setting."""
+    """Whether the installed hook ignores POWEROFF_WAIT."""
     ignores_ups: bool = False
-    """``MINSUPPLIES 0``: only a timer makes it shut down."""
+    """Whether ``MINSUPPLIES`` is 0, so that only a timer shuts the machine down."""
 
 
 class Machine(Record):
-    """A node. ``supply`` feeds it; ``None``: the mains alone."""
+    """A node and its UPS monitor. ``supply`` is the UPS that feeds it, or ``None`` for no UPS."""
 
     supply: str | None
     monitor: Monitor | None
-    """``None``: it has none, or ``unread`` says why that is not known."""
+    """``None`` if the node has no UPS monitor, or if ``unread`` says why it is unknown."""
     unread: str = ""
     because: Cause | None = None
     """Why the host could not be read, if that is the reason for ``unread``."""
     stop_s: Seconds
-    """From its shutdown command until it is off, with its guests."""
+    """Seconds from the shutdown command until the node is off, including its guests."""
     boot_s: Seconds
-    """From its power until its monitor runs."""
+    """Seconds from power-on until the UPS monitor runs."""
     restore_policy: Observed[str]
     """``AlwaysOn``, ``LastState`` or ``AlwaysOff``."""
     mounts_from: tuple[str, ...] = ()
-    """The machines whose shares it has mounted."""
+    """The machines whose file shares this node mounts."""
 
 
 class PowerSetup(Record):
-    """A site's power. ``network``: the switches and routers between the machines, each with the
-    supply that feeds it, or ``None``."""
+    """The UPS units, machines and network devices of a site.
+
+    ``network`` maps each switch or router between the machines to its UPS, or to ``None``.
+    """
 
     supplies: Mapping[str, Supply]
     machines: Mapping[str, Machine]

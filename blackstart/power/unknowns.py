@@ -1,8 +1,8 @@
-"""What a setup leaves open, and the plans that span it.
+"""Handle unknown inputs by simulating variants of the setup that cover their possible values.
 
-A flag that is not known is played both ways, a number at its extremes. A machine's end is told only
-if it is the same in all of them. Between the extremes of a number anything may happen unless the
-machine also passes through the same states at both, so that is required, too.
+An unknown flag is simulated with each value, and an unknown number with its extremes. A machine's
+outcome counts as proven only if it is the same in all variants. Anything could happen between the
+extremes of a number, so the machine must also pass through the same states at both.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from blackstart.power.rules import (
 from blackstart.power.topology import Machine, Monitor, PowerSetup
 
 FOREVER_S = 1e7
-"""The upper extreme of a time that is not known."""
+"""The upper extreme for an unknown duration."""
 NO_READING = 65535
-"""What a 16-bit register holds when a UPS has nothing to say."""
+"""The value of a 16-bit register for which the UPS has no reading."""
 POLICIES = ("AlwaysOn", "LastState", "AlwaysOff")
 
 
 class _Kind(NamedTuple):
-    """``choices``: a usual value, then the others. ``hint``: how to supply the real one."""
+    """A type of input. ``choices`` has a typical value first; ``hint`` says how to supply it."""
 
     what: str
     choices: tuple[Any, ...]
@@ -111,7 +111,11 @@ _UNREAD = _Kind(
 
 
 class Fact(NamedTuple):
-    """One number or flag. ``value`` is ``None`` if it is not known; ``problem`` says why."""
+    """One input of the simulation. If it is unknown, ``value`` is ``None`` and ``problem`` says
+    why.
+
+    ``because`` is set if a cause hides several inputs at once, such as an unreadable host.
+    """
 
     of: str
     field: str
@@ -124,7 +128,7 @@ class Fact(NamedTuple):
 
     @property
     def missing(self) -> str:
-        """What is not known, and how to supply it."""
+        """Explain why the input is unknown and how to supply it, or give its shared cause."""
         if self.because is not None:
             return "; fix: ".join(filter(None, (self.because.problem, self.because.fix)))
         owner = self.of.replace("ups/", "UPS ", 1)
@@ -135,7 +139,7 @@ class Fact(NamedTuple):
 
     @property
     def is_time(self) -> bool:
-        """Whether it is a number of seconds."""
+        """Return whether the input is a duration in seconds."""
         return isinstance(self.kind.choices[0], float)
 
 
@@ -161,7 +165,7 @@ def _version(text: str) -> str:
 def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
     nut = monitor.program == "nut"
     for field, kind in _OF_MONITOR.items():
-        # apcupsd has none of these, unless its script doshutdown sleeps.
+        # apcupsd has no equivalent of these settings, unless its doshutdown script sleeps.
         if (
             nut
             or field not in _NUT_ONLY
@@ -187,7 +191,7 @@ def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
 
 
 class Variant(NamedTuple):
-    """The plan in which the facts ``changed`` do not have their usual values."""
+    """A simulation plan in which the unknown inputs ``changed`` have non-typical values."""
 
     plan: Plan
     changed: tuple[Fact, ...]
@@ -195,12 +199,15 @@ class Variant(NamedTuple):
 
     @property
     def has_times(self) -> bool:
-        """Whether a number is among them."""
+        """Return whether any of the changed inputs is a duration."""
         return any(it.is_time for it in self.changed)
 
 
 class Possible:
-    """All that a setup may be. ``usual`` is its plan with a usual value for each unknown."""
+    """The simulation plans that are consistent with a partly unknown setup.
+
+    ``usual`` is the plan with a typical value for each unknown input.
+    """
 
     def __init__(self, setup: PowerSetup) -> None:
         self.setup = setup
@@ -245,7 +252,7 @@ class Possible:
         for name, supply in self.setup.supplies.items():
             own = values[f"ups/{name}"]
             if any(it.problem for it in self.facts if it[:2] == (f"ups/{name}", "runtime_s")):
-                # The battery may be low at once, but then it lasts as long as "low" says.
+                # The battery may be low immediately, but it still lasts for the low-battery time.
                 own["runtime_s"] = max(own["runtime_s"], own["low_s"])
             own["low_s"] = min(own["low_s"], own["runtime_s"])
             supplies[name] = UpsPlan(
@@ -298,7 +305,7 @@ class Possible:
         )
 
     def central(self) -> set[str]:
-        """The supplies, and the machines on which others depend."""
+        """Return the UPS units and the machines on which other machines depend."""
         names = {f"ups/{name}" for name in self.setup.supplies}
         names |= {it.host for it in self.setup.supplies.values()}
         for name, machine in self.machines.items():
@@ -308,9 +315,9 @@ class Possible:
         return names
 
     def variants(self) -> list[Variant]:
-        """Each unknown at each of its other values, and then all of them together.
+        """Return a variant for each alternative value of each unknown input, then combined ones.
 
-        Machines on which no other depends hardly meet, so they vary side by side.
+        Machines on which no other depends barely interact, so their inputs are varied together.
         """
         central = self.central()
         unknown = [it for it in self.facts if it.problem]
@@ -341,19 +348,19 @@ class Possible:
 
 @dataclass(frozen=True)
 class Doubts:
-    """For each machine, the facts on which its end depends."""
+    """For each machine, the unknown inputs on which its outcome depends."""
 
     by_machine: dict[str, dict[Fact, None]]
 
     def add(self, name: str, variant: Variant) -> None:
-        """Note that this machine fares otherwise in this variant."""
+        """Record that the machine has a different outcome in this variant."""
         if variant.joint and name in self.by_machine:
             return
         own = [it for it in variant.changed if it.of == name and not variant.joint]
         self.by_machine.setdefault(name, {}).update(dict.fromkeys(own or variant.changed))
 
     def texts(self) -> dict[str, str]:
-        """What is missing, and how to supply it."""
+        """Return, for each machine, which inputs are missing and how to supply them."""
         return {
             name: "; ".join(dict.fromkeys(it.missing for it in facts))
             for name, facts in sorted(self.by_machine.items())
@@ -361,7 +368,7 @@ class Doubts:
 
 
 def differing(names: Iterable[str], usual: Run, variant: Variant, other: Run) -> list[str]:
-    """The machines that fare otherwise in the run of a variant."""
+    """Return the machines whose outcome in a variant's run differs from the typical run."""
     if usual.stalled != other.stalled:
         return list(names)
     paths, others = (usual.paths(), other.paths()) if variant.has_times else ({}, {})
@@ -375,7 +382,7 @@ def differing(names: Iterable[str], usual: Run, variant: Variant, other: Run) ->
 
 
 def doubts_of(names: Sequence[str], usual: Run, others: Iterable[tuple[Variant, Run]]) -> Doubts:
-    """Which of these machines are unproven, and why."""
+    """Return which of these machines have an unproven outcome, and because of which inputs."""
     doubts = Doubts({})
     for variant, other in others:
         for name in differing(names, usual, variant, other):

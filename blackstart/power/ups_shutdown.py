@@ -1,11 +1,11 @@
-"""Shut one node down with the command that its UPS monitor would run, and measure its stop time.
+"""The ``ups-shutdown`` fault: run a node's UPS shutdown command, and measure the shutdown time.
 
-The monitor is not told and no flag file is written, so the UPS and the other machines hear nothing.
-``ups_shutdown.sh`` refuses wherever that is not certain: for the plan, and again as it starts the
-command. The node's management controller switches it on again, and never cuts its power.
+The monitor is not notified and no flag file is written, so the UPS and the other machines are
+unaffected. ``ups_shutdown.sh`` refuses if that is not certain, both when planning and just before
+it runs the command. The node's BMC switches it on again, and never forces it off.
 
-A node that is off can undo nothing. It gets a wake alarm of its real-time clock, but nothing proves
-that its firmware obeys one, so the guard ``witness`` also asks for a person.
+A node that is off cannot revert anything. It gets a real-time clock wake alarm, but nothing proves
+that its firmware honours one, so the ``witness`` guard also requires a person to be present.
 """
 
 from __future__ import annotations
@@ -29,26 +29,26 @@ NAME = "ups-shutdown"
 COMMAND = f"sh -s -- {NAME}"
 SCRIPT_S = paced(60.0)
 WITHIN_S = 600.0
-"""The usual bound of a shutdown; twice the node's ``stop_budget`` where that is more."""
+"""The default shutdown timeout; twice the node's ``stop_budget`` applies if that is longer."""
 IDLE_S = paced(45.0)
-"""Seconds without a sign of a shutdown after which none will come; logind may delay one by 30."""
+"""With no sign of a shutdown for this long, none is coming; logind may delay one by 30 s."""
 LOGIN_EVERY_S = 15.0
-"""A login to a node that stops may hang, and the controller is not asked meanwhile."""
+"""The pause between logins: a login to a stopping node may hang, which delays polling the BMC."""
 SWITCH_EVERY_S = 15.0
-"""A controller may ignore the command just after its node went off."""
+"""The pause between power-on commands: a BMC may ignore one just after the node went off."""
 ALARM_LATER_S = paced(300.0)
-"""Added to the bound of the shutdown for the wake alarm: the plan is made before the baseline."""
+"""Added to the shutdown timeout for the wake alarm, because planning precedes the baseline."""
 
 _SH = ShellFile(__file__)
 
 
 def script(root: str = "") -> str:
-    """What runs on the node; ``root`` is put before the paths of its files."""
+    """Return the shell script that runs on the node; ``root`` is prefixed to its file paths."""
     return _SH("script", ROOT=shlex.quote(root))
 
 
 def _ask(site: Site, node: str, request: str) -> dict[str, str]:
-    """The script's lines by their first word. Raises ``DriverError``."""
+    """Run the script on the node; return its lines keyed by first word. Raises ``DriverError``."""
     result = site.runner.run(node, f"{COMMAND} {request}", stdin=script(), timeout_s=SCRIPT_S)
     if not result.ok:
         raise Rejected(f"{node}: {NAME} {request} exited {result.exit_code}: {result.stderr[:200]}")
@@ -57,15 +57,15 @@ def _ask(site: Site, node: str, request: str) -> dict[str, str]:
 
 @dataclass
 class _Idleness:
-    """Tells a node that will not shut down from one that has not begun yet."""
+    """Distinguishes a node that will never shut down from one that has not started to yet."""
 
     site: Site
     plan: Plan
     since: float | None = None
-    """Since when every look has found the old boot, and no sign of a shutdown."""
+    """Since when every poll has found the old boot id and no sign of a shutdown."""
 
     def look(self) -> tuple[Sighting, bool]:
-        """The node's boot, and whether it is the old one and stays. Raises ``DriverError``."""
+        """Return the node's boot state, and whether it stays up. Raises ``DriverError``."""
         since, self.since = self.since, None
         seen = look_at(self.site, self.plan.target)
         if seen.boot_id != self.plan.prior["boot_id"] or seen.state == "stopping":
@@ -79,7 +79,7 @@ class _Idleness:
 
 @dataclass
 class UpsShutdown:
-    """Shut ``target`` down as its UPS would; it must be off within ``within_s`` seconds."""
+    """A fault that shuts ``target`` down as its UPS monitor would, within ``within_s`` seconds."""
 
     target: str
     within_s: float | None = None
@@ -89,7 +89,7 @@ class UpsShutdown:
     _switched_at: float | None = field(default=None, init=False)
 
     def plan(self, site: Site) -> Plan:
-        """Raises ``Refusal``, which no waiver lifts, if more than this node could be affected."""
+        """Plan the shutdown; raise a non-waivable ``Refusal`` if it could affect others."""
         inventory, node = site.inventory, self.target
         try:
             site.power.back_on_by(node)
@@ -123,7 +123,7 @@ class UpsShutdown:
         )
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Examine the node again, set the alarm and start the command, in one login."""
+        """Check the node again, set the wake alarm and start the shutdown, all in one login."""
         self._ordered_at = site.clock.monotonic()
         try:
             answer = _ask(site, self.target, f"start {int(plan.parameters['wake_at'])}")
@@ -134,7 +134,7 @@ class UpsShutdown:
         self._ordered_at, self._has_alarm = site.clock.monotonic(), "alarm" in answer
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Wait until the controller says off. A ``Stop`` has the time, or says that it hangs."""
+        """Wait until the BMC reports the node as off, and return the shutdown time or a hang."""
         node, clock, idleness = self.target, site.clock, _Idleness(site, plan)
         command = f"the shutdown command of {plan.parameters['program']}"
         no_effect = Proof(False, f"{node} is still running after {command}")
@@ -173,7 +173,9 @@ class UpsShutdown:
         return Stop(True, f"{late}; check its console to see what it is waiting for", None)
 
     def _off(self, site: Site, stop_s: float, command: str) -> Proof:
-        """The measurement, unless the controller speaks of another machine."""
+        """Return the measured shutdown time, unless the node still answers despite the BMC's
+        report.
+        """
         site.runner.forget(self.target)
         with suppress(DriverError):
             look_at(site, self.target)
@@ -185,12 +187,12 @@ class UpsShutdown:
         return Stop(True, detail, round(stop_s, 1))
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
-        """Whether it is still off."""
+        """Check that the node is still off."""
         state = site.power.state(self.target)
         return Proof(state == "off", f"the BMC reports {self.target} as {state}")
 
     def revert(self, site: Site, plan: Plan) -> None:
-        """Switch the node on if it is off. One that still stops is left to finish."""
+        """Switch the node on if it is off. A node that is still shutting down is left to finish."""
         now, last = site.clock.monotonic(), self._switched_at
         if last is not None and now - last < SWITCH_EVERY_S:
             return
@@ -199,9 +201,9 @@ class UpsShutdown:
             self._switched_at = now
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
-        """Switch it on as soon as it is off; then its boot has ended, and our alarm is cleared.
+        """Switch the node on once it is off, wait for its boot, and clear the wake alarm.
 
-        Waits for the bound of the shutdown and the boot budget, at most.
+        Waits at most for the shutdown timeout plus the boot budget.
         """
         node, idleness = self.target, _Idleness(site, plan)
 
@@ -227,10 +229,11 @@ class UpsShutdown:
 
 
 def ups_shutdown(node: str, *, within_s: float | None = None) -> UpsShutdown:
-    """Shut a node down as its UPS would, and measure that; it must be off within so many seconds.
+    """Shut a node down as its UPS monitor would, and measure how long that takes.
 
-    By default that is ten minutes, or twice its ``stop_budget`` where that is more.
-    Raises ``ScenarioError`` unless ``within_s`` is from one minute to one hour.
+    The node must be off within ``within_s`` seconds: by default ten minutes, or twice its
+    ``stop_budget`` if that is longer. Raises ``ScenarioError`` unless ``within_s`` is between one
+    minute and one hour.
     """
     if within_s is not None and not (isinstance(within_s, int | float) and 60 <= within_s <= 3600):
         raise scenario_error(f"within_s={within_s!r}: expected a number of seconds from 60 to 3600")

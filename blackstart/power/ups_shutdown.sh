@@ -2,7 +2,7 @@
 
 #: script
 # Arguments: NAME ask | look | start WAKE_AT | clear WAKE_AT.
-# A shutdown command may hold a password, so it is judged here, and a refusal names only a program.
+# A shutdown command may contain a password, so it is checked here and refusals name only programs.
 set -f
 LC_ALL=C; PATH=$PATH:/usr/sbin:/sbin; export LC_ALL PATH
 root=@ROOT@
@@ -21,8 +21,8 @@ setting() {
         tail -n 1 | sed "s/[[:blank:]]#.*//; s/[\"']//g; s/[[:space:]]*\$//"
 }
 
-# Shell text as one simple command a line, without quotes; "> FILE" for a redirection, and "? WHAT"
-# for syntax that could hide a command.
+# Split shell text into one simple command per line, without quotes. Print "> FILE" for a
+# redirection, and "? WHAT" for syntax that could hide a command.
 simple_commands() {
     awk '
     function end_word() {
@@ -76,7 +76,7 @@ powers_off() {
     ends=yes
 }
 
-# Only what is known to act on this node alone may run. Anything else could reach the UPS.
+# Allow only commands that are known to affect this node alone. Any other could reach the UPS.
 judge_command() {
     while [ $# -gt 0 ]; do
         case $1 in
@@ -137,7 +137,7 @@ judge_script() {
     where=$2
 }
 
-# The last steps of every shutdown order the UPS to cut its outlets if they find a flag file.
+# The shutdown hooks tell the UPS to cut its outlets if they find a flag file.
 no_cut_at_the_end() {
     flag=$root$(setting POWERDOWNFLAG "$nut/upsmon.conf")
     fails=$(setting PWRFAILDIR "$apc/apcupsd.conf")
@@ -148,7 +148,7 @@ no_cut_at_the_end() {
     for file in "$nut/nut.conf" "$nut/ups.conf" "$nut/upsmon.conf" "$apc/apcupsd.conf"; do
         [ ! -e "$file" ] || readable "$file"
     done
-    # Debian's wrapper of upsmon exits with 0 then, which its hook takes for the flag.
+    # With MODE=none, Debian's upsmon wrapper exits with 0, which the hook takes for a set flag.
     if [ "$(setting MODE "$nut/nut.conf")" = none ] && grep -qs '^[[:blank:]]*\[' "$nut/ups.conf"
     then
         refuse "nut.conf has MODE=none and ups.conf names a UPS, so every shutdown may cut its" \
@@ -181,7 +181,7 @@ nobody_follows() {
 read_nut() {
     program=upsmon where="SHUTDOWNCMD of $nut/upsmon.conf"
     readable "$nut/upsmon.conf"
-    # A UPS with the power value 0 is only watched.
+    # A UPS with power value 0 is monitored, but does not feed this node.
     monitored=$(awk '$1 == "MONITOR" && $3 != "0" {
         gsub(/"/, "", $2); print (tolower($0) ~ /[ \t"](primary|master)"?[ \t\r]*(#.*)?$/) "/" $2 }' \
         "$nut/upsmon.conf")
@@ -233,7 +233,7 @@ read_apcupsd() {
     order=$(sed -n '/^[[:blank:]]*doshutdown)[[:blank:]]*$/,/;;/p' "$where" | sed "
         1d; s/;;.*//; s/\${\{0,1\}WALL}\{0,1\}/wall/g; s|\${\{0,1\}SHUTDOWN}\{0,1\}|$shutdown|g")
     [ -n "$order" ] || refuse "$where has no doshutdown section that can be parsed"
-    # An owner's script of this name runs first, and with the status 99 in its place.
+    # A user's doshutdown script runs first; if it exits with 99, the default action is skipped.
     if [ -x "$scriptdir/doshutdown" ]; then
         order="$scriptdir/doshutdown; [ \$? != 99 ] || exit 0$newline$order"
     fi

@@ -1,0 +1,11 @@
+"""Test backups by restoring them next to the running site, for ``blackstart rehearse``.
+
+Entry points: ``planner`` assigns guests to batches (``Turn``); ``faults.rehearse`` runs one batch.
+
+- ``collect``: find each guest's newest backup. ``model`` has the plan, and ``report`` prints it.
+- ``steps``, ``undo``: the commands that isolate, restore, start and destroy the copies.
+- ``copy_options``: the configuration options that a copy may keep.
+- ``copy_inspection``: read ``copy_facts`` from the running copies. ``invariants`` judges them.
+- ``upgrade``, ``upgrade_model``: test a pending upgrade on a copy, which ``copy_shell`` reaches.
+- ``file_restore``, ``file_steps``, ``file_invariants``: restore files with the user's own command.
+"""

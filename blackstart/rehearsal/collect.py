@@ -1,4 +1,4 @@
-"""Finds the backup that each guest would be restored from, and what a copy of it takes."""
+"""Find the backup from which each guest would be restored, and the resources its copy needs."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ def _ask_again() -> str:
 def points_to_restore(
     inventory: Inventory, proxmox: ProxmoxFacts, read: ArchiveLook, guests: Iterable[str]
 ) -> tuple[list[Point], list[Refused]]:
-    """The guests' newest backups that can be restored, in the same order, and why others have none.
+    """Return each guest's newest restorable backup, in order, and a refusal for those with none.
 
-    Each backup is opened, and what it says of its guest counts, not what the guest is like today.
+    Each backup is opened, and its stored configuration is used rather than the guest's current one.
     """
     newest: dict[str, tuple[GuestRow, Volume]] = {}
     refused: list[Refused] = []
@@ -70,7 +70,7 @@ def _newest(
 
 
 def _readers(proxmox: ProxmoxFacts, row: GuestRow, volume: Volume) -> tuple[str, ...]:
-    """The nodes whose stores have the backup, the guest's own first."""
+    """Return the nodes whose storage has the backup, with the guest's own node first."""
     nodes = {
         place.partition("/")[0]
         for place, seen in proxmox.content.items()
@@ -91,7 +91,7 @@ def _point(
         why = f"{volume.volid} could not be opened: {seen.source}: {seen.error}"
         return Refused(guest=guest, why=why, remedy=_ask_again(), known=False)
     archived = ArchivedGuest(config=seen.value.config, drives=seen.value.drives)
-    # A backup server tells the size of the disks, a file only that of itself.
+    # A backup server reports the size of the disks; a backup file only reports its own size.
     size = volume.size if ":backup/vm/" in volume.volid or ":backup/ct/" in volume.volid else None
     disk = archived.disk if archived.disk is not None else size
     if disk is None:

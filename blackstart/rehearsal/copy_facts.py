@@ -1,4 +1,4 @@
-"""What a restored copy says from inside, and what the inventory promises of its guest."""
+"""Facts read from inside a restored copy, and what the inventory expects of its guest."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ from blackstart.rehearsal.steps import NOT_STARTED
 
 DNS_PORT, DHCP_PORT = 53, 67
 NO_AGENT = "No QEMU guest agent configured"
-"""What Proxmox VE says of a guest without one (PVE::QemuServer::Agent)."""
+"""Proxmox VE's error for a guest without an agent (PVE::QemuServer::Agent)."""
 AGENT_SILENT = "QEMU guest agent is not running"
-"""What it says of an agent that does not answer, and also of ``agent: 0``."""
+"""Proxmox VE's error for an agent that does not answer, and also for ``agent: 0``."""
 BROKEN, NEVER_RAN = "the backup could not be restored", "the restored copy does not start"
-"""Begin the error of a copy that never ran; what the restore or the start said follows."""
+"""The error prefixes for a copy that never ran; the output of the restore or start follows."""
 SAYS_NOTHING = re.compile(
-    # The store of the copy is full, or takes no new volume.
+    # The copy's storage is full, or cannot create a volume.
     "no space left|(insufficient|not enough) free space|quota exceeded|(?<!running )out of space"
     "|free space in thin pool .* reached threshold|insufficient suitable allocatable extents"
     "|(lvcreate|rbd create) '[^']*' error|zfs error: cannot create|no such volume group"
     "|unable to allocate an image name|disk image '[^']*' already exists"
-    # A store or the backup server is away.
+    # A storage or the backup server is unreachable.
     "|is not online|activate storage|storage '[^']*' is (disabled|not activated|not available)"
     "|connection check for storage|mount error|stale file handle|error fetching datastores"
     "|connection (refused|timed out|reset)|no route to host|network is unreachable"
@@ -40,8 +40,9 @@ SAYS_NOTHING = re.compile(
     r"|volume '[^']*:backup/[^']*' does not exist|snapshot \S+ does not exist",
     re.I,
 )
-"""Of a failure that says nothing about the backup itself. One that is gone was there when it was
-planned: a newer one has taken its place (vzdump(1), prune-backups)."""
+"""Matches failures that are caused by the environment and not by the backup. A missing backup
+existed during planning, so a newer one has replaced it (vzdump(1), prune-backups).
+"""
 _DAMAGE = re.compile(
     "premature end|unexpected (EOF|end of file)|short vma extent|wrong magic|checksum|crc error"
     "|corrupt|decoding error|not in gzip format|unable to (load|read) chunk",
@@ -58,10 +59,10 @@ _WEB = {"http": 80, "https": 443}
 
 
 def why_broken(said: str) -> str:
-    """The error of a copy whose claim ended with these lines.
+    """Build the error for a copy from the last lines of its restore log.
 
-    The last line says which step failed. The one before mostly names a command and its exit code;
-    the cause is further up.
+    The last line says which step failed. The one before usually names only a command and its exit
+    code; the cause is further up.
     """
     *before, last = said.splitlines()
     lines = [_LONG_COMMAND.sub(r"\1 ...\2", line.strip()) for line in before if line.strip()]
@@ -72,7 +73,7 @@ def _cause(log: list[str]) -> str:
     lines = [line for line in dict.fromkeys(log) if not _WARNING.search(line)]
     outside = [line for line in lines if SAYS_NOTHING.search(line)]
     damage = [line for line in lines if _DAMAGE.search(line)]
-    # A store that goes away also cuts the stream short; a timeout may follow from the damage.
+    # A lost storage also truncates the stream, while a timeout may be a result of damage.
     if damage and all("got timeout" in line for line in outside):
         return "; ".join(damage[:2])
     if outside:
@@ -84,7 +85,7 @@ def _cause(log: list[str]) -> str:
 
 
 class Listening(Record):
-    """A socket that waits for others. ``address``: the only one of its machine that it serves."""
+    """A listening socket. ``address`` is the address that it is bound to, or ``None`` for all."""
 
     port: int
     tcp: bool = True
@@ -92,16 +93,19 @@ class Listening(Record):
 
 
 class Running(Record):
-    """``sockets``: those that another machine reaches. ``read_only``: its root should be writable,
-    and is not."""
+    """A copy's externally reachable ``sockets``, and whether its root is unexpectedly read-only."""
 
     sockets: tuple[Listening, ...]
     read_only: bool = False
 
 
 class Capture(Record):
-    """Of the frames that a host sent by its own interfaces: how many, and those of copies, which it
-    kept. ``sent``: by the copies, on their network. ``frames``: those kept that were recorded."""
+    """Frame counters that show whether anything from the copies tried to leave the host.
+
+    ``sent``: frames that the copies sent on their own network. ``left``: all outgoing frames on the
+    host's interfaces. ``kept``: those that came from copies and were dropped. ``frames`` describes
+    the dropped frames that were recorded.
+    """
 
     sent: int
     left: int
@@ -110,9 +114,12 @@ class Capture(Record):
 
 
 class Isolation(Record):
-    """The network of the copies. ``strangers``: ports of it that are no copy's. ``refused``: frames
-    that its host kept from leaving or entering; ``None`` once it lets them pass, as ``capture`` is
-    once nothing records them."""
+    """The observed isolation of the copies' network.
+
+    ``strangers`` are bridge ports that belong to no copy. ``refused`` counts the frames that the
+    host blocked, and is ``None`` if its rules are gone. ``capture`` is ``None`` if nothing records
+    frames.
+    """
 
     strangers: tuple[str, ...]
     refused: int | None
@@ -120,19 +127,20 @@ class Isolation(Record):
 
     @property
     def holds(self) -> bool:
-        """Whether nothing can get out."""
+        """Return whether the network is still fully isolated."""
         if self.refused is None or self.capture is None:
             return False
         return not (self.strangers or self.capture.kept)
 
 
 class CopyFacts(Record):
-    """A copy, asked through its guest agent.
+    """What was read from a restored copy through its guest agent.
 
-    ``interfaces`` maps each MAC to its addresses, ``sentinels`` has the digest (SHA-256) of the one
-    of each Compose project, or ``ABSENT``. ``well_at``: when it was first as promised, on the
-    drill's clock; ``stayed``: it was so again after ``hold``. ``console``: what the serial console
-    showed last of one that has no agent.
+    ``interfaces`` maps each MAC to its addresses. ``sentinels`` has the SHA-256 of each Compose
+    project's sentinel file, or ``ABSENT``. ``well_at`` is when the copy was first healthy, on the
+    drill's clock, and ``stayed`` whether it was still healthy after the hold time. ``console`` is
+    the last serial output of a copy without an agent. ``never_ran`` means that its restore or start
+    failed.
     """
 
     interfaces: Observed[dict[str, tuple[str, ...]]]
@@ -145,27 +153,29 @@ class CopyFacts(Record):
 
     @property
     def has_no_agent(self) -> bool:
-        """Whether it has no agent, so that only its console can say something."""
+        """Return whether the copy has no guest agent, so that only its console can be read."""
         return NO_AGENT in (self.interfaces.error or "")
 
     @property
     def has_ended_its_boot(self) -> bool:
-        """Whether its console waits for a person, at a login or where the boot has stopped."""
+        """Return whether the console shows a login prompt, or a boot that is stuck."""
         return waits_for_login(self.console) or bool(stopped_at(self.console))
 
 
 class Promise(Record):
-    """Where something declared on a guest is reached. ``tcp``: not by UDP instead."""
+    """The address and port of a declared service. Unless ``tcp`` is set, UDP is accepted too."""
 
     address: str
     port: int
     tcp: bool = True
 
     def is_kept(self, sockets: Iterable[Listening], own: Iterable[str]) -> bool:
-        """Whether one of these sockets serves it; ``own`` are all addresses of their machine.
+        """Return whether one of these sockets serves the endpoint; ``own`` has the guest's
+        addresses.
 
-        A network inside the guest has servers of its own (dnsmasq of libvirt and LXD), which no
-        other machine reaches. An address that the guest does not have is translated on the way.
+        Networks inside the guest have their own servers (dnsmasq of libvirt and LXD), which no
+        other machine reaches. An address that the guest does not have is assumed to be translated
+        (NAT).
         """
         there = canonical(self.address)
         anywhere = there not in own
@@ -178,7 +188,7 @@ class Promise(Record):
 
 
 def promises(inventory: Inventory, guest: str) -> Mapping[str, Promise]:
-    """Each service, name server and DHCP server that the inventory declares on a guest."""
+    """Return the endpoint of each service, DNS server and DHCP server declared on a guest."""
     found: dict[str, Promise] = {}
     for name, service in inventory.services.items():
         if service.guest != guest:
@@ -201,7 +211,7 @@ def promises(inventory: Inventory, guest: str) -> Mapping[str, Promise]:
 
 
 def promised_ports(inventory: Inventory, guest: str) -> Mapping[str, int]:
-    """The port of each of them."""
+    """Return the port of each service, DNS server and DHCP server declared on a guest."""
     return {name: promise.port for name, promise in promises(inventory, guest).items()}
 
 
@@ -211,7 +221,7 @@ def _of_url(text: str) -> Promise:
 
 
 def lacking(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ...]:
-    """What is promised of a guest and is not so in its copy, in words; only from what was read."""
+    """Describe each way in which a copy differs from its declaration, using only known facts."""
     declared = inventory.guests[guest]
     found = []
     if facts.interfaces.value is not None:
@@ -232,9 +242,10 @@ def lacking(inventory: Inventory, guest: str, facts: CopyFacts) -> tuple[str, ..
 
 
 def out_of_reach(inventory: Inventory, turn: Turn, copy: Copy, facts: CopyFacts) -> str | None:
-    """Why what a copy lacks says nothing of its backup: only other copies are on its network.
+    """Return how the isolation could explain a copy's problems, or ``None`` if it cannot.
 
-    So no router gives it an address, either. ``None`` where it has all that it needs.
+    Only other copies are on its network, so a guest that it needs, or its DHCP server, may be
+    missing.
     """
     if copy.without:
         return f"the guest needs {', '.join(copy.without)}, which was not restored with it"

@@ -1,4 +1,4 @@
-"""Asks restored copies from inside, through the guest agent: no network leads to them (qm(1))."""
+"""Inspect restored copies through the guest agent (qm(1)), because no network reaches them."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from blackstart.rehearsal.steps import network_of_copies, why_not_there
 from blackstart.rehearsal.undo import has_mark
 from blackstart.upgrades.read_state import bound_to
 
-# --- Asks the serial console of a copy that has no guest agent (qm.conf(5), ``serial0: socket``).
+# --- The serial console, for a copy without a guest agent (qm.conf(5), ``serial0: socket``).
 
 LISTENED_S = 3
 _ASK = """\
@@ -45,50 +45,51 @@ print while sysread $at, $_, 4096"""
 
 
 def console(vmid: int) -> str:
-    """The command for what it answers to the Enter key, as a person sees it (perl(1))."""
+    """Return a command that presses Enter on a VM's serial console and prints the response."""
     place = f"/var/run/qemu-server/{vmid}.serial0"
     return f"perl -MIO::Socket::UNIX -e '{_ASK}' {place} {LISTENED_S}"
 
 
-# --- Asks restored copies from inside, through the guest agent: no network leads to them (qm(1)).
+# --- The guest agent.
 
 ANSWER_S = 10
 LOOK_S = paced(30.0)
 ALONE_S = paced(60.0)
-"""For a copy that has booted, and whose guest needs another that is not there."""
+"""How long to wait for a booted copy whose guest needs another guest that was not restored."""
 _OPEN = re.compile(r"\s*\d+: ([0-9A-F]{8,32}):([0-9A-F]{4}) [0-9A-F]+:[0-9A-F]{4} (0A|07) ")
-"""A line of /proc/net whose socket waits for others: TCP listens, UDP has no peer (proc_net(5))."""
+"""Matches a /proc/net line of a listening TCP or unconnected UDP socket (proc_net(5))."""
 _ROOT = re.compile(r"\d+ \d+ \d+:\d+ \S+ / (\S+) .*- (\S+) \S+ (\S+)")
-"""The root file system in /proc/self/mountinfo: its options here, its type, its own options."""
+"""Matches the root in /proc/self/mountinfo: mount options, type and superblock options."""
 _ROOT_DECLARED = re.compile(r"\s*[^#\s]\S*\s+/\s+\S+\s+(\S+)")
-"""The same in fstab(5): the options that it should have."""
+"""Matches the root in fstab(5), and captures the options that it should have."""
 _WRITTEN = frozenset({"btrfs", "ext2", "ext3", "ext4", "f2fs", "xfs", "zfs"})
 _NO_FILE = re.compile(r"^sha256sum: .*No such file", re.MULTILINE)
-"""Of the file, and not of the program."""
+"""Matches sha256sum's error for a missing file, but not the shell's for a missing sha256sum."""
 _REFUSED = re.compile(r"policy drop;\s+counter packets (\d+)")
 HOOKS = 2
-"""Of the bridge: frames to its host, and from it."""
+"""The number of nftables hooks on the bridge: one for frames to the host, one for frames from it.
+"""
 _COUNTED = re.compile(r"counter (\w+) \{\s+packets (\d+)")
 _FRAME = re.compile(r'"(\S+)" \. ([0-9a-f:]{17}) \. ([0-9a-f:]{17}) \. (\w+)')
-"""The interface, the sender, the receiver and the protocol."""
+"""Matches a recorded frame: interface, source MAC, destination MAC and protocol."""
 T = TypeVar("T")
 
 
 def interfaces(vmid: int, kind: str = "qemu") -> str:
-    """The command for the interfaces of a running guest."""
+    """Return the command that lists the network interfaces of a running guest."""
     if kind == "lxc":
         return _inside(vmid, kind, "ip -j address")
     return f"qm guest cmd {vmid} network-get-interfaces"
 
 
 def sockets(vmid: int, kind: str = "qemu") -> str:
-    """The command for its sockets and its root; it needs no tool in the guest but cat(1)."""
+    """Return the command that prints a guest's sockets and mounts; the guest needs only cat(1)."""
     files = " ".join(f"/proc/net/{name}" for name in ("tcp", "tcp6", "udp", "udp6"))
     return _inside(vmid, kind, f"cat {files} /proc/self/mountinfo /etc/fstab")
 
 
 def digest(vmid: int, file: str, kind: str = "qemu") -> str:
-    """The command for the SHA-256 of a file in it."""
+    """Return the command that prints the SHA-256 of a file in a guest."""
     return _inside(vmid, kind, f"sha256sum {shlex.quote(file)}")
 
 
@@ -99,7 +100,7 @@ def _inside(vmid: int, kind: str, line: str) -> str:
 
 
 def linked(answer: Any) -> dict[str, tuple[str, ...]]:
-    """Addresses by MAC from ``ip -j address`` (ip-address(8))."""
+    """Parse the output of ``ip -j address`` into addresses by MAC."""
     return addresses_by_mac(
         {
             "name": link["ifname"],
@@ -114,7 +115,7 @@ def linked(answer: Any) -> dict[str, tuple[str, ...]]:
 
 
 def digested(answer: Any) -> str:
-    """The answer to ``digest``, ``ABSENT`` without such a file. Raises ``Rejected``."""
+    """Parse the output of sha256sum; return ``ABSENT`` for a missing file. Raises ``Rejected``."""
     if answer.get("exitcode") == 0:
         return str(answer["out-data"]).partition("  ")[0]
     said = str(answer.get("err-data") or f"exit {answer.get('exitcode')}").strip()
@@ -124,7 +125,7 @@ def digested(answer: Any) -> str:
 
 
 def running(answer: Any) -> Running:
-    """From the answer to ``sockets``. Raises ``Rejected`` when there is no table in it."""
+    """Parse a guest's sockets and mounts. Raises ``Rejected`` if there is no socket table."""
     text = str(answer.get("out-data", ""))
     if "local_address" not in text:
         said = answer.get("err-data") or f"exit {answer.get('exitcode')}"
@@ -138,15 +139,17 @@ def running(answer: Any) -> Running:
         sockets=tuple(
             Listening(port=port, tcp=tcp, address=None if at.is_unspecified else str(at))
             for at, port, tcp in found
-            if not at.is_loopback  # no other machine reaches it
+            if not at.is_loopback  # unreachable from other machines
         ),
         read_only=_lost_its_root(text.splitlines()),
     )
 
 
 def isolation(text: str, copies: Iterable[int]) -> Isolation:
-    """From the answer to ``network_of_copies``. A port has the id of its guest in its name
-    (``tap9000i0``, ``veth9000i0``)."""
+    """Parse the ports and nftables counters of the copies' bridge.
+
+    A port's name contains the id of its guest (``tap9000i0``, ``veth9000i0``).
+    """
     ports, _, rules = text.partition("table ")
     own = {str(vmid) for vmid in copies}
     refused = [int(number) for number in _REFUSED.findall(rules)]
@@ -161,7 +164,7 @@ def isolation(text: str, copies: Iterable[int]) -> Isolation:
 
 
 def _lost_its_root(lines: list[str]) -> bool:
-    """Whether the root should be writable and is not; some systems have a read-only one."""
+    """Return whether the root is read-only although fstab declares it as writable."""
     roots = [match for match in map(_ROOT.fullmatch, lines) if match is not None]
     declared = [match for match in map(_ROOT_DECLARED.match, lines) if match is not None]
     if not roots or not declared or "ro" in declared[-1][1].split(","):
@@ -173,11 +176,11 @@ def _lost_its_root(lines: list[str]) -> bool:
 
 @dataclass
 class CopiesAsked:
-    """Asks the copies of a rehearsal until each is as promised and stays so, or never ran.
+    """Polls the copies of a rehearsal until each is healthy for the hold time, or never ran.
 
-    ``facts`` has the last answers, by guest, and ``network`` what was seen of their network, by
-    host: the first look at which something could get out ends the wait, and is kept. ``guarded``:
-    each question first looks for the copy's mark.
+    ``facts`` has the latest results by guest. ``network`` has the observed isolation by host; the
+    first sign of a leak ends the wait and is kept. With ``guarded``, each command first checks the
+    copy's mark.
     """
 
     site: Site
@@ -188,7 +191,7 @@ class CopiesAsked:
     _up_at: dict[str, float] = field(default_factory=dict)
 
     def settled(self) -> bool:
-        """Ask every copy that may still change; whether none is left, or none may go on."""
+        """Poll the copies; return whether all are finished or the isolation has failed."""
         return not self.is_cut_off() or self.ask_all()
 
     def waiting_for(self) -> str:
@@ -207,7 +210,7 @@ class CopiesAsked:
         return f"to be ready ({'; '.join(problems)})" if problems else "to stay up"
 
     def ask_all(self) -> bool:
-        """Ask every copy that may still change; whether none is left."""
+        """Poll the unfinished copies, and return whether all are finished."""
         copies = self.rehearsal.turn.copies
         for copy in copies:
             if not self.is_over(copy):
@@ -215,16 +218,16 @@ class CopiesAsked:
         return all(map(self.is_over, copies))
 
     def was_well(self, guest: str) -> bool:
-        """Whether its copy has been as promised."""
+        """Return whether the guest's copy has been healthy at some point."""
         return guest in self.facts and self.facts[guest].well_at is not None
 
     def is_holding(self) -> bool:
-        """Whether a copy is as promised, and has yet to be asked again."""
+        """Return whether any copy is healthy but still in its hold time."""
         once = (name for name, it in self.facts.items() if self.was_well(name) and not it.stayed)
         return any(map(self._is_settled, once))
 
     def is_over(self, copy: Copy) -> bool:
-        """Whether it never ran, was well and has stayed so, or waits for what is not there."""
+        """Return whether a copy never ran, has stayed healthy, or lacks a dependency."""
         guest = copy.point.guest
         if self._is_settled(guest):
             return self.facts[guest].stayed or self.facts[guest].well_at is None
@@ -234,7 +237,7 @@ class CopiesAsked:
         return out_of_reach(self.site.inventory, turn, copy, facts) is not None
 
     def _look(self, copy: Copy) -> None:
-        """Ask a copy; one that is well is asked once more, after ``hold``."""
+        """Poll one copy; a healthy one is polled once more, after the hold time."""
         guest, now = copy.point.guest, self.site.clock.monotonic()
         well_at = self.facts[guest].well_at if guest in self.facts else None
         again = well_at is not None and self._is_settled(guest)
@@ -250,7 +253,9 @@ class CopiesAsked:
         self.facts[guest] = found.model_copy(update=update)
 
     def is_cut_off(self) -> bool:
-        """Whether nothing is known to get out."""
+        """Check the copies' network, and return false only if the isolation is known to have
+        failed.
+        """
         host, line = self.rehearsal.target, network_of_copies(self.rehearsal.bridge)
         source = f"ssh {host}: {line}"
         try:
@@ -276,7 +281,7 @@ class CopiesAsked:
         return known and not lacking(self.site.inventory, guest, facts)
 
     def ask(self, copy: Copy) -> CopyFacts:
-        """What a copy says now."""
+        """Read the current facts of a copy."""
         kind = copy.point.kind
         found: Observed[dict[str, tuple[str, ...]]] = self._observe(
             copy, interfaces(copy.vmid, kind), linked if kind == "lxc" else addresses_by_mac
@@ -294,7 +299,7 @@ class CopiesAsked:
                 if project.guest == copy.point.guest
             }
             return CopyFacts(interfaces=found, running=inside, sentinels=sentinels)
-        # The agent is not there yet, or the copy itself is not.
+        # Either the agent is not running yet, or the restore or the start failed.
         why = self._run(why_not_there(self.rehearsal.mark_of(copy)))
         if why is not None and why.ok:
             found = lost(found.source, why_broken(why.stdout))

@@ -1,8 +1,8 @@
-"""The closed list of what a copy of a guest may have in its configuration.
+"""The allowlist of configuration options that a restored copy may have.
 
-An option of qm.conf(5) or pct.conf(5) is kept, changed by the restore, or taken out. An option or a
-sub-option that is not listed is taken out. The plan and the check before a copy's start use the
-same expressions, so these are valid for both ``re`` and ``grep -E``.
+Each option of qm.conf(5) or pct.conf(5) is kept, overridden by the restore, or removed. Any option
+or sub-option that is not listed is removed. The plan and the check before a copy starts use the
+same patterns, so these must be valid for both ``re`` and ``grep -E``.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ from blackstart.rehearsal.undo import CopyTool
 
 
 def _one_of(names: str) -> str:
-    """An expression for these blank-separated names; ``[n]`` stands for a number."""
+    """Return a pattern that matches any of these space-separated names; ``[n]`` is a number."""
     return f"({'|'.join(names.split())})".replace(".", "[.]").replace("[n]", "[0-9]+")
 
 
 @dataclass(frozen=True)
 class Allowed:
-    """Options that a copy may have, if their value matches ``value``.
+    """Options that a copy may have, if their value matches the pattern ``value``.
 
-    With ``parts`` the value is a list: ``value`` is for its unnamed item, and ``parts`` are the
-    sub-options that may stay, each a name or ``name=expression``.
+    If ``parts`` is set, the value is a list: ``value`` matches its unnamed item, and ``parts`` are
+    the allowed sub-options, each a name or ``name=pattern``.
     """
 
     names: str
@@ -33,14 +33,14 @@ class Allowed:
 
     @property
     def item(self) -> str:
-        """An expression for one item of the list."""
+        """Return the pattern for one item of the option's list."""
         free = " ".join(part for part in self.parts.split() if "=" not in part)
         limited = [part for part in self.parts.split() if "=" in part]
         return f"({'|'.join([self.value, f'{_one_of(free)}=[^,]*', *limited])})"
 
     @property
     def line(self) -> str:
-        """An expression for a whole line of the configuration."""
+        """Return the pattern for a whole configuration line."""
         value = f"({self.item}(,|$))*" if self.parts else f"({self.value})"
         return f"{_one_of(self.names)}: {value}"
 
@@ -51,7 +51,8 @@ _RANDOM = "/dev/u?random"
 _DRIVES = "ide[n] sata[n] scsi[n] virtio[n] efidisk[n] tpmstate[n]"
 _MOUNTS = "rootfs mp[n]"
 DISKS: Mapping[CopyTool, str] = {"qm": _one_of(_DRIVES), "pct": _one_of(_MOUNTS)}
-"""Keys of disks. Each must be the copy's own, unless it is a ``READ_ONLY_MEDIUM``."""
+"""Patterns for disk keys. Each disk must belong to the copy, unless it is a ``READ_ONLY_MEDIUM``.
+"""
 READ_ONLY_MEDIUM = "(file=|volume=)?(none|[^,:]+:iso/[^,]+),(.*,)?media=cdrom(,.*)?"
 """The value of a CD drive that is empty or holds an ISO image."""
 
@@ -64,10 +65,10 @@ CARDS: Mapping[CopyTool, Allowed] = {
     "pct": Allowed("net[n]", "bridge gw gw6 host-managed hwaddr ip ip6 link_down mtu name type"),
 }
 _BOTH = (
-    # Changed by the restore.
+    # Overridden by the restore.
     Allowed("description", value=_TEXT),
     Allowed("onboot protection", value="0"),
-    # A start does not open unused disks, and only a copy's own are destroyed with it.
+    # Starting a guest does not open unused disks, and only a copy's own are destroyed with it.
     Allowed("unused[n]", "file volume"),
     Allowed("arch cores cpulimit cpuunits ostype"),
     Allowed("nameserver searchdomain tags", value=_TEXT),
@@ -134,16 +135,16 @@ SET_BY_RESTORE = re.compile(_one_of("net[n] onboot protection lock parent"))
 MAY_BE_NEEDED = re.compile(
     r"(hostpci|usb|virtiofs|serial|parallel|dev)[0-9]+|args|hookscript|ivshmem|(lxc|features)\..+"
 )
-"""What is taken out, and may keep a service from starting although its backup is good."""
+"""Matches removed options whose absence may stop a service even though the backup is good."""
 
 
 def allowed_lines(tool: CopyTool) -> str:
-    """An expression for every line that the configuration of a copy may have."""
+    """Return a pattern that matches every line that a copy's configuration may contain."""
     return "|".join(["(#.*)?", *(option.line for option in ALLOWED[tool])])
 
 
 def taken_out(tool: CopyTool, key: str, value: str) -> tuple[str, ...]:
-    """What a copy loses of an entry: nothing, the ``key``, or sub-options as ``key.name``."""
+    """Return what to remove from an option: nothing, ``key``, or sub-options as ``key.name``."""
     option = next((it for it in ALLOWED[tool] if re.fullmatch(_one_of(it.names), key)), None)
     if option is None:
         return (key,)
@@ -155,6 +156,6 @@ def taken_out(tool: CopyTool, key: str, value: str) -> tuple[str, ...]:
             continue
         named = re.match("([A-Za-z0-9_-]+)=", item)
         if named is None or f" {named[0]}" in option.parts:
-            return (key,)  # the value itself is not allowed, so the rest means nothing
+            return (key,)  # the value itself is not allowed, so remove the whole option
         names.append(f"{key}.{named[1]}")
     return tuple(names)

@@ -1,6 +1,7 @@
-"""Runs scripts inside a copy, hands files in, and reboots it. Nothing is stored on its host.
+"""Run scripts in a restored copy, transfer files to it, and reboot it.
 
-Every command first looks for the copy's mark: its id may be another guest's by now.
+Nothing is stored on the copy's host. Every command first checks the copy's mark, because its id may
+belong to another guest by now.
 """
 
 from __future__ import annotations
@@ -24,18 +25,18 @@ from blackstart.upgrades.guest_shell import Inside
 ANSWER_S = paced_seconds(100)
 NOT_OURS = 97
 PIECE_BYTES = {"qm": MIB, "pct": 8 * MIB}
-"""``qm guest exec`` refuses more on standard input (qm(1), ``--pass-stdin``)."""
+"""The size limit of one transfer; ``qm guest exec --pass-stdin`` refuses more."""
 MOST_FILES = 100
-"""In one piece: their names are on its command line."""
+"""The maximum number of files in one transfer, because their names go on the command line."""
 NOT_SHUT_DOWN = "blackstart: not shut down"
 
 
 class NotOurs(Rejected):
-    """The guest with the copy's id does not have its mark."""
+    """The guest that has the copy's id does not carry the copy's mark."""
 
 
 class Parcel:
-    """Files for a copy, one after the other in a temporary file that has no name."""
+    """Files to transfer to a copy, concatenated in an unnamed temporary file."""
 
     def __init__(self) -> None:
         self._file = tempfile.TemporaryFile()  # noqa: SIM115 - until ``close``
@@ -44,11 +45,11 @@ class Parcel:
 
     @property
     def size(self) -> int:
-        """Bytes of all files."""
+        """Return the total size of the files in bytes."""
         return sum(self._sizes.values())
 
     def add(self, name: str, content: IO[bytes]) -> None:
-        """Append a file, from its beginning. Raises ``OSError``."""
+        """Append the whole content of a file. Raises ``OSError``."""
         digest = hashlib.sha256()
         content.seek(0)
         while block := content.read(MIB):
@@ -58,7 +59,7 @@ class Parcel:
         self._sums.append(f"{digest.hexdigest()}  {name}\n")
 
     def seal(self, job: str) -> None:
-        """Append the script that uses the files, and their digests."""
+        """Append the script that uses the files, and the list of their digests."""
         self._append("job.sh", job.encode())
         self._append("sums", "".join(self._sums).encode())
 
@@ -67,7 +68,7 @@ class Parcel:
         self._sizes[name] = self._sizes.get(name, 0) + len(data)
 
     def pieces(self, most_bytes: int) -> Iterator[tuple[list[str], bytes]]:
-        """All bytes in order, each piece with name, offset and length of the files in it."""
+        """Yield the data in chunks, each with the name, offset and length of the files in it."""
         self._file.seek(0)
         places: list[str] = []
         filled = 0
@@ -84,14 +85,14 @@ class Parcel:
             yield places, self._file.read(filled)
 
     def close(self) -> None:
-        """Give its room back."""
-        with suppress(OSError):  # what did not fit on the disk is of no use either
+        """Close the temporary file, which frees its disk space."""
+        with suppress(OSError):  # a failed flush does not matter, as the data is discarded
             self._file.close()
 
 
 @dataclass(frozen=True)
 class _Guarded:
-    """A ``CommandRunner`` whose commands run only while ``proof`` holds on the host."""
+    """A ``CommandRunner`` that runs each command only if the shell test ``proof`` succeeds."""
 
     inner: CommandRunner
     proof: str
@@ -114,7 +115,7 @@ class _Guarded:
 
 @dataclass(frozen=True)
 class InsideCopy:
-    """One copy, reached through the tools of its host."""
+    """Access to one restored copy, through ``qm`` or ``pct`` on its host."""
 
     runner: CommandRunner
     host: str
@@ -124,18 +125,19 @@ class InsideCopy:
     def run(
         self, script: str, *arguments: str, data: bytes | None = None, timeout_s: float = ANSWER_S
     ) -> CommandResult:
-        """Run a script as the copy's root, with ``data`` on its standard input.
+        """Run a script as root in the copy, with ``data`` on its standard input.
 
-        Raises ``NotOurs``, and another ``DriverError`` when the script could not be run.
+        Raises ``NotOurs``, or another ``DriverError`` if the script could not be run.
         """
         inside = Inside(self._guarded, self.host, self.copy.vmid, self.copy.point.kind)
         command = f"{shlex.join(['set', '--', *arguments])}\n{script}"
         return inside.run(f"copy {self.copy.vmid}", command, timeout_s=timeout_s, data=data)
 
     def reboot(self, within_s: int) -> None:
-        """Begin to shut it down and start it; its claim says what went wrong.
+        """Start shutting the copy down and starting it again; errors go to its claim file.
 
-        The unit has the name of the restore, which the undo stops first. Raises ``DriverError``.
+        The unit has the same name as the restore's, which the undo stops first. Raises
+        ``DriverError``.
         """
         log, tool, vmid = claim(self.mark), self.copy.tool, self.copy.vmid
         steps = (
@@ -151,7 +153,7 @@ class InsideCopy:
             raise Rejected(result.stderr.strip() or f"exit {result.exit_code}")
 
     def rebooted(self) -> list[str] | None:
-        """What the tools said of the reboot; ``None`` while it lasts. Raises ``DriverError``."""
+        """Return the reboot's output, or ``None`` until it ends. Raises ``DriverError``."""
         line = f"! systemctl is-active --quiet {self._unit} && tail -n 20 {claim(self.mark)}"
         result = self._on_host(line)
         return result.stdout.splitlines() if result.ok else None

@@ -1,8 +1,8 @@
-"""Restore guests beside the running site, start them, and destroy them.
+"""The ``rehearsal`` fault: restore guests next to the running site, start them, and destroy them.
 
-The copies of one turn of a plan are restored on one host, on a network without a way out, and
-started in the order of the plan. Each start is refused unless the copy is whole and has nothing of
-the running site. The undo destroys only what has our mark.
+The copies of one batch are restored on one host, on an isolated network, and started in the planned
+order. A start is refused unless the copy is complete and shares nothing with the running site. The
+undo destroys only guests that carry the rehearsal's mark.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ from blackstart.rehearsal.steps import (
 
 RESTORE_POLL_S = 2.0
 START_S = round(CHANGE_TIMEOUT_S) - 10
-"""For the start of one copy: a start that hangs must not end the others' turn."""
+"""The timeout for starting one copy, so that a hanging start does not abort the whole batch."""
 
 
 @dataclass(frozen=True)
 class Rehearsal(HostFault):
-    """Restore the copies of a turn on their host; ``run`` is part of their mark and network."""
+    """A fault that restores one batch of copies; ``run`` makes their marks and bridge unique."""
 
     target: str
     turn: Turn
@@ -44,15 +44,15 @@ class Rehearsal(HostFault):
 
     @property
     def bridge(self) -> str:
-        """The network of its copies."""
+        """Return the name of the bridge that the copies are attached to."""
         return f"bsr{self.run}"
 
     def mark_of(self, copy: Copy) -> str:
-        """What its configuration says from its restore on."""
+        """Return the marker that identifies a copy in its configuration."""
         return f"blackstart-copy-{self.run}-{copy.vmid}"
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """The network, every restore, then every start."""
+        """Return the steps: create the network, restore every copy, then start every copy."""
         bridge = self.bridge
         ids = tuple(copy.vmid for copy in self.turn.copies)
         restored: list[Change] = [IsolateNetwork(bridge=bridge, copies=ids, mtu=self.turn.mtu)]
@@ -83,18 +83,18 @@ class Rehearsal(HostFault):
         return (*restored, *started)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Nothing: the running site must not notice."""
+        """Return nothing, because a rehearsal must not affect the running site."""
         return ()
 
     def prior(self, site: Site) -> Mapping[str, Any]:
-        """Nothing: each copy has a mark of its own."""
+        """Return no prior state, because each copy is identified by its own mark."""
         return {}
 
     def inject(self, site: Site, plan: Plan) -> None:
-        """Restore all at once, wait for all, and start them in order; each step is guarded.
+        """Restore all copies in parallel, wait for them, and start them in order.
 
-        A backup that cannot be restored keeps no other copy from its start. Raises ``Rejected``
-        with the reason for which a copy was not started.
+        Each step is guarded. A backup that cannot be restored does not keep other copies from
+        starting. Raises ``Rejected`` with the reason if a start is refused.
         """
         steps = changes_of(plan)
         for change in steps:
@@ -105,12 +105,12 @@ class Rehearsal(HostFault):
             self.apply(site, plan, change)
 
     def _failed(self, site: Site, copy: StartCopy) -> bool:
-        """Whether its restore or its start failed, and the reason is known."""
+        """Return whether a copy's restore or start has failed with a logged reason."""
         line = why_not_there(copy.mark)
         return site.runner.run(self.target, line, timeout_s=LOOK_TIMEOUT_S).ok
 
     def _wait(self, site: Site, steps: tuple[Change, ...]) -> None:
-        """Until nothing is being restored. Raises ``TimedOut`` after 12 hours."""
+        """Wait until all restores have ended. Raises ``TimedOut`` after 12 hours."""
         waiting = [step for step in steps if isinstance(step, RestoreCopy)]
 
         def ended() -> bool | None:
@@ -126,7 +126,7 @@ class Rehearsal(HostFault):
             raise TimedOut(f"{self.target}: timed out while restoring the copy {waiting[0].vmid}")
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Copies run, or failed for a known reason; each is judged, also one that ended."""
+        """Check that copies are running or have failed for a logged reason; invariants judge each."""
         steps = changes_of(plan)
         started = [step for step in steps if isinstance(step, StartCopy)]
         off = [
@@ -145,5 +145,5 @@ class Rehearsal(HostFault):
 
 
 def rehearse(turn: Turn) -> Rehearsal:
-    """Restore and start the copies of one turn of a plan on its host."""
+    """Restore and start one batch of a rehearsal plan on its host."""
     return Rehearsal(turn.host, turn)

@@ -1,4 +1,4 @@
-"""What an owner's command restored from a backup is whole, as it is in use, and recent enough."""
+"""Judge the files restored by a user's command: complete, equal to the live ones, and recent."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from blackstart.rehearsal.file_steps import FULL, RestoredFiles
 
 @dataclass(frozen=True, slots=True)
 class FilesRestored:
-    """For one of the inventory's ``restores``; ``seen`` is by its name."""
+    """The invariant for one entry of the inventory's ``restores``; ``seen`` is by name."""
 
     restore: str
     seen: Mapping[str, RestoredFiles]
     name: str = "files-restored"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement, for this restore."""
+        """Return the judgement of this restore."""
         findings = Findings(self.name, self.restore)
         declared, found = evidence.inventory.restores[self.restore], self.seen.get(self.restore)
         if found is None:
@@ -46,7 +46,7 @@ class FilesRestored:
 
 
 def _compare(findings: Findings, declared: OwnRestore, found: RestoredFiles) -> None:
-    """With what was declared to prove it."""
+    """Check the restored files against the declared ``sentinel``, ``written`` and ``proof``."""
     if declared.sentinel is not None:
         now = findings.after(found.running, f"{declared.sentinel} on {declared.host}")
         restored = findings.after(found.sentinel, f"the restored {declared.sentinel}")
@@ -72,5 +72,5 @@ def _compare(findings: Findings, declared: OwnRestore, found: RestoredFiles) -> 
 
 
 def files_restored(restore: str, seen: Mapping[str, RestoredFiles]) -> FilesRestored:
-    """What one of the inventory's ``restores`` brought back is whole, and recent enough."""
+    """Require that an entry of the inventory's ``restores`` restored correct and recent files."""
     return FilesRestored(restore, seen)

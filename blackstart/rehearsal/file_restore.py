@@ -1,6 +1,6 @@
-"""Restore files by an owner's own command, ask what came of it, and remove them.
+"""The ``restore`` fault: restore files with the user's command, inspect them, and remove them.
 
-The running site is not touched: the command may write only into a directory of our own.
+The running site is not changed: the command may write only to a directory that blackstart creates.
 """
 
 from __future__ import annotations
@@ -22,15 +22,16 @@ from blackstart.pace import paced
 from blackstart.rehearsal.file_steps import RestoredFiles, RestoreFiles
 
 PROOF_S = paced(300.0)
-"""For an owner's proof, which may read all that was restored."""
+"""The timeout for the user's ``proof`` command, which may read everything that was restored."""
 DIGEST = 'sha256sum <"$it" | cut -c 1-64'
 LONGER_S = 60.0
-"""The harness gives up first, and says so."""
+"""Added to the command's timeout on the host, so that the harness times out first and reports it.
+"""
 
 
 @dataclass(frozen=True)
 class FileRestore(HostFault):
-    """Restore what is declared into a new directory on its host; ``run`` names it."""
+    """A fault that runs a declared restore into a new directory, whose name includes ``run``."""
 
     target: str
     declared_as: str
@@ -41,7 +42,7 @@ class FileRestore(HostFault):
 
     @property
     def step(self) -> RestoreFiles:
-        """The one change."""
+        """Return the step that runs the restore command."""
         return RestoreFiles(
             directory=f"{self.declared.into.rstrip('/')}/.blackstart-restore-{self.run}",
             line=self.declared.command,
@@ -51,7 +52,7 @@ class FileRestore(HostFault):
         )
 
     def changes(self, site: Site) -> tuple[Change, ...]:
-        """The restore. Raises ``Rejected`` when its file system is too full already."""
+        """Return the restore step. Raises ``Rejected`` if the file system is already too full."""
         into = self.declared.into
         result = site.runner.run(self.target, space(into), timeout_s=LOOK_TIMEOUT_S)
         figures = [int(word) for word in result.stdout.split() if word.isdecimal()]
@@ -66,11 +67,11 @@ class FileRestore(HostFault):
         return (self.step,)
 
     def blast_radius(self, site: Site) -> tuple[str, ...]:
-        """Nothing: the running site must not notice."""
+        """Return nothing, because a restore must not affect the running site."""
         return ()
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Its command runs, or has ended."""
+        """Check that the restore command is running or has finished."""
         seen = site.runner.run(self.target, self.step.ended(), timeout_s=LOOK_TIMEOUT_S)
         state = seen.stdout.strip()
         detail = f"{self.target}: status of the restore command: {state or 'not found'}"
@@ -80,7 +81,7 @@ class FileRestore(HostFault):
 def restore_files(inventory: Inventory, name: str) -> FileRestore:
     """Run the command of one of the inventory's ``restores``.
 
-    Raises ``ScenarioError`` for a name that it does not have.
+    Raises ``ScenarioError`` if no restore has this name.
     """
     if name not in inventory.restores:
         known = ", ".join(inventory.restores) or "none"
@@ -93,7 +94,7 @@ def restore_files(inventory: Inventory, name: str) -> FileRestore:
 
 @dataclass
 class FilesAsked:
-    """Waits for the end of a restore, and asks what lies there; ``found`` has it, by name."""
+    """Waits for a restore command to finish, and inspects the files; ``found`` has the results."""
 
     site: Site
     restore: FileRestore
@@ -101,7 +102,7 @@ class FilesAsked:
     _began: float | None = None
 
     def settled(self) -> bool:
-        """Whether the command has ended; what it restored is read then."""
+        """Return whether the command has finished; if it succeeded, inspect the restored files."""
         now = self.site.clock.monotonic()
         self._began = now if self._began is None else self._began
         ended = self._ask(self.restore.step.ended())
@@ -121,7 +122,7 @@ class FilesAsked:
         return f"the restore of {self.restore.declared_as} on {self.restore.target} to finish"
 
     def _looked(self) -> dict[str, Observed[str]]:
-        """What was declared to prove it."""
+        """Run the declared checks of the restored files."""
         longer_s = {"proof": PROOF_S}
         return {
             name: self._ask(line, LOOK_TIMEOUT_S + longer_s.get(name, 0.0))
@@ -129,7 +130,7 @@ class FilesAsked:
         }
 
     def _ask(self, line: str, timeout_s: float = LOOK_TIMEOUT_S) -> Observed[str]:
-        """What a line prints, without the space around it."""
+        """Run a command on the restore's host, and return its stripped output."""
         host = self.restore.target
         source = f"ssh {host}: {line}"
         try:
@@ -142,7 +143,7 @@ class FilesAsked:
 
 
 def questions(restore: FileRestore) -> dict[str, str]:
-    """The command for each thing that was declared to prove what it restored."""
+    """Return the shell command for each declared check of the restored files."""
     files, declared = restore.step.files, restore.declared
     found: dict[str, str] = {}
     if declared.sentinel is not None:
@@ -160,6 +161,6 @@ def questions(restore: FileRestore) -> dict[str, str]:
 
 
 def _restored(files: str, path: str, line: str) -> str:
-    """Runs a line for ``$it``, a restored file; for none where a link leads to what is in use."""
+    """Return a command that runs ``line`` on the restored file ``$it``, unless it links out."""
     at = f"it=$(readlink -f {shlex.quote(files + path)})"
     return f'{at}; case $it in "$(readlink -f {files})"/*) if [ -e "$it" ]; then {line}; fi ;; esac'

@@ -1,7 +1,7 @@
-"""The steps that restore files with an owner's own command, and remove them again.
+"""The steps that restore files with the user's command, and remove them afterwards.
 
-The command runs as a transient unit (systemd.exec(5)) for which the host is read-only except for
-the directory that it restores into, so that it cannot overwrite files that are in use.
+The command runs as a transient unit (systemd.exec(5)) that can write only to its target directory,
+so it cannot overwrite live files.
 """
 
 # Annotations are not postponed: pydantic would compile each of them again on import.
@@ -19,20 +19,20 @@ OwnDirectory = Annotated[
     str, Field(pattern=r"^/([A-Za-z0-9._-]+/)*\.blackstart-restore-[a-z0-9]{1,20}$")
 ]
 FULL = "full"
-"""What the command's end is called when it was stopped for want of room."""
+"""The status of a restore command that was stopped because the file system became too full."""
 REMOVAL_BOUND_S = 3600
 SAID_LINES = 5
 
 
 class RemoveFiles(Undo):
-    """End a restore of files and remove what it restored; the name shows that it is ours."""
+    """Stop a file restore and delete its directory, whose name shows that blackstart created it."""
 
     kind: Literal["remove-files"] = "remove-files"
     directory: OwnDirectory
 
     @property
     def unit(self) -> str:
-        """The transient unit that restores."""
+        """Return the name of the transient unit that runs the restore."""
         return f"{self.directory.rpartition('/.')[2]}.service"
 
     @property
@@ -40,7 +40,9 @@ class RemoveFiles(Undo):
         return f"{self.directory.rpartition('/.')[2]}-removal.service"
 
     def command(self) -> str:
-        """The undo; systemd removes the files, as many take longer than the caller waits."""
+        """Return the undo command; systemd runs the deletion, which may outlast the caller's
+        timeout.
+        """
         removal = (
             f"systemd-run --quiet --collect --unit={self._removing} "
             f"--property=RuntimeMaxSec={REMOVAL_BOUND_S} rm -rf --one-file-system {self.directory}"
@@ -56,18 +58,19 @@ class RemoveFiles(Undo):
         return f"systemctl stop {self.unit}; rm -rf --one-file-system {self.directory}"
 
     def proof(self) -> str:
-        """Exits with 0 when neither the directory nor its restore is there."""
+        """Return a shell test that succeeds if the directory and the restore unit are both gone."""
         return f"! [ -e {self.directory} ] && ! systemctl is-active --quiet {self.unit}"
 
     def under_way(self) -> str:
-        """Exits with 0 while the files are being removed."""
+        """Return a shell test that succeeds while the files are being deleted."""
         return f"systemctl is-active --quiet {self._removing}"
 
 
 class RestoreFiles(Change):
-    """Run an owner's line that restores into a new directory.
+    """Run the user's restore command in a new directory.
 
-    It is stopped once the file system is ``share`` per cent full, and after ``within_s`` seconds.
+    The command is stopped when the file system is ``share`` percent full, or after ``within_s``
+    seconds.
     """
 
     kind: Literal["restore-files"] = "restore-files"
@@ -83,21 +86,21 @@ class RestoreFiles(Change):
 
     @property
     def files(self) -> str:
-        """The directory ``$INTO``."""
+        """Return the directory that the command receives as ``$INTO``."""
         return f"{self.directory}/files"
 
     def cuts_network(self) -> bool:
         return changes_network(self.line)
 
     def possible(self) -> str:
-        """Exits with 0 when there is systemd, and a place that is not taken."""
+        """Return a shell test that succeeds if systemd-run exists and the directory is new."""
         place = self.directory.rpartition("/")[0] or "/"
         return f"command -v systemd-run >/dev/null && [ -d {place} ] && {self._back.proof()}"
 
     def command(self) -> str:
-        """The change; it returns once the line runs, and systemd goes on restoring.
+        """Return the command that starts the restore in the background, under systemd.
 
-        Who sees that there is no room ends the shell, and systemd all that it has begun.
+        If space runs out, a watcher kills the shell, and systemd then kills all its children.
         """
         end = "echo {} >../ending && mv ../ending ../ended"
         used = '"$(df --output=pcent . | tr -dc 0-9)"'
@@ -126,7 +129,7 @@ class RestoreFiles(Change):
         )
 
     def ended(self) -> str:
-        """Prints the exit status of the line, ``full``, ``running`` or ``lost``."""
+        """Return a command that prints the exit status, or ``full``, ``running`` or ``lost``."""
         return (
             f"cat {self.directory}/ended 2>/dev/null || {{ [ -d {self.directory} ] && "
             f"if systemctl is-active --quiet {self._back.unit}; then echo running; "
@@ -134,7 +137,7 @@ class RestoreFiles(Change):
         )
 
     def said(self) -> str:
-        """Prints the last lines of its output."""
+        """Return a command that prints the last lines of the restore's output."""
         return f"tail -n {SAID_LINES} {self.directory}/said"
 
     def undo(self) -> tuple[RemoveFiles, ...]:
@@ -142,11 +145,11 @@ class RestoreFiles(Change):
 
 
 class RestoredFiles(Record):
-    """What came of a restore, ``took_s`` after its beginning; ``said`` is its last line of output.
+    """The result of a file restore after ``took_s`` seconds; ``said`` is its last line of output.
 
-    ``sentinel`` and ``running``: the digests (SHA-256) of the restored file and of the one in use,
-    empty without one. ``age_s``: seconds since the restored ``written`` was last written, empty
-    without such a file. ``proof``: what a proof said that failed, empty for one that held.
+    ``sentinel`` and ``running`` are the SHA-256 of the restored and the live sentinel file.
+    ``age_s`` is the age of the restored ``written`` file. Each is empty if the file is missing.
+    ``proof`` is the output of a failed ``proof`` command, or empty if it succeeded.
     """
 
     ended: Observed[str]

@@ -1,5 +1,4 @@
-"""Every restored copy has booted, has its address, and serves what its guest is there for; and
-nothing of them got out."""
+"""Invariants for restored copies: they are healthy, stay isolated, and survive an upgrade."""
 
 from __future__ import annotations
 
@@ -28,20 +27,23 @@ from blackstart.rehearsal.model import Copy, Turn
 from blackstart.rehearsal.upgrade_model import JUDGEMENT, Trial, counted
 
 SILENT = "not running"
-"""Of a guest that has ended, and of an agent in its configuration that does not answer
-(PVE::QemuServer::Agent)."""
+"""Part of Proxmox VE's error for a stopped guest, and for a configured agent that does not answer
+(PVE::QemuServer::Agent).
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class CopiesWell:
-    """For every copy of a turn; ``facts`` are their last answers, by guest."""
+    """The invariant that every copy in a batch is healthy; ``facts`` has the latest results by
+    guest.
+    """
 
     turn: Turn
     facts: Mapping[str, CopyFacts]
     name: str = "copies-well"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement for each copy."""
+        """Return one judgement for each copy."""
         if not self.turn.copies:
             return nothing_to_judge(self.name, self.turn.host, "no guest was restored")
         return tuple(self._copy(evidence, copy) for copy in self.turn.copies)
@@ -87,7 +89,7 @@ class CopiesWell:
                 )
         promised = promised_ports(inventory, guest)
         findings.seen(f"expected to listen: {', '.join(promised) or 'no services declared'}")
-        # What its users notice, if there is any of that.
+        # Name the services that users would notice, if there are any.
         noticed = [name for name in promised if not name.startswith("dhcp/")] or promised
         served = f"serves {', '.join(noticed)}" if noticed else "has no declared services"
         if self.turn.lost is None or copy.needed_by:
@@ -99,13 +101,13 @@ class CopiesWell:
 
 
 def _taken_out(copy: Copy) -> str | None:
-    """Names what the guest has of its host and the copy does not, if a service may need it."""
+    """Name the host resources that were removed from a copy, if a service may need them."""
     names = [name for name in copy.point.left_out if MAY_BE_NEEDED.fullmatch(name)]
     return f"the guest may need {', '.join(names)}, which a copy cannot have" if names else None
 
 
 def _in_time(findings: Findings, evidence: Evidence, guest: str, facts: CopyFacts) -> None:
-    """The time from the beginning of its restore until it served."""
+    """Record the time from the start of the restore until the copy served, and check its budget."""
     if facts.well_at is None:
         return
     took_s, budget_s = (
@@ -119,7 +121,7 @@ def _in_time(findings: Findings, evidence: Evidence, guest: str, facts: CopyFact
 
 
 def _is_silent_anyway(evidence: Evidence, guest: str) -> bool:
-    """Whether the running guest has an agent in its configuration alone, too."""
+    """Return whether the original guest is running but its configured agent does not answer."""
     running = evidence.before.guests.get(guest)
     return (
         running is not None and running.status.value == "running" and running.booted.value is False
@@ -127,7 +129,7 @@ def _is_silent_anyway(evidence: Evidence, guest: str) -> bool:
 
 
 def _by_console(findings: Findings, console: str, promised: list[str]) -> Judgement:
-    """Of a copy without a guest agent: only its boot shows, and nothing that it serves."""
+    """Judge a copy without a guest agent by its console, which shows the boot but no services."""
     if stopped := stopped_at(console):
         findings.failed(f"the copy's boot is stuck; its console shows: {stopped}")
     elif not waits_for_login(console):
@@ -141,7 +143,7 @@ def _by_console(findings: Findings, console: str, promised: list[str]) -> Judgem
 
 
 def _compare(findings: Findings, evidence: Evidence, facts: CopyFacts) -> None:
-    """Each sentinel with that of the running guest: its content must survive."""
+    """Check that each sentinel file in the copy has the same content as in the running guest."""
     for name, seen in facts.sentinels.items():
         what, running = evidence.inventory.compose[name].sentinel, evidence.before.compose.get(name)
         was = findings.before(running.sentinel_sha256 if running else None, f"sentinel {what}")
@@ -154,14 +156,14 @@ def _compare(findings: Findings, evidence: Evidence, facts: CopyFacts) -> None:
 
 @dataclass(frozen=True, slots=True)
 class CopiesCutOff:
-    """The copies of a turn have a network of their own; ``network`` is what was seen, by host."""
+    """The invariant that a batch's copies stay isolated; ``network`` is keyed by host."""
 
     turn: Turn
     network: Mapping[str, Observed[Isolation]]
     name: str = "copies-cut-off"
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement, for the host."""
+        """Return one judgement, for the host."""
         findings = Findings(self.name, self.turn.host)
         seen = findings.after(self.network.get(self.turn.host), "the network of the copies")
         if seen is not None:
@@ -181,7 +183,7 @@ class CopiesCutOff:
         )
 
     def _capture(self, findings: Findings, capture: Capture | None) -> None:
-        """What left the host by its own interfaces; a capture that sees nothing proves nothing."""
+        """Judge the host's outgoing frames; a capture that saw no traffic proves nothing."""
         if capture is None:
             findings.unproven("outgoing frames were not recorded: the nftables table was gone")
             return
@@ -204,14 +206,14 @@ class CopiesCutOff:
 
 @dataclass(frozen=True, slots=True)
 class CopiesCameBack:
-    """For every copy of a turn that had something due; ``trials`` are by guest."""
+    """The invariant that each upgraded copy in a batch recovers; ``trials`` is keyed by guest."""
 
     turn: Turn
     trials: Mapping[str, Trial]
     name: str = JUDGEMENT
 
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
-        """One judgement for each of them."""
+        """Return one judgement for each copy that had a pending upgrade."""
         judged = tuple(
             self._copy(copy.point.guest, counted(copy.upgrade))
             for copy in self.turn.copies
@@ -234,15 +236,15 @@ class CopiesCameBack:
 
 
 def copies_upgraded(turn: Turn, trials: Mapping[str, Trial]) -> CopiesCameBack:
-    """Every copy that was upgraded is as promised after a reboot, and has lost nothing."""
+    """Require that every upgraded copy is healthy after a reboot, with nothing broken."""
     return CopiesCameBack(turn, trials)
 
 
 def copies_cut_off(turn: Turn, network: Mapping[str, Observed[Isolation]]) -> CopiesCutOff:
-    """No copy of a turn could reach anything outside, the running site included."""
+    """Require that no copy in a batch could reach any other network, including the running site."""
     return CopiesCutOff(turn, network)
 
 
 def copies_well(turn: Turn, facts: Mapping[str, CopyFacts]) -> CopiesWell:
-    """Every copy of a turn is as the inventory promises of its guest."""
+    """Require that every copy in a batch boots, has its declared address and serves its ports."""
     return CopiesWell(turn, facts)

@@ -1,4 +1,4 @@
-"""A rehearsal as data: what is restored from which backup, where, in which turns."""
+"""Records for a rehearsal plan: which backups are restored, on which host, in which batches."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _SIZE = re.compile(r"([0-9]+(?:\.[0-9]+)?)([KMGT]?)")
 _UNIT = {"": 1, "K": 1 << 10, "M": MIB, "G": 1 << 30, "T": 1 << 40}
 _CARD = re.compile(r"net[0-9]+")
 _CLOUD_INIT = re.compile(r"[^,]*[:/](vm-[0-9]+-)?cloudinit(\.[a-z0-9]+)?(,.*)?")
-"""A drive that no backup has, and that a restore creates anew."""
+"""Matches a cloud-init drive, which is not in backups and is recreated by a restore."""
 _TRUE = ("1", "on", "yes", "true")
 
 
@@ -40,7 +40,7 @@ class ArchivedGuest(ArchivedConfig):
 
     @property
     def _mounts(self) -> dict[str, dict[str, str]]:
-        """The mount points of a container that are volumes of a store."""
+        """Return a container's mount points that are storage volumes, not bind mounts."""
         mounts = {
             key: properties(text, "volume")
             for key, text in sorted(self.config.items())
@@ -50,8 +50,10 @@ class ArchivedGuest(ArchivedConfig):
 
     @property
     def volumes(self) -> tuple[str, ...]:
-        """Keys of the disks whose data the backup has (``backup=1`` of pct.conf(5) is off by
-        default)."""
+        """Return the keys of the disks whose data is in the backup.
+
+        A container's mount point is included only with ``backup=1``, which is off by default.
+        """
         saved = (
             key
             for key, mount in self._mounts.items()
@@ -61,16 +63,18 @@ class ArchivedGuest(ArchivedConfig):
 
     @property
     def disk(self) -> int | None:
-        """Bytes that a restore takes when every disk is full; ``None`` where one tells no size.
+        """Return the bytes that a restore needs if every disk is full; ``None`` if a size is
+        missing.
 
-        ``pct restore`` creates every volume at its full size, also those without a backup.
+        ``pct restore`` creates every volume at its full size, including those that are not in the
+        backup.
         """
         sizes = [_bytes(self.config.get(key, "")) for key in (*self.drives, *self._mounts)]
         return None if None in sizes else sum(size or 0 for size in sizes)
 
     @property
     def cards(self) -> dict[str, str]:
-        """Each network card without its network: of a virtual machine its model and MAC."""
+        """Return each NIC's settings without its network; for a VM, these are its model and MAC."""
         allowed = re.compile(f"(?!bridge=){CARDS[self._tool].item}")
         return {
             key: ",".join(filter(allowed.fullmatch, text.split(",")))
@@ -80,18 +84,20 @@ class ArchivedGuest(ArchivedConfig):
 
     @property
     def agent(self) -> bool:
-        """Whether a copy can be asked from inside; a container always can."""
+        """Return whether commands can be run inside a copy; always true for a container."""
         enabled = properties(self.config.get("agent", ""), "enabled").get("enabled", "")
         return self._tool == "pct" or enabled.lower() in _TRUE
 
     def memory(self, kind: str) -> int:
-        """Bytes that the guest may take."""
+        """Return the guest's maximum memory in bytes."""
         return memory_mib(kind, self.config)[1] * MIB
 
     @property
     def left_out(self) -> tuple[str, ...]:
-        """What a copy must not have: all that ``copy_options`` does not allow, and disks in no
-        backup. A sub-option is named ``key.name``."""
+        """Return the options to remove from a copy: disallowed ones, and disks not in the backup.
+
+        A sub-option is named ``key.name``.
+        """
         keys = (key for key in sorted(self.config) if not SET_BY_RESTORE.fullmatch(key))
         return tuple(name for key in keys for name in self._left_out_of(key))
 
@@ -100,7 +106,7 @@ class ArchivedGuest(ArchivedConfig):
         if re.fullmatch(DISKS[self._tool], key) and not re.fullmatch(READ_ONLY_MEDIUM, text):
             if key not in self.volumes and not _CLOUD_INIT.fullmatch(text):
                 return (key,)
-            # The restore puts a new volume in its place, also for a disk of the host.
+            # The restore replaces the disk with a new volume, even if it was a host disk.
             parts = properties(text, "volume") | {"volume": "store:new"}
             text = ",".join(f"{name}={value}" for name, value in parts.items() if name != "file")
         return taken_out(self._tool, key, text)
@@ -112,11 +118,11 @@ def _bytes(text: str) -> int | None:
 
 
 class Point(Record):
-    """A guest's newest backup that can be restored, and what a copy of the guest takes.
+    """A restore point: a guest's newest restorable backup, and the resources that a copy needs.
 
-    ``vmid`` and ``node`` are the running guest's. ``readers`` are the hosts that can read the
-    backup; ``made_at`` is in seconds since the epoch, sizes are in bytes. ``cards``, ``left_out``
-    and ``agent`` as in ``ArchivedGuest``.
+    ``vmid`` and ``node`` belong to the running guest. ``readers`` are the hosts that can read the
+    backup. ``made_at`` is a Unix time, and sizes are in bytes. For ``cards``, ``left_out`` and
+    ``agent``, see ``ArchivedGuest``.
     """
 
     guest: str
@@ -134,9 +140,9 @@ class Point(Record):
 
 
 class Room(Record):
-    """What copies may take of a host, in bytes: memory, and of each store by content type.
+    """A host's capacity for copies, in bytes: memory, and each storage by content type.
 
-    ``willing``: it has consented to rehearsals, and goes before others.
+    ``willing`` means that the host has consented to rehearsals, so it is preferred.
     """
 
     host: str
@@ -146,11 +152,12 @@ class Room(Record):
 
 
 class Copy(Record):
-    """A guest restored under the id ``vmid``; ``without``: guests that it needs, and lacks.
+    """A planned copy of a guest, restored under the id ``vmid``.
 
-    ``needed_by``: the guests for which it comes along, if it was not asked for itself.
-    ``upgrade``: what it gets once it runs; ``needs``: the earlier copies of its turn that it waits
-    for, where any is upgraded.
+    ``without`` lists the guests that it needs but that are not in its batch. ``needed_by`` lists
+    the guests for which it is included, if it was not requested itself. ``upgrade`` is installed
+    once it runs. If any copy is upgraded, ``needs`` lists the earlier copies in the batch that this
+    one waits for.
     """
 
     point: Point
@@ -163,14 +170,14 @@ class Copy(Record):
 
     @property
     def tool(self) -> CopyTool:
-        """The program of its host that controls it."""
+        """Return the program that manages the copy on its host: ``qm`` or ``pct``."""
         return "qm" if self.point.kind == "qemu" else "pct"
 
 
 class Turn(Record):
-    """Copies that run at the same time on one host, in the order of their starts.
+    """A batch: the copies that run at the same time on one host, in start order.
 
-    ``lost``: the host that is taken for gone, whose guests they replace.
+    ``lost`` is the host whose loss is being rehearsed, and whose guests the copies replace.
     """
 
     host: str
@@ -179,19 +186,19 @@ class Turn(Record):
 
     @property
     def memory(self) -> int:
-        """Bytes of all copies."""
+        """Return the total memory of the copies in bytes."""
         return sum(copy.point.memory for copy in self.copies)
 
     @property
     def mtu(self) -> int | None:
-        """The MTU for the copies' bridge, which fits every card; ``None`` if no card has one."""
+        """Return an MTU for the copies' bridge that fits every NIC; ``None`` if no NIC sets one."""
         cards = (properties(card) for copy in self.copies for card in copy.point.cards.values())
         sizes = [int(card["mtu"]) for card in cards if card.get("mtu", "").isdecimal()]
         return max(BRIDGE_MTU, *sizes) if sizes else None
 
     @property
     def disk(self) -> Mapping[str, int]:
-        """Bytes by store."""
+        """Return the bytes that the copies need on each storage."""
         found: dict[str, int] = {}
         for copy in self.copies:
             found[copy.store] = found.get(copy.store, 0) + copy.point.disk
@@ -199,8 +206,10 @@ class Turn(Record):
 
 
 class Refused(Record):
-    """A guest that cannot be rehearsed, why, and the remedy. ``known``: false where that could not
-    be read."""
+    """A guest that cannot be rehearsed, with the reason and the remedy.
+
+    ``known`` is false if the reason is that something could not be read.
+    """
 
     guest: str
     why: str
@@ -209,14 +218,14 @@ class Refused(Record):
 
 
 class RehearsalPlan(Record):
-    """Turns, one after the other, and what was refused."""
+    """The batches of a rehearsal in the order in which they run, and the refused guests."""
 
     turns: tuple[Turn, ...]
     refused: tuple[Refused, ...] = ()
 
     @property
     def verdict(self) -> Verdict:
-        """Pass when every guest has its turn."""
+        """Return pass if every guest is in a batch, fail for a known obstacle, else unproven."""
         if any(item.known for item in self.refused):
             return Verdict.FAIL
         return Verdict.UNPROVEN if self.refused or not self.turns else Verdict.PASS

@@ -1,8 +1,8 @@
-"""Plans a rehearsal: which copies of guests run together, on which host, in which order.
+"""Plan a rehearsal: which copies run together, on which host, and in which order.
 
-A network without a way out ends at its host, so guests that need each other are restored on one.
-What does not fit at once is done in turns; a guest that others of a later turn need is restored
-again for them.
+An isolated network cannot span hosts, so guests that need each other are restored on the same one.
+Guests that do not fit at once are split into batches; a guest that a later batch needs is restored
+again for it.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ GIB = 1 << 30
 
 
 def boot_order(graph: BootGraph, inventory: Inventory) -> tuple[str, ...]:
-    """All declared guests in the order in which a cold start brings them up; then the others."""
+    """Return all declared guests in cold start order, followed by those that would not start."""
     expected = [graph.by_id[item.part] for item in predict(graph, inventory, ()).expected()]
     started = [part.guest for part in expected if part.kind is PartKind.GUEST and part.guest]
     return tuple(dict.fromkeys([*started, *inventory.guests]))
 
 
 def rooms(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Room, ...]:
-    """What copies may take of each host whose memory and stores are known."""
+    """Return the capacity for copies on each host whose memory and storage could be read."""
     found = []
     for host, facts in proxmox.hypervisors.items():
         memory, stores = facts.memory.value, facts.stores.value
@@ -60,7 +60,7 @@ def rooms(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Room, ...]:
 
 
 def unseen(proxmox: ProxmoxFacts) -> dict[str, str]:
-    """Why it is not known what room a host has, for each such host."""
+    """Return the error for each host whose memory or storage could not be read."""
     asked = {host: (it.memory, it.stores) for host, it in proxmox.hypervisors.items()}
     errors = {
         host: next((seen.error for seen in facts if seen.value is None), None)
@@ -70,20 +70,20 @@ def unseen(proxmox: ProxmoxFacts) -> dict[str, str]:
 
 
 def free_ids(proxmox: ProxmoxFacts, start: int) -> Iterator[int]:
-    """Ids from ``start`` on that no guest has, and no volume in any store that could be read."""
+    """Yield the ids from ``start`` that no guest and no volume on any readable storage uses."""
     taken = {row.vmid for row in proxmox.guests.value or ()}
     taken |= {it.vmid for seen in proxmox.content.values() for it in seen.value or () if it.vmid}
     return (vmid for vmid in count(start) if vmid not in taken)
 
 
 def may_need(graph: BootGraph, guests: Collection[str]) -> frozenset[str]:
-    """All other guests that these wait for, with every alternative."""
+    """Return all other guests that these guests depend on, including every alternative."""
     needs = _Needs(graph)
     return frozenset(other for guest in guests for other in needs.of(guest)) - {*guests}
 
 
 def without_host(points: Sequence[Point], host: str) -> tuple[list[Point], list[Refused]]:
-    """Those that another host can read, and a refusal for each whose backup is lost with it."""
+    """Split restore points into those that survive the loss of ``host``, and refusals."""
     left = {point.guest: tuple(it for it in point.readers if it != host) for point in points}
     refused = [
         Refused(
@@ -111,10 +111,10 @@ def plan(  # noqa: PLR0913 - the last two are optional
     *,
     spare: Collection[str] = (),
 ) -> RehearsalPlan:
-    """Turns for these guests, given in the order of their starts. A pure function.
+    """Assign the guests, given in start order, to batches. This is a pure function.
 
-    ``silent``: hosts whose room is not known, each with the reason. ``spare``: guests among
-    the points that were not asked for; they come along only with a guest that needs them.
+    ``silent`` has the error of each host whose capacity is unknown. ``spare`` are guests among
+    ``points`` that were not requested; they are included only for a guest that needs them.
     """
     needs = _Needs(graph)
     left = {point.guest: point for point in points if point.guest not in spare}
@@ -122,7 +122,7 @@ def plan(  # noqa: PLR0913 - the last two are optional
     along = needs.fewest(left, usable) if usable else frozenset()
     whole = {it.guest: it for it in points if it.guest in left or it.guest in along}
     turns: list[Turn] = []
-    # First each guest with those that it needs, then the rest by itself.
+    # First place each guest together with its dependencies, then the remaining ones alone.
     for group_of in (needs.of, _alone):
         while left:
             fillings = [_filled(room, left, whole, group_of) for room in rooms]
@@ -145,10 +145,10 @@ def _fits_alone(point: Point, rooms: Sequence[Room]) -> bool:
 
 
 class _Needs:
-    """The guests without which a guest does not work, from the boot graph."""
+    """Answers which guests a guest depends on, according to the boot graph."""
 
     def __init__(self, graph: BootGraph) -> None:
-        # A copy is started even if a boot leaves its guest off.
+        # A copy is started even if its guest does not start at boot.
         parts = tuple(
             it.model_copy(update={"never": None}) if it.kind is PartKind.START else it
             for it in graph.parts
@@ -157,13 +157,13 @@ class _Needs:
         self._graph = BootGraph.model_validate(fields | {"parts": parts})
         self._known: dict[str, frozenset[str]] = {}
         self._ready: dict[frozenset[str], frozenset[str]] = {}
-        # A copy reaches only the DHCP servers that are guests, so no other stands in for these.
+        # A copy can only reach DHCP servers that are guests, so other servers are no alternative.
         servers = [it for it in graph.by_id.values() if it.kind is PartKind.DHCP]
         outside = [it.id for it in servers if it.guest is None]
         self._unreachable = outside if len(outside) < len(servers) else []
 
     def of(self, guest: str) -> frozenset[str]:
-        """All guests that it waits for, directly or not."""
+        """Return all guests that this guest depends on, directly or indirectly."""
         if guest not in self._known:
             part = f"guest/{guest}"
             found = self._graph.behind(part) if part in self._graph.by_id else frozenset()
@@ -174,7 +174,7 @@ class _Needs:
         return self._known[guest]
 
     def lacking(self, guest: str, there: Iterable[str]) -> tuple[str, ...]:
-        """Those that are not there, if it does not work without them."""
+        """Return the guest's dependencies that are not in ``there``, if it fails without them."""
         absent = self.of(guest) - {*there}
         part = f"guest/{guest}"
         if not absent or part not in self._ready_without(frozenset()):
@@ -182,7 +182,7 @@ class _Needs:
         return () if part in self._ready_without(absent) else tuple(sorted(absent))
 
     def fewest(self, guests: Collection[str], usable: Sequence[str]) -> frozenset[str]:
-        """Those of ``usable`` that the guests cannot do without; of alternatives, the first."""
+        """Return the minimal subset of ``usable`` that the guests need, preferring earlier ones."""
         others = {other for guest in guests for other in self.of(guest)} - {*guests}
         for name in (*sorted(others - {*usable}), *reversed(usable)):
             there = {*guests, *others} - {name}
@@ -191,9 +191,10 @@ class _Needs:
         return frozenset(others & {*usable})
 
     def _ready_without(self, guests: frozenset[str]) -> frozenset[str]:
-        """The parts that work while these guests are away.
+        """Return the parts that still work while these guests are down.
 
-        The rehearsal starts each copy from new disks: what its guest's start needs does not count.
+        The rehearsal starts each copy from new disks, so the dependencies of a guest's start are
+        ignored.
         """
         if guests not in self._ready:
             gone = [*self._unreachable, *(f"guest/{it}" for it in guests)]
@@ -203,7 +204,7 @@ class _Needs:
 
 @dataclass
 class _Filling:
-    """What is left of a host's room, and the copies in it: the store of each guest."""
+    """A candidate batch: a host's remaining capacity, and the storage chosen for each guest."""
 
     room: Room
     memory: int
@@ -211,14 +212,13 @@ class _Filling:
     stores: dict[str, str] = field(default_factory=dict)
 
     def worth(self, left: Mapping[str, Point]) -> tuple[bool, int, int]:
-        """Whether the host has consented, how many guests have their turn, and how many of them on
-        their own host."""
+        """Return the sort key: the host's consent, guests placed, and guests on their own host."""
         done = [left[name] for name in self.stores if name in left]
         own = sum(point.node == self.room.host for point in done)
         return bool(done) and self.room.willing, len(done), own
 
     def add(self, group: Sequence[Point]) -> None:
-        """Take them all in, or none."""
+        """Add all guests of the group, or none if they do not all fit."""
         memory, free, stores = self.memory, dict(self.free), dict(self.stores)
         for point in group:
             store = _store(self.room, point, free, {*stores.values()})
@@ -231,9 +231,9 @@ class _Filling:
 
 
 def _store(room: Room, point: Point, free: Mapping[str, int], used: Collection[str]) -> str | None:
-    """Where a copy's disks go: a store that others use already, else the one with the most room.
+    """Choose a copy's storage: one that is already in use, or else the one with most free space.
 
-    ``None`` where it does not fit.
+    Return ``None`` if the copy does not fit.
     """
     if room.host not in point.readers:
         return None
@@ -247,7 +247,7 @@ def _filled(
     whole: Mapping[str, Point],
     group_of: Callable[[str], frozenset[str]],
 ) -> _Filling:
-    """As many guests as fit, each with its group, in the order of their starts."""
+    """Fill a host with as many guests as fit, each with its dependencies, in start order."""
     free = {name: size for stores in room.stores.values() for name, size in stores.items()}
     filling = _Filling(room=room, memory=room.memory, free=free)
     for guest in left:
@@ -279,7 +279,7 @@ def _turn(
 
 
 def _refusal(point: Point, rooms: Sequence[Room], silent: Mapping[str, str]) -> Refused:
-    """Why a guest fits nowhere, even alone."""
+    """Explain why a guest fits on no host, even alone."""
     reading = [room for room in rooms if room.host in point.readers]
     if not reading:
         hosts = ", ".join(point.readers)

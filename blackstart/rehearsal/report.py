@@ -1,4 +1,4 @@
-"""The plan of a rehearsal and the outcome of its upgrades, for the terminal and as JSON."""
+"""Format a rehearsal's plan and upgrade results, for the terminal and as JSON."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from blackstart.upgrades.model import Upgrade
 
 GIB = 1 << 30
 LONGEST_LINE = 400
-"""Of a list of changes; the report and the JSON have all of it."""
+"""The length at which a list of changes is truncated; the report and the JSON have all of it."""
 _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 
 
 def document(
     plan: RehearsalPlan, inventory: Inventory, now: float, expected: Sequence[Expectation] = ()
 ) -> Mapping[str, Any]:
-    """All of it as plain data; sizes in bytes, times in seconds since the epoch."""
+    """Return the plan as JSON-compatible data, with sizes in bytes and Unix times."""
     return {
         "site": inventory.site,
         "taken_at": now,
@@ -60,23 +60,23 @@ def show(
     now: float,
     expected: Sequence[Expectation] = (),
 ) -> None:
-    """Print it: what fits, turn by turn, then what does not, each with its remedy."""
+    """Print the plan: each batch, then each refused guest with its remedy."""
     print_lines(console, lines(plan, inventory, now, expected))
 
 
 def show_unchanged(console: Console) -> None:
-    """Print that it was only a plan."""
+    """Print that nothing was changed, because only a plan was requested."""
     print_line(console, "plan", "nothing was changed")
 
 
 def restores_document(inventory: Inventory, names: Iterable[str]) -> Mapping[str, Any]:
-    """What owners' own commands restore, as plain data."""
+    """Return the declarations of these file restores as JSON-compatible data."""
     declared = {name: inventory.restores[name].model_dump(mode="json") for name in names}
     return {"site": inventory.site, "restores": declared}
 
 
 def show_restores(console: Console, inventory: Inventory, names: Iterable[str]) -> None:
-    """Print what owners' own commands restore, and where."""
+    """Print the host, directory and command of each of these file restores."""
     for name in names:
         declared = inventory.restores[name]
         where = f"{name} on {declared.host}, below {declared.into}: {declared.command}"
@@ -86,7 +86,7 @@ def show_restores(console: Console, inventory: Inventory, names: Iterable[str]) 
 def lines(
     plan: RehearsalPlan, inventory: Inventory, now: float, expected: Sequence[Expectation] = ()
 ) -> Iterator[tuple[str, str, str]]:
-    """The label to search for, the text, the style. ``expected`` has the forecast of each turn."""
+    """Yield the plan as (label, text, style). ``expected`` has the forecast of each batch."""
     guests = {copy.point.guest for turn in plan.turns for copy in turn.copies}
     batches = f"{len(plan.turns)} batch{'es' * (len(plan.turns) != 1)}"
     counted = f"{_many(len(guests), 'guest')} in {batches}"
@@ -112,7 +112,7 @@ def lines(
 
 
 def _takes(expectation: Expectation) -> Iterator[tuple[str, str, str]]:
-    """When the copies of a turn will serve, counted from the start of their restore."""
+    """Yield the forecast of when a batch's copies will serve, counted from the restore's start."""
     yield "forecast", forecast.headline(expectation), ""
     if forecast.is_timed(expectation):
         yield from ((label, text, "") for label, text in forecast.returns(expectation, None))
@@ -170,12 +170,12 @@ def _many(number: int, what: str) -> str:
     return f"{number} {what}{'s' * (number != 1)}"
 
 
-# --- Upgrades that were tried on copies.
+# --- Upgrades that were tested on copies.
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """How the upgrade of one guest ended."""
+    """The result of testing one guest's upgrade on a copy."""
 
     verdict: Verdict
     reason: str
@@ -183,7 +183,7 @@ class Outcome:
 
 
 def outcomes(upgrades: Mapping[str, Upgrade], drills: Iterable[Recorded]) -> dict[str, Outcome]:
-    """Of every guest that had something due, from the journals of the drills."""
+    """Return the result for each guest with a pending upgrade, from the drills' journals."""
     untried = Outcome(Verdict.UNPROVEN, "the rehearsal ended before the upgrade finished", Trial())
     found = {guest: untried for guest, it in upgrades.items() if not it.is_empty}
     for drill in drills:
@@ -200,14 +200,14 @@ def outcomes(upgrades: Mapping[str, Upgrade], drills: Iterable[Recorded]) -> dic
 
 
 def show_nothing_due(console: Console, upgrades: Mapping[str, Upgrade]) -> None:
-    """Print the guests that have nothing to upgrade, with how that is known."""
+    """Print the guests that have no pending upgrade, with the notes on how that is known."""
     current = (it for it in upgrades.values() if it.is_empty)
     texts = ("; ".join([f"{it.guest}: no pending upgrades", *it.notes]) for it in current)
     print_lines(console, (("current", text, "bold") for text in texts))
 
 
 def show_outcomes(console: Console, ended: Mapping[str, Outcome]) -> None:
-    """Print each verdict, and below it further reasons, times, changes and questions."""
+    """Print each upgrade's verdict, followed by further reasons, timings, changes and prompts."""
     for guest, outcome in ended.items():
         headline = f"upgrade of {guest}: {outcome.reason}"
         print_lines(console, [(outcome.verdict.upper(), headline, _STYLES[outcome.verdict])])
@@ -222,7 +222,7 @@ def show_outcomes(console: Console, ended: Mapping[str, Outcome]) -> None:
 def upgrades_document(
     upgrades: Mapping[str, Upgrade], ended: Mapping[str, Outcome]
 ) -> Mapping[str, Any]:
-    """What each guest gets and, where that was tried, how it ended; as plain data."""
+    """Return each guest's pending upgrade, and its result if tested, as JSON-compatible data."""
     guests = {}
     for guest, upgrade in upgrades.items():
         entry = upgrade.model_dump(mode="json", exclude={"guest", "installed"})

@@ -1,9 +1,9 @@
-"""What a rehearsal does to a host, as data: a network without a way out, and copies on it.
+"""The steps that a rehearsal runs on a host: create an isolated network, restore and start copies.
 
-The bridge has no port and is in no file: no other network is reloaded for it, and a boot ends it.
-Its host is no neighbour either, or a copy would reach the real network through it. A copy has the
-MAC and the address of the running guest, so its frames are marked where they enter a bridge: the
-host's own interfaces know them by that, record them, and send none.
+The bridge has no uplink and is in no configuration file, so no other network is reloaded and a
+reboot removes it. The host cannot exchange frames with it either, or a copy could reach the real
+network through the host. A copy has the same MAC and address as the running guest, so its frames
+are marked when they enter a bridge; the host's interfaces record and drop all marked frames.
 """
 
 from __future__ import annotations
@@ -30,34 +30,34 @@ from blackstart.rehearsal.undo import (
 
 RESTORE_BOUND_S = 12 * 3600
 NOT_RESTORED, NOT_STARTED = "blackstart: not restored", "blackstart: not started"
-"""The last line of a claim whose restore, or whose start, failed."""
+"""The last line of a copy's claim file if its restore, or its start, failed."""
 SAID_LINES = 40
 LIST_BOUND_S = 20
 Archive = Annotated[str, Field(pattern=r"^[A-Za-z][A-Za-z0-9._-]*:[A-Za-z0-9._/:@+-]{1,240}$")]
 Store = Annotated[str, Field(pattern=r"^[A-Za-z][A-Za-z0-9._-]{1,100}$")]
 Card = Annotated[str, Field(pattern=r"^[a-z][A-Za-z0-9=,.:/_-]{1,400}$")]
-"""A network card as qm.conf(5) or pct.conf(5) has it, without its network."""
+"""A NIC's settings as in qm.conf(5) or pct.conf(5), without its network."""
 Key = Annotated[str, Field(pattern=r"^[a-z]+[0-9]*$")]
 Option = Annotated[str, Field(pattern=r"^[a-z][A-Za-z0-9_.-]*$")]
 """The key of an option, a raw key ``lxc.NAME``, or a sub-option as ``key.name``."""
 
 
 FRAME_MARK, OTHERS = "0x62737274", "0x7fffffff"
-"""The firewall of Proxmox VE has the highest bit for itself (PVE::Firewall)."""
+"""The mark for the copies' frames, and a mask without the top bit, which PVE::Firewall uses."""
 _WAYS_OUT = (
     "n=0; for it in /sys/class/net/*/; do it=${it%/}; it=${it##*/}; case $it in "
     "lo|bsr*|tap[0-9]*|veth*|fw[blp][nr][0-9]*) ;; *) n=$((n + 1)); "
     'echo "chain way$n { type filter hook egress device \\"$it\\" priority -300; jump out; };" ;; '
     "esac; done"
 )
-"""Every interface of a host that is not a guest's."""
+"""A script that prints an nftables egress chain for each host interface that is not a guest's."""
 
 
 class IsolateNetwork(Change):
-    """Add a bridge without ports, whose frames the host itself neither takes nor sends.
+    """Create a bridge without an uplink, with which the host itself cannot exchange frames.
 
-    ``copies`` are the ids of those that may use it. pct(1) refuses a card whose MTU is above
-    the bridge's ``mtu``.
+    ``copies`` are the guest ids that may use it. pct(1) refuses a NIC whose MTU is above the
+    bridge's ``mtu``.
     """
 
     kind: Literal["isolate-network"] = "isolate-network"
@@ -70,15 +70,15 @@ class IsolateNetwork(Change):
         return RemoveNetwork(bridge=self.bridge)
 
     def cuts_network(self) -> bool:
-        """No: the bridge is new, and only frames of copies are dropped."""
+        """Return false: the bridge is new, and only the copies' frames are dropped."""
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when nft works and there is no such bridge yet."""
+        """Return a shell test that succeeds if nft works and the bridge does not exist yet."""
         return self._back.proof()
 
     def command(self) -> str:
-        """The change; the bridge is switched on last, so that it is never open."""
+        """Return the command; it brings the bridge up last, so that it is never unfiltered."""
         table = self._back.table
         ports = ", ".join(f'"tap{vmid}i*", "veth{vmid}i*"' for vmid in self.copies)
         marking = (
@@ -97,7 +97,7 @@ class IsolateNetwork(Change):
             f"{ours} add @frames {{ oifname . ether saddr . ether daddr . ether type }}; "
             f"{ours} counter name kept drop; }};"
         )
-        # A bridge follows its smallest port, unless its MTU was changed after its creation.
+        # A bridge adopts the smallest MTU of its ports, unless its MTU was changed after creation.
         mtu = "" if self.mtu is None else f" mtu {self.mtu}"
         first = "" if self.mtu is None else f" mtu {self.mtu - 1}"
         return (
@@ -112,14 +112,14 @@ class IsolateNetwork(Change):
 
 
 def network_of_copies(bridge: OwnBridge) -> str:
-    """Prints the ports of the bridge, and those of its tables that are there."""
+    """Return a command that prints the bridge's ports and its existing nftables tables."""
     table = RemoveNetwork(bridge=bridge).table
     tables = "; ".join(f"nft list table {it} {table} 2>/dev/null" for it in ("netdev", "bridge"))
     return f"ls /sys/class/net/{bridge}/brif && {{ {tables}; nft list tables >/dev/null; }}"
 
 
 class RestoreCopy(Change):
-    """Restore a guest under another id, with its network cards on our bridge."""
+    """Restore a guest under a new id, with its NICs on the isolated bridge."""
 
     kind: Literal["restore-copy"] = "restore-copy"
     tool: CopyTool = "qm"
@@ -138,14 +138,14 @@ class RestoreCopy(Change):
         return False
 
     def possible(self) -> str:
-        """Exits with 0 when no guest of the cluster has the id."""
+        """Return a shell test that succeeds if no guest in the cluster has the id."""
         taken = f"ls /etc/pve/nodes/*/*/{self.vmid}.conf >/dev/null 2>&1"
         return f"ls /etc/pve/nodes/* >/dev/null && ! {taken}"
 
     def command(self) -> str:
-        """The change; it returns at once, and systemd goes on restoring.
+        """Return the command that starts the restore in the background, under systemd.
 
-        Without ``--force``: an id that another guest has taken meanwhile is refused.
+        It omits ``--force``, so the restore is refused if another guest has taken the id meanwhile.
         """
         cards = "".join(
             f" --{key} {card},bridge={self.bridge}" for key, card in sorted(self.cards.items())
@@ -166,7 +166,7 @@ class RestoreCopy(Change):
         )
 
     def under_way(self) -> str:
-        """Exits with 0 while it is being restored."""
+        """Return a shell test that succeeds while the restore is running."""
         return f"systemctl is-active --quiet {self._back.restoring}"
 
     def undo(self) -> tuple[DestroyCopy, ...]:
@@ -174,17 +174,17 @@ class RestoreCopy(Change):
 
 
 def why_not_there(mark: Mark) -> str:
-    """Exits with 0 when a restore or a start failed, and prints the claim's last lines."""
+    """Return a command that succeeds, and prints the log's end, if the restore or start failed."""
     log = claim(mark)
     failed = f"grep -qx -e '{NOT_RESTORED}' -e '{NOT_STARTED}'"
     return f"tail -n 1 {log} | {failed} && tail -n {SAID_LINES} {log}"
 
 
 class StartCopy(Change):
-    """Start a copy that is whole, and proven to have nothing of the running site.
+    """Start a copy after checking that it is complete and shares nothing with the running site.
 
-    ``left_out`` is taken out of its configuration first. The start is given up after
-    ``within_s``, so that the others have theirs.
+    The options in ``left_out`` are removed first. The start times out after ``within_s``, so that
+    the other copies can still start.
     """
 
     kind: Literal["start-copy"] = "start-copy"
@@ -199,13 +199,15 @@ class StartCopy(Change):
         return False
 
     def possible(self) -> str:
-        """Exits with 0 where there is the tool; whether a copy can start shows once it is whole."""
+        """Return a shell test for ``qm`` or ``pct``; the rest can only be checked after the
+        restore.
+        """
         return f"command -v {self.tool} >/dev/null"
 
     def command(self) -> str:
-        """The change; refuses with the reason on standard error.
+        """Return the command that checks and starts the copy; a refusal goes to standard error.
 
-        That a copy does not start is no refusal: its claim says it then.
+        A failed start is not a refusal: it is logged in the copy's claim file.
         """
         file = self._file
         # Only keys are shown: a value may hold a secret.
@@ -243,10 +245,10 @@ class StartCopy(Change):
         return f"{DIRECTORIES[self.tool]}/{self.vmid}.conf"
 
     def _take_out(self) -> str:
-        """Removes ``left_out``, snapshots and pending changes.
+        """Return a command that removes ``left_out``, snapshots and pending changes from the copy.
 
-        The tool deletes whole options, and is asked only for those that the restore has written.
-        The rest is edited in the file before, as the tool would apply what is pending.
+        ``qm set`` or ``pct set`` deletes whole options, and only those that the restore wrote. The
+        rest is edited in the file first, because the tool would apply pending changes.
         """
         options, edits = [], []
         for name in self.left_out:
@@ -267,10 +269,10 @@ class StartCopy(Change):
         )
 
     def _edit(self, *edits: str) -> str:
-        """Applies commands of sed(1) to the configuration, and cuts off its sections.
+        """Return a command that applies sed(1) edits to the configuration and drops its sections.
 
-        In place: a temporary file with our mark could outlive the copy, while a configuration that
-        is left empty is still ours by its claim.
+        It writes in place: a temporary file with the mark could outlive the copy, while an emptied
+        configuration is still identified by the claim file.
         """
         script, file = ";".join(["/^[[]/,$d", *edits]), self._file
         return (
@@ -279,16 +281,16 @@ class StartCopy(Change):
         )
 
     def _volumes(self) -> str:
-        """Prints each volume that the copy may write to. A start rewrites a cloud-init drive."""
+        """Return a command that lists the copy's writable volumes, including a cloud-init drive."""
         return (
             f"sed -nE 's/^{DISKS[self.tool]}: *//p' {self._file} | grep -avxE '{READ_ONLY_MEDIUM}' "
             "| sed -E 's/^(.*,)?(file|volume)=//;s/,.*//'"
         )
 
     def _owns_each(self) -> str:
-        """Exits with 0 when each volume on standard input is the copy's.
+        """Return a shell test that succeeds if every volume on standard input belongs to the copy.
 
-        Proxmox VE's own stores and LINSTOR have the owner in the name; any other store is asked.
+        Proxmox VE's own storage types and LINSTOR have the owner in the name; others are queried.
         """
         vmid = self.vmid
         named = f"[^:/]+:(({vmid}/)?(vm|subvol)-{vmid}-[^/]+|pm-[0-9a-f]+_{vmid})"
@@ -299,10 +301,10 @@ class StartCopy(Change):
         )
 
     def active(self) -> str:
-        """Exits with 0 while it runs."""
+        """Return a shell test that succeeds while the copy is running."""
         running = f"{self.tool} status {self.vmid} | grep -q 'status: running'"
         return f"{has_mark(self.vmid, self.mark, self.tool)} && {running}"
 
     def undo(self) -> tuple[DestroyCopy, ...]:
-        """Nothing of its own: to destroy the copy stops it."""
+        """Return no undo steps, because destroying the copy also stops it."""
         return ()

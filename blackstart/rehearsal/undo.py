@@ -1,10 +1,10 @@
-"""Undo of a rehearsal: copies of guests are destroyed, and their network is removed.
+"""The undo steps of a rehearsal: destroy the copies, and remove their network.
 
-An id may belong to another guest by now, so a copy is known by the mark in its configuration
-(qm.conf(5): a description is a comment). That is written when its restore ends. Until then, and
-after one that failed, Proxmox VE keeps a configuration that says nothing (PVE::QemuServer,
-restore_vma_archive). Such a one is ours if the host has our *claim*, a file that is on disk before
-the restore begins.
+An id may belong to another guest by now, so a copy is identified by a *mark* in its configuration
+(the description, which is a comment in qm.conf(5)). The mark is written when the restore ends.
+Until then, and after a failed restore, Proxmox VE keeps a placeholder configuration
+(PVE::QemuServer, restore_vma_archive). A placeholder belongs to the rehearsal if the host has its
+*claim*, a file that is written to disk before the restore begins.
 """
 
 from __future__ import annotations
@@ -19,29 +19,30 @@ from blackstart.model.steps import PATIENCE_S, Undo
 
 Mark = Annotated[str, Field(pattern=r"^blackstart-copy-[a-z0-9-]{1,60}$")]
 OwnBridge = Annotated[str, Field(pattern=r"^bsr[a-z0-9]{1,10}$")]
-"""At most 13 characters: a name of an interface has 15."""
+"""The name of a rehearsal's bridge: at most 13 of the 15 characters that an interface name allows.
+"""
 DESTROY_BOUND_S = 3600
 CLAIMS = "/var/lib/blackstart-copies"
 CopyTool = Literal["qm", "pct"]
 DIRECTORIES: Mapping[CopyTool, str] = {"qm": "/etc/pve/qemu-server", "pct": "/etc/pve/lxc"}
 _EMPTY = "(memory: 128|lock: create)?"
-"""Each line of a configuration whose guest is being restored, or was not."""
+"""Matches each line of a placeholder configuration, whose restore is running or has failed."""
 
 
 def claim(mark: Mark) -> str:
-    """The file on the host for a copy that is being restored; then it has what the restore said."""
+    """Return the path of a copy's claim file, which also serves as the log of its restore."""
     return f"{CLAIMS}/{mark}"
 
 
 def has_mark(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
-    """Exits with 0 when the guest of this node is the whole copy with that mark."""
+    """Return a shell test that succeeds if the guest on this node is the fully restored copy."""
     return f'grep -qsx "#{mark}" {DIRECTORIES[tool]}/{vmid}.conf'
 
 
 def is_ours(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
-    """Exits with 0 when it is the copy with that mark, whole or not.
+    """Return a shell test that succeeds if the guest is the copy, fully restored or not.
 
-    Where our restore was refused because the id is taken, the guest is another one's.
+    If the restore was refused because the id is taken, the guest belongs to someone else.
     """
     file, log = f"{DIRECTORIES[tool]}/{vmid}.conf", claim(mark)
     claimed = f'[ -e {log} ] && ! grep -q "[CV][MT] {vmid} already exists" {log}'
@@ -50,9 +51,9 @@ def is_ours(vmid: Vmid, mark: Mark, tool: CopyTool) -> str:
 
 
 class DestroyCopy(Undo):
-    """Destroy a copy that we restored, with its disks, also one that is not whole yet.
+    """Destroy a restored copy and its disks, even if the restore is incomplete.
 
-    Disks that its configuration does not name yet have its id; no volume had it before.
+    Disks that its configuration does not list yet carry its id, which no volume had before.
     """
 
     kind: Literal["destroy-copy"] = "destroy-copy"
@@ -62,7 +63,7 @@ class DestroyCopy(Undo):
 
     @property
     def restoring(self) -> str:
-        """The transient unit that restores it."""
+        """Return the name of the transient unit that restores the copy."""
         return f"{self.mark}.service"
 
     @property
@@ -70,9 +71,9 @@ class DestroyCopy(Undo):
         return f"{self.mark}-destroy.service"
 
     def command(self) -> str:
-        """The undo; another guest with this id is left alone.
+        """Return the undo command, which leaves any other guest with this id alone.
 
-        systemd runs it, as disks may take longer than the caller waits.
+        systemd runs it, because deleting disks may outlast the caller's timeout.
         """
         unit = self._destroying
         return (
@@ -93,15 +94,17 @@ class DestroyCopy(Undo):
         )
 
     def proof(self) -> str:
-        """Exits with 0 when no guest of the cluster has the mark, and pmxcfs is up."""
+        """Return a shell test that succeeds if pmxcfs is up and no guest in the cluster has the
+        mark.
+        """
         return f"{self._is_gone()} && ! {self.under_way()}"
 
     def under_way(self) -> str:
-        """Exits with 0 while it is being destroyed."""
+        """Return a shell test that succeeds while the copy is being destroyed."""
         return f"systemctl is-active --quiet {self._destroying}"
 
     def _is_left(self) -> str:
-        """Exits with 0 while there is a copy or its restore, which may make one yet."""
+        """Return a shell test that succeeds while the copy exists or is being restored."""
         restoring = f"systemctl is-active --quiet {self.restoring}"
         return f"{{ {is_ours(self.vmid, self.mark, self.tool)} || {restoring}; }}"
 
@@ -112,7 +115,7 @@ class DestroyCopy(Undo):
         )
 
     def _is_gone(self) -> str:
-        """Exits with 0 when there is none, and pmxcfs is up."""
+        """Return a shell test that succeeds if pmxcfs is up and the copy does not exist."""
         return (
             f'ls /etc/pve/nodes/* >/dev/null && ! grep -rqsx "#{self.mark}" /etc/pve/nodes && '
             f"! {self._is_left()}"
@@ -120,25 +123,27 @@ class DestroyCopy(Undo):
 
 
 class RemoveNetwork(Undo):
-    """Remove the bridge of the copies, and the tables that kept its host out of it."""
+    """Remove the copies' bridge, and the nftables tables that isolated it from the host."""
 
     kind: Literal["remove-network"] = "remove-network"
     bridge: OwnBridge
 
     @property
     def table(self) -> str:
-        """The name of its nftables tables, of the families ``netdev`` and ``bridge``."""
+        """Return the name of the bridge's nftables tables, in the families ``netdev`` and
+        ``bridge``.
+        """
         return f"blackstart_{self.bridge}"
 
     def command(self) -> str:
-        """The undo; the bridge first, so that it is never open."""
+        """Return the undo command; it deletes the bridge first, so that it is never unfiltered."""
         tables = "; ".join(
             f"nft delete table {family} {self.table} 2>/dev/null" for family in ("bridge", "netdev")
         )
         return f"ip link delete {self.bridge} type bridge 2>/dev/null; {tables}; true"
 
     def proof(self) -> str:
-        """Exits with 0 when nft works and none of them is there."""
+        """Return a shell test that succeeds if nft works and the bridge and tables are gone."""
         return (
             f"! [ -e /sys/class/net/{self.bridge} ] && tables=$(nft list tables) && "
             f"case $tables in *{self.table}*) false ;; esac"

@@ -1,8 +1,8 @@
-"""Upgrades the copies of a rehearsal, reboots them, and asks them again.
+"""Upgrade the copies of a rehearsal, reboot them, and check them again.
 
-The course of each copy is a generator that yields wherever it waits, so that the copies of a turn
-go side by side in the drill's one thread. All that happens here is inside a copy: the undo of the
-rehearsal covers it.
+Each copy's upgrade is a generator that yields whenever it waits, so the copies of a batch proceed
+concurrently in the drill's single thread. All changes happen inside a copy, so the rehearsal's undo
+covers them.
 """
 
 from __future__ import annotations
@@ -58,19 +58,19 @@ from blackstart.upgrades.system_state import StateChanges, SystemState, compare,
 
 SHELL = ShellFile(__file__)
 PLACES = {
-    # Where apt would keep them, so that they take the same room as on the original.
+    # Where apt would keep them, so that they use the same disk space as on the original.
     "packages": "/var/cache/apt/archives/blackstart-upgrade",
     "images": "/var/cache/blackstart-upgrade",
 }
 DAMAGED, NOT_LOADED = 90, 91
-"""Exit codes of jobs."""
+"""The exit codes of a job whose files are corrupt, and of one whose ``docker load`` failed."""
 MOST_LOGS = 10
 POLL_S = 3.0
 SLICE_S = 10.0
-"""For handing files to one copy, before the others have their turn."""
+"""How long files are transferred to one copy before the other copies get to proceed."""
 TELL_S = 60.0
 SILENCE_S = paced(120.0)
-"""For an agent that does not answer: an upgrade restarts it."""
+"""How long a guest agent may be unresponsive, because an upgrade restarts it."""
 SLOWEST_BYTES_PER_S = 50_000 / paced(1.0)
 
 T = TypeVar("T")
@@ -78,22 +78,22 @@ Waiting = Generator[None, None, T]
 
 
 class Drilling(Protocol):
-    """What is needed of a ``Drill``."""
+    """The part of ``Drill`` that an upgrade rehearsal uses."""
 
     @property
     def site(self) -> Site:
-        """Its drivers."""
+        """Return the site's drivers."""
 
     @property
     def runner(self) -> CommandRunner:
-        """For commands that count as its progress."""
+        """Return the runner whose commands count as the drill's progress."""
 
     def note(self, text: str, /, **data: object) -> None:
-        """Show a text, and keep it in the journal with the data."""
+        """Show a message, and record it in the journal together with ``data``."""
 
 
 class _Ended(Exception):
-    """The course of a copy ends here, for these reasons."""
+    """Ends a copy's upgrade for these reasons: as failed if ``proven``, and else as unproven."""
 
     def __init__(self, *reasons: str, proven: bool) -> None:
         self.reasons, self.proven = reasons, proven
@@ -101,16 +101,16 @@ class _Ended(Exception):
 
 @dataclass(frozen=True)
 class UpgradeRehearsal(Rehearsal):
-    """A rehearsal whose copies are switched off in between."""
+    """A rehearsal in which the copies are rebooted, and so may be off at times."""
 
     def prove_lasting(self, site: Site, plan: Plan) -> Proof:
-        """A copy that stays off is a finding about its upgrade, and is judged as one."""
+        """Always succeed: a copy that stays off is reported as a failure of its upgrade instead."""
         return Proof(True, f"{self.target}: copies may be off here; each gets its own verdict")
 
 
 @dataclass
 class _Look:
-    """One look at a copy. ``problems`` are in words; ``final``: waiting will not mend them."""
+    """The result of one inspection of a copy. ``final`` means that waiting will not help."""
 
     problems: list[str] = field(default_factory=list)
     unseen: list[str] = field(default_factory=list)
@@ -120,7 +120,7 @@ class _Look:
     changes: StateChanges | None = None
     projects: dict[str, tuple[Container, ...]] = field(default_factory=dict)
     logs: dict[str, tuple[str, str]] = field(default_factory=dict)
-    """For a problem, the part of the script that prints the log behind it, and its argument."""
+    """For each problem with a log, the script part that prints the log, and its argument."""
 
     @property
     def booting(self) -> bool:
@@ -129,7 +129,7 @@ class _Look:
 
 
 class _Course:
-    """The upgrade of one copy."""
+    """The upgrade of one copy, from the download to the check after the reboot."""
 
     def __init__(self, whole: CopiesUpgraded, copy: Copy, upgrade: Upgrade) -> None:
         self._whole, self._copy, self._upgrade = whole, copy, upgrade
@@ -140,7 +140,8 @@ class _Course:
         }
         self.parcels: dict[str, Parcel] = {}
         self.was_read = False
-        """Whether its state before the upgrade is known, so that others may change."""
+        """Whether the copy's pre-upgrade state has been read, so that its dependencies may change.
+        """
         self._before = _Look()
         self._changes: StateChanges | None = None
         self._containers: dict[str, Container] = {}
@@ -158,7 +159,7 @@ class _Course:
         return InsideCopy(self._whole.site.runner, rehearsal.target, copy, rehearsal.mark_of(copy))
 
     def fetch(self) -> None:
-        """Download and verify all that it gets. Raises ``BlackstartError`` and ``OSError``."""
+        """Download and verify the upgrade's files. Raises ``BlackstartError`` and ``OSError``."""
         upgrade = self._upgrade
         with self._part("fetch"):
             if upgrade.packages or upgrade.removed:
@@ -177,7 +178,7 @@ class _Course:
         return self._awaited or self._whole.before.missing(self._guest)
 
     def run(self) -> Waiting[Trial]:
-        """The whole course."""
+        """Run all steps of the upgrade, and return the result."""
         unproven: tuple[str, ...] = ()
         try:
             yield from self._come_up()
@@ -207,10 +208,10 @@ class _Course:
             notes=tuple(self._notes),
         )
 
-    # -- the parts ------------------------------------------------------------------
+    # -- the steps ------------------------------------------------------------------
 
     def _come_up(self) -> Waiting[None]:
-        """Wait until it is as promised, and read its state."""
+        """Wait until the copy is healthy, and read its pre-upgrade state."""
         asked, guest = self._whole.before, self._guest
         not_tried = "upgrade not attempted, because the restored copy was already unhealthy"
 
@@ -237,7 +238,7 @@ class _Course:
         self.was_read = True
 
     def _install(self) -> Waiting[None]:
-        """Install and remove the packages."""
+        """Install and remove the planned packages."""
         upgrade = self._upgrade
         before = Installed.read((yield from self._ask("packages")))
         differing = before.differing(upgrade.installed)
@@ -267,7 +268,7 @@ class _Course:
         ]
 
     def _load(self) -> Waiting[None]:
-        """Load the images, and let Compose make their containers anew."""
+        """Load the new images, and have Compose recreate their containers."""
         images = self._upgrade.images
         steps = [
             SHELL("load", FILE=f"image-{number}.tar", NOT_LOADED=NOT_LOADED)
@@ -296,7 +297,7 @@ class _Course:
             raise _Ended(f"docker load failed: {log.words}", proven=False)
         if code:
             raise self._failure(f"docker compose up failed: {log.words}")
-        # A reboot must not interrupt a container that converts its data.
+        # A reboot must not interrupt a container that is migrating its data.
         with self._part("start containers"):
             look = yield from self._settle(self._look_at_containers)
         if look.problems:
@@ -305,7 +306,7 @@ class _Course:
             raise self._outdated(f"a Compose file that names other images ({some(old)})")
 
     def _reboot(self) -> Waiting[None]:
-        """Reboot it, and ask for all that is promised."""
+        """Reboot the copy, and check that it is healthy and that nothing stopped working."""
         budget_s = self._inventory.rehearse.boot_budget
         self._tell("is rebooting")
         with self._part("reboot"):
@@ -335,7 +336,7 @@ class _Course:
         self._came_back = True
 
     def _not_back(self, look: _Look) -> _Ended:
-        """The end of a copy that has problems after its reboot."""
+        """Build the failure for a copy that has problems after its reboot."""
         end = _blamed(*self._explained(look))
         if down := self._whole.not_back(self._copy):
             why = f"the guest depends on {some(down)}, whose copy did not recover"
@@ -348,7 +349,7 @@ class _Course:
         return end
 
     def _failure(self, *reasons: str, look: _Look | None = None) -> _Ended:
-        """The end of an upgrade that has gone wrong; what it has changed so far is read."""
+        """Build the failure for an upgrade that went wrong, after reading its changes so far."""
         look = look or self._look_at_containers()
         self._read_state(look)
         causes, others = self._explained(look)
@@ -366,7 +367,7 @@ class _Course:
     # -- jobs in the copy -----------------------------------------------------------
 
     def _job(self, name: str, script: str) -> Waiting[tuple[int, Log]]:
-        """Hand a parcel in and run a script on it; its exit code and what it said."""
+        """Transfer a parcel to the copy and run a script on it; return exit code and log."""
         parcel = self.parcels[name]
         parcel.seal(SHELL("prologue") + SHELL("verify", DAMAGED=DAMAGED) + script)
         with self._part(f"hand in {name}"):
@@ -402,7 +403,7 @@ class _Course:
         parcel.close()
 
     def _watch(self, name: str) -> Waiting[int | str]:
-        """The exit code of a job, or in words why it has none."""
+        """Wait for a job; return its exit code, or a description of why it has not finished."""
         budget_s = self._inventory.rehearse.upgrade_budget
         deadline = self._now() + budget_s
         last, since = "", self._now()
@@ -422,17 +423,19 @@ class _Course:
                 return f"hangs, or takes longer than {format_duration(budget_s)} (upgrade_budget)"
             yield from self._pause(POLL_S)
 
-    # -- looks ----------------------------------------------------------------------
+    # -- inspections ----------------------------------------------------------------
 
     def _settle(self, look_at: Callable[[], _Look]) -> Waiting[_Look]:
-        """The look at which it has been well for ``hold``, or at which it will not be any more."""
+        """Inspect the copy until it is healthy for the hold time or cannot recover; return the
+        result.
+        """
         deadline, hold = self._now() + self._inventory.rehearse.boot_budget, self._inventory.hold
         well_at = final_at = answers_at = math.inf
         while True:
             now = self._now()
             look = look_at()
             answers_at = min(answers_at, now) if look.answers else math.inf
-            # What cannot be read is asked for a while, but not for the whole budget.
+            # Unreadable facts are retried for a while, but not for the whole budget.
             read = not look.unseen or now >= answers_at + SILENCE_S
             well = not look.problems and ((read and not look.booting) or now >= deadline)
             well_at = min(well_at, self._now()) if well else math.inf
@@ -447,13 +450,13 @@ class _Course:
             yield from self._pause(hold if well else min(hold, POLL_S))
 
     def _look(self) -> _Look:
-        """Its containers and its state."""
+        """Inspect the copy's containers and system state."""
         look = self._look_at_containers()
         self._read_state(look)
         return look
 
     def _look_again(self) -> _Look:
-        """After the reboot: all that is promised, and all that worked before."""
+        """Inspect the rebooted copy for everything that is declared or that worked before."""
         facts = self._whole.before.ask(self._copy)
         if not facts.interfaces.known:
             error = facts.interfaces.error or ""
@@ -474,7 +477,7 @@ class _Course:
         if look.changes is not None and look.state is not None:
             look.problems += look.changes.losses
             look.final |= any(map(is_final, look.changes.lost))
-            # What is still starting when the budget is over has not come back.
+            # Anything that is still starting when the budget runs out has not recovered.
             waiting = look.unseen if self._before.booting else look.problems
             waiting += [it.text for it in look.changes.pending]
             look.unseen += [it.text for it in look.changes.unread]
@@ -485,7 +488,7 @@ class _Course:
         return look
 
     def _look_at_containers(self) -> _Look:
-        """The services of its Compose projects that are declared, or that ran before."""
+        """Inspect the copy's Compose services that are declared or that ran before the upgrade."""
         look = _Look()
         for name, project in self._projects.items():
             script = SHELL("prologue") + compose_question('"$1"', CONTAINER_FIELDS)
@@ -529,7 +532,7 @@ class _Course:
             look.changes = self._changes = compare(self._before.state, look.state)
 
     def _explained(self, look: _Look) -> tuple[list[str], list[str]]:
-        """The problems of units and containers, each with its last log lines; and the others."""
+        """Return the problems of units and containers with their last log lines, and all others."""
         causes = []
         for problem, (part, name) in list(look.logs.items())[:MOST_LOGS]:
             try:
@@ -544,7 +547,9 @@ class _Course:
     def _ask(
         self, part: str, *arguments: str, data: bytes | None = None, within_s: float = 0.0
     ) -> Waiting[str]:
-        """What a part of the script prints; it is repeated while the copy does not answer."""
+        """Run a part of the script in the copy and return its output; retry while it is
+        unreachable.
+        """
         result = yield from self._patiently(
             lambda: self._inside.run(_script(part), *arguments, data=data),
             max(within_s, SILENCE_S),
@@ -557,7 +562,9 @@ class _Course:
         raise _Ended(f"the step '{part}' failed in the copy: {words}", proven=False)
 
     def _patiently(self, ask: Callable[[], T | None], within_s: float) -> Waiting[T]:
-        """The first answer that is neither ``None`` nor an error."""
+        """Call ``ask`` until it returns something other than ``None`` without an error, or time
+        out.
+        """
         deadline, why = self._now() + within_s, "timed out"
         while True:
             late = self._now() >= deadline
@@ -583,7 +590,7 @@ class _Course:
     @contextmanager
     def _part(self, name: str) -> Iterator[None]:
         began = self._now()
-        if name != "fetch":  # it is done before the copy exists
+        if name != "fetch":  # the download happens before the copy exists
             self._awaited = f"to finish the step '{step_label(name)}'"
         try:
             yield
@@ -595,7 +602,7 @@ class _Course:
 
 
 class _Refused(Rejected):
-    """A script has run in the copy, and failed."""
+    """A script ran in the copy and exited with an error."""
 
 
 def _output(result: CommandResult) -> str:
@@ -609,7 +616,7 @@ def _script(part: str) -> str:
 
 
 def _blamed(causes: list[str], others: list[str]) -> _Ended:
-    """A fail, unless all that has last words has looked for something on the network."""
+    """Build a failure, or an unproven result if every logged cause is a lack of network access."""
     if causes and all(map(NO_NETWORK.search, causes)):
         why = f"the upgrade needs network access, which a copy does not have: {causes[0]}"
         return _Ended(why, proven=False)
@@ -617,10 +624,10 @@ def _blamed(causes: list[str], others: list[str]) -> _Ended:
 
 
 class CopiesUpgraded:
-    """Upgrades every copy of a turn that has something due; a context manager.
+    """A context manager that upgrades every copy in a batch that has a pending upgrade.
 
-    Entering it fetches the packages and images. ``rehearsal`` is the fault, ``before`` has the
-    copies as they came up, and ``trials`` how each upgrade ended, by guest.
+    Entering it downloads the packages and images. ``rehearsal`` is the fault to inject, ``before``
+    has the copies' state before the upgrade, and ``trials`` the result of each upgrade, by guest.
     """
 
     def __init__(self, drill: Drilling, turn: Turn) -> None:
@@ -637,7 +644,7 @@ class CopiesUpgraded:
         self.started_at = math.inf
 
     def __enter__(self) -> Self:
-        """Raises ``Unproven`` when no copy would get its upgrade."""
+        """Download the upgrades. Raises ``Unproven`` if that leaves no copy to upgrade."""
         for guest, course in self._courses.items():
             try:
                 course.fetch()
@@ -660,15 +667,14 @@ class CopiesUpgraded:
 
     @property
     def bound_s(self) -> float:
-        """Seconds after which all must have ended, even one after the other; each part has its own
-        bound."""
+        """Return a total timeout that allows for sequential upgrades; each step has its own."""
         limits, hold = self.site.inventory.rehearse, self.site.inventory.hold
         size = sum(it.size for course in self._courses.values() for it in course.parcels.values())
         each = 2 * limits.upgrade_budget + 6 * (limits.boot_budget + hold + SILENCE_S)
         return len(self._courses) * each + size / SLOWEST_BYTES_PER_S
 
     def settled(self) -> bool:
-        """Take every copy a step further; whether all have ended, or none may go on."""
+        """Advance every upgrade; return whether all have finished or the isolation has failed."""
         self.site = self.before.site = replace(self.site, runner=self._drill.runner)
         self.started_at = min(self.started_at, self.site.clock.monotonic())
         if not self.before.is_cut_off():
@@ -692,12 +698,12 @@ class CopiesUpgraded:
 
     @property
     def is_booting(self) -> bool:
-        """Whether copies may still take their time to come up from their backups."""
+        """Return whether the restored copies are still within their boot budget or hold time."""
         ends_at = self.started_at + self.site.inventory.rehearse.boot_budget
         return self.site.clock.monotonic() < ends_at or self.before.is_holding()
 
     def may_change(self, copy: Copy) -> bool:
-        """Whether all copies that need this one have been seen as they were."""
+        """Return whether the pre-upgrade state of every copy that needs this one has been read."""
         guest = copy.point.guest
         needing = (it for it in self.rehearsal.turn.copies if guest in it.needs)
         return all(map(self._was_seen, needing))
@@ -708,10 +714,10 @@ class CopiesUpgraded:
         return self.before.is_over(copy) or not self.is_booting
 
     def may_reboot(self, copy: Copy) -> bool:
-        """Whether the copies that it needs are through with their own upgrade."""
+        """Return whether the copies that this one needs have finished their own upgrades."""
         return not self._running.keys() & {*copy.needs}
 
     def not_back(self, copy: Copy) -> list[str]:
-        """Those that it needs, and that their upgrade may have broken."""
+        """Return the copies that this one needs and that their own upgrade may have broken."""
         changed = [it for it in copy.needs if it in self._courses and self._courses[it].was_read]
         return [it for it in changed if not self.trials[it].came_back]

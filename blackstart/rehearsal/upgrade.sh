@@ -5,7 +5,7 @@
 LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin
 HOME=/root
 export LC_ALL PATH HOME
-# In memory: a job that fills the disk must still be able to say so.
+# Kept in memory, so that a job that fills the disk can still report that.
 jobs=/run/blackstart-upgrade
 
 #: packages
@@ -24,7 +24,7 @@ docker logs --tail 5 "$1" 2>&1 | cut -c-1000
 mkdir -p "$1" && cd "$1" || exit
 shift
 while [ $# -gt 0 ]; do
-    # A package that apt has downloaded already would take its room twice.
+    # A package that apt has already downloaded would otherwise use its space twice.
     case $1 in *.deb) rm -f "../$1" ;; esac
     dd of="$1" bs=65536 iflag=count_bytes,fullblock oflag=seek_bytes conv=notrunc \
         seek="$2" count="$3" status=none || exit
@@ -66,8 +66,8 @@ done 2>/dev/null
 echo "$state $(wc -c 2>/dev/null <log)"
 
 #: report
-# NAME. Prints a word and a line of the log each. Of debconf only the names of questions leave the
-# copy: its answers may be passwords.
+# NAME. Prints log lines, each with a tag. For debconf, only the names of the questions leave the
+# copy, because the answers may be passwords.
 cd "$jobs/$1" || exit
 grep -aE '^(Preparing to unpack|Unpacking|Setting up|Removing|Processing triggers for) ' log |
     tail -n 1 | sed 's/^/step /'

@@ -1,4 +1,4 @@
-"""An upgrade that is tried on a copy: what is read there, what it means, and how it ended."""
+"""Records and parsers for an upgrade on a copy: packages, logs, containers and the result."""
 
 from __future__ import annotations
 
@@ -42,10 +42,11 @@ _NOISE = re.compile(r"sudo: unable to resolve|\(Reading database|Selecting previ
 
 
 class Trial(Record):
-    """How the upgrade of one copy ended; it passes without ``failed`` and ``unproven``.
+    """The result of upgrading one copy; it passes if ``failed`` and ``unproven`` are empty.
 
-    ``came_back``: ``None`` if it was not rebooted, or could not be asked afterwards. ``took``:
-    seconds of each part. ``asked``: what a person would have had to answer.
+    ``came_back`` is ``None`` if the copy was not rebooted or could not be inspected afterwards.
+    ``took`` has the seconds of each step. ``asked`` lists the prompts that a person would have had
+    to answer.
     """
 
     failed: tuple[str, ...] = ()
@@ -57,7 +58,7 @@ class Trial(Record):
     notes: tuple[str, ...] = ()
 
     def lines(self) -> Iterator[tuple[str, str]]:
-        """What there is to know besides the verdict, each line with its label."""
+        """Yield the timings, changes, prompts and notes as (label, text)."""
         if self.took:
             parts = sorted(self.took.items(), key=lambda item: PARTS.index(item[0]))
             yield (
@@ -75,15 +76,15 @@ def step_label(step: str) -> str:
 
 
 def counted(upgrade: Upgrade) -> str:
-    """Its size in words, such as ``3 packages, 1 image``."""
+    """Summarise the size of an upgrade, as in ``3 packages, 1 image``."""
     parts = {"package": upgrade.packages, "removal": upgrade.removed, "image": upgrade.images}
     return ", ".join(f"{len(it)} {what}{'s' * (len(it) > 1)}" for what, it in parts.items() if it)
 
 
 def last_words(lines: Iterable[str]) -> str:
-    """The end of a program's output on one line, without control characters.
+    """Join the last lines of a program's output into one line, without control characters.
 
-    A long line is cut between words: half of a secret would not be recognised as one.
+    A long line is cut between words, because half a secret would not be recognised and masked.
     """
     plain = (" ".join(_CONTROL.sub(" ", line).split()) for line in lines)
     said = [line for line in plain if line and not _NOISE.match(line)]
@@ -95,16 +96,16 @@ def last_words(lines: Iterable[str]) -> str:
 
 
 def is_final(loss: Problem) -> bool:
-    """Whether waiting will not mend a loss. A port may open late, and a loop may end."""
+    """Return whether waiting cannot undo a loss; a port may open late, and a loop may end."""
     return loss.part in ("packages", "modules", "units") and not loss.looping
 
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """A copy's packages, by ``NAME:ARCHITECTURE``.
+    """The packages installed in a copy, by ``NAME:ARCHITECTURE``.
 
-    ``by_hand``: names that the owner asked for, without libraries, which an image often marks so.
-    ``stand_in_for``: names that an installed package provides or replaces.
+    ``by_hand`` has the manually installed names, except libraries, which images often mark as
+    manual. ``stand_in_for`` has the names that each package provides or replaces.
     """
 
     versions: Mapping[str, str]
@@ -113,7 +114,7 @@ class Installed:
 
     @classmethod
     def read(cls, text: str) -> Installed:
-        """From the part ``packages`` of the script. Raises ``ValueError``."""
+        """Parse the output of the ``packages`` part of upgrade.sh. Raises ``ValueError``."""
         versions, others, libraries, manual = {}, {}, set(), set()
         for line in text.splitlines():
             if "\t" not in line:
@@ -129,7 +130,7 @@ class Installed:
         return cls(versions, frozenset(manual - libraries), others)
 
     def differing(self, original: Mapping[str, str]) -> list[str]:
-        """Packages that only one of the two has, or in another version."""
+        """Return the packages that are missing from one side or have different versions."""
         keys = sorted({*self.versions, *original})
         return [key for key in keys if self.versions.get(key) != original.get(key)]
 
@@ -139,13 +140,13 @@ def _name(key: str) -> str:
 
 
 def touched(keys: Iterable[str], upgrade: Upgrade) -> list[str]:
-    """Those of these packages that the upgrade installs or removes."""
+    """Return those of the package ``keys`` that the upgrade installs or removes."""
     names = {it.name for it in upgrade.packages} | {*map(_name, upgrade.removed)}
     return [key for key in keys if _name(key) in names]
 
 
 def not_as_due(before: Installed, after: Installed, upgrade: Upgrade) -> Iterator[str]:
-    """Each package that the copy has otherwise than the original would."""
+    """Describe each package that the upgrade of the copy did not change as planned."""
     for package in upgrade.packages:
         version = after.versions.get(package.key)
         if version != package.version:
@@ -158,7 +159,7 @@ def not_as_due(before: Installed, after: Installed, upgrade: Upgrade) -> Iterato
 
 
 def missed(before: Installed, after: Installed) -> list[str]:
-    """Removed packages that the owner had installed, and that nothing new replaces."""
+    """Return the manually installed packages that were removed without a replacement."""
     new = (key for key, it in after.versions.items() if before.versions.get(key) != it)
     replaced = {name for key in new for name in after.stand_in_for[key]}
     gone = {*map(_name, before.versions)} - {*map(_name, after.versions)}
@@ -167,7 +168,7 @@ def missed(before: Installed, after: Installed) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """What a job in the copy has said. ``package``: the one that failed, else the last one."""
+    """The summary of a job's log. ``package`` is the package that failed, or else the last one."""
 
     package: str | None
     words: str
@@ -175,7 +176,7 @@ class Log:
 
     @classmethod
     def read(cls, text: str) -> Log:
-        """From the part ``report`` of the script."""
+        """Parse the output of the ``report`` part of upgrade.sh."""
         lines: dict[str, list[str]] = {}
         for line in text.split("\n"):
             kind, _, rest = line.partition(" ")
@@ -187,7 +188,7 @@ class Log:
             if line.startswith("dpkg: error"):
                 blamed = _BLAMED.match(line)
                 package = blamed[1] if blamed else package
-                # The cause is indented below it, and the script's own words are above.
+                # The cause is indented below this line; the maintainer script's output is above.
                 cause = [it for it in error[number + 1 : number + 2] if it.startswith(" ")]
                 said = [*error[:number], *(cause or [line])]
                 break
@@ -213,7 +214,7 @@ CONTAINER_FIELDS = (
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """A container of a Compose project. ``options``: those with which Compose has made it."""
+    """A container of a Compose project; ``options`` are the Compose options that created it."""
 
     service: str
     id: str
@@ -225,7 +226,9 @@ class Container:
     options: tuple[str, ...]
 
     def trouble(self, earlier: Mapping[str, Container]) -> str | None:
-        """Why it does not serve, given the containers of the last look by id."""
+        """Describe why the container is not healthy, if so; ``earlier`` is the previous poll, by
+        id.
+        """
         again = self.id in earlier and earlier[self.id].restarts < self.restarts
         if self.status == "restarting" or again:
             return "keeps restarting"
@@ -237,7 +240,7 @@ class Container:
 
 
 def read_containers(text: str, directory: str) -> tuple[Container, ...]:
-    """From the answer to ``compose_question`` for ``CONTAINER_FIELDS``. Raises ``ValueError``."""
+    """Parse a Compose project's containers, with ``CONTAINER_FIELDS``. Raises ``ValueError``."""
     real, *records = text.splitlines()
     found = []
     for record in records:
@@ -264,7 +267,7 @@ def read_containers(text: str, directory: str) -> tuple[Container, ...]:
 
 
 def on_old_images(upgrade: Upgrade, projects: Mapping[str, Collection[Container]]) -> list[str]:
-    """Services that were due for an image, and whose container has another."""
+    """Return the services that should have a new image but whose container uses another."""
     return sorted(
         {
             f"compose/{image.project}: {container.service}"

@@ -1,0 +1,12 @@
+"""Read pending upgrades, and compare a system before and after one. Nothing here changes a host.
+
+Entry point: ``report.Upgrading``, used by ``verify --before upgrade`` and ``--after upgrade``.
+
+- ``collect``, ``package_plan``: read a host's apt or dnf plan into the records in ``pending``.
+- ``read_state``: read a system's state. ``system_state`` has the records and compares two states.
+- ``read_rollback``, ``rollback``: read and describe the rollback options (boot menu, snapshots).
+- ``collect_states``: read the state and rollback options of all hosts. ``order`` sorts the nodes.
+- ``collect_guest``: find a guest's pending packages and images (``model``), for ``rehearse``.
+- ``downloads``, ``registry``: download and verify those packages and images.
+- ``guest_shell``: run commands in a Proxmox VE guest through its host.
+"""

@@ -1,6 +1,6 @@
-"""Reads what a full upgrade would do to each host, without changing it.
+"""Read what a full upgrade would do to each host, without changing the host.
 
-This takes seconds a host, so it is not part of the facts about the next boot.
+This takes seconds per host, so it is not part of the usual boot facts.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 
 def _sealed(text: str, *, scratch: str, offline: bool) -> str:
-    """Shell text that runs ``text`` where the host is read-only, and ``scratch`` is in memory."""
+    """Wrap a script to run with the host read-only, and the ``scratch`` directories in memory."""
     inner = shlex.quote(_SH("sealed", SCRATCH=scratch) + text)
     return f"exec unshare --mount {'--net ' * offline}--propagation private sh -c {inner}"
 
@@ -63,13 +63,13 @@ SECTIONS = with_access_checks(
 )
 _ATTEMPT_S = longest(SECTIONS) + paced(20.0)
 LONGEST_S = 2 * _ATTEMPT_S
-"""For the hosts that are read at once, with the retry of sections that timed out."""
+"""The timeout for one parallel batch of hosts, including the retry of timed-out sections."""
 
 
 def look_at_dues(
     runner: CommandRunner, boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, HostDue]:
-    """What is due on these hosts. One that has said nothing of its boot is not waited for again."""
+    """Read the pending upgrades of these hosts, skipping any that was already unreachable."""
     answers = gather(
         {host: partial(_look, runner, host, facts) for host, facts in boots.items()},
         workers=AT_ONCE,
@@ -88,7 +88,7 @@ def _look(runner: CommandRunner, host: str, boot: HostBootFacts) -> HostDue:
 
 
 def understand(host: str, answers: Mapping[str, Answer]) -> HostDue:
-    """The facts of one host; each unreadable one says why."""
+    """Parse one host's script output into facts; each unreadable fact records why."""
     masked = {
         name: replace(it, error=mask(it.error)) if it.error else it for name, it in answers.items()
     }
@@ -104,7 +104,7 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostDue:
 
 
 def _plan(host: str, reader: Reader) -> Observed[Plan]:
-    """The plan. Whatever hides it hides all checks of it, and is reported once."""
+    """Parse the upgrade plan. A failure gets a cause, so that all its checks report it once."""
     try:
         plan = explain_timeout(reader.fact("due", read_plan), f"packages of {host}")
     except StaleLists as error:
@@ -118,8 +118,11 @@ def _plan(host: str, reader: Reader) -> Observed[Plan]:
 
 
 def read_ground(lines: Lines) -> Ground:
-    """``space PATH DEVICE BLOCK FREE``, ``image`` and ``initrd`` with bytes, ``copy PATH``,
-    ``maker NAME``, ``live-restore``. Raises ``ValueError``."""
+    """Parse the host's free space, kernel sizes, initrd tools and Docker's live-restore setting.
+
+    The lines are ``space PATH DEVICE BLOCK FREE``, ``image BYTES``, ``initrd BYTES``, ``copy
+    PATH``, ``maker NAME`` and ``live-restore``. Raises ``ValueError``.
+    """
     rows = tagged(lines)
     return Ground(
         spaces=tuple(
@@ -134,9 +137,9 @@ def read_ground(lines: Lines) -> Ground:
 
 
 def read_rules(lines: Lines) -> ForeignRules:
-    """Parse ``setting FILE [VALUE]``, ``tunnel NAME`` and ``rule PRIORITY``.
+    """Parse the routing rule lines ``setting FILE [VALUE]``, ``tunnel NAME`` and ``rule PRIORITY``.
 
-    Of files with the same name the first counts; drop-ins follow the main file, sorted by name.
+    Among files with the same name the first wins; drop-ins follow the main file, sorted by name.
     """
     rows = tagged(lines)
     files: dict[str, str] = {}
@@ -151,7 +154,7 @@ def read_rules(lines: Lines) -> ForeignRules:
 
 
 def read_checker(lines: Lines) -> tuple[str, tuple[str, ...]]:
-    """The checker's name and its failures. Raises ``ValueError`` unless it came to its summary."""
+    """Return the release checker's name and failures; raise ``ValueError`` if it ended early."""
     if not lines:
         return "", ()
     rows = tagged(_COLOUR.sub("", line) for line in lines)
@@ -164,7 +167,7 @@ def read_checker(lines: Lines) -> tuple[str, tuple[str, ...]]:
 
 
 def due_lines(dues: Mapping[str, HostDue], boots: Mapping[str, HostBootFacts]) -> dict[str, str]:
-    """One line for each host, of what is due there."""
+    """Return a one-line summary of the pending upgrades of each host."""
 
     def running(host: str) -> Iterable[str]:
         return (it.name for it in boots[host].units.value or () if it.sub == "running")

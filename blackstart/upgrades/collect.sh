@@ -2,13 +2,14 @@
 # shellcheck disable=SC2013,SC2016,SC2046,SC2086 # formats are quoted, and lists are split, on purpose
 
 #: shared
-# Each line of output begins with a word that says what it is; due_plan.py reads them.
+# Each output line begins with a tag; package_plan.py parses them.
 newline='
 '
 in_use() {
 @IN_USE@
 }
-# The modules in use as MODULES.DEP:FILE, of the running kernel where its directory is still there.
+# Print the modules in use as MODULES.DEP:FILE, for the running kernel if its directory still
+# exists.
 modules() {
     read -r running </proc/sys/kernel/osrelease
     [ -e "/lib/modules/$running/modules.dep" ] || running=''
@@ -19,8 +20,8 @@ grep -sE '^(VERSION_ID|(VERSION|UBUNTU|DEBIAN)_CODENAME)=' /etc/os-release | tag
 date '+now %s'
 
 #: apt
-# apt gets no binary cache, log or lock, runs no hook, and keeps its temporary files in memory. It
-# does not see its downloads: even a simulation deletes one whose size is wrong.
+# Run apt without a binary cache, log, lock or hooks, and with temporary files in memory. Hide its
+# downloads from it: even a simulation deletes one whose size is wrong.
 export TMPDIR=/dev/shm
 echo 'manager apt'
 targets=$(apt-get @UNWRITTEN@ indextargets --no-release-info \
@@ -43,7 +44,7 @@ printf '%s\n' "$targets" | while read -r file site suite; do
     done
     printf '%s %s %s\n' $state "$site" "$suite"
 done
-# An update that fails, or finds nothing new, leaves no trace but the stamp of Ubuntu.
+# An update that fails, or finds nothing new, leaves no trace except Ubuntu's stamp file.
 stat -c 'updated %Y' /var/lib/apt/lists/ /var/lib/apt/periodic/update-success-stamp 2>/dev/null
 stat -c 'configured %Y' /etc/apt/sources.list /etc/apt/sources.list.d/*.list \
     /etc/apt/sources.list.d/*.sources 2>/dev/null
@@ -61,8 +62,8 @@ simulate() {
 plan=$(simulate)
 printf 'status %s\n' $?
 printf '%s\n' "$plan" | grep -v '^Conf ' | tagged plan
-# apt 2.4 and 2.6 list phased updates, and all that waits for them, as kept back. What is kept back
-# even with them has another cause.
+# apt 2.4 and 2.6 list phased updates, and everything that depends on them, as kept back. Packages
+# that are kept back even with phased updates included have another cause.
 case $plan in *'kept back:'*)
     unphased=$(simulate -o APT::Get::Always-Include-Phased-Updates=true) &&
         printf '%s\n' "$unphased" | grep -vE '^(Inst|Conf|Remv) ' | tagged unphased ;;
@@ -113,9 +114,9 @@ if [ -n "$old" ]; then
     for file in $(grep -lsE '^[^#]*(_dh_action=|(invoke|systemctl).*[ -])restart' /dev/null $scripts)
     do name=${file##*/}; name=${name%.*}; printf 'restarts %s\n' "${name%:*}"; done
 
-    # dpkg asks about a file that the owner and the package have both changed, and not alike; to it
-    # a deletion is a change, to ucf it is not. Files of ucf are made during the installation. No
-    # digest leaves the host.
+    # dpkg prompts for a file that the user and the package have changed differently. A deletion is
+    # a change for dpkg, but not for ucf. ucf's files are generated during installation. No digest
+    # leaves the host.
     diverted=$newline$(cat /var/lib/dpkg/diversions 2>/dev/null)$newline
     shipped() {
         dpkg-query -W -f '${Package}\n${Conffiles}\n' $old | while read -r path sum flag; do
@@ -186,8 +187,8 @@ done
 :
 
 #: sealed
-# Runs in a mount namespace of its own, which ends with it: the host is read-only there, and logs
-# go to memory. Nothing is run where that cannot be arranged.
+# Runs in a private mount namespace, in which the host is read-only and logs go to memory. If that
+# cannot be set up, nothing is run.
 mount -n -o remount,bind,ro / || exit
 for place in /boot /etc /etc/pve /root /usr /var /var/cache /var/cache/dnf /var/lib /var/lib/dnf \
     /var/lib/rpm /var/lib/vz /var/tmp; do
@@ -199,8 +200,8 @@ for place in @SCRATCH@; do
 done
 
 #: dnf
-# dnf writes logs, locks and indexes even when it only asks. It gets a tree of links for its
-# cache and a copy of its state, both in memory.
+# dnf writes logs, locks and indexes even for a query. It gets a symlink tree of its cache and a
+# copy of its state, both in memory.
 echo 'manager dnf'
 cache=/var/cache/dnf
 case $(readlink -f "$(command -v dnf)") in *dnf5) cache=/var/cache/libdnf5 ;; esac
@@ -329,15 +330,15 @@ done
 :
 
 #: checker_wanted
-# pve8to9 speaks of the change to version 9 alone, so it is asked once a source names that release.
+# pve8to9 covers only the upgrade to version 9, so run it only if a source names that release.
 command -v pve8to9 >/dev/null || exit 0
 case $(dpkg-query -W -f '${Version}' pve-manager) in 8.*) ;; *) exit 0 ;; esac
 grep -qsE '^\s*(deb\s[^#]*\s|Suites:([^#]*\s)?)trixie' /etc/apt/sources.list \
     /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources || exit 0
 
 #: checker
-# It ends with 0 whatever it finds. Unsealed it would write its list of updates, apt's caches and
-# the configuration of external Ceph stores.
+# pve8to9 always exits with 0. Outside the read-only namespace it would write its update list, apt's
+# caches and the configuration of external Ceph storage.
 echo 'checker pve8to9'
 said=$(ANSI_COLORS_DISABLED=1 pve8to9) || exit
 printf '%s\n' "$said" | grep -E 'FAIL(URES)?: '

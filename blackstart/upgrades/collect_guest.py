@@ -1,7 +1,7 @@
-"""Asks a running guest what an upgrade would bring it, and changes nothing there.
+"""Find the pending package and image upgrades of a running guest, without changing it.
 
-Packages come from the guest's apt, by its lists as they are. Images come from the registries,
-which are asked from this computer.
+Packages come from the guest's apt, using its current lists. Images come from the registries, which
+are queried from this computer.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ Lines = tuple[str, ...]
 
 
 def upgrade_of(site: Site, guest: str) -> Upgrade:
-    """What is due on a declared guest. Raises ``Unproven`` with a remedy."""
+    """Return the pending upgrade of a declared guest. Raises ``Unproven`` with a remedy."""
     runner, address = _runner_for(site, guest), str(site.inventory.guests[guest].address)
     try:
         upgrade = _packages(runner, guest, address)
@@ -85,7 +85,7 @@ def _access_remedy(runner: CommandRunner) -> str:
 
 
 def _seen_from_here(url: str, guest_address: str) -> str:
-    """A server on the guest's loopback is on the guest, not on this computer."""
+    """Rewrite a URL on the guest's loopback interface to use the guest's address."""
     parts = urlsplit(url)
     try:
         if parts.hostname != "localhost" and not ip_address(parts.hostname or "").is_loopback:
@@ -153,7 +153,7 @@ def _age_note(guest: str, age_s: float) -> str:
 
 
 def _listed(plan: Lines, heading: str) -> list[str]:
-    """The names that apt indents below a heading."""
+    """Return the package names that apt indents below a heading."""
     names: list[str] = []
     for line in plan[plan.index(heading) + 1 :] if heading in plan else ():
         if not line.startswith(" "):
@@ -163,7 +163,10 @@ def _listed(plan: Lines, heading: str) -> list[str]:
 
 
 def _downloads(plan: Lines, sources: _Sources, installed: Mapping[str, str]) -> Iterator[Package]:
-    """``plan`` has every file twice where some lack SHA-256; the second time with SHA-512."""
+    """Yield the packages to download, from the output of ``apt-get --print-uris``.
+
+    If some files lack SHA-256, ``plan`` lists every file a second time with SHA-512.
+    """
     files: dict[str, tuple[str, int, str]] = {}
     for line in (it for it in plan if it.startswith("'")):
         match = _URI.fullmatch(line)
@@ -201,7 +204,7 @@ def _downloads(plan: Lines, sources: _Sources, installed: Mapping[str, str]) -> 
 
 @dataclass
 class _Sources:
-    """The guest's repositories, with their lists, mirrors and proxies."""
+    """The guest's apt repositories, with their package lists, mirrors and proxies."""
 
     guest: str
     address: str
@@ -214,13 +217,13 @@ class _Sources:
 
     @cached_property
     def _targets(self) -> list[list[str]]:
-        """Repository, suite, path of a list in the suite, and the file that apt keeps it in."""
+        """Return (repository, suite, path in the suite, local file) for each package list."""
         return self._rows("source", 4)
 
     def age_s(self) -> float:
-        """The age of the newest list. Raises ``Unproven`` where a source has none.
+        """Return the age of the newest package list. Raises ``Unproven`` if a source has none.
 
-        apt keeps no empty list, so the Release file of a source counts, too.
+        apt does not keep empty lists, so a source's Release file also counts.
         """
         if not self._targets:
             raise Unproven(f"{self.guest} has no package sources; add them in /etc/apt")
@@ -243,7 +246,7 @@ class _Sources:
         return max(0, int(now) - max(changed.values()))
 
     def urls(self, uri: str) -> tuple[str, ...]:
-        """Where this computer finds what apt would fetch from ``uri``."""
+        """Return the URLs from which this computer can download apt's ``uri``."""
         urls = [uri]
         if uri.startswith("mirror"):
             roots = (row[0].rstrip("/") for row in self._targets)
@@ -269,7 +272,7 @@ class _Sources:
         return [re.sub(r"://[^\s/]*@", "://", line) for line in lines]
 
     def proxy(self, url: str) -> str | None:
-        """apt's proxy for a URL (apt-transport-http(1)); https falls back on that of http."""
+        """Return apt's proxy for a URL; https falls back to the http proxy, as in apt."""
         matches = (it for it in map(_PROXY.fullmatch, self.lines) if it and it[3])
         proxies = {(it[1].lower(), it[2]): it[3] for it in matches}
         parts = urlsplit(url)
@@ -279,7 +282,7 @@ class _Sources:
 
 
 def _package_mirrors(lines: list[str]) -> list[str]:
-    """The mirrors of a list that have packages, by their priority (apt-transport-mirror(1))."""
+    """Return the mirrors in a list that serve packages, by priority (apt-transport-mirror(1))."""
     ranked = []
     for url, *tags in (it.split() for it in lines if it.strip() and not it.startswith("#")):
         priority = next((it[9:] for it in tags if re.fullmatch(r"priority:\d+", it)), "inf")
@@ -310,7 +313,7 @@ class _Container(NamedTuple):
 
 @dataclass
 class _Project:
-    """One Compose project: what its files name, and what its containers were made of."""
+    """One Compose project: the images that its files name, and those that its containers use."""
 
     label: str
     address: str
@@ -319,7 +322,7 @@ class _Project:
     services: Mapping[str, Mapping[str, str]]
     containers: list[_Container]
     pulled_as: Mapping[str, list[str]]
-    """The digests that an image was pulled by, by its id; none for one built or loaded there."""
+    """The registry digests of each image, by image id; empty for a locally built or loaded one."""
     notes: list[str] = field(default_factory=list)
 
     @classmethod
@@ -347,7 +350,7 @@ class _Project:
         return cls(label, address, engine, platform, _services(lines), containers, pulled_as)
 
     def due(self, declared: tuple[str, ...]) -> list[Image]:
-        """The images of the services that are declared or have a container."""
+        """Return the new images for the services that are declared or have a container."""
         images: dict[tuple[str, str], Image] = {}
         for service in dict.fromkeys((*declared, *sorted(it.service for it in self.containers))):
             image = self._due(service)
@@ -404,14 +407,14 @@ class _Project:
     def _ask(
         self, reference: Reference, known: set[str], platform: str
     ) -> tuple[str, Manifest | None]:
-        """The answer of the first server that gives one, and its URL."""
+        """Look for a newer image; return the URL and result of the first server that answers."""
         errors: list[DriverError] = []
         for url in (_seen_from_here(it, self.address) for it in self.engine.urls(reference)):
             try:
                 return url, Repository(url).newer_than(known, reference.tag, platform)
             except DriverError as error:
                 errors.append(error)
-        # An insecure registry whose certificate was refused does not speak plain http either.
+        # If an insecure registry's certificate was refused, its plain http error is only noise.
         raise next((it for it in errors if isinstance(it, Untrusted)), errors[-1])
 
 
@@ -419,7 +422,10 @@ _LOCAL = "the image was built or loaded on the guest"
 
 
 def _why_not_pulled(keys: Mapping[str, str], *, unchanged: bool, never_pulled: bool) -> str | None:
-    """Why no registry is asked for a service; ``unchanged``: its containers have that reference."""
+    """Return why a service's image would not be pulled, or ``None`` if it would.
+
+    ``unchanged`` means that its containers already use the reference in the Compose file.
+    """
     text, policy = keys.get("image", ""), keys.get("pull_policy", "")
     if "build" in keys:
         return "Compose builds the image"
@@ -436,7 +442,7 @@ def _why_not_pulled(keys: Mapping[str, str], *, unchanged: bool, never_pulled: b
 
 
 def _services(lines: Lines) -> dict[str, dict[str, str]]:
-    """The keys of each service, from the lines of ``docker compose config`` that were kept."""
+    """Parse each service's settings from the filtered output of ``docker compose config``."""
     services: dict[str, dict[str, str]] = {}
     keys: dict[str, str] = {}
     within = False

@@ -8,8 +8,8 @@ command -v apt-get >/dev/null || { echo 'no apt'; exit 0; }
 dpkg-query -W -f '${db:Status-Status} ${Package}:${Architecture} ${Version}\n'
 
 #: sources
-# Logins in URLs stay on the guest, also those in apt's errors. `--no-release-info` also shows the
-# sources that have no lists yet.
+# Credentials in URLs, including those in apt's errors, never leave the guest. `--no-release-info`
+# also shows the sources that have no lists yet.
 hide() { printf '%s\n' "$1" | sed -E 's,://[^ /]*@,://,g'; }
 text=$(apt-get -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= indextargets --no-release-info \
     --format 'source $(REPO_URI) $(RELEASE) $(METAKEY) $(FILENAME)' 'Created-By: Packages' 2>&1) ||
@@ -32,9 +32,9 @@ hide "$(apt-config dump | grep -iE '^Acquire::https?::Proxy(::[^ ]+)? ')"
 date '+now %s'
 
 #: plan
-# `--print-uris` takes no lock and writes no log. apt builds no cache, runs none of its hooks, and
-# sees no downloaded packages, which it would not list. It prints MD5 unless it is told otherwise,
-# and nothing where a repository lacks the digest that it is told.
+# `--print-uris` takes no lock and writes no log. apt builds no cache, runs no hooks, and does not
+# see downloaded packages, which it would omit. It prints MD5 by default, and no digest if a
+# repository lacks the requested one.
 hide() { printf '%s\n' "$1" | sed -E 's,://[^ /]*@,://,g'; }
 for digest in SHA256 SHA512; do
     text=$(printf '%s\n' '#clear APT::Install::Pre-Invoke;' '#clear AptCli::Hooks;' |
@@ -49,9 +49,9 @@ for digest in SHA256 SHA512; do
 done
 
 #: project
-# $1: the project's directory. A stopped engine is not asked, as that would start it. Compose is
-# called with the files that the project was started with. Its output and its errors may quote
-# passwords, so only the keys that decide about a pull leave the guest.
+# $1: the project's directory. A stopped engine is not queried, as that would start it. Compose is
+# called with the files that the project was started with. Its output and errors may contain
+# passwords, so only the keys that affect a pull leave the guest.
 systemctl is-active --quiet docker.service snap.docker.dockerd.service ||
     { echo 'docker.service is not active' >&2; exit 1; }
 unset DOCKER_HOST; export DOCKER_CONTEXT=default

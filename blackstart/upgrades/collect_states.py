@@ -1,4 +1,4 @@
-"""The state and the way back of every host with a login, for ``verify`` around an upgrade."""
+"""Read the system state and rollback options of every host, before or after an upgrade."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from blackstart.upgrades.system_state import SystemState
 
 WAY_BACK_S = sections.longest(way_back.SECTIONS) + sections.LOGIN_S
 HOST_S = STATE_S + sections.LOGIN_S + WAY_BACK_S
-"""The most seconds for one host."""
+"""The timeout for reading one host."""
 
 
 def read_hosts(site: Site) -> dict[str, HostReading]:
-    """Read all of them in parallel; of one that does not answer, every part is unknown."""
+    """Read all hosts with a login in parallel; an unreachable host has only unknown facts."""
     answers = gather(
         {host: partial(_read, site.runner, host) for host in hosts_with_login(site.inventory)},
         workers=AT_ONCE,
@@ -34,7 +34,7 @@ def read_hosts(site: Site) -> dict[str, HostReading]:
 
 
 def unread_host(why: str | Exception) -> HostReading:
-    """A host of which nothing is known."""
+    """Return a reading in which every fact is unknown for this reason."""
     return HostReading(
         state=unread(SystemState, "ssh", why), menu=lost("ssh", why), root=lost("ssh", why)
     )

@@ -1,8 +1,8 @@
-"""Downloads from package repositories and registries: bounded, verified, into nameless files.
+"""Download from package repositories and registries, with size limits, timeouts and digests.
 
 Unlike the site's APIs (``blackstart.drivers.https``), these servers are reached through this
-computer's proxy, and their redirects are followed. Errors name only a server, never a path: some
-repositories have a token in theirs.
+computer's proxy, and their redirects are followed. Errors name only the server and never the path,
+because some repository paths contain a token.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ from blackstart.upgrades.model import Package
 CONNECT_S = paced(10.0)
 READ_S = paced(30.0)
 SLOWEST_BYTES_PER_S = 50_000
-"""A download gets ``READ_S`` and the time that it takes at this rate."""
+"""The timeout of a download is ``READ_S`` plus the time that it would take at this rate."""
 ATTEMPTS = 3
 PAUSE_S = 1.0
-"""Before the second attempt; twice as long before the third."""
+"""The pause before the second attempt; it doubles before the third."""
 MAX_REDIRECTS = 5
 MAX_DOCUMENT_BYTES = 4 << 20
-"""For what is read into memory: a list of mirrors, a manifest, a token."""
+"""The size limit for responses that are read into memory: mirror lists, manifests and tokens."""
 NOT_FOUND = (404, 410)
 LOGIN_WANTED = (401, 403)
 _REDIRECTS = (301, 302, 303, 307, 308)
@@ -50,7 +50,7 @@ T = TypeVar("T")
 
 
 class HttpError(Rejected):
-    """A server answered with an error status. ``challenge`` is its ``WWW-Authenticate``."""
+    """An HTTP error status. ``challenge`` is the response's ``WWW-Authenticate`` header."""
 
     def __init__(self, url: str, status: int, challenge: str = "") -> None:
         self.url = url
@@ -60,7 +60,7 @@ class HttpError(Rejected):
 
 
 class Corrupt(Rejected):
-    """What a server sent has another size or digest than it must have."""
+    """A download has the wrong size or digest."""
 
 
 class _Connections(HTTPAdapter):
@@ -70,13 +70,13 @@ class _Connections(HTTPAdapter):
 
 
 def server_of(url: str) -> str:
-    """``SCHEME://HOST[:PORT]``, without a login."""
+    """Return ``SCHEME://HOST[:PORT]`` of a URL, without credentials."""
     scheme, _, rest = url.partition("://")
     return f"{scheme}://{rest.partition('/')[0].rpartition('@')[2].partition('?')[0]}"
 
 
 def basic_login(user: str, password: str) -> str:
-    """The value of an ``Authorization`` header (RFC 7617)."""
+    """Return the ``Authorization`` header value for HTTP basic authentication (RFC 7617)."""
     encoded = b64encode(f"{user}:{password}".encode()).decode()
     remember(encoded)
     return f"Basic {encoded}"
@@ -90,9 +90,10 @@ def request(
     method: str = "GET",
     proxy: str | None = None,
 ) -> Iterator[requests.Response]:
-    """A successful response, whose body is still to be read. Raises ``DriverError``.
+    """Send a request and yield the successful response, with its body unread.
 
-    ``Authorization`` goes only to the server of ``url``, and no redirect leads from https to http.
+    ``Authorization`` is sent only to the server of ``url``, and redirects from https to http are
+    refused. Raises ``DriverError``.
     """
     sent = {"Accept-Encoding": "identity", "User-Agent": "blackstart", **(headers or {})}
     for _ in range(MAX_REDIRECTS + 1):
@@ -126,7 +127,7 @@ def _redirected(url: str, location: str) -> str:
 def _send(
     connections: HTTPAdapter, method: str, url: str, headers: Mapping[str, str], proxy: str | None
 ) -> requests.Response:
-    """Without a session, which would add logins of its own and read the body of a redirect."""
+    """Send one request without a session, which would add credentials and read redirect bodies."""
     if not url.startswith(("http://", "https://")):
         raise Rejected(f"only http and https are supported, not {url.partition(':')[0][:20]!r}")
     name = server_of(url) + (f" through {server_of(proxy)}" if proxy else "")
@@ -149,12 +150,12 @@ def _send(
             text = "no connection" if "url: " in cause else cause  # urllib3 quotes the path
             raise unanswered(cause)(f"{name}: {text}") from None
 
-    # requests bounds each wait for bytes, not their sum.
+    # The timeout of requests applies to each read, not to the whole response.
     return call_with_timeout(send, timeout_s=CONNECT_S + 2 * READ_S, what=name)
 
 
 def _chunks(response: requests.Response, most: int) -> Iterator[bytes]:
-    """The body, of at most ``most`` bytes."""
+    """Yield the response body in chunks; fail if it exceeds ``most`` bytes or takes too long."""
     name, bound_s = server_of(response.url), READ_S + most / SLOWEST_BYTES_PER_S
     deadline, size = time.monotonic() + bound_s, 0
     while True:
@@ -173,14 +174,14 @@ def _chunks(response: requests.Response, most: int) -> Iterator[bytes]:
 
 
 def document(response: requests.Response) -> bytes:
-    """A small body. Raises ``DriverError``."""
+    """Read a size-limited response body into memory. Raises ``DriverError``."""
     return b"".join(_chunks(response, MAX_DOCUMENT_BYTES))
 
 
 def save(response: requests.Response, file: BinaryIO, size: int, digest: str) -> None:
-    """Append a body that must have this size and digest (``sha256:HEX``) to a file.
+    """Append a response body to a file, verifying its size and digest (``sha256:HEX``).
 
-    Raises ``DriverError``, and then leaves the file as it was.
+    On ``DriverError`` the file is left as it was.
     """
     algorithm, _, expected = digest.partition(":")
     hashed, start = hashlib.new(algorithm), file.tell()
@@ -199,7 +200,7 @@ def save(response: requests.Response, file: BinaryIO, size: int, digest: str) ->
 
 
 def with_retries(call: Callable[[], T]) -> T:
-    """Repeat a call after errors that may pass: a broken connection, a server's own trouble."""
+    """Call a function, and retry after transient errors: broken connections and server errors."""
 
     def may_pass(error: BaseException) -> bool:
         if isinstance(error, HttpError):
@@ -216,10 +217,10 @@ def with_retries(call: Callable[[], T]) -> T:
 
 @contextmanager
 def nameless_file(what: str, size: int) -> Iterator[BinaryIO]:
-    """A temporary file that nothing is left of, however this process ends.
+    """Yield an unnamed temporary file, which leaves nothing behind however the process ends.
 
-    After the block it is rewound and stays open; after an error it is closed. Raises ``Unproven``
-    when there is no room.
+    After the block the file is rewound and stays open; after an error it is closed. Raises
+    ``Unproven`` if there is not enough free space.
     """
     remedy = "set TMPDIR to a directory with more free space"
     try:
@@ -236,14 +237,14 @@ def nameless_file(what: str, size: int) -> Iterator[BinaryIO]:
 
 
 def remedy_for_connection(error: DriverError) -> str:
-    """What to do about a server that gives no usable answer."""
+    """Suggest a fix for a server that cannot be reached or is not trusted."""
     if isinstance(error, Untrusted):
         return "add the server's CA to this computer's trust store, or set SSL_CERT_FILE to it"
     return "check that this computer can reach the server (http_proxy and https_proxy are used)"
 
 
 def mirrors_at(url: str) -> list[str]:
-    """The lines of a list of mirrors (apt-transport-mirror(1)). Raises ``DriverError``."""
+    """Download a mirror list (apt-transport-mirror(1)) as lines. Raises ``DriverError``."""
 
     def read() -> bytes:
         with request(url) as response:
@@ -253,9 +254,10 @@ def mirrors_at(url: str) -> list[str]:
 
 
 def fetch_package(package: Package) -> BinaryIO:
-    """The verified package, in a nameless file that the caller closes. Raises ``Unproven``.
+    """Download and verify a package into a temporary file, which the caller must close.
 
-    Each mirror is tried through the guest's proxy, if it has one, and then without it.
+    Each mirror is tried through the guest's proxy, if it has one, and then directly. Raises
+    ``Unproven``.
     """
     what = f"{package.name} {package.version}"
     errors: list[DriverError] = []
@@ -290,7 +292,7 @@ def _download(package: Package, url: str, proxy: str | None, file: BinaryIO) -> 
 
 
 def _netrc_login(url: str) -> str | None:
-    """This computer's login for an https server. The file's ``default`` entry is never used."""
+    """Return the .netrc credentials for an https server; the ``default`` entry is never used."""
     try:
         entry = netrc.netrc(os.environ.get("NETRC")).hosts.get(urlsplit(url).hostname or "")
     except (OSError, ValueError, netrc.NetrcParseError):

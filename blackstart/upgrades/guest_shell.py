@@ -1,6 +1,6 @@
-"""Runs shell text as root inside a Proxmox VE guest, through its host (pct(1), qm(1)).
+"""Run shell commands as root inside a Proxmox VE guest, through its host (pct(1), qm(1)).
 
-It needs no network and no login in the guest; a virtual machine needs its guest agent.
+This needs no network and no login in the guest; a virtual machine needs its guest agent.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from blackstart.errors import Rejected, TimedOut
 from blackstart.pace import paced_seconds
 
 HOST_S = paced_seconds(15)
-"""What the host's own tool may take, on top of the command's bound."""
+"""The time allowed for ``pct`` or ``qm`` itself, on top of the command's timeout."""
 _TIMED_OUT = 124  # timeout(1)
 _RAN = "blackstart-exit-status:"
 _INPUT = 'printf %s "$3" | '
-# pct(1) ends with the command's status and also with its own, so the command's is marked.
+# pct(1) exits with either the command's status or its own, so the command's is printed separately.
 _WRAPPER = (
     "export HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH; "
     f'{_INPUT}timeout -k {KILL_AFTER_S} "$1" sh -c "$2"; echo {_RAN}$? >&2'
@@ -32,8 +32,8 @@ _WRAPPER = (
 class Inside:
     """A ``CommandRunner`` for the guest ``vmid`` (``kind``: ``lxc`` or ``qemu``) on ``node``.
 
-    Command and input travel as arguments: keep them to some ten kilobytes. ``data`` takes the
-    place of ``stdin`` and travels as a stream; qm(1) passes on 1 MiB of it at most.
+    The command and ``stdin`` are passed as arguments, so keep them to a few tens of kilobytes.
+    ``data`` replaces ``stdin`` and is streamed; qm(1) accepts at most 1 MiB.
     """
 
     runner: CommandRunner
@@ -44,7 +44,7 @@ class Inside:
     def line(
         self, command: str, *, timeout_s: float, stdin: str | None = None, data: bytes | None = None
     ) -> str:
-        """What the node runs for a command."""
+        """Return the command line that the node runs to execute ``command`` in the guest."""
         seconds = math.ceil(max(timeout_s, 1))
         wrapper, decode, passed = _WRAPPER, "", ""
         if data is not None:
@@ -68,10 +68,11 @@ class Inside:
         stdin: str | None = None,
         data: bytes | None = None,
     ) -> CommandResult:
-        """Run ``command`` in the guest, which errors call ``host``; a non-zero exit is no error.
+        """Run ``command`` in the guest, named ``host`` in errors; a non-zero exit is not an error.
 
-        Raises ``Rejected`` when it did not run (the guest is off, its agent does not answer) or
-        its end was not seen, ``TimedOut``, and what the node's runner raises.
+        Raises ``Rejected`` if the command did not run (the guest is off, or its agent does not
+        answer) or its exit was not seen. Also raises ``TimedOut`` and the errors of the node's
+        runner.
         """
         line = self.line(command, timeout_s=timeout_s, stdin=stdin, data=data)
         encoded = None if data is None else b64encode(data).decode()
@@ -90,11 +91,11 @@ class Inside:
         return CommandResult(int(status), stdout, before)
 
     def forget(self, host: str) -> None:
-        """There is no connection to the guest."""
+        """Do nothing, because there is no connection to the guest to drop."""
 
 
 def _agent_output(host: str, text: str, late: str) -> tuple[str, str]:
-    """Both streams from what ``qm guest exec`` prints; after its timeout that is only a pid."""
+    """Parse stdout and stderr from ``qm guest exec``, which prints only a pid after a timeout."""
     try:
         answer = json.loads(text[text.index("{") :])
     except ValueError:

@@ -1,6 +1,6 @@
-"""What an upgrade of one guest would bring: packages and container images.
+"""Records for the pending upgrade of one guest: packages and container images.
 
-The records are saved with a drill, so they hold no passwords or tokens.
+The records are saved with a drill, so they contain no passwords or tokens.
 """
 
 from __future__ import annotations
@@ -21,51 +21,52 @@ class Package(Record):
 
     name: str
     version: str
-    """With its epoch, as dpkg shows it."""
+    """The version including its epoch, as dpkg shows it."""
     architecture: str
     file: Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9.+~%_-]*$")]
-    """Its name in apt's cache (``vim_2%3a9.1-2_amd64.deb``); never a path."""
+    """The file name in apt's cache (``vim_2%3a9.1-2_amd64.deb``); never a path."""
     size: Size
-    """In bytes."""
+    """The download size in bytes."""
     digest: Digest
-    """From the guest's package lists, whose signatures its apt has verified."""
+    """The digest from the guest's package lists, whose signatures apt has verified."""
     urls: Annotated[tuple[str, ...], Field(min_length=1)]
-    """Where it is, in the order in which to try: http or https, without a login."""
+    """The http or https download URLs, without credentials, in the order to try them."""
     proxy: str | None = None
-    """The proxy that the guest's apt uses for it, without a login."""
+    """The proxy that the guest's apt uses for this package, without credentials."""
     replaces: str | None = None
     """The installed version; ``None`` for a new package."""
 
     @property
     def key(self) -> str:
-        """``NAME:ARCHITECTURE``, as in ``Upgrade.installed``."""
+        """Return ``NAME:ARCHITECTURE``, the key in ``Upgrade.installed``."""
         return f"{self.name}:{self.architecture}"
 
 
 class Image(Record):
-    """A container image that ``docker compose pull`` would bring."""
+    """A container image that ``docker compose pull`` would download."""
 
     project: str
     """The Compose project, by its label in the inventory."""
     services: tuple[str, ...]
-    """The services that would get it."""
+    """The services that would use the new image."""
     reference: str
-    """As the Compose file names it today."""
+    """The image reference as written in the Compose file."""
     name: str
-    """The same in full: ``REGISTRY/REPOSITORY:TAG``."""
+    """The fully qualified reference: ``REGISTRY/REPOSITORY:TAG``."""
     url: str
     """The repository at the registry or mirror that answered: ``https://HOST/v2/REPOSITORY``."""
     manifest: Digest
-    """Of the manifest for the guest's platform. After ``docker load``, an engine with containerd's
-    image store shows it as the image's id."""
+    """The digest of the manifest for the guest's platform. With containerd's image store, this is
+    the image id after ``docker load``.
+    """
     config: Digest
-    """Of the image's configuration: its id in the classic image store."""
+    """The digest of the image configuration, which is the image id in the classic image store."""
     size: Size
     """Bytes to download."""
 
 
 class Upgrade(Record):
-    """What is due on a guest, by its package lists as they are and by its registries."""
+    """The pending upgrade of a guest, according to its current package lists and its registries."""
 
     guest: str
     packages: tuple[Package, ...] = ()
@@ -78,14 +79,14 @@ class Upgrade(Record):
     lists_age_s: float | None = None
     """The age of the guest's newest package list."""
     notes: tuple[str, ...] = ()
-    """For people, a sentence each: how old the lists are, and what the upgrade leaves out."""
+    """Remarks for the user: the age of the package lists, and what the upgrade leaves out."""
 
     @property
     def is_empty(self) -> bool:
-        """Whether nothing is due."""
+        """Return whether there is nothing to upgrade."""
         return not (self.packages or self.removed or self.images)
 
     @property
     def size(self) -> int:
-        """Bytes to download."""
+        """Return the total download size in bytes."""
         return sum(it.size for it in self.packages) + sum(it.size for it in self.images)

@@ -1,4 +1,4 @@
-"""The order in which nodes are upgraded, one at a time: those that others need come last."""
+"""Choose the order in which to upgrade nodes, one at a time: those that others need come last."""
 
 from __future__ import annotations
 
@@ -14,16 +14,17 @@ QUORUM_OF_TWO = 2
 
 @dataclass(frozen=True, slots=True)
 class Turn:
-    """A node, and in words what is down with it."""
+    """One node in the upgrade order; ``carries`` describes what its reboot takes down."""
 
     node: str
     carries: tuple[str, ...]
 
 
 def upgrade_order(inventory: Inventory, here: Collection[str] = ()) -> tuple[Turn, ...]:
-    """The node that carries least goes first, so that a bad upgrade shows where it costs least.
+    """Order the nodes so that a bad upgrade shows first where it does the least harm.
 
-    A file server follows its clients, and the computer that runs blackstart (``here``) is last.
+    The node that hosts the least goes first. A file server follows its clients, and the computer
+    that runs blackstart (``here``) is last.
     """
 
     def weight(node: str) -> tuple[bool, int, int, int, str]:
@@ -44,13 +45,13 @@ def _node_of(inventory: Inventory, host: str) -> str:
 
 
 def _clients(inventory: Inventory, node: str) -> list[str]:
-    """The other nodes that mount from this one, themselves or in a guest."""
+    """Return the other nodes that mount shares from this node, directly or in a guest."""
     mounts = (it for it in inventory.mounts.values() if _node_of(inventory, it.server) == node)
     return sorted({_node_of(inventory, mount.host) for mount in mounts} - {node})
 
 
 def _depth(inventory: Inventory, node: str) -> int:
-    """How many nodes need its files, also through others; a NAS is taken to serve all."""
+    """Count the nodes that need this node's shares, also indirectly; a NAS serves all."""
     reached, todo = {node}, [node]
     while todo:
         new = {*_clients(inventory, todo.pop())} - reached
@@ -61,7 +62,7 @@ def _depth(inventory: Inventory, node: str) -> int:
 
 
 def _shared(inventory: Inventory, node: str) -> Iterator[str]:
-    """What the whole site gets from this node."""
+    """Yield the site-wide services that this node provides: DNS, DHCP and the UPS server."""
     addresses = {str(item.address): name for name, item in inventory.nodes.items()}
     addresses |= {str(item.address): item.node for item in inventory.guests.values()}
     servers: dict[str, list[NameServer | DhcpServer]] = {

@@ -1,7 +1,7 @@
-"""Reads the plan of an upgrade from what ``due.sh`` prints of apt, dnf 4 and dnf 5.
+"""Parse the upgrade plan from the output of ``collect.sh`` for apt, dnf 4 and dnf 5.
 
-Each line begins with its kind. ``plan`` is the package manager's own output, ``status`` its exit
-code; ``now``, ``updated`` (the lists) and ``configured`` (the sources) are seconds since 1970.
+Each line begins with a tag. ``plan`` is the package manager's own output and ``status`` its exit
+code. ``now``, ``updated`` (the lists) and ``configured`` (the sources) are Unix times.
 """
 
 from __future__ import annotations
@@ -34,7 +34,9 @@ Rows = Mapping[str, list[str]]
 
 
 class StaleLists(Exception):
-    """Nothing can be said of what is due; ``fix`` is what helps."""
+    """The package lists are missing or too old to show the pending upgrades; ``fix`` says what to
+    do.
+    """
 
     def __init__(self, problem: str, fix: str) -> None:
         super().__init__(problem)
@@ -42,7 +44,7 @@ class StaleLists(Exception):
 
 
 def tagged(lines: Iterable[str]) -> Rows:
-    """The rest of each line, by its first word; no lines for any other word."""
+    """Group lines by their first word, which is removed; any other key gives an empty list."""
     rows: defaultdict[str, list[str]] = defaultdict(list)
     for line in lines:
         kind, _, rest = line.partition(" ")
@@ -51,7 +53,7 @@ def tagged(lines: Iterable[str]) -> Rows:
 
 
 def read_plan(lines: Sequence[str]) -> Plan:
-    """Raises ``StaleLists``, and ``ValueError`` for output that is not understood."""
+    """Parse the upgrade plan. Raises ``StaleLists``, or ``ValueError`` for unexpected output."""
     rows = tagged(lines)
     (manager,) = rows["manager"]
     if manager == "none":
@@ -77,7 +79,7 @@ def read_plan(lines: Sequence[str]) -> Plan:
 
 
 def _require_fresh(rows: Rows, refresh: str, *, there: bool) -> int:
-    """When the lists were updated. Raises ``StaleLists``."""
+    """Return when the package lists were updated; raise ``StaleLists`` if missing or too old."""
     fix = f"{refresh}, and check that it reports no error"
     if not there or not rows["updated"]:
         raise StaleLists("there are no package lists", fix)
@@ -89,7 +91,7 @@ def _require_fresh(rows: Rows, refresh: str, *, there: bool) -> int:
 
 
 def _system(rows: Rows) -> dict[str, str]:
-    """Keys of os-release(5)."""
+    """Return the fields of os-release(5)."""
     pairs = (row.partition("=") for row in rows["os"])
     return {key: value.strip("\"'") for key, _, value in pairs}
 
@@ -114,7 +116,7 @@ def _error(lines: Iterable[str]) -> str:
 # --- apt
 
 DISTRIBUTIONS = ("Debian", "Debian Backports", "Ubuntu", "Proxmox", "Raspbian")
-"""Origins whose code names are releases of the system. Other vendors name suites as they like."""
+"""The origins whose code names denote OS releases. Other vendors name their suites freely."""
 _INSTALLED = re.compile(r"Inst (\S+) (?:\[(\S+)\] )?\((\S+) (.*?) ?\[([\w-]+)\]\)")
 _REMOVED = re.compile(r"(?:Remv|Purg) (\S+)(?: \[(\S+)\])?")
 _COUNTED = re.compile(r"\d+ upgraded, \d+ newly installed")
@@ -132,7 +134,7 @@ def _apt(rows: Rows, lines: Sequence[str]) -> Plan:
     own = next(
         filter(None, (system.get(f"{it}_CODENAME") for it in ("UBUNTU", "DEBIAN", "VERSION"))), ""
     )
-    if not own or "VERSION_ID" not in system:  # Debian's testing and unstable are no releases
+    if not own or "VERSION_ID" not in system:  # Debian testing and unstable are not releases
         suites = {}
     output, failed = rows["plan"], rows["status"] != ["0"]
     if not failed and not any(map(_COUNTED.match, output)):
@@ -211,7 +213,7 @@ def _with_deb_kernel(change: Change, fields: Mapping[str, str], installed: list[
 
 
 def _shown(rows: Iterable[str]) -> dict[str, dict[str, str]]:
-    """The fields of apt-cache(8) show, by package."""
+    """Parse the output of ``apt-cache show`` into fields by package."""
     packages: dict[str, dict[str, str]] = {}
     fields: dict[str, str] = {}
     for key, _, value in (row.partition(": ") for row in rows):
@@ -222,7 +224,7 @@ def _shown(rows: Iterable[str]) -> dict[str, dict[str, str]]:
 
 
 def _paragraph(output: Iterable[str], title: str) -> tuple[str, ...]:
-    """The names that apt lists below a heading."""
+    """Return the package names that apt lists below a heading."""
     names: list[str] = []
     inside = False
     for line in output:
@@ -240,7 +242,7 @@ def _apt_changes(
     own: str,
 ) -> Iterator[Change]:
     downgraded = _paragraph(output, "DOWNGRADED")
-    # apt may remove a package for a moment, to install it again.
+    # apt may remove a package temporarily and then reinstall it.
     staying = {line.split()[1] for line in output if line.startswith("Inst ")}
     for line in output:
         if match := _INSTALLED.match(line):
@@ -294,7 +296,7 @@ _SKIPPED = re.compile(r"^ ?Skip(ping:)? +[1-9]", re.MULTILINE)
 _DOWNLOAD = re.compile(r"(?:Total download size:|Need to download) ([\d.]+) ?(\w*)")
 _GROWTH = re.compile(r"After this operation, ([\d.]+) (\w+) extra")
 _SIDE_BY_SIDE = re.compile(r"(kernel|raspberrypi\d*-kernel|kmod-|gpg-pubkey)")
-"""Beginnings of names of which rpm keeps several versions, whatever they provide."""
+"""Name prefixes of the packages of which rpm keeps several versions, whatever they provide."""
 
 
 def _bytes(number: str, unit: str) -> int:
@@ -342,7 +344,7 @@ def _dnf(rows: Rows) -> Plan:
             added += _bytes(size, unit) * (action == "install")
     if ("Operation aborted" in text and not changes) or (_SKIPPED.search(text) and not held):
         raise NotUnderstood(_error(rows["plan"]))
-    # dnf 4 tells only the size of archives: new packages take at least that.
+    # dnf 4 reports only archive sizes, which are a lower bound for new packages.
     download, growth = _DOWNLOAD.search(text), _GROWTH.search(text)
     return Plan(
         changes=tuple(_with_rpm_kernel(it, tagged(rows["kernel"])) for it in changes),
@@ -372,7 +374,7 @@ def _with_rpm_kernel(change: Change, provided: Rows) -> Change:
 def _dnf_changes(
     row: Change, version: str, below: str, versions: Mapping[str, str], own: str
 ) -> Iterator[Change]:
-    """A row of the table with its versions, and the other packages that it makes obsolete."""
+    """Yield the change for one row of dnf's table, then the packages that it obsoletes."""
     if row.action == "remove":
         yield row.model_copy(update={"old": version})
         return

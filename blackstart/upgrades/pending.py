@@ -1,4 +1,4 @@
-"""What a full upgrade would do to one host, by the package lists that it has now."""
+"""Records for what a full upgrade would do to one host, according to its current package lists."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from blackstart.upgrades.system_state import some
 UNMANAGED = "the host uses neither apt nor dnf"
 DAY_S = 86400
 OLDEST_DAYS = 7
-"""Of package lists that tell what is due: security archives change more often than that."""
+"""The maximum age of usable package lists; security archives change more often than that."""
 NAMED = 6
 DEB_KERNEL = re.compile(
     r"linux-image-(?:unsigned-)?(\d+\.\d+\.\d.*?)(?:-unsigned)?(?<!-dbg)(?<!-dbgsym)"
@@ -21,27 +21,29 @@ DEB_KERNEL = re.compile(
 IN_PLACE_KERNEL = re.compile(
     r"linux-image-(current|edge|legacy|vendor|midstream|next|dev)-[\w-]+(?<!-dbg)|raspberrypi-kernel"
 )
-"""Armbian's and older Raspberry Pi OS's; any other is recognised by its installed files."""
+"""The in-place kernel packages of Armbian and older Raspberry Pi OS; others are found by their
+files.
+"""
 _NEVER_RESTARTED = re.compile(r"user@|[\w-]*getty|systemd-logind\.|dbus(-broker)?\.")
-"""Their packages restart other units, but not these: that would end sessions."""
+"""Units that package upgrades never restart, because that would end login sessions."""
 RPM_KERNEL = re.compile(
     r"kernel[\d.]*(-(uek|lt|ml|rt|plus|longterm|\d+k))*(-core)?|raspberrypi\d*-kernel\d*"
 )
-"""Well-known names; any other is recognised by what its installed version provides."""
+"""Well-known kernel package names; others are found by what their installed version provides."""
 
 Action = Literal["install", "upgrade", "downgrade", "remove"]
 
 
 class Change(Record):
-    """One package of the upgrade; ``old`` or ``new`` is empty where there is no such version.
+    """One package change in an upgrade; ``old`` or ``new`` is empty if there is no such version.
 
-    ``source`` is the repository. ``release`` names the distribution's release that the package is
-    from, where that is not the host's. ``successor`` takes over the files of a removed package, and
-    ``renamed`` says that it provides its name, too.
+    ``source`` is the repository. ``release`` is the distribution release that the package comes
+    from, if it differs from the host's. ``successor`` takes over the files of a removed package,
+    and ``renamed`` means that it also provides the old name.
 
-    ``kernel`` is the release of the kernel in the package, empty for any other package. An
-    ``in_place`` package replaces the installed kernel under the same name; if its release is not
-    known before the installation, ``kernel`` is the package's name and version.
+    ``kernel`` is the release of the kernel in the package, or empty. An ``in_place`` package
+    replaces the installed kernel under the same name; if its release is unknown before
+    installation, ``kernel`` is the package's name and version.
     """
 
     name: str
@@ -58,10 +60,10 @@ class Change(Record):
 
 
 class EditedFile(Record):
-    """A configuration file that the owner changed, of a package that is due.
+    """A locally modified configuration file of a package that has a pending upgrade.
 
-    ``certain``: the downloaded package has another version of it. Otherwise the package is not
-    downloaded, or makes the file while it is installed.
+    ``certain`` means that the downloaded package has a different version of the file. Otherwise the
+    package is not downloaded, or generates the file during installation.
     """
 
     package: str
@@ -70,9 +72,9 @@ class EditedFile(Record):
 
 
 class UsedModule(Record):
-    """A module in use, its file below the kernel's directory, and the package with that file.
+    """A kernel module in use, with its file below the kernel's directory and the owning package.
 
-    ``shipped``: a downloaded package of the upgrade has it, as a file or built in.
+    ``shipped`` means that a downloaded package of the upgrade contains it, as a file or built in.
     """
 
     name: str
@@ -82,16 +84,19 @@ class UsedModule(Record):
 
 
 class Plan(Record):
-    """The upgrade as apt or dnf would make it now.
+    """The upgrade that apt or dnf would perform now.
 
-    ``manager`` is empty on a host with neither. ``error`` says why it cannot be made. ``release``
-    is the host's own, ``releases`` are those that the distribution's sources offer. ``unlisted``
-    are sources without a package list. ``held`` stay behind, ``unfinished`` are left over from an
-    interrupted run. ``services`` are the units of each package that changes; ``restarting`` are the
-    packages whose installed version restarts them in an upgrade. ``for_kernels``: installed headers
-    and akmods. ``inspected``: packages of a due kernel that are downloaded, and whose modules were
-    listed. ``growth`` and ``download`` are bytes. ``release_numbers`` are by code name.
-    ``installonly`` are the packages of which dnf keeps several versions.
+    - ``manager`` is empty on a host with neither; ``error`` says why the upgrade cannot be planned.
+    - ``release`` is the host's release, ``releases`` are those that the distribution's sources
+      offer, and ``release_numbers`` maps code names to versions.
+    - ``unlisted`` are the sources without a package list.
+    - ``held`` packages are held back; ``unfinished`` ones remain from an interrupted run.
+    - ``services`` has the units of each changed package; ``restarting`` are the packages whose
+      installed version restarts its units in an upgrade.
+    - ``for_kernels`` are the installed headers and akmods; ``inspected`` are the downloaded
+      packages of a new kernel whose modules were listed.
+    - ``growth`` and ``download`` are in bytes.
+    - ``installonly`` are the packages of which dnf keeps several versions.
     """
 
     manager: Literal["apt", "dnf", ""]
@@ -114,33 +119,33 @@ class Plan(Record):
     installonly: tuple[str, ...] = ()
 
     def to(self, *actions: Action) -> tuple[Change, ...]:
-        """The changes of these kinds."""
+        """Return the changes with any of these actions."""
         return tuple(it for it in self.changes if it.action in actions)
 
     @property
     def incoming(self) -> tuple[Change, ...]:
-        """All changes but removals."""
+        """Return all changes except removals."""
         return self.to("install", "upgrade", "downgrade")
 
     @property
     def kernels(self) -> tuple[str, ...]:
-        """Releases of the kernels that the upgrade adds."""
+        """Return the releases of the kernels that the upgrade adds."""
         added = (it for it in self.incoming if it.action == "install" or it.in_place)
         return tuple(dict.fromkeys(it.kernel for it in added if it.kernel))
 
     def units_of(self, package: str, units: Iterable[str]) -> tuple[str, ...]:
-        """Which of these units a package has, itself or as a template."""
+        """Return those of ``units`` that a package ships, directly or as a template."""
         own = self.services.get(package, ())
         return tuple(it for it in units if re.sub(r"@.*\.", "@.", it) in own)
 
     def restarted(self, running: Iterable[str]) -> tuple[str, ...]:
-        """Which of the running services the upgrade is expected to restart."""
+        """Return those of the running services that the upgrade is expected to restart."""
         units = [it for it in running if not _NEVER_RESTARTED.match(it)]
         packages = (it.name for it in self.incoming if it.name in self.restarting)
         return tuple(sorted({unit for it in packages for unit in self.units_of(it, units)}))
 
     def summary(self, running: Iterable[str]) -> str:
-        """One line for people."""
+        """Summarise the upgrade in one line."""
         if not self.manager:
             return f"pending upgrades unknown: {UNMANAGED}"
         if self.error:
@@ -160,7 +165,7 @@ class Plan(Record):
 
 
 class Space(Record):
-    """Free bytes at a path. Paths with the same ``device`` share them."""
+    """The free bytes at a path. Paths with the same ``device`` share them."""
 
     path: str
     device: str
@@ -168,11 +173,11 @@ class Space(Record):
 
 
 class Ground(Record):
-    """What an upgrade finds on the host.
+    """The conditions on a host that an upgrade depends on: free space, initrd tools and Docker.
 
-    ``sizes`` are the bytes of the running kernel's ``image`` and ``initrd``. ``copies`` are
-    mounted boot partitions that hold copies of kernels. ``initrd_makers`` are the tools that a
-    kernel's installation calls for its initrd. ``live_restore`` is Docker's setting.
+    ``sizes`` has the bytes of the running kernel's ``image`` and ``initrd``. ``copies`` are the
+    mounted boot partitions that hold copies of kernels. ``initrd_makers`` are the tools that build
+    an initrd when a kernel is installed. ``live_restore`` is Docker's setting.
     """
 
     spaces: tuple[Space, ...] = ()
@@ -185,8 +190,8 @@ class Ground(Record):
 class ForeignRules(Record):
     """Routing policy rules that systemd-networkd did not create.
 
-    ``removed``: it deletes them when it starts. ``tunnels`` are the WireGuard configurations for
-    which wg-quick adds rules, ``priorities`` those of the rules that exist now.
+    ``removed`` means that networkd deletes them when it starts. ``tunnels`` are the WireGuard
+    configurations for which wg-quick adds rules, and ``priorities`` identify the current rules.
     """
 
     removed: bool = True
@@ -195,17 +200,17 @@ class ForeignRules(Record):
 
 
 class HostDue(Record):
-    """What is due on one host. ``plan`` is unknown where the package lists are missing or old."""
+    """The pending upgrade of one host. ``plan`` is unknown without recent package lists."""
 
     plan: Observed[Plan]
     ground: Observed[Ground]
     obstacles: Observed[tuple[str, ...]]
-    """Failures that the vendor's checker reports of a release change."""
+    """The failures that the vendor's release checker (``pve8to9``) reports."""
     checker: Observed[str]
-    """Its name; empty where none was run."""
+    """The name of the release checker, or empty if none was run."""
     rules: Observed[ForeignRules]
 
 
 def listed(names: Iterable[str]) -> str:
-    """The first few names, each once, and how many more there are."""
+    """Join the first few distinct names, followed by "and N more" if there are others."""
     return some(dict.fromkeys(names), NAMED)

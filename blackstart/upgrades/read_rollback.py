@@ -1,4 +1,4 @@
-"""Reads what a host could return to after an upgrade: its boot menu, and snapshots of its root."""
+"""Read a host's rollback options: its boot menu, and the snapshots of its root file system."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ SECTIONS = (
 )
 _GRUB_ENTRY = re.compile(r"gnulinux-(.+)-advanced-.*")
 _BOOT_COUNTER = re.compile(r"\+\d+(-\d+)?(?=\.(conf|efi)$)")
-"""In the name of an entry's file, and not in its id (Boot Loader Specification)."""
+"""The boot counter, which is in an entry's file name but not in its id (Boot Loader Specification).
+"""
 _UNPRINTABLE = re.compile(r"[^ -~]")
 
 
@@ -75,7 +76,7 @@ def _root(answer: Answer) -> Root:
 
 
 def read_way_back(answers: Mapping[str, Answer]) -> tuple[Observed[BootMenu], Observed[Root]]:
-    """From the answers to ``SECTIONS``."""
+    """Parse the output of ``SECTIONS`` into the boot menu and the root file system."""
     menu, root = SECTIONS
     return (
         observe(menu.source, lambda: _menu(answers[menu.name])),

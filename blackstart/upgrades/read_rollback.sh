@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 
 #: menu
-# Of an entry only its id leaves the host: a kernel's command line may have a password.
+# Only the id of each entry leaves the host: a kernel command line may contain a password.
 for tool in proxmox-boot-tool grub-reboot grub2-reboot bootctl apt-get dnf yum; do
     ! command -v $tool >/dev/null || echo "tool $tool"
 done

@@ -1,7 +1,7 @@
-"""Reads the state of a system with one script that changes nothing.
+"""Read the state of a system with one read-only script.
 
-The script needs a POSIX shell and the usual small tools, starts about 25 processes, and runs on a
-host as well as inside a copy. ``read_state`` needs only its standard output.
+The script needs a POSIX shell and the usual utilities, starts about 25 processes, and runs both on
+hosts and inside restored copies. Parsing needs only its standard output.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from blackstart.errors import TimedOut
 from blackstart.model.observed import Observed, lost
 from blackstart.model.versions import version_key
 from blackstart.upgrades.system_state import (
+    NO_SYSTEMD,
     Container,
     Listener,
     Module,
@@ -35,7 +36,7 @@ from blackstart.upgrades.system_state import (
 )
 
 MAX_BYTES = 4 << 20
-"""Of the output: a quarter of what qemu-guest-agent passes on. A server prints about 300 KiB."""
+"""The output limit: a quarter of qemu-guest-agent's. A typical server prints about 300 KiB."""
 DIGEST_DIGITS = 12
 Lines = tuple[str, ...]
 T = TypeVar("T")
@@ -49,7 +50,7 @@ _LABELS = (
     *("com.docker.compose.container-number", "com.docker.compose.oneoff"),
     *("com.docker.swarm.service.name", "io.kubernetes.pod.name"),
 )
-# Only these fields: others hold the environment of a container, and the output of its checks.
+# Only these fields: others contain a container's environment and its health check output.
 _FIELDS = (
     *(".Name", ".Config.Image", ".Image", ".State.Status", ".State.StartedAt", ".RestartCount"),
     "(and .Config.AttachStdout (or .HostConfig.AutoRemove .Config.OpenStdin))",
@@ -62,7 +63,12 @@ _FORMAT = (
 _SH = ShellFile(__file__)
 SECTIONS = (
     builtin("system", _SH("system"), source="/proc/sys/kernel, /etc/os-release, /boot"),
-    shell("units", 60, _SH("units", PROPERTIES=_PROPERTIES), source="systemctl show"),
+    shell(
+        "units",
+        60,
+        _SH("units", PROPERTIES=_PROPERTIES, NO_SYSTEMD=NO_SYSTEMD),
+        source="systemctl show",
+    ),
     shell("ports", 30, _SH("ports"), source="/proc/net, ss"),
     shell("containers", 60, _SH("containers", FORMAT=shlex.quote(_FORMAT)), source="docker ps"),
     shell("packages", 60, _SH("packages"), source="dpkg-query -W, rpm -qa"),
@@ -74,9 +80,9 @@ STATE_SCRIPT = (
     'timeout -k 1 9 true 2>/dev/null </dev/null || timeout() { shift 3; "$@"; }\n'
     f"{{\n{sections.script(SECTIONS, TOKEN)}}} 2>/dev/null | head -c {MAX_BYTES}\n"
 )
-"""For ``sh -s`` or ``sh -c``, as root."""
+"""The script that prints a system's state; run it as root with ``sh -s`` or ``sh -c``."""
 STATE_S = sections.longest(SECTIONS)
-"""The most seconds that the script takes; on an idle machine it takes about one."""
+"""The script's timeout; on an idle machine it takes about a second."""
 
 _SOCKET = re.compile(r"(tcp|udp)6?: *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ (0A|07) ")
 _DIGEST = re.compile(r"\\?([0-9a-f]{64})  (/.*)")
@@ -88,11 +94,11 @@ _HELPERS = ("kernel/arch/", "kernel/crypto/", "kernel/lib/")
 
 
 class _Unknown(Exception):
-    """The system itself says why a part cannot be read."""
+    """A part of the state cannot be read, for the reason in the message."""
 
 
 def run_state_script(runner: CommandRunner, host: str) -> SystemState:
-    """The state of a host. Raises the runner's error when there is no output at all."""
+    """Read the state of a host. Raises the runner's error if there is no output at all."""
     try:
         bound_s = STATE_S + sections.LOGIN_S
         return read_state(
@@ -105,8 +111,7 @@ def run_state_script(runner: CommandRunner, host: str) -> SystemState:
 
 
 def read_state(text: str) -> SystemState:
-    """The state from the output of ``STATE_SCRIPT``. A part that is missing, cut off or not
-    understood is unknown; nothing is raised."""
+    """Parse the output of ``STATE_SCRIPT``; a missing, truncated or malformed part is unknown."""
     text = _UNPRINTABLE.sub("?", text.replace("\r\n", "\n"))
     answers = sections.read(SECTIONS, TOKEN, text, "")
     sources = {section.name: section.source for section in SECTIONS}
@@ -198,7 +203,7 @@ def _modules(lines: Lines) -> Modules:
 
 
 def _age(now: int, timestamp: str) -> int | None:
-    """Seconds since a time in UTC."""
+    """Return the seconds from a UTC timestamp to ``now``, or ``None`` if it has no valid time."""
     match = _TIME.search(timestamp)
     if match is None:
         return None
@@ -212,7 +217,7 @@ def _blocks(lines: Lines) -> Iterator[dict[str, str]]:
 
 
 def _names(text: str) -> tuple[str, ...]:
-    """systemctl quotes a name that has a backslash."""
+    """Split a list of unit names; systemctl quotes the names that contain a backslash."""
     return tuple(
         word[1:-1].replace("\\\\", "\\") if word.startswith('"') else word for word in text.split()
     )
@@ -254,7 +259,7 @@ def _units(lines: Lines) -> Units:
 
 
 def bound_to(text: str) -> IPv4Address | IPv6Address:
-    """An address of /proc/net: words of 32 bits, each in little-endian order."""
+    """Parse an address from /proc/net, which consists of little-endian 32-bit words."""
     words = bytes.fromhex(text)
     address = ip_address(b"".join(words[i : i + 4][::-1] for i in range(0, len(words), 4)))
     mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
@@ -284,7 +289,7 @@ def _ports(lines: Lines) -> Ports:
 
 
 def _containers(lines: Lines) -> dict[str, Container]:
-    """By a name that outlives the container: Compose and Swarm make new ones under other names."""
+    """Parse the containers, keyed by a stable name, as Compose and Swarm rename recreated ones."""
     containers: dict[str, Container] = {}
     for line in filter(None, lines[1:]):
         row: list[Any] = json.loads(line)

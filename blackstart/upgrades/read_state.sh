@@ -52,10 +52,10 @@ cd "/lib/modules/$release" 2>/dev/null && [ -r modules.dep ] || exit 0
 exec cut -d : -f 1 modules.dep
 
 #: units
-[ -d /run/systemd/system ] || { echo 'unknown the system does not run systemd'; exit 0; }
+[ -d /run/systemd/system ] || { echo 'unknown the system @NO_SYSTEMD@'; exit 0; }
 TZ=UTC; export TZ
 date +Now=%s || exit
-# systemd forgets a unit that is neither enabled nor active; its file tells it from a removed one.
+# systemd unloads a unit that is neither enabled nor active; its file shows that it still exists.
 printf Files=
 for file in /etc/systemd/system/*.* /usr/lib/systemd/system/*.* /lib/systemd/system/*.*; do
     [ ! -f "$file" ] || printf '%s ' "${file##*/}"
@@ -74,7 +74,7 @@ set -- tcp udp
 [ ! -e tcp6 ] || set -- "$@" tcp6 udp6
 grep -E '^ *[0-9]+: [0-9A-F:]+ 0+:0000 0[A7] ' "$@"
 [ $? -le 1 ] || exit 2
-# Who listens is told where ss(8) is installed.
+# The listening programs are reported only if ss(8) is installed.
 command -v ss >/dev/null || exit 0
 ss -H -l -n -t -u -p 2>/dev/null | while read -r protocol _ _ _ at _ users; do
     case $users in *'(("'*'",pid='*) ;; *) continue ;; esac
@@ -87,7 +87,7 @@ done
 :
 
 #: containers
-# Any question would start a Docker that waits behind its socket.
+# Any query would start a socket-activated Docker, so check that it is running first.
 command -v docker >/dev/null || exit 0
 [ -d /run/systemd/system ] || { echo 'unknown cannot check for Docker without systemd'; exit 0; }
 systemctl is-active --quiet docker.service snap.docker.dockerd.service || exit 0
@@ -96,7 +96,7 @@ ids=$(docker ps -aq --no-trunc) || { echo 'unknown this user cannot query Docker
 date +%s || exit
 [ -n "$ids" ] || exit 0
 docker inspect --type container --format @FORMAT@ $ids && exit 0
-# One of them may have ended and been removed meanwhile.
+# A container may have exited and been removed in the meantime.
 ids=$(docker ps -aq --no-trunc) || exit
 [ -z "$ids" ] || exec docker inspect --type container --format @FORMAT@ $ids
 

@@ -1,7 +1,7 @@
-"""Asks container registries what a tag means today, and fetches images (OCI distribution).
+"""Resolve tags at container registries, and download images (OCI distribution API).
 
-What an engine does by itself is taken from what it says of itself: its default registry, its
-mirrors, and the registries that it reaches without TLS.
+The default registry, the mirrors and the registries without TLS are taken from the guest's own
+Docker configuration.
 """
 
 from __future__ import annotations
@@ -61,11 +61,11 @@ _DEFAULT_VARIANTS = {"amd64": "v1", "arm64": "v8", "arm": "v7"}
 T = TypeVar("T")
 
 
-# --- References, and where an engine looks for them.
+# --- Image references, and where Docker looks for them.
 
 
 class Reference(NamedTuple):
-    """``[HOST/]PATH[:TAG]``; ``host`` is empty where the text names none."""
+    """An image reference, ``[HOST/]PATH[:TAG]``; ``host`` is empty if the reference has none."""
 
     host: str
     path: str
@@ -73,7 +73,7 @@ class Reference(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Reference:
-        """Raises ``ValueError`` for anything else, also for a reference with a digest."""
+        """Parse an image reference. Raises ``ValueError`` if it is invalid or has a digest."""
         match = _REFERENCE.fullmatch(text)
         if match is None:
             raise ValueError(f"{text!r} is not a valid image reference")
@@ -82,10 +82,10 @@ class Reference(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Engine:
-    """What ``docker info`` says about registries.
+    """The registry settings of a Docker engine, from ``docker info``.
 
-    ``default_name`` is the default registry in references, ``default_host`` its server.
-    ``insecure`` has hosts, ``insecure_networks`` networks, whose registries may use plain http.
+    ``default_name`` is the default registry as written in references, and ``default_host`` its
+    server. Registries in ``insecure`` (hosts) and ``insecure_networks`` may use plain http.
     """
 
     default_name: str
@@ -95,14 +95,14 @@ class Engine:
     insecure_networks: Collection[str] = ()
 
     def in_full(self, reference: Reference) -> Reference:
-        """With the default registry's name, and its namespace for official images."""
+        """Qualify a reference with the default registry, and ``library/`` for official images."""
         host, path, tag = reference
         if host not in ("", self.default_name, self.default_host):
             return reference
         return Reference(self.default_name, path if "/" in path else f"library/{path}", tag)
 
     def urls(self, reference: Reference) -> list[str]:
-        """The repository at each server that the engine would try, in its order."""
+        """Return the repository's URL at each server that the engine would try, in order."""
         host, path, _ = self.in_full(reference)
         servers = []
         if host == self.default_name:
@@ -121,7 +121,7 @@ class Engine:
             return False
 
 
-# --- What registries answer.
+# --- The registry client.
 
 
 class _Platform(BaseModel):
@@ -137,7 +137,7 @@ class _Descriptor(BaseModel):
 
 
 class _Document(BaseModel):
-    """An index, which has ``manifests``, or the manifest of one image."""
+    """A registry document: an image index, which has ``manifests``, or one image's manifest."""
 
     media_type: str = Field(default="", alias="mediaType")
     manifests: list[_Descriptor] | None = None
@@ -146,7 +146,7 @@ class _Document(BaseModel):
 
 
 class Manifest(NamedTuple):
-    """One image: its manifest as the registry sent it, and the blobs that it names."""
+    """The manifest of one image, exactly as the registry sent it, with the blobs that it lists."""
 
     digest: str
     media_type: str
@@ -156,7 +156,7 @@ class Manifest(NamedTuple):
 
     @property
     def blobs(self) -> dict[str, int]:
-        """Sizes by digest; an image may have the same layer twice."""
+        """Return the size of each distinct blob by digest; an image may repeat a layer."""
         return {it.digest: it.size for it in (self.config, *self.layers)}
 
 
@@ -165,7 +165,7 @@ def _digest_of(body: bytes, algorithm: str = "sha256") -> str:
 
 
 def _for_platform(entries: list[_Descriptor], platform: str) -> _Descriptor:
-    """The entry for ``OS/ARCHITECTURE[/VARIANT]``: that variant, else the nearest older one."""
+    """Select the entry for ``OS/ARCHITECTURE[/VARIANT]``, or else the nearest older variant."""
     system, architecture, variant, *_ = [*platform.split("/"), "", ""]
     default = _DEFAULT_VARIANTS.get(architecture, "")
     fitting = [
@@ -180,15 +180,15 @@ def _for_platform(entries: list[_Descriptor], platform: str) -> _Descriptor:
 
 
 class Repository:
-    """One repository at one server (``https://HOST/v2/PATH``). Calls raise ``DriverError``."""
+    """A client for one registry repository (``https://HOST/v2/PATH``); raises ``DriverError``."""
 
     def __init__(self, url: str) -> None:
         self.url = url
         self._login: dict[str, str] = {}
 
     def newer_than(self, known: Collection[str], tag: str, platform: str) -> Manifest | None:
-        """The image of a tag; ``None`` where one of its digests is among ``known``."""
-        # Registries with a pull limit do not count a HEAD.
+        """Return the manifest of a tag, or ``None`` if one of its digests is already ``known``."""
+        # HEAD requests do not count towards a registry's pull limit.
         if known and self._ask(f"manifests/{tag}", _claimed_digest, method="HEAD") in known:
             return None
         body, parsed = self._document(tag)
@@ -201,11 +201,11 @@ class Repository:
         return manifest if digests.isdisjoint(known) else None
 
     def manifest(self, digest: str) -> Manifest:
-        """The verified manifest with this digest."""
+        """Download and verify the manifest with this digest."""
         return self._image(digest, *self._document(digest))
 
     def save_blob(self, digest: str, size: int, file: BinaryIO) -> None:
-        """Append a verified blob to a file."""
+        """Download and verify a blob, appending it to a file."""
         self._ask(f"blobs/{digest}", partial(save, file=file, size=size, digest=digest))
 
     def _image(self, digest: str, body: bytes, parsed: _Document) -> Manifest:
@@ -216,7 +216,7 @@ class Repository:
         return Manifest(digest, parsed.media_type, body, parsed.config, parsed.layers)
 
     def _document(self, name: str) -> tuple[bytes, _Document]:
-        """By tag or digest."""
+        """Download and verify a manifest or index, by tag or digest."""
         body, headers = self._ask(f"manifests/{name}", lambda it: (document(it), it.headers))
         expected = name if ":" in name else headers.get("Docker-Content-Digest", "")
         try:
@@ -230,7 +230,7 @@ class Repository:
         return body, parsed
 
     def _ask(self, path: str, read: Callable[[requests.Response], T], method: str = "GET") -> T:
-        """Logs in when the registry asks for it: at first, and when a token has expired."""
+        """Send a request, logging in if the registry demands it, also when a token expires."""
 
         def attempt() -> T:
             with request(f"{self.url}/{path}", _ACCEPT | self._login, method=method) as response:
@@ -239,7 +239,7 @@ class Repository:
         try:
             return with_retries(attempt)
         except HttpError as error:
-            # The server that a redirect leads to does not choose who gets the password.
+            # A server reached by a redirect must not decide who receives the password.
             if error.status != 401 or server_of(error.url) != server_of(self.url):
                 raise
             self._login = self._answer_challenge(error)
@@ -284,7 +284,7 @@ def _claimed_digest(response: requests.Response) -> str | None:
 
 
 def _stored_login(host: str) -> dict[str, str]:
-    """The header for what ``docker login`` has stored on this computer, if it is in its file."""
+    """Return the authorization header from this computer's ``docker login``, if it is on file."""
     directory = Path(os.environ.get("DOCKER_CONFIG") or "~/.docker").expanduser()
     try:
         for name, entry in json.loads((directory / "config.json").read_bytes())["auths"].items():
@@ -297,7 +297,7 @@ def _stored_login(host: str) -> dict[str, str]:
 
 
 def remedy_for(error: DriverError) -> str:
-    """What to do about a registry's error."""
+    """Suggest a fix for an error from a registry."""
     status = error.status if isinstance(error, HttpError) else None
     local = "set `pull_policy: never` if the image is built on the guest"
     if status in LOGIN_WANTED:
@@ -318,10 +318,10 @@ def remedy_for(error: DriverError) -> str:
 
 
 def fetch_image(image: Image) -> BinaryIO:
-    """A verified archive for ``docker load``, in a nameless file that the caller closes.
+    """Download an image into a temporary archive for ``docker load``; the caller must close it.
 
-    It is an OCI image layout, which containerd's image store reads, with the ``manifest.json``
-    that the classic store reads. Raises ``Unproven``.
+    The archive is an OCI image layout, which containerd's image store reads, plus the
+    ``manifest.json`` that the classic store reads. Raises ``Unproven``.
     """
     repository = Repository(image.url)
     try:
@@ -368,7 +368,7 @@ def _path(digest: str) -> str:
 
 
 def _add(file: BinaryIO, name: str, size: int, write: Callable[[], object]) -> None:
-    """One member of a tar file. Not by ``TarFile``, which cannot repeat a broken download."""
+    """Write one tar member. ``TarFile`` is not used, because it cannot retry a broken download."""
     member = tarfile.TarInfo(name)
     member.size = size
     file.write(member.tobuf(tarfile.PAX_FORMAT))

@@ -1,4 +1,4 @@
-"""``verify --before upgrade`` keeps the state of each host, and ``--after upgrade`` compares."""
+"""Save each host's state for ``verify --before upgrade``, and compare it afterwards."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ from blackstart.upgrades.system_state import PARTS, Part, StateChanges, SystemSt
 STATES = VERIFIED / "before-upgrade"
 FORMAT = 1
 SAME_EVENING = timedelta(hours=12)
-"""After an upgrade has been compared and found good, its state from before stays for so long."""
+"""How long the pre-upgrade state is kept after an upgrade has passed the comparison."""
 STALE = timedelta(days=7)
-"""An older state belongs to an earlier upgrade."""
+"""A saved state that is older than this is assumed to belong to an earlier upgrade."""
 
 KEPT, WAY_BACK, NEW_KERNEL = "state_is_kept", "way_back_is_open", "new_kernel_runs"
 GUEST_RUNS = "guest_is_running"
@@ -48,23 +48,23 @@ CLAIMS: Mapping[str, str] = {
     SURVIVES["containers"]: "Every container that ran before the upgrade still runs.",
     SURVIVES["files"]: "The files in /etc could be compared before and after the upgrade.",
 }
-"""The checks that only a run before or after an upgrade has."""
+"""The descriptions of the checks that exist only before or after an upgrade."""
 
 
 class NamedHosts(Protocol):
-    """Hosts that the command line names instead of an inventory."""
+    """Hosts that are named on the command line instead of in an inventory."""
 
     @property
     def typed(self) -> str:
-        """The hosts and ssh options as they were typed."""
+        """Return the hosts and ssh options as they were typed."""
 
     @property
     def here(self) -> tuple[str, ...]:
-        """The hosts that are this machine."""
+        """Return the hosts that are this computer."""
 
 
 class KeptState(Record):
-    """The file of one host. ``passed_at``: when its upgrade was first compared and found good."""
+    """The saved pre-upgrade state of one host. ``passed_at`` is when a comparison first passed."""
 
     format: int
     taken_at: AwareDatetime
@@ -73,11 +73,11 @@ class KeptState(Record):
 
 
 class Unreadable(Exception):
-    """A state's file is there and cannot be used."""
+    """A saved state file exists but cannot be used."""
 
 
 def _load(file: Path) -> KeptState | None:
-    """``None`` without the file. Raises ``Unreadable``."""
+    """Load a saved state, or return ``None`` if there is no file. Raises ``Unreadable``."""
     try:
         document = json.loads(file.read_bytes())
         if document["format"] != FORMAT:
@@ -112,8 +112,10 @@ def _date(moment: datetime) -> str:
 
 @dataclass
 class Upgrading:
-    """One run before or after an upgrade. It collects ``findings``, ``lines`` for the terminal
-    (label and text), and ``document`` for JSON."""
+    """The upgrade-specific part of one ``verify`` run, before or after an upgrade.
+
+    It collects ``findings``, terminal ``lines`` (label and text), and a JSON ``document``.
+    """
 
     inventory: Inventory
     named: NamedHosts | None
@@ -125,7 +127,7 @@ class Upgrading:
     _step_lines: set[tuple[str, str]] = field(default_factory=set)
 
     def before(self, hosts: Mapping[str, HostReading], due: Mapping[str, str]) -> None:
-        """Keep the states, and tell the way back and the order."""
+        """Save each host's state, and report the rollback options and the upgrade order."""
         self.document = {"when": "before", "hosts": {host: {} for host in hosts}}
         self.lines += [("pending", f"{host}: {text}") for host, text in due.items()]
         kept = {host: self._keep(host, reading.state) for host, reading in hosts.items()}
@@ -148,7 +150,7 @@ class Upgrading:
             turn["steps"] = {}
 
     def after(self, hosts: Mapping[str, HostReading]) -> None:
-        """Compare each host with its state from before."""
+        """Compare each host with its saved pre-upgrade state."""
         self.document = {"when": "after", "hosts": {host: {} for host in hosts}}
         if not hosts:
             problem = "no host has an ssh login, so no state can be compared"
@@ -169,9 +171,9 @@ class Upgrading:
 
     @staticmethod
     def escalated(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-        """Return the checks' findings after an upgrade, when a stopped guest blocks.
+        """Raise the finding of a stopped guest to critical, as is required after an upgrade.
 
-        The host's state does not show it: a virtual machine runs in a transient scope.
+        The host's state does not show a stopped guest: a virtual machine runs in a transient scope.
         """
         critical = {"severity": Severity.CRITICAL}
         return tuple(
@@ -179,13 +181,16 @@ class Upgrading:
         )
 
     def command(self, words: str) -> str:
-        """``verify`` for the same hosts."""
+        """Return the ``verify`` command line with these arguments, for the same hosts."""
         if self.named is None:
             return command_line(f"verify {words}")
         return f"{program()} verify {self.named.typed} {words}"
 
     def _files(self, host: str) -> tuple[Path, ...]:
-        """Where a state is kept, and where else it may be: ``--save`` declares named hosts."""
+        """Return the path of a host's saved state, followed by an alternative to look for.
+
+        The alternative exists because ``--save`` turns named hosts into declared ones.
+        """
         declared = self.inventory.nodes.get(host) or self.inventory.guests[host]
         access = self.inventory.ssh_of(host)
         port = f":{access.port}" if access is not None and access.port != 22 else ""
@@ -214,7 +219,7 @@ class Upgrading:
     # --- Before.
 
     def _keep(self, host: str, state: SystemState) -> str:
-        """Keep a state unless the one on record is worth more. Returns what is unusual about it."""
+        """Save a host's state unless the existing file is more useful; return a remark, if any."""
         file = self._files(host)[0]
         if _is_unread(state):
             self._away(host, state, Severity.WARNING)
@@ -374,7 +379,7 @@ class Upgrading:
             )
         again = f"wait a minute, then run: {self.command('--after upgrade')}"
         for item in (*changes.unread, *changes.pending):
-            # Files are only listed, so not knowing them hides no loss.
+            # Changed files are only listed, so being unable to read them hides no regression.
             weight = {} if item.part == "files" else critical
             fix = again if item in changes.pending else ""
             check = SURVIVES[item.part]

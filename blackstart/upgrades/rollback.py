@@ -1,4 +1,4 @@
-"""The way back from an upgrade of a host: an earlier kernel, and a snapshot of its root."""
+"""Describe how to roll back a host's upgrade: boot an earlier kernel, or restore a snapshot."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ from blackstart.model.observed import Observed, Record
 from blackstart.upgrades.system_state import SystemState
 
 SNAPSHOT_MIB = range(1024, 8192 + 1)
-"""For a thick LVM snapshot: the least that holds an upgrade, and the most that is asked for."""
+"""The size range of a thick LVM snapshot: the minimum for an upgrade, and the most to suggest."""
 
 
 class BootMenu(Record):
-    """The ids of the entries of GRUB and of the Boot Loader Specification, by kernel release.
+    """A host's boot menu: the GRUB and Boot Loader Specification entry ids, by kernel release.
 
-    ``unified`` are unified kernel images. ``synced``: proxmox-boot-tool copies kernels to the boot
-    partitions. ``tools`` are the installed programs that choose an entry or upgrade packages.
+    ``unified`` lists unified kernel images. ``synced`` means that proxmox-boot-tool copies kernels
+    to the boot partitions. ``tools`` are the installed programs that select an entry or upgrade
+    packages.
     """
 
     loaders: tuple[str, ...]
@@ -30,9 +31,10 @@ class BootMenu(Record):
 
 
 class Root(Record):
-    """The root's file system or kind of volume, and its newest ``snapshot``.
+    """A host's root volume: its file system or volume type, and its newest ``snapshot``.
 
-    ``free_mib`` is left in its volume group. ``plain_boot``: GRUB can write to /boot.
+    ``free_mib`` is the free space in its volume group. ``plain_boot`` means that GRUB can write to
+    /boot.
     """
 
     kind: str
@@ -44,7 +46,7 @@ class Root(Record):
 
 
 class HostReading(Record):
-    """All that ``verify`` reads of a host before and after an upgrade."""
+    """Everything that ``verify`` reads from a host before and after an upgrade."""
 
     state: SystemState
     menu: Observed[BootMenu]
@@ -56,10 +58,10 @@ READINGS: TypeAdapter[dict[str, HostReading]] = TypeAdapter(dict[str, HostReadin
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """One way back in words, and its command.
+    """One rollback option: a description and its command.
 
-    ``repair`` is set where there should be such a way and there is none; ``known`` is false where
-    it could not be read.
+    ``repair`` is the fix if the option should exist but does not. ``known`` is false if it could
+    not be read.
     """
 
     text: str
@@ -72,7 +74,7 @@ class Way:
 
 
 def kernel_way(host: HostReading, release: str) -> Way:
-    """How the host boots this kernel once."""
+    """Return how to boot this kernel release once on the host."""
     system, menu = host.state.system.value, host.menu.value
     if system is not None and system.container:
         return Way("the host is a container, and has no kernel of its own")
@@ -115,13 +117,13 @@ def _by_grub(menu: BootMenu, release: str, *, plain: bool) -> Way:
         if "bls" in menu.loaders:
             repair = f"kernel-install add {shlex.quote(release)} {image}"
         return Way(f"GRUB's menu does not offer kernel {release}", repair=repair)
-    # GRUB cannot write to LVM, RAID, ZFS or btrfs, so it does not forget the choice there.
+    # GRUB cannot write to LVM, RAID, ZFS or btrfs, so there the selection persists.
     how = "once" if plain else f"until you run `{grub}-editenv - unset next_entry`"
     return Way(f"boot kernel {release} {how}", f"{grub}-reboot {shlex.quote(entry)}")
 
 
 def snapshot_way(seen: Observed[Root], name: str) -> Way:
-    """The newest snapshot of the root, and the command that makes one with this name."""
+    """Describe the root's newest snapshot, with the command that creates one called ``name``."""
     root = seen.value
     if root is None:
         return Way(f"snapshots could not be read: {seen.error}", known=False)

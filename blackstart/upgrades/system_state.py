@@ -1,7 +1,7 @@
-"""The state of a system, and what an upgrade has changed in it.
+"""Records for the state of a system, and the comparison of two states around an upgrade.
 
-A loss is something that worked before and does not now. Much differs after every reboot without
-being one: random ports, units and modules that start on demand, sessions. docs/upgrades.md has the
+A *loss* is something that worked before and does not now. Much changes with every reboot without
+being a loss: random ports, on-demand units and modules, and sessions. docs/upgrades.md lists the
 rules.
 """
 
@@ -28,18 +28,23 @@ PARTS: Mapping[Part, str] = {
     "containers": "containers",
     "files": "configuration files",
 }
+NO_SYSTEMD = "does not run systemd"
+"""The marker in the error of ``units`` on such a system; saved states contain it."""
 NAMED = 8
-"""How many names a line of the summary lists."""
+"""The maximum number of names in one line of the summary."""
 YOUNG_S = 30
-"""What was restarted less than this long ago may be about to end again."""
+"""A unit or container that restarted less than this long ago may be about to crash again."""
 LOOP = 5
-"""Restarts that make a loop; a service that waits for another often needs a few."""
+"""The number of restarts that counts as a loop; a service waiting for another often needs a few."""
 LONGEST_BOOT_S = 900
 RANDOM_PORTS = 32768
 
 
 class System(Record):
-    """``kernel`` runs, ``kernels`` are installed; a ``container`` has the kernel of its host."""
+    """The kernel and OS release of a system.
+
+    ``kernel`` is running and ``kernels`` are installed. A ``container`` uses its host's kernel.
+    """
 
     kernel: str
     boot_id: str
@@ -50,23 +55,29 @@ class System(Record):
 
 
 class Packages(Record):
-    """Versions by name; ``unfinished`` packages are unpacked or half configured."""
+    """Installed package versions by name; ``unfinished`` ones are unpacked or half configured."""
 
     versions: dict[str, str]
     unfinished: tuple[str, ...] = ()
 
 
 class Module(Record):
-    """A ``foreign`` module was built outside the kernel's tree (DKMS). A ``helper`` serves other
-    modules, and kernels rename and merge those."""
+    """A loaded kernel module.
+
+    A ``foreign`` module was built out of tree (DKMS). A ``helper`` is a dependency of other
+    modules; new kernels often rename or merge those.
+    """
 
     foreign: bool = False
     helper: bool = False
 
 
 class Modules(Record):
-    """Of the running kernel. ``wanted`` are named in modules-load.d(5), ``available`` could be
-    loaded (``None``: not known), ``devices`` has each device's driver by its modalias."""
+    """The modules of the running kernel.
+
+    ``wanted`` are listed in modules-load.d(5), and ``available`` could be loaded (``None`` if
+    unknown). ``devices`` maps each device's modalias to its driver.
+    """
 
     loaded: dict[str, Module] = Field(default_factory=dict)
     wanted: tuple[str, ...] = ()
@@ -76,8 +87,11 @@ class Modules(Record):
 
 
 class Unit(Record):
-    """A unit as systemctl(1) shows it. ``file`` is its ``UnitFileState``, ``age_s`` the time since
-    it last became active; a ``skipped`` one has a condition that did not hold."""
+    """A systemd unit, as ``systemctl show`` reports it.
+
+    ``file`` is its ``UnitFileState``, and ``age_s`` the time since it last became active. A
+    ``skipped`` unit has a condition that was not met.
+    """
 
     active: str
     sub: str
@@ -92,14 +106,15 @@ class Unit(Record):
 
     @property
     def is_up(self) -> bool:
-        """Whether it is active."""
+        """Return whether the unit is active."""
         return self.active in ("active", "reloading", "refreshing")
 
 
 class Units(Record):
-    """``state`` as ``systemctl is-system-running`` says it; ``started`` tells boots apart.
+    """The state of systemd and its units.
 
-    ``units`` are those that systemd has loaded, ``installed`` the names of all unit files.
+    ``state`` is the output of ``systemctl is-system-running``, and ``started`` distinguishes boots.
+    ``units`` are the loaded units, and ``installed`` the names of all unit files.
     """
 
     state: str
@@ -110,17 +125,19 @@ class Units(Record):
 
     @property
     def triggers(self) -> dict[str, str]:
-        """For each unit that starts on demand, the active socket, timer or path that starts it."""
+        """Map each on-demand unit to the active socket, timer or path that starts it."""
         return {it: name for name, unit in self.units.items() if unit.is_up for it in unit.triggers}
 
     @property
     def booting(self) -> bool:
-        """Whether the boot has not ended."""
+        """Return whether the system is still booting."""
         return self.state in ("initializing", "starting")
 
 
 class Listener(Record):
-    """``loopback``: on no other address. ``program`` and ``unit`` are empty where not known."""
+    """A listening port. ``loopback`` means loopback only; an unknown ``program`` or ``unit`` is
+    empty.
+    """
 
     loopback: bool = False
     program: str = ""
@@ -128,14 +145,14 @@ class Listener(Record):
 
 
 class Ports(Record):
-    """Listeners by port (``53/udp``), and where the kernel's range of random ports begins."""
+    """The listeners by port (``53/udp``), and the start of the kernel's ephemeral port range."""
 
     listeners: dict[str, Listener]
     random_from: int = RANDOM_PORTS
 
 
 class Container(Record):
-    """A container of Docker; a ``temporary`` one is a command that runs in the foreground."""
+    """A Docker container; a ``temporary`` one is a command that runs in the foreground."""
 
     name: str
     image: str
@@ -148,7 +165,7 @@ class Container(Record):
 
 
 class SystemState(Record):
-    """One system at one moment. ``files`` has a digest of each file in /etc, never its content."""
+    """A snapshot of one system. ``files`` has a digest of each file in /etc, never its content."""
 
     system: Observed[System]
     packages: Observed[Packages]
@@ -159,16 +176,22 @@ class SystemState(Record):
     files: Observed[dict[str, str]]
 
     @property
+    def runs_systemd(self) -> bool:
+        """Return false only if the system is known not to run systemd."""
+        return NO_SYSTEMD not in (self.units.error or "")
+
+    @property
     def unread(self) -> dict[Part, str]:
-        """The parts that could not be read, each with its reason."""
+        """Return the parts that could not be read, each with the reason."""
         parts: dict[Part, Observed[Any]] = {part: getattr(self, part) for part in PARTS}
         return {part: str(seen.error) for part, seen in parts.items() if not seen.known}
 
 
 class Problem(Record):
-    """A loss or an open question in one part; ``fix`` is typed on the system itself.
+    """A loss or an undecided item in one part of the state; ``fix`` runs on the system itself.
 
-    ``subject`` is the unit, port (``53/udp``), container key or module that it concerns.
+    ``subject`` is the affected unit, port (``53/udp``), container key or module. ``looping`` marks
+    a restart loop, which may still end.
     """
 
     part: Part
@@ -179,12 +202,12 @@ class Problem(Record):
 
 
 class StateChanges(Record):
-    """What differs between two states.
+    """The differences between two states of a system.
 
-    ``lost`` worked before and does not now, ``unread`` could not be compared, ``pending`` is still
-    starting, so that a later look may decide. ``changed`` has the old and the new version,
-    ``questions`` the files that a package left beside a configuration file, ``notes`` all other
-    differences in words. ``waiting_kernel`` was installed since and does not run yet.
+    ``lost`` worked before and does not now, ``unread`` could not be compared, and ``pending`` is
+    still starting, so a later comparison may decide. ``changed`` has old and new package versions,
+    ``questions`` the files that a package left next to a configuration file, and ``notes`` all
+    other differences. ``waiting_kernel`` is newly installed but not running yet.
     """
 
     added: dict[str, str] = Field(default_factory=dict)
@@ -204,21 +227,21 @@ class StateChanges(Record):
 
     @property
     def losses(self) -> tuple[str, ...]:
-        """What worked before and does not now, a sentence each."""
+        """Return a sentence for each thing that worked before and does not now."""
         return tuple(item.text for item in self.lost)
 
     @property
     def unknown(self) -> tuple[str, ...]:
-        """What could not be compared or has not settled, a sentence each."""
+        """Return a sentence for each thing that could not be compared or is still starting."""
         return tuple(item.text for item in (*self.unread, *self.pending))
 
     @property
     def upgraded(self) -> bool:
-        """Whether a package, the kernel or an image is another one."""
+        """Return whether any package, the kernel or an image has changed."""
         return bool(self.added or self.removed or self.changed or self.kernel or self.images)
 
     def lines(self, most: int | None = NAMED) -> tuple[str, ...]:
-        """All changes for people, without losses and unknowns; at most ``most`` names a line."""
+        """Summarise the changes, except losses and unknowns, with up to ``most`` names a line."""
         listed = {
             "packages upgraded": [f"{name} {a} → {b}" for name, (a, b) in self.changed.items()],
             "packages added": [f"{name} {version}" for name, version in self.added.items()],
@@ -240,19 +263,19 @@ class StateChanges(Record):
 
 
 def some(names: Iterable[str], most: int | None = NAMED) -> str:
-    """The first names, and how many more there are."""
+    """Join the first ``most`` names, followed by "and N more" if there are others."""
     every = list(names)
     rest = len(every) - len(every[:most])
     return ", ".join(every[:most]) + (f" and {rest} more" if rest else "")
 
 
 def module_name(file: str) -> str:
-    """The name under which the kernel lists the module in this file."""
+    """Return the name under which the kernel lists the module in this file."""
     return file.rpartition("/")[2].partition(".ko")[0].replace("-", "_")
 
 
 def compare(before: SystemState, after: SystemState) -> StateChanges:
-    """What has changed, what is lost, and what cannot be told."""
+    """Compare two states: what changed, what was lost, and what could not be determined."""
     found = _Comparison(before, after)
     for when, state in (("before", before), ("now", after)):
         for part, why in state.unread.items():
@@ -286,7 +309,7 @@ def compare(before: SystemState, after: SystemState) -> StateChanges:
 
 @dataclass
 class _Comparison:
-    """Collects the result; ``fields`` are those of ``StateChanges``."""
+    """Accumulates the result of a comparison; ``fields`` are passed to ``StateChanges``."""
 
     before: SystemState
     after: SystemState
@@ -319,7 +342,7 @@ class _Comparison:
         self.pending.append(Problem(part=part, text=text, subject=subject))
 
     def miss(self, part: Part, text: str, fix: str, subject: str = "") -> None:
-        """Something is absent: a loss, unless the boot may still bring it."""
+        """Record something as missing: a loss, or pending while the system is booting."""
         if self.booting:
             self.wait(part, f"{text}, but the system is still booting", subject)
         else:
@@ -333,7 +356,7 @@ class _Comparison:
 # --- The kernel and the packages.
 
 _PRODUCTS = ("proxmox-ve", "pve-manager", "proxmox-backup-server", "proxmox-mailgateway")
-"""apt removes them to solve a conflict; what they started runs on for a while."""
+"""Packages that apt may remove to resolve a conflict, while their services keep running for now."""
 
 
 def _compare_systems(found: _Comparison, old: System, new: System) -> None:
@@ -372,7 +395,7 @@ _SESSIONS = re.compile(
     # A connection's number is followed by an address or a pid, unlike in postgresql@15-main.
     r"|.*@\d+-(\d|.*:).*\.service"
 )
-"""Units of logins, of single connections to a socket, and of revisions of snaps."""
+"""Matches the units of login sessions, of single socket connections, and of snap revisions."""
 _ENABLED = ("enabled", "enabled-runtime", "generated")
 
 
@@ -403,7 +426,7 @@ def _is_looping(unit: Unit, earlier: int = 0) -> bool:
 
 
 def _is_expected(name: str, units: Mapping[str, Unit]) -> bool:
-    """Whether an active unit is meant to stay so, and was not started on demand."""
+    """Return whether an active unit is meant to stay active, rather than started on demand."""
     unit = units[name]
     if unit.file == "transient" or unit.type == "idle":
         return False
@@ -422,7 +445,7 @@ def _is_expected(name: str, units: Mapping[str, Unit]) -> bool:
 
 
 def _successor(name: str, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> Unit | None:
-    """The unit of this name now: itself, by an alias, or with another version in its name."""
+    """Find an old unit in the new state: by name, by alias, or with another version in its name."""
     if name in new:
         return new[name]
 
@@ -474,7 +497,7 @@ def _compare_units(found: _Comparison, old: Mapping[str, Unit], after: Units) ->
 def _judge_present(
     found: _Comparison, name: str, was: Unit | None, unit: Unit, trigger: str
 ) -> None:
-    """A unit that has failed, loops or is on its way; it counts unless it did so before."""
+    """Record a unit that has failed, is in a restart loop or is starting, unless it was before."""
     if was and (was.active in ("failed", "activating") or _is_looping(was)):
         return
     earlier = was.restarts if was and not found.rebooted and was.restarts <= unit.restarts else 0
@@ -502,13 +525,13 @@ _UDP_SERVICES = frozenset(
 )
 _DHCP_CLIENTS = (68, 546)
 _CONSOLES = range(5900, 6100)
-"""VNC consoles of guests and forwarded X11 displays, which are numbered as they come."""
+"""The ports of guests' VNC consoles and forwarded X11 displays, which are assigned dynamically."""
 _PICK_PORTS = re.compile(r"rpc.*|dhc.*|dnsmasq|pihole-FTL|unbound|named|pdns.*|avahi.*|kresd")
 """Programs that choose ports at random, also outside the kernel's range."""
 
 
 def _is_service(key: str, ports: Ports) -> bool:
-    """Whether a port would be there again after a reboot."""
+    """Return whether a port is expected to listen again after a reboot."""
     number, _, protocol = key.partition("/")
     port, listener = int(number), ports.listeners[key]
     if listener.unit.startswith(("session-", "user@")):
@@ -526,7 +549,7 @@ def _is_service(key: str, ports: Ports) -> bool:
 
 
 def _comes_and_goes(listener: Listener, units: Units | None) -> bool:
-    """Whether its unit is a passing one, or a local helper that ends when idle, as CUPS does."""
+    """Return whether a listener's unit is transient, or a local on-demand helper such as CUPS."""
     if units is None or listener.unit not in units.units:
         return False
     on_demand = listener.unit in units.triggers or not _is_expected(listener.unit, units.units)
@@ -558,13 +581,16 @@ def _compare_ports(found: _Comparison, old: Ports, new: Ports) -> None:
 # --- Kernel modules.
 
 _DEVICES = re.compile(r"usb:.*|virtio:.*|pci:.*bc(01|02|03|04|12)sc.*")
-"""Of PCI: storage, network, display, multimedia and accelerators."""
+"""Matches USB and virtio devices, and PCI storage, network, display, media and accelerators."""
 _LENT = ("vfio-pci", "pci-stub", "usbfs")
 """Drivers that hold a device while a guest or a program uses it."""
 
 
 def _series(state: SystemState) -> tuple[int, ...]:
-    """Kernels of one series have the same modules. Enterprise Linux begins one with each build."""
+    """Return the kernel series, within which modules stay the same.
+
+    In Enterprise Linux, each build starts a new series.
+    """
     release = state.system.value.kernel if state.system.value else ""
     return series(release, 4 if ".el" in release else 2)
 
@@ -577,7 +603,7 @@ def _compare_modules(found: _Comparison, old: Modules, new: Modules) -> None:
             continue
         fix = f"modprobe {shlex.quote(name)}"
         if new.available is None and (old.available is None or not found.rebooted):
-            continue  # nothing says that it could not be loaded again
+            continue  # there is no evidence that the module could not be loaded again
         if name in (new.available or ()):
             if name in new.wanted:
                 found.miss("modules", f"module {name} is no longer loaded at boot", fix, name)

@@ -12,7 +12,7 @@ def test_gaps_with_one_cause_are_reported_once_and_others_stay() -> None:
     cause = Cause("pve1", "the host key of pve1 is unknown", "add pve1 to known_hosts")
     refused = Observed(source="ssh pve1", error="no login", because=cause)
     given = sites.with_fstab(sites.inputs(), pve1=refused, pve2=sites.lost())
-    given = sites.with_guest(given, "maas", config=dict(refused))
+    given = sites.with_guest(given, "maas", config=refused)
     result = outlook(sites.graph(given), given.inventory)
     others = [str(gap) for gap in result.graph.unknown if gap.because is None]
     assert others
