@@ -47,14 +47,14 @@ def longest_chain(sources: Sources, occasion: Occasion, subject: str | None = No
     away = (
         (item, calculation)
         for calculation in calculations(sources, occasion)
-        for item in _timed(calculation)
+        for item in _recoveries_with_interval(calculation)
         if subject in (None, item.subject)
     )
     longest = max(away, key=lambda pair: pair[0].away_s or 0.0, default=None)
-    return _chain(*longest) if longest else None
+    return _build_critical_path(*longest) if longest else None
 
 
-def _timed(calculation: Calculation) -> list[Return]:
+def _recoveries_with_interval(calculation: Calculation) -> list[Return]:
     """Return the recoveries that have an interval and a known path, longest outage first."""
     timed = (
         item
@@ -66,7 +66,7 @@ def _timed(calculation: Calculation) -> list[Return]:
     return sorted(timed, key=lambda item: -(item.away_s or 0.0))
 
 
-def _path(calculation: Calculation, subject: str) -> list[str]:
+def _wait_chain(calculation: Calculation, subject: str) -> list[str]:
     """Return the chain of parts that a subject waits for longest, in chronological order."""
     path = [subject]
     while (before := calculation.likely[path[-1]].by) is not None:
@@ -74,9 +74,13 @@ def _path(calculation: Calculation, subject: str) -> list[str]:
     return path[::-1]
 
 
-def _chain(item: Return, calculation: Calculation) -> Chain:
+def _build_critical_path(item: Return, calculation: Calculation) -> Chain:
     """Split an outage into steps; configured delays are exact, and the others are scaled to fit."""
-    path, walk, away_s = _path(calculation, item.subject), calculation.likely, item.away_s or 0.0
+    path, walk, away_s = (
+        _wait_chain(calculation, item.subject),
+        calculation.likely,
+        item.away_s or 0.0,
+    )
     clock_s = (item.back.likely_s if item.back else 0.0) - away_s
     last_of_turns, last = {}, ""
     for part in reversed(path):
@@ -85,7 +89,7 @@ def _chain(item: Return, calculation: Calculation) -> Chain:
     for part in path:
         reached = walk[part]
         seconds, clock_s = max(0.0, reached.at_s - clock_s), max(clock_s, reached.at_s)
-        what = _doing(calculation, part)
+        what = _describe_step(calculation, part)
         if turn := reached.turn:
             guest, delay_s = name_of(last_of_turns[part]), min(seconds, turn.delay_s)
             because = f"because {guest} starts after {turn.after} (`{turn.written}`)"
@@ -106,7 +110,7 @@ def _chain(item: Return, calculation: Calculation) -> Chain:
     return Chain(subject=item.subject, away_s=round(away_s, 1), steps=kept)
 
 
-def _doing(calculation: Calculation, name: str) -> str:
+def _describe_step(calculation: Calculation, name: str) -> str:
     if name.startswith(STOP):
         return f"while {name_of(name.removeprefix(STOP))} shuts down"
     part, by = calculation.scene.down[name], calculation.likely[name].by or ""
@@ -146,28 +150,30 @@ def proposals(sources: Sources, occasion: Occasion) -> tuple[Proposal, ...]:
     """
     best: dict[str, Proposal] = {}
     for calculation in calculations(sources, occasion):
-        timed, advisor = _timed(calculation), _Advisor(calculation)
+        timed, advisor = _recoveries_with_interval(calculation), _Advisor(calculation)
         servers = [it for it in timed if calculation.scene.down[it.subject].kind in INFRASTRUCTURE]
         tried: set[str] = set()
         for item in (*servers[:CHAINS], *timed[:1]):
             for change in advisor.changes(item.subject):
-                if change.command not in tried and (proposal := _tried(calculation, change, item)):
+                if change.command not in tried and (
+                    proposal := _evaluate_change(calculation, change, item)
+                ):
                     tried.add(change.command)
                     best[f"{change.host} {change.command}"] = proposal
     return tuple(sorted(best.values(), key=lambda proposal: -proposal.gain_s))
 
 
-def _with(settings: Settings, changed: Settings) -> Settings:
+def _overlay_settings(settings: Settings, changed: Settings) -> Settings:
     """Overlay changed settings on the current ones, without copying those of all guests."""
     return ChainMap(dict(changed), cast("dict[str, Mapping[str, str]]", settings))
 
 
-def _tried(calculation: Calculation, change: _Change, item: Return) -> Proposal | None:
-    settings = _with(calculation.sources.layout.settings, change.settings)
+def _evaluate_change(calculation: Calculation, change: _Change, item: Return) -> Proposal | None:
+    settings = _overlay_settings(calculation.sources.layout.settings, change.settings)
     after = calculation.walk("likely_s", settings, change.saved_s)
     gains = {
         it.subject: round(calculation.likely[it.subject].at_s - after[it.subject].at_s, 1)
-        for it in _timed(calculation)
+        for it in _recoveries_with_interval(calculation)
     }
     gain_s = gains[item.subject]
     if (
@@ -199,25 +205,25 @@ class _Advisor:
         self._foreign: dict[str, frozenset[str]] = {}
 
     def changes(self, subject: str) -> Iterator[_Change]:
-        path, walk = _path(self._calculation, subject), self._calculation.likely
+        path, walk = _wait_chain(self._calculation, subject), self._calculation.likely
         turns = [turn for part in path if (turn := walk[part].turn)]
         changes = [
-            self._shorter_delay(turn.after)
+            self._suggest_shorter_delay(turn.after)
             for turn in sorted(turns, key=lambda it: -it.delay_s)[:DELAYS]
         ]
         for part in path:
             kind, _, name = part.partition("/")
-            if kind == PartKind.START and self._serves_the_site(name):
-                changes.append(self._earlier_turn(name))
+            if kind == PartKind.START and self._hosts_dns_or_dhcp(name):
+                changes.append(self._suggest_earlier_start(name))
             elif kind == PartKind.BOOT:
-                changes.append(self._shorter_wait(name))
+                changes.append(self._suggest_shorter_network_wait(name))
             elif part.startswith(f"{STOP}node/"):
-                changes.append(self._shorter_timeouts(name_of(name)))
+                changes.append(self._suggest_shorter_timeouts(name_of(name)))
         return filter(None, changes)
 
     # -- dependencies that must not break ---------------------------------------------
 
-    def _serves_the_site(self, guest: str) -> bool:
+    def _hosts_dns_or_dhcp(self, guest: str) -> bool:
         return any(part.kind in INFRASTRUCTURE for part in self._layout.in_guest[guest])
 
     def _is_needed(self, guest: str) -> bool:
@@ -227,9 +233,11 @@ class _Advisor:
     def _may_start_sooner(self, guest: str) -> bool:
         start = self._graph.by_id[f"start/{guest}"]
         _, *stores = (link.before for link in self._graph.needs[start.id])
-        return start.id not in self._layout.unknown and not any(map(self._elsewhere, stores))
+        return start.id not in self._layout.unknown and not any(
+            map(self._external_dependencies, stores)
+        )
 
-    def _elsewhere(self, name: str) -> frozenset[str]:
+    def _external_dependencies(self, name: str) -> frozenset[str]:
         """Return what a storage or mount needs besides its node and the mounts that boot waits for.
 
         If that is unknown, return the part itself.
@@ -242,7 +250,7 @@ class _Advisor:
                 self._foreign[name] = frozenset({name})
             elif name not in awaited:
                 _, *needs = (link.before for link in self._graph.needs[name])
-                self._foreign[name] = frozenset().union(*map(self._elsewhere, needs))
+                self._foreign[name] = frozenset().union(*map(self._external_dependencies, needs))
         return self._foreign[name]
 
     # -- start order and start delays -------------------------------------------------
@@ -250,7 +258,7 @@ class _Advisor:
     def _node_of(self, guest: str) -> str:
         return self._graph.by_id[f"start/{guest}"].host or ""
 
-    def _shorter_delay(self, guest: str) -> _Change | None:
+    def _suggest_shorter_delay(self, guest: str) -> _Change | None:
         """Suggest a shorter delay after a guest's start.
 
         The delay must still let this guest and all earlier ones respond in a slow boot, because
@@ -275,15 +283,15 @@ class _Advisor:
         delay_s = 5 * ceil((ready_s - calculation.upper[f"start/{guest}"].at_s + doubt_s) / 5)
         if delay_s >= order[guest].delay_s:
             return None
-        return self._with_settings(
+        return self._settings_change(
             "start-delay",
-            {guest: self._set(guest, up=delay_s)},
+            {guest: self._with_startup_values(guest, up=delay_s)},
             f"wait {whole_duration(delay_s)} instead of {whole_duration(order[guest].delay_s)} "
             f"after starting {guest}, which responds by then",
             f"keep the delay if later guests have an undeclared dependency on {guest}",
         )
 
-    def _earlier_turn(self, guest: str) -> _Change | None:
+    def _suggest_earlier_start(self, guest: str) -> _Change | None:
         """Suggest starting a guest before the earlier guests that nothing depends on."""
         node = self._node_of(guest)
         order = self._layout.order(node, self._settings)
@@ -303,9 +311,11 @@ class _Advisor:
             {guest: rank, first: rank + 1},
         )
         for ranks in attempts:
-            settings = {name: self._set(name, order=it) for name, it in ranks.items()}
-            if [*self._layout.order(node, _with(self._settings, settings))] == wanted:
-                return self._with_settings(
+            settings = {
+                name: self._with_startup_values(name, order=it) for name, it in ranks.items()
+            }
+            if [*self._layout.order(node, _overlay_settings(self._settings, settings))] == wanted:
+                return self._settings_change(
                     "start-order",
                     settings,
                     f"start {guest} before {first}",
@@ -319,7 +329,7 @@ class _Advisor:
     def _has_order(self, guest: str) -> bool:
         return self._is_incus(guest) or "order" in startup_of(self._settings[guest])
 
-    def _set(self, guest: str, **values: int) -> dict[str, str]:
+    def _with_startup_values(self, guest: str, **values: int) -> dict[str, str]:
         """Return a guest's settings with a new ``order``, ``up`` or ``down`` value."""
         settings = dict(self._settings[guest])
         if self._is_incus(guest):
@@ -329,7 +339,9 @@ class _Advisor:
         keys_set = (key for key in ("order", "up", "down") if key in startup)
         return settings | {"startup": ",".join(f"{key}={startup[key]}" for key in keys_set)}
 
-    def _command(self, guest: str, before: Mapping[str, str], after: Mapping[str, str]) -> str:
+    def _settings_command(
+        self, guest: str, before: Mapping[str, str], after: Mapping[str, str]
+    ) -> str:
         own = identity(self._inventory, guest)
         if self._is_incus(guest):
             key = next(
@@ -342,7 +354,7 @@ class _Advisor:
             return f"{own.tool.name} set {own.id} --delete startup"
         return f"{own.tool.name} set {own.id} --startup {shlex.quote(after['startup'])}"
 
-    def _with_settings(
+    def _settings_change(
         self,
         kind: ProposalKind,
         settings: Settings,
@@ -355,8 +367,12 @@ class _Advisor:
             kind=kind,
             host=self._node_of(next(iter(settings))),
             text=text,
-            command=" && ".join(self._command(it, now[it], new) for it, new in settings.items()),
-            undo=" && ".join(self._command(it, new, now[it]) for it, new in settings.items()),
+            command=" && ".join(
+                self._settings_command(it, now[it], new) for it, new in settings.items()
+            ),
+            undo=" && ".join(
+                self._settings_command(it, new, now[it]) for it, new in settings.items()
+            ),
             caution=caution,
             settings=settings,
             saved_s=saved_s or {},
@@ -364,7 +380,7 @@ class _Advisor:
 
     # -- the shutdown -----------------------------------------------------------------
 
-    def _shorter_timeouts(self, node: str) -> _Change | None:
+    def _suggest_shorter_timeouts(self, node: str) -> _Change | None:
         """Suggest a shorter timeout for guests that were killed in the most recent shutdowns."""
         if hypervisor_of(self._inventory, node).api != "proxmox":
             return None
@@ -388,9 +404,9 @@ class _Advisor:
         if not killed:
             return None
         names = ", ".join(killed)
-        return self._with_settings(
+        return self._settings_change(
             "stop-timeout",
-            {guest: self._set(guest, down=SHORT_TIMEOUT_S) for guest in killed},
+            {guest: self._with_startup_values(guest, down=SHORT_TIMEOUT_S) for guest in killed},
             f"wait only {SHORT_TIMEOUT_S}s for {names} to shut down; {node} currently waits for "
             "the whole shutdown timeout",
             f"{names} will still be killed, only sooner; a guest agent or acpid allows a clean "
@@ -400,10 +416,10 @@ class _Advisor:
 
     # -- the boot of a node -----------------------------------------------------------
 
-    def _shorter_wait(self, node: str) -> _Change | None:
+    def _suggest_shorter_network_wait(self, node: str) -> _Change | None:
         """Suggest waiting only for the node's own address instead of every interface."""
         past = self._sources.boots.get(node)
-        waits = [_idle_wait(boot) for boot in (past.ordinary[-2:] if past else ())]
+        waits = [_wait_online_delay(boot) for boot in (past.ordinary[-2:] if past else ())]
         if not waits or waits[-1] is None:
             return None
         unit, address = waits[-1][0], self._inventory.nodes[node].address
@@ -411,7 +427,7 @@ class _Advisor:
         mounts = [
             it for it in parts if it.guest is None and it.kind in (PartKind.MOUNT, PartKind.STORE)
         ]
-        if not self._are_near(mounts, str(address)):
+        if not self._are_servers_on_subnet(mounts, str(address)):
             return None
         idle_s = min(waits[-1][1], median(it[1] for it in waits if it))
         folder = shlex.quote(f"/etc/systemd/system/{unit}.d")
@@ -433,7 +449,7 @@ class _Advisor:
             saved_s=dict.fromkeys((f"boot/{node}", *(it.id for it in mounts)), idle_s - NETWORK_S),
         )
 
-    def _are_near(self, mounts: Iterable[Part], address: str) -> bool:
+    def _are_servers_on_subnet(self, mounts: Iterable[Part], address: str) -> bool:
         """Return whether the mounts' servers are all known and probably in the address's subnet."""
         near = ip_network((address, 24 if ip_address(address).version == 4 else 64), strict=False)
         machines: Mapping[PartKind, Mapping[str, Node | Guest]] = {
@@ -452,7 +468,7 @@ class _Advisor:
         return True
 
 
-def _idle_wait(boot: Boot) -> tuple[str, float] | None:
+def _wait_online_delay(boot: Boot) -> tuple[str, float] | None:
     """Return a boot's wait-online unit, and for how long it alone held up the boot.
 
     A unit that timed out has failed, and shows only as a late ``network-online.target``.

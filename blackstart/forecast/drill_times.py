@@ -46,7 +46,7 @@ class Replay:
             for name, seen in drill.measured.seen.items()
             if seen.upper_s is not None and not self.has_moved(name)
         }
-        self._then: Settings = {
+        self._past_settings: Settings = {
             name: drill.settings.get(name, now)
             for name in (it.label for it in scene.down.values() if it.kind is PartKind.START)
             if (now := layout.settings.get(name)) is not None
@@ -57,12 +57,12 @@ class Replay:
         self.waited: set[str] = set()
         self.held_up: set[str] = set()
         self._hidden: dict[str, Own] = {}
-        self.killed = self._killed()
-        self._turns = scene.turns(self._then)
-        then = today = scene.walk(self._turns, self._measure)
-        self._guess_waited()
+        self.killed = self._find_killed_guests()
+        self._turns = scene.turns(self._past_settings)
+        then = today = scene.walk(self._turns, self._measure_own_time)
+        self._estimate_waiting_parts()
         for stop in self.own.keys() & scene.stops.values():
-            self.own[stop] = Own(self._gone_s(stop.removeprefix(STOP)))
+            self.own[stop] = Own(self._went_down_s(stop.removeprefix(STOP)))
         own, turns = self._hidden | self.own, scene.turns(layout.settings)
         if self.killed or turns != self._turns:
             today = scene.walk(turns, lambda part, *_: own[part])
@@ -73,12 +73,14 @@ class Replay:
         self.changed: set[str] = set()
         for name, seen in self._seen.items():
             period_s = 2 * (seen.back_s - seen.lower_s)
-            self.back[name] = Sample(self._back_s(name) + shift_s.get(name, 0.0), event, period_s)
-            self.gone[name] = Sample(self._gone_s(name), event, period_s)
+            self.back[name] = Sample(
+                self._recovery_s(name) + shift_s.get(name, 0.0), event, period_s
+            )
+            self.gone[name] = Sample(self._went_down_s(name), event, period_s)
             guest = scene.down[name].guest or "" if name in scene.down else ""
-            if abs(shift_s.get(name, 0.0)) > 1 or self._then.get(guest) != layout.settings.get(
+            if abs(shift_s.get(name, 0.0)) > 1 or self._past_settings.get(
                 guest
-            ):
+            ) != layout.settings.get(guest):
                 self.changed.add(name)
 
     def has_moved(self, subject: str) -> bool:
@@ -90,11 +92,11 @@ class Replay:
         """Return whether the subject recovered while the fault was still active."""
         return self.drill.occasion.held and self._seen[subject].back_s < self.drill.measured.held_s
 
-    def _back_s(self, subject: str) -> float:
+    def _recovery_s(self, subject: str) -> float:
         held_s = 0.0 if self.came_back_by_itself(subject) else self.drill.measured.held_s
         return self._seen[subject].back_s - held_s
 
-    def _gone_s(self, subject: str) -> float:
+    def _went_down_s(self, subject: str) -> float:
         """Return when the subject went down, adjusted to today's timeouts of the killed guests."""
         gone_s = self._seen[subject].gone_s
         by_place: dict[int | str, list[str]] = {}
@@ -103,11 +105,11 @@ class Replay:
                 by_place.setdefault(place, []).append(guest)
         return gone_s + sum(
             max(stop_timeout_s(self._layout.settings[it]) for it in together)
-            - max(stop_timeout_s(self._then[it]) for it in together)
+            - max(stop_timeout_s(self._past_settings[it]) for it in together)
             for together in by_place.values()
         )
 
-    def _killed(self) -> dict[str, int | str]:
+    def _find_killed_guests(self) -> dict[str, int | str]:
         """Return the guests that were killed at their timeout, each with its start order.
 
         Proxmox VE stops guests in reverse order, and those with the same order together.
@@ -117,30 +119,32 @@ class Replay:
             if hypervisor_of(self._layout.inventory, node).api != "proxmox":
                 continue
             begun_s, ended_s, place = 0.0, 0.0, None
-            for guest, turn in reversed(self._layout.order(node, self._then).items()):
+            for guest, turn in reversed(self._layout.order(node, self._past_settings).items()):
                 if turn.place[0] != place:
                     begun_s, place = ended_s, turn.place[0]
                 if seen := self._seen.get(f"guest/{guest}"):
                     ended_s = max(ended_s, seen.gone_s)
-                    if ran_out(seen.gone_s - begun_s, self._then[guest]):
+                    if ran_out(seen.gone_s - begun_s, self._past_settings[guest]):
                         killed[guest] = turn.place[0]
         return killed
 
-    def _measure(self, part: str, since_s: float, other_s: float | None) -> Own:
+    def _measure_own_time(self, part: str, since_s: float, other_s: float | None) -> Own:
         if part.startswith(STOP) and (seen := self._seen.get(part.removeprefix(STOP))):
             self.own[part] = Own(seen.gone_s)
         elif part in self._seen:
-            back_s = self._back_s(part)
+            back_s = self._recovery_s(part)
             lag_s = LAG_S if other_s is None else back_s - other_s
             if other_s is not None and 0 <= lag_s < other_s - since_s:
                 self.waited.add(part)
             kept_off = (it for it, by_s in self.drill.occasion.later_s.items() if by_s)
-            if any(since_s < self._back_s(it) < back_s for it in kept_off if it in self._seen):
+            if any(since_s < self._recovery_s(it) < back_s for it in kept_off if it in self._seen):
                 self.held_up.add(part)
             self.own[part] = Own(
                 back_s - since_s, lag_s if part in self.waited else min(lag_s, LAG_S)
             )
-        elif part.startswith(f"{PartKind.BOOT}/") and (first_s := self._first_s(name_of(part))):
+        elif part.startswith(f"{PartKind.BOOT}/") and (
+            first_s := self._earliest_guest_recovery_s(name_of(part))
+        ):
             # No probe shows when a node begins to start guests: use its journal, or else half.
             most_s = max(0.0, first_s - since_s)
             logged = self._logged.get(part)
@@ -150,17 +154,19 @@ class Replay:
             return self._hidden.setdefault(part, Own(logged.usual_s if logged else 0.0))
         return self.own[part]
 
-    def _first_s(self, node: str) -> float | None:
+    def _earliest_guest_recovery_s(self, node: str) -> float | None:
         """Return when a node's fastest guest would have been back, had it been started first."""
         waited_s: dict[str, float] = {}
-        for guest in self._layout.order(node, self._then):
+        for guest in self._layout.order(node, self._past_settings):
             if turn := self._turns.get(f"start/{guest}"):
                 waited_s[guest] = waited_s.get(turn.after, 0.0) + turn.delay_s + turn.pause_s
         guests = (it for it in self._layout.on_host[node] if it.kind is PartKind.GUEST)
         seen = (it for it in guests if it.id in self._seen)
-        return min((self._back_s(it.id) - waited_s.get(it.label, 0.0) for it in seen), default=None)
+        return min(
+            (self._recovery_s(it.id) - waited_s.get(it.label, 0.0) for it in seen), default=None
+        )
 
-    def _guess_waited(self) -> None:
+    def _estimate_waiting_parts(self) -> None:
         """Estimate the own time of parts that waited, from parts of the same kind that did not."""
         unhindered: dict[str, list[float]] = {}
         for part in self.own.keys() - self.waited:

@@ -191,10 +191,10 @@ class Sources:
         for (fault, *_), replays in self.replays.items():
             series[fault in BOOTS_NODES] += [returns_of(replays, it) for it in replays[-1].back]
         priors = {it: pooled(series[not it], RETURNS, RELATED) for it in series}
-        priors[True] = self._with_past_boots(priors[True])
-        return {it: _variation(series[it], priors[it]) for it in series}
+        priors[True] = self._prior_with_past_boots(priors[True])
+        return {it: _compute_variation(series[it], priors[it]) for it in series}
 
-    def _with_past_boots(self, prior: Spread) -> Spread:
+    def _prior_with_past_boots(self, prior: Spread) -> Spread:
         """Update a prior with the times at which nodes responded in past boots.
 
         The end of the boot is not used, because it waits for units that nothing needs.
@@ -244,7 +244,7 @@ class Sources:
     # --- The own startup time of each part.
 
     @cached_property
-    def _drilled(self) -> Mapping[str, Sequence[Replay]]:
+    def _drills_by_part(self) -> Mapping[str, Sequence[Replay]]:
         """Return, for each part, the single-fault drills that measured its boot, oldest first."""
         drilled: dict[str, list[Replay]] = {}
         every = (replay for replays in self.replays.values() for replay in replays)
@@ -265,7 +265,7 @@ class Sources:
         return pooled(series, OWN_TIMES)
 
     @cached_property
-    def _logged_spread(self) -> Spread:
+    def _journal_spread(self) -> Spread:
         return pooled((logged.samples for logged in self.logged.values()), OWN_TIMES)
 
     def estimates(self, scene: Scene) -> dict[str, Estimate]:
@@ -273,38 +273,52 @@ class Sources:
         same = frozenset(replay.event for replay in self.same_act(scene.occasion))
         wanted = Wanted(same, len(scene.nodes))
         estimates = {
-            name: self._estimate(part, wanted, booting=part.host in scene.nodes)
+            name: self._estimate_own_time(part, wanted, booting=part.host in scene.nodes)
             for name, part in scene.down.items()
         }
         for stop in scene.stops.values():
-            measured = self._from_drills(stop, wanted) or self.from_journal(stop)
-            estimates[stop] = measured or _usual("shutdown", "a typical shutdown time")
+            measured = self._estimate_from_drills(stop, wanted) or self.from_journal(stop)
+            estimates[stop] = measured or _typical_duration("shutdown", "a typical shutdown time")
         return estimates
 
-    def _estimate(self, part: Part, wanted: Wanted, *, booting: bool) -> Estimate:
+    def _estimate_own_time(self, part: Part, wanted: Wanted, *, booting: bool) -> Estimate:
         if part.kind is PartKind.START:
             return (self.from_journal(part.id) if booting else None) or AT_ONCE
         if part.kind is PartKind.BOOT:
-            return self._from_drills(part.id, wanted) or self.from_journal(part.id) or UNMEASURED
+            return (
+                self._estimate_from_drills(part.id, wanted)
+                or self.from_journal(part.id)
+                or UNMEASURED
+            )
         if part.id not in self.budgets:
             return AT_ONCE
-        measured = self._measured(part, wanted, booting=booting)
-        return measured or self._similar.get(self._likeness(part)) or self._assumed(part)
+        measured = self._estimate_from_measurements(part, wanted, booting=booting)
+        return (
+            measured
+            or self._estimates_by_class.get(self._similarity_class(part))
+            or self._assume_typical_boot(part)
+        )
 
-    def _measured(self, part: Part, wanted: Wanted, *, booting: bool) -> Estimate | None:
+    def _estimate_from_measurements(
+        self, part: Part, wanted: Wanted, *, booting: bool
+    ) -> Estimate | None:
         depends = part.kind in (PartKind.GUEST, PartKind.MOUNT)
-        drilled = self._from_drills(part.id, wanted, (part.host, booting) if depends else None)
+        drilled = self._estimate_from_drills(
+            part.id, wanted, (part.host, booting) if depends else None
+        )
         logged = None if drilled else self.from_journal(part.id)
         if logged is None:
             return drilled
         if part.kind is PartKind.NODE:
-            gap = self.from_journal(GAP + part.id) or _usual("firmware", "a typical firmware time")
-            return _one_after_the_other(logged, gap)
+            gap = self.from_journal(GAP + part.id) or _typical_duration(
+                "firmware", "a typical firmware time"
+            )
+            return _sum_estimates(logged, gap)
         if part.kind is PartKind.MOUNT and not booting:
             return None  # a client's boot says nothing about its server's boot
         return logged._replace(lag=LAG)
 
-    def _from_drills(
+    def _estimate_from_drills(
         self, part: str, wanted: Wanted, way: tuple[str | None, bool] | None = None
     ) -> Estimate | None:
         """Estimate a part's own time from the most similar drills.
@@ -319,7 +333,7 @@ class Sources:
                 return OTHER_WAY
             return WAITED if part in replay.waited else OTHER_ACT
 
-        doubts = [(doubt(replay), replay) for replay in self._drilled.get(part, ())]
+        doubts = [(doubt(replay), replay) for replay in self._drills_by_part.get(part, ())]
         if not doubts:
             return None
         least = min(it for it, _ in doubts)
@@ -354,21 +368,21 @@ class Sources:
         logged = self.logged.get(key)
         if logged is None:
             return None
-        spread, widen = self._logged_spread, self.widening[False]
+        spread, widen = self._journal_spread, self.widening[False]
         seconds = interval(level_of(logged.samples, spread), spread, doubt=JOURNAL, widen=widen)
         if len(logged.samples) == 1:
             seconds = between(seconds.likely_s / BUSY, seconds.likely_s, seconds.upper_s)
         if logged.rough:
-            seconds = _loosely([seconds])
+            seconds = _widened_interval([seconds])
         basis = Basis.PRESENT_BOOT if logged.only_present else Basis.BOOTS
         return Estimate(seconds, basis, (str(logged),))
 
-    def _likeness(self, part: Part) -> str:
+    def _similarity_class(self, part: Part) -> str:
         is_guest = part.kind is PartKind.GUEST
         return identity(self.inventory, part.label).tool.kind if is_guest else part.kind
 
     @cached_property
-    def _similar(self) -> Mapping[str, Estimate]:
+    def _estimates_by_class(self) -> Mapping[str, Estimate]:
         """Return a rough estimate for each kind of guest, service and mount, from this site's
         others.
 
@@ -379,21 +393,26 @@ class Sources:
             part = self.graph.by_id.get(name)
             if part is None or part.kind is PartKind.NODE:
                 continue
-            if estimate := self._measured(part, Wanted(), booting=True):
-                known.setdefault(self._likeness(part), []).append(estimate.seconds)
+            if estimate := self._estimate_from_measurements(part, Wanted(), booting=True):
+                known.setdefault(self._similarity_class(part), []).append(estimate.seconds)
         plural = {"qemu": "virtual machines", "lxc": "containers", "dns": "DNS servers"}
         plural |= {"dhcp": "DHCP servers"}
         return {
             kind: Estimate(
-                _loosely(each), Basis.ESTIMATE, (f"other {plural.get(kind, f'{kind}s')}",), LAG
+                _widened_interval(each),
+                Basis.ESTIMATE,
+                (f"other {plural.get(kind, f'{kind}s')}",),
+                LAG,
             )
             for kind, each in known.items()
         }
 
-    def _assumed(self, part: Part) -> Estimate:
+    def _assume_typical_boot(self, part: Part) -> Estimate:
         """Assume a typical boot time for a guest without a login, given its node's journal."""
         if part.kind is PartKind.GUEST and f"{PartKind.BOOT}/{part.host}" in self.logged:
-            return _usual(self._likeness(part), "a typical guest boot time")._replace(lag=LAG)
+            return _typical_duration(
+                self._similarity_class(part), "a typical guest boot time"
+            )._replace(lag=LAG)
         return UNMEASURED
 
 
@@ -415,7 +434,7 @@ def returns_of(replays: Sequence[Replay], subject: str) -> list[Sample]:
     ]
 
 
-def _variation(series: Sequence[Sequence[Sample]], prior: Spread) -> Variation:
+def _compute_variation(series: Sequence[Sequence[Sample]], prior: Spread) -> Variation:
     spread, repeated = pooled(series, prior), [it for it in series if len(it) > 1]
     newest = max((it[-1].event for it in repeated), default=0)
     off = [level_of(it, spread).outlier for it in repeated if it[-1].event == newest]
@@ -430,11 +449,11 @@ def worst(*bases: Basis) -> Basis:
 _RANK = {basis: rank for rank, basis in enumerate(Basis)}
 
 
-def _usual(what: str, source: str) -> Estimate:
+def _typical_duration(what: str, source: str) -> Estimate:
     return Estimate(USUAL[what], Basis.ESTIMATE, (source,))
 
 
-def _one_after_the_other(one: Estimate, other: Estimate) -> Estimate:
+def _sum_estimates(one: Estimate, other: Estimate) -> Estimate:
     first, second = one.seconds, other.seconds
     seconds = between(
         first.lower_s + second.lower_s,
@@ -444,7 +463,7 @@ def _one_after_the_other(one: Estimate, other: Estimate) -> Estimate:
     return Estimate(seconds, worst(one.basis, other.basis), (*one.sources, *other.sources))
 
 
-def _loosely(intervals: Sequence[Interval]) -> Interval:
+def _widened_interval(intervals: Sequence[Interval]) -> Interval:
     """Return a wide interval for a part that only resembles the ones measured."""
     return between(
         min(it.lower_s for it in intervals) / 3,

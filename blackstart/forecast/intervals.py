@@ -92,8 +92,8 @@ class Level:
 
     def add(self, sample: Sample, spread: Spread) -> None:
         """Add the next sample. Two consecutive outliers on the same side start a new level."""
-        error = _logarithm(sample.seconds, spread) - self.mean
-        blur = _blur(sample, spread)
+        error = _log_duration(sample.seconds, spread) - self.mean
+        blur = _resolution_variance(sample, spread)
         limit = FAR * sqrt((spread.variance * spread.cautious + blur) * self.inflation)
         if self.outlier * error > 0 and abs(error) > min(limit, abs(error - self.outlier)):
             self.mean, self.weights, self.squared_weights = self.mean + self.outlier, 1.0, 1.0
@@ -106,18 +106,18 @@ class Level:
             self.mean += error / self.weights
 
 
-def _logarithm(seconds: float, spread: Spread) -> float:
+def _log_duration(seconds: float, spread: Spread) -> float:
     return log(max(seconds, 0.0) + spread.offset_s)
 
 
-def _blur(sample: Sample, spread: Spread) -> float:
+def _resolution_variance(sample: Sample, spread: Spread) -> float:
     """Return the variance that a sample has because it lies somewhere between two probes."""
     return (sample.resolution_s / (max(sample.seconds, 0.0) + spread.offset_s)) ** 2 / 12
 
 
 def level_of(samples: Sequence[Sample], spread: Spread) -> Level:
     """Return the level of a series of at least one sample, given oldest first."""
-    level = Level(_logarithm(samples[0].seconds, spread), samples[0])
+    level = Level(_log_duration(samples[0].seconds, spread), samples[0])
     for sample in samples[1:]:
         level.add(sample, spread)
     return level
@@ -140,7 +140,9 @@ def pooled(series: Iterable[Sequence[Sample]], prior: Spread, likeness: float = 
         for samples in repeated:
             for event, error in level_of(samples, spread).errors.items():
                 errors.setdefault(event, []).append(error)
-        spread = _learnt(prior, [_together(errors[event], spread) for event in sorted(errors)])
+        spread = _posterior_spread(
+            prior, [_weighted_mean_error(errors[event], spread) for event in sorted(errors)]
+        )
     return Spread(
         prior.variance * (spread.variance / prior.variance) ** likeness,
         likeness**2 * spread.uncertainty + (1 - likeness**2) * prior.uncertainty,
@@ -148,13 +150,13 @@ def pooled(series: Iterable[Sequence[Sample]], prior: Spread, likeness: float = 
     )
 
 
-def _together(errors: Sequence[Error], spread: Spread) -> Error:
+def _weighted_mean_error(errors: Sequence[Error], spread: Spread) -> Error:
     """Return the weighted mean of errors; those from infrequent probes count less."""
     weights = [(spread.variance + it.blur) ** -2 for it in errors]
     return Error(*(fmean(column, weights) for column in zip(*errors, strict=True)))
 
 
-def _learnt(prior: Spread, errors: Sequence[Error]) -> Spread:
+def _posterior_spread(prior: Spread, errors: Sequence[Error]) -> Spread:
     """Update the prior by Bayes' rule over ``DEVIATIONS``, for t-distributed errors."""
     centre, fits = log(prior.variance) / 2, []
     for deviation in DEVIATIONS:
@@ -171,7 +173,7 @@ def _learnt(prior: Spread, errors: Sequence[Error]) -> Spread:
     return Spread(exp(2 * mean), uncertainty, prior.offset_s)
 
 
-def _own_variance(level: Level, spread: Spread) -> float:
+def _series_variance(level: Level, spread: Spread) -> float:
     """Return the site's variance, adjusted towards that of this series."""
     total, weight = spread.variance * POOL_WEIGHT, POOL_WEIGHT
     for squared, blur in level.errors.values():
@@ -189,7 +191,9 @@ def interval(
     multiplies the width. ``shift`` is a possible change of level; the interval covers both levels,
     as it does after an outlier.
     """
-    variance = _own_variance(level, spread) * spread.cautious + _blur(level.newest, spread)
+    variance = _series_variance(level, spread) * spread.cautious + _resolution_variance(
+        level.newest, spread
+    )
     deviation = widen * sqrt(variance * level.inflation + doubt**2)
     lower = level.mean + min(0.0, level.outlier, shift) - BELOW * deviation
     upper = level.mean + max(0.0, level.outlier, shift) + ABOVE * deviation

@@ -96,12 +96,12 @@ def journal_times(layout: Layout, boots: Mapping[str, PastBoots]) -> dict[str, L
     """
     journals = _Journals(layout, boots)
     for host in boots:
-        journals.add_ends(host)
+        journals.add_shutdown_times(host)
         for part in (*layout.on_host.get(host, ()), *layout.in_guest.get(host, ())):
             if part.kind is PartKind.START:
-                journals.add_start(part)
+                journals.add_guest_start_offset(part)
             elif host == (part.guest or part.host):
-                journals.add_part(host, part)
+                journals.add_startup_time(host, part)
     return journals.times
 
 
@@ -111,10 +111,10 @@ class _Journals:
         self._first_s = {
             id(boot): guests_from_s(boot) for past in boots.values() for boot in past.boots
         }
-        self._with_storage = cache(self._with_storage_of)
+        self._boots_without_nas_wait = cache(self._find_boots_without_nas_wait)
         self.times: dict[str, Logged] = {}
 
-    def _add(
+    def _add_samples(
         self,
         key: str,
         host: str,
@@ -129,66 +129,80 @@ class _Journals:
             present = what == "boot" and known[0][0] is self._boots[host].boots[-1]
             self.times[key] = Logged(samples, host, what, present, rough)
 
-    def _with_storage_of(self, host: str) -> Sequence[Boot]:
+    def _find_boots_without_nas_wait(self, host: str) -> Sequence[Boot]:
         """Return a host's boots, without those that waited for a NAS unless all of them did."""
         parts = self._layout.on_host.get(host, ())
         units = [_mount_unit(it.label) for it in parts if it.kind is PartKind.MOUNT]
 
         def waited(boot: Boot) -> bool:
-            late = (_less(boot.ready_s(unit), self._first_s[id(boot)]) for unit in units)
+            late = (
+                _subtract_optional(boot.ready_s(unit), self._first_s[id(boot)]) for unit in units
+            )
             return any(seconds is not None and seconds > LATE_MOUNT_S for seconds in late)
 
         boots = self._boots[host].ordinary
         return [boot for boot in boots if not waited(boot)] or boots
 
-    def add_ends(self, host: str) -> None:
+    def add_shutdown_times(self, host: str) -> None:
         """Add the shutdown times of a host and its guests, and the firmware time of its reboots."""
         past, is_node = self._boots[host], host in self._layout.inventory.nodes
         whole = {id(shutdown) for shutdown in past.shutdowns}
         ended = [(it, it.shutdown) for it in past.boots if it.shutdown and id(it.shutdown) in whole]
         part = f"node/{host}" if is_node else f"guest/{host}"
-        self._add(STOP + part, host, ((it, end.took_s) for it, end in ended), what="shutdown")
+        self._add_samples(
+            STOP + part, host, ((it, end.took_s) for it, end in ended), what="shutdown"
+        )
         for guest in {guest for _, end in ended for guest in end.guests}:
             off = ((it, end.guests[guest].done_s) for it, end in ended if guest in end.guests)
-            self._add(f"{GONE}guest/{guest}", host, off, what="shutdown")
+            self._add_samples(f"{GONE}guest/{guest}", host, off, what="shutdown")
         if is_node:
-            self._add(GAP + part, host, ((it, it.firmware_s) for it in past.boots))
-            self._add(GAP + part, host, ((it, it.gap_s) for it in past.boots), what="reboot")
+            self._add_samples(GAP + part, host, ((it, it.firmware_s) for it in past.boots))
+            self._add_samples(
+                GAP + part, host, ((it, it.gap_s) for it in past.boots), what="reboot"
+            )
 
-    def add_start(self, part: Part) -> None:
+    def add_guest_start_offset(self, part: Part) -> None:
         """Add the delay between the node's first guest start and this one, if it has no start
         order.
         """
         node, guest = part.host or "", part.label
-        boots = self._with_storage(node) if node in self._boots else ()
+        boots = self._boots_without_nas_wait(node) if node in self._boots else ()
         if guest not in self._layout.in_turn:
             started = ((it, it.guests[guest].begun_s) for it in boots if guest in it.guests)
-            self._add(part.id, node, ((it, _less(at, self._first_s[id(it)])) for it, at in started))
+            self._add_samples(
+                part.id,
+                node,
+                ((it, _subtract_optional(at, self._first_s[id(it)])) for it, at in started),
+            )
 
-    def add_part(self, host: str, part: Part) -> None:
+    def add_startup_time(self, host: str, part: Part) -> None:
         """Add the own startup time of a part from this host's journal."""
         boots = self._boots[host].ordinary
         if part.kind is PartKind.NODE:
-            self._add(part.id, host, ((it, answers_s(it)) for it in boots))
+            self._add_samples(part.id, host, ((it, answers_s(it)) for it in boots))
         elif part.kind is PartKind.GUEST:
-            self._add(part.id, host, self._guest(part))
+            self._add_samples(part.id, host, self._guest_boot_times(part))
         elif part.kind is PartKind.BOOT:
-            self._add(
-                part.id, host, ((it, _less(guests_from_s(it), answers_s(it))) for it in boots)
+            self._add_samples(
+                part.id,
+                host,
+                ((it, _subtract_optional(guests_from_s(it), answers_s(it))) for it in boots),
             )
         elif part.kind is PartKind.MOUNT:
             unit = _mount_unit(part.label)
-            mounted = ((it, it.ready_s(unit)) for it in self._with_storage(host))
-            self._add(part.id, host, ((it, _less(at, answers_s(it))) for it, at in mounted))
+            mounted = ((it, it.ready_s(unit)) for it in self._boots_without_nas_wait(host))
+            self._add_samples(
+                part.id, host, ((it, _subtract_optional(at, answers_s(it))) for it, at in mounted)
+            )
         elif part.kind in (PartKind.DNS, PartKind.DHCP, PartKind.SERVICE):
             units = [f"{name}.service" for name in UNITS.get(part.kind, (part.label,))]
-            ready = [(it, _less(it.ready_s(*units), answers_s(it))) for it in boots]
+            ready = [(it, _subtract_optional(it.ready_s(*units), answers_s(it))) for it in boots]
             rough = all(seconds is None for _, seconds in ready)
             if rough:
-                ready = [(it, _less(it.finished_s, answers_s(it))) for it in boots]
-            self._add(part.id, host, ready, rough=rough)
+                ready = [(it, _subtract_optional(it.finished_s, answers_s(it))) for it in boots]
+            self._add_samples(part.id, host, ready, rough=rough)
 
-    def _guest(self, part: Part) -> Iterator[tuple[Boot, float | None]]:
+    def _guest_boot_times(self, part: Part) -> Iterator[tuple[Boot, float | None]]:
         """Yield each boot of a guest, with the seconds from its launch until it was reachable."""
         name, own = part.label, self._boots[part.label]
         node = self._boots.get(part.host or "", PastBoots())
@@ -198,10 +212,10 @@ class _Journals:
             if name in it.host.guests
         ]
         loader_s = median(loaders) if loaders else LOADER_S["lxc" if own.container else "qemu"]
-        return ((boot, _less(answers_s(boot), -loader_s)) for boot in own.ordinary)
+        return ((boot, _subtract_optional(answers_s(boot), -loader_s)) for boot in own.ordinary)
 
 
-def _less(seconds: float | None, other_s: float | None) -> float | None:
+def _subtract_optional(seconds: float | None, other_s: float | None) -> float | None:
     return None if seconds is None or other_s is None else seconds - other_s
 
 

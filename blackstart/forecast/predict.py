@@ -49,11 +49,13 @@ def forecast(sources: Sources, occasion: Occasion) -> Forecast:
         during = calculation.occasion.target if occasion.fault == UPGRADE else None
         for item in calculation.returns:
             other = returns.get(item.subject)
-            if other is None or _lateness(item) > _lateness(other):
+            if other is None or _recovery_sort_key(item) > _recovery_sort_key(other):
                 returns[item.subject] = (
                     item.model_copy(update={"during": during}) if during else item
                 )
-    return Forecast(occasion=occasion, counted_from=_origin(occasion), returns=(*returns.values(),))
+    return Forecast(
+        occasion=occasion, counted_from=_time_origin(occasion), returns=(*returns.values(),)
+    )
 
 
 def calculations(sources: Sources, occasion: Occasion) -> Iterator[Calculation]:
@@ -65,13 +67,13 @@ def calculations(sources: Sources, occasion: Occasion) -> Iterator[Calculation]:
         yield Calculation(sources, Occasion(fault=REBOOT, target=turn.node))
 
 
-def _origin(occasion: Occasion) -> Origin:
+def _time_origin(occasion: Occasion) -> Origin:
     if occasion.held:
         return "revert"
     return "power" if occasion.off_s or occasion.fault == COLD_START else "start"
 
 
-def _lateness(item: Return) -> tuple[bool, bool, float]:
+def _recovery_sort_key(item: Return) -> tuple[bool, bool, float]:
     return item.basis is Basis.NEVER, item.back is None, item.back.likely_s if item.back else 0.0
 
 
@@ -136,10 +138,13 @@ class Calculation:
     @cached_property
     def returns(self) -> tuple[Return, ...]:
         """Return the forecast of each subject, earliest first and unknown ones last."""
-        returns = (self._without_useless(self._return(it)) for it in self._subjects())
-        return tuple(sorted(returns, key=_lateness))
+        returns = (
+            self._drop_too_wide_interval(self._forecast_subject(it))
+            for it in self._affected_subjects()
+        )
+        return tuple(sorted(returns, key=_recovery_sort_key))
 
-    def _without_useless(self, item: Return) -> Return:
+    def _drop_too_wide_interval(self, item: Return) -> Return:
         """Replace an interval that is too wide with "not known" and the last measured time."""
         if item.back is None or not item.back.is_too_wide:
             useless = item.gone is not None and item.gone.is_too_wide
@@ -147,12 +152,12 @@ class Calculation:
         return Return(
             subject=item.subject,
             basis=Basis.UNKNOWN,
-            source=self._last_time(item) or f"based on {item.source}",
+            source=self._describe_last_measurement(item) or f"based on {item.source}",
             counted_from=item.counted_from,
             too_wide=True,
         )
 
-    def _last_time(self, item: Return) -> str | None:
+    def _describe_last_measurement(self, item: Return) -> str | None:
         """Describe the subject's last return in a drill, or else the last boot of its host."""
         for replay in reversed(self.replays):
             if sample := replay.back.get(item.subject):
@@ -165,7 +170,7 @@ class Calculation:
                     return f"the last boot of {host} took {format_duration(seconds)}"
         return None
 
-    def _subjects(self) -> list[str]:
+    def _affected_subjects(self) -> list[str]:
         """Return the subjects that are expected to go down.
 
         These come from the graph, the fault's plan and recent drills, minus those that always
@@ -180,7 +185,7 @@ class Calculation:
         stayed = [{*it.drill.measured.stayed_up} for it in recent]
         expected = (
             name
-            for name in (*self.scene.down, *self._by_the_plan())
+            for name in (*self.scene.down, *self._subjects_from_fault_plan())
             if not stayed
             or any(
                 name not in up or it.has_moved(name) for it, up in zip(recent, stayed, strict=True)
@@ -189,7 +194,7 @@ class Calculation:
         fallen = (name for name, count in falls.items() if 2 * count >= len(recent))
         return [*copies, *(it for it in dict.fromkeys((*expected, *fallen)) if it in budgets)]
 
-    def _by_the_plan(self) -> Iterator[str]:
+    def _subjects_from_fault_plan(self) -> Iterator[str]:
         """Yield the subjects that a fault may take down, if the boot graph cannot model it."""
         occasion, layout = self.occasion, self.sources.layout
         if self.scene.down or occasion.copies:
@@ -204,31 +209,33 @@ class Calculation:
             served = layout.needed_by.get(f"{kind}/{occasion.target}", ())
             yield from (part.id for part in served if part.kind in SERVED)
 
-    def _return(self, subject: str) -> Return:
+    def _forecast_subject(self, subject: str) -> Return:
         having = [it for it in self.replays if subject in it.drill.measured.seen]
         last = next((it for it in reversed(having) if not it.has_moved(subject)), None)
         is_back = last is not None and subject in last.back
         # A graph built from few facts misses high availability, but a drill has seen it work.
         proven = last is not None and is_back and subject not in last.changed
         if subject in self.scene.down and subject not in self.scene.returning and not proven:
-            return self._without_interval(subject, Basis.NEVER, self._why_never[subject])
+            return self._forecast_without_interval(
+                subject, Basis.NEVER, self._reasons_for_staying_down[subject]
+            )
         if last is not None and not is_back:
             why = f"it did not recover in drill {last.drill.id}"
-            return self._without_interval(subject, Basis.UNKNOWN, why)
+            return self._forecast_without_interval(subject, Basis.UNKNOWN, why)
         if last is not None:
-            return self._from_own_drills(subject, last)
-        if unread := self._unread(subject):
-            return self._without_interval(subject, Basis.UNKNOWN, unread)
+            return self._forecast_from_drills(subject, last)
+        if unread := self._autostart_error(subject):
+            return self._forecast_without_interval(subject, Basis.UNKNOWN, unread)
         summed = self.summed.get(subject)
         if summed is None or summed.basis is Basis.BUDGET or self.occasion.followed:
-            return self._from_budget(subject)
+            return self._forecast_from_budget(subject)
         blur_s = BLUR_S.get(self.scene.down[subject].kind, 0.5)
         return Return(
             subject=subject,
             basis=summed.basis,
             source=", ".join(summed.sources),
-            counted_from=_origin(self.occasion),
-            gone=self._gone(subject),
+            counted_from=_time_origin(self.occasion),
+            gone=self._estimate_time_down(subject),
             back=between(
                 self._lower[subject].at_s - blur_s,
                 self.likely[subject].at_s,
@@ -236,7 +243,7 @@ class Calculation:
             ),
         )
 
-    def _from_own_drills(self, subject: str, last: Replay) -> Return:
+    def _forecast_from_drills(self, subject: str, last: Replay) -> Return:
         sources, samples = self.sources, returns_of(self.replays, subject)
         usual, surprising, shift = sources.variation(self.occasion)
         changed = subject in last.changed
@@ -256,21 +263,23 @@ class Calculation:
             subject=subject,
             basis=Basis.DRILLS,
             source=counted(len(samples), "drill") + corrected,
-            counted_from="start" if last.came_back_by_itself(subject) else _origin(self.occasion),
+            counted_from="start"
+            if last.came_back_by_itself(subject)
+            else _time_origin(self.occasion),
             gone=NOTHING if abrupt else interval(level_of(departures, spread), spread),
             back=between(
                 varying.lower_s + fixed_s, varying.likely_s + fixed_s, varying.upper_s + fixed_s
             ),
         )
 
-    def _from_budget(self, subject: str) -> Return:
+    def _forecast_from_budget(self, subject: str) -> Return:
         kind, _, name = subject.partition("/")
         is_copy, sources = kind == "copy", self.sources
         budget_s = (
             sources.inventory.restore_budget_of(name) if is_copy else sources.budgets[subject]
         )
         if budget_s is None:
-            return self._without_interval(
+            return self._forecast_without_interval(
                 subject, Basis.UNKNOWN, "never measured, and no budget set"
             )
         earliest = None if self.occasion.followed else self._lower.get(subject)
@@ -278,17 +287,17 @@ class Calculation:
             subject=subject,
             basis=Basis.BUDGET,
             source="never measured; the upper limit is its budget, not a forecast",
-            counted_from=_origin(self.occasion),
-            gone=self._gone(subject),
+            counted_from=_time_origin(self.occasion),
+            gone=self._estimate_time_down(subject),
             budget_s=budget_s + self.occasion.later_s.get(subject, 0.0),
             not_before_s=round(earliest.at_s, 1) or None if earliest else None,
         )
 
-    def _without_interval(self, subject: str, basis: Basis, why: str) -> Return:
-        origin, gone = _origin(self.occasion), self._gone(subject)
+    def _forecast_without_interval(self, subject: str, basis: Basis, why: str) -> Return:
+        origin, gone = _time_origin(self.occasion), self._estimate_time_down(subject)
         return Return(subject=subject, basis=basis, source=why, counted_from=origin, gone=gone)
 
-    def _gone(self, subject: str) -> Interval | None:
+    def _estimate_time_down(self, subject: str) -> Interval | None:
         """Estimate when a subject goes down, without a drill: immediately, or during a shutdown."""
         if self.occasion.fault in ABRUPT:
             return NOTHING
@@ -303,7 +312,7 @@ class Calculation:
             return off
         return between(0.0, off.likely_s * (0.8 if logged else 0.5), off.upper_s)
 
-    def _unread(self, subject: str) -> str | None:
+    def _autostart_error(self, subject: str) -> str | None:
         part = self.scene.down.get(subject)
         if part is None or part.guest is None or part.host not in self.scene.nodes:
             return None
@@ -313,7 +322,7 @@ class Calculation:
         return f"could not read whether {part.host} starts {part.guest} at boot"
 
     @cached_property
-    def _why_never(self) -> Mapping[str, str]:
+    def _reasons_for_staying_down(self) -> Mapping[str, str]:
         """Return the root cause for each part that would not come back."""
         scene = self.scene
         stuck = {name: part for name, part in scene.down.items() if name not in scene.returning}

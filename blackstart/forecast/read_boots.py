@@ -76,15 +76,15 @@ FAILED = "d9b373ed55a64feb8242e02dbe79a49c"
 _GONE = (STOPPED, EXITED, FAILED)
 
 
-def _any_of(*ids: str) -> str:
+def _message_id_matches(*ids: str) -> str:
     return " ".join(f"MESSAGE_ID={it}" for it in ids)
 
 
 _SH = ShellFile(__file__)
 _BOOTS = _SH(
     "boots",
-    STARTS=_any_of(STARTING, STARTED),
-    STOPS=_any_of(STARTED, STOPPING, *_GONE),
+    STARTS=_message_id_matches(STARTING, STARTED),
+    STOPS=_message_id_matches(STARTED, STOPPING, *_GONE),
     FINISHED=FINISHED,
     IN_CONTAINER=FINISHED_IN_CONTAINER,
     SHUTDOWN=SHUTDOWN,
@@ -97,7 +97,11 @@ _BOOTS = _SH(
 )
 SECTIONS = (
     shell("boots", 30, HIDDEN + _BOOTS),
-    shell("restarts", 8, _SH("restarts", JOBS=_any_of(STOPPING, STOPPED, STARTING, STARTED))),
+    shell(
+        "restarts",
+        8,
+        _SH("restarts", JOBS=_message_id_matches(STOPPING, STOPPED, STARTING, STARTED)),
+    ),
     where_there_is(shell("tasks", 4, _SH("tasks")), "/var/log/pve/tasks"),
     where_there_is(shell("started", 4, _SH("started")), "/run/incus", "/run/libvirt"),
 )
@@ -110,37 +114,41 @@ def past_boots(site: Site, hosts: Iterable[str]) -> Mapping[str, Observed[PastBo
     inventory = site.inventory
     with_login = set(hosts_with_login(inventory))
     calls = {
-        host: partial(_read, site.runner, inventory, host) for host in hosts if host in with_login
+        host: partial(_read_host_boots, site.runner, inventory, host)
+        for host in hosts
+        if host in with_login
     }
     answers = gather(calls, workers=AT_ONCE, timeout_s=HOST_S * (len(calls) // AT_ONCE + 1))
     return {
-        host: lost(_source(host), answer) if isinstance(answer, DriverError) else answer
+        host: lost(_journal_source(host), answer) if isinstance(answer, DriverError) else answer
         for host, answer in answers.items()
     }
 
 
-def _source(host: str) -> str:
+def _journal_source(host: str) -> str:
     return f"ssh {host}: journalctl"
 
 
-def _read(runner: CommandRunner, inventory: Inventory, host: str) -> Observed[PastBoots]:
+def _read_host_boots(runner: CommandRunner, inventory: Inventory, host: str) -> Observed[PastBoots]:
     answers = run(runner, host, SECTIONS, timeout_s=HOST_S)
     if (error := answers["boots"].error) is not None:
         if NO_RIGHT in error or "insufficient permissions" in error:
             access = inventory.ssh_of(host)
             user = shlex.quote(access.user if access else "USER")
             error += f"; as root on {host}, run `usermod -aG systemd-journal {user}`"
-        return lost(_source(host), error)
+        return lost(_journal_source(host), error)
     names = {
         str(identity(inventory, name).id): name
         for name, guest in inventory.guests.items()
         if guest.node == host
     }
     try:
-        return Observed(source=_source(host), value=read_past_boots(answers, names))
+        return Observed(source=_journal_source(host), value=read_past_boots(answers, names))
     except (ValueError, LookupError, OverflowError) as error:
         reason = str(error).partition("\n")[0][:80]
-        return lost(_source(host), f"could not parse the journal ({reason}); please report this")
+        return lost(
+            _journal_source(host), f"could not parse the journal ({reason}); please report this"
+        )
 
 
 def read_past_boots(answers: Mapping[str, Answer], names: Mapping[str, str]) -> PastBoots:
@@ -148,14 +156,14 @@ def read_past_boots(answers: Mapping[str, Answer], names: Mapping[str, str]) -> 
 
     Raises ``ValueError`` or ``LookupError``.
     """
-    head, parts = _parts(answers["boots"].lines)
+    head, parts = _split_output(answers["boots"].lines)
     container = "container=yes" in head
-    index = _by_boot(parts.pop("index"))
+    index = _entries_by_boot(parts.pop("index"))
     shown = parts.pop("shown", [])
     guests = _Guests(names, answers["tasks"].lines)
     present, *_ = parts.values()
     logs = [
-        _Log(sorted({*_entries(lines), *index[boot]}), container, guests)
+        _BootLog(sorted({*_parse_entries(lines), *index[boot]}), container, guests)
         for boot, lines in reversed(parts.items())
     ]
     logs[-1].add_present(present, shown, answers["started"].lines)
@@ -166,7 +174,7 @@ def read_past_boots(answers: Mapping[str, Answer], names: Mapping[str, str]) -> 
             log.boot(before, median_low(early_s or [0.0]))
             for before, log in zip([None, *logs], logs, strict=False)
         ),
-        restarts=_restarts(answers["restarts"].lines),
+        restarts=_parse_restarts(answers["restarts"].lines),
         container=container,
         persistent="persistent=yes" in head,
     )
@@ -193,7 +201,7 @@ class _Entry(NamedTuple):
         return self.at_s + self.offset_s
 
 
-def _parts(lines: Iterable[str]) -> tuple[list[str], dict[str, list[str]]]:
+def _split_output(lines: Iterable[str]) -> tuple[list[str], dict[str, list[str]]]:
     """Split output at ``boot=ID`` and ``part=NAME`` lines; return the preamble and the parts."""
     head: list[str] = []
     parts: dict[str, list[str]] = {}
@@ -206,7 +214,7 @@ def _parts(lines: Iterable[str]) -> tuple[list[str], dict[str, list[str]]]:
     return head, parts
 
 
-def _records(lines: Iterable[str]) -> Iterator[dict[str, str]]:
+def _parse_export_records(lines: Iterable[str]) -> Iterator[dict[str, str]]:
     """Yield the fields of each journal entry. A line limit may truncate the first and the last."""
     fields: dict[str, str] = {}
     for line in (*lines, "__REALTIME_TIMESTAMP="):
@@ -218,13 +226,13 @@ def _records(lines: Iterable[str]) -> Iterator[dict[str, str]]:
         fields[key] = value
 
 
-def _seconds(fields: Mapping[str, str], key: str) -> float:
+def _field_seconds(fields: Mapping[str, str], key: str) -> float:
     return int(fields.get(key, 0)) / 1e6
 
 
-def _entry(fields: Mapping[str, str]) -> _Entry:
-    at_s, wall_s = (_seconds(fields, f"__{it}_TIMESTAMP") for it in ("MONOTONIC", "REALTIME"))
-    lag_s = wall_s - (_seconds(fields, "_SOURCE_REALTIME_TIMESTAMP") or wall_s)
+def _parse_entry(fields: Mapping[str, str]) -> _Entry:
+    at_s, wall_s = (_field_seconds(fields, f"__{it}_TIMESTAMP") for it in ("MONOTONIC", "REALTIME"))
+    lag_s = wall_s - (_field_seconds(fields, "_SOURCE_REALTIME_TIMESTAMP") or wall_s)
     message = fields.get("MESSAGE_ID", "")
     entry = _Entry(
         at_s - lag_s if 0 < lag_s < LAG_S else at_s,
@@ -237,23 +245,23 @@ def _entry(fields: Mapping[str, str]) -> _Entry:
         return entry
     return entry._replace(
         message=FINISHED,
-        early_s=_seconds(fields, "KERNEL_USEC") + _seconds(fields, "INITRD_USEC"),
-        userspace_s=_seconds(fields, "USERSPACE_USEC"),
+        early_s=_field_seconds(fields, "KERNEL_USEC") + _field_seconds(fields, "INITRD_USEC"),
+        userspace_s=_field_seconds(fields, "USERSPACE_USEC"),
     )
 
 
-def _entries(lines: Iterable[str]) -> Iterator[_Entry]:
-    return map(_entry, _records(lines))
+def _parse_entries(lines: Iterable[str]) -> Iterator[_Entry]:
+    return map(_parse_entry, _parse_export_records(lines))
 
 
-def _by_boot(lines: Iterable[str]) -> defaultdict[str, list[_Entry]]:
+def _entries_by_boot(lines: Iterable[str]) -> defaultdict[str, list[_Entry]]:
     boots: defaultdict[str, list[_Entry]] = defaultdict(list)
-    for fields in _records(lines):
-        boots[fields.get("_BOOT_ID", "")].append(_entry(fields))
+    for fields in _parse_export_records(lines):
+        boots[fields.get("_BOOT_ID", "")].append(_parse_entry(fields))
     return boots
 
 
-def _spans(entries: Iterable[_Entry], begins: str, ends: Sequence[str]) -> dict[str, Span]:
+def _unit_spans(entries: Iterable[_Entry], begins: str, ends: Sequence[str]) -> dict[str, Span]:
     """Return each unit's span from its first ``begins`` message to its first ``ends`` message."""
     begun: dict[str, float] = {}
     spans: dict[str, Span] = {}
@@ -265,7 +273,7 @@ def _spans(entries: Iterable[_Entry], begins: str, ends: Sequence[str]) -> dict[
     return spans
 
 
-def _since(origin_s: float, spans: Mapping[str, Span]) -> dict[str, Span]:
+def _relative_to(origin_s: float, spans: Mapping[str, Span]) -> dict[str, Span]:
     return {
         name: Span(begun_s=_rounded(it.begun_s - origin_s), done_s=_rounded(it.done_s - origin_s))
         for name, it in spans.items()
@@ -282,18 +290,18 @@ _UNIT = re.compile(
 )
 
 
-def _units(spans: Mapping[str, Span]) -> dict[str, Span]:
+def _without_transient_units(spans: Mapping[str, Span]) -> dict[str, Span]:
     """Drop the units of sessions and guests, and transient units."""
     return {unit: span for unit, span in spans.items() if _UNIT.fullmatch(unit)}
 
 
-def _restarts(lines: Sequence[str]) -> dict[str, tuple[Restart, ...]]:
+def _parse_restarts(lines: Sequence[str]) -> dict[str, tuple[Restart, ...]]:
     """Return each unit's recent restarts: a stop that is immediately followed by a start.
 
     A unit that crashed and was started again has no stop, and is not included.
     """
     restarts: defaultdict[str, list[Restart]] = defaultdict(list)
-    for entries in reversed(_by_boot(lines).values()):
+    for entries in reversed(_entries_by_boot(lines).values()):
         runs: dict[str, list[_Entry]] = {}
         for entry in reversed(entries):
             steps = runs[entry.unit] = [] if entry.message == STOPPING else runs.get(entry.unit, [])
@@ -330,28 +338,30 @@ class _Guests:
         self._names.update(names)
         self._tasks = [match for match in map(_TASK.fullmatch, tasks) if match]
 
-    def _name(self, guest_id: str) -> str:
+    def _inventory_name(self, guest_id: str) -> str:
         return self._names.get(guest_id, guest_id)
 
-    def of_units(self, spans: Mapping[str, Span]) -> dict[str, Span]:
+    def spans_by_guest(self, spans: Mapping[str, Span]) -> dict[str, Span]:
         """Return the span of each guest's first unit."""
         guests: dict[str, Span] = {}
         for unit, span in spans.items():
             if match := _GUEST_UNIT.fullmatch(unit.replace(r"\x2d", "-")):
-                guests.setdefault(self._name(match[1] or match[2] or match[3]), span)
+                guests.setdefault(self._inventory_name(match[1] or match[2] or match[3]), span)
         return guests
 
-    def of_files(self, lines: Iterable[str]) -> dict[str, float]:
+    def start_times_from_files(self, lines: Iterable[str]) -> dict[str, float]:
         """Return the wall-clock time at which each running guest was started."""
         matches = filter(None, map(_GUEST_FILE.fullmatch, lines))
-        return {self._name(match[2] or match[3]): int(match[1]) + 0.5 for match in matches}
+        return {
+            self._inventory_name(match[2] or match[3]): int(match[1]) + 0.5 for match in matches
+        }
 
     def tasks(self, kind: str, offset_s: float) -> Iterator[tuple[str, Span]]:
         """Yield Proxmox VE's tasks of one kind on the monotonic clock; they have whole seconds."""
         for match in self._tasks:
             if match[2] == kind:
                 begun_s, done_s = (int(match[it], 16) + 0.5 - offset_s for it in (1, 4))
-                yield self._name(match[3]), Span(begun_s=begun_s, done_s=done_s)
+                yield self._inventory_name(match[3]), Span(begun_s=begun_s, done_s=done_s)
 
 
 # --- One boot.
@@ -368,7 +378,7 @@ _HELD_UP: Mapping[Unusual, str] = {
 
 
 @dataclass
-class _Log:
+class _BootLog:
     """The journal entries of one boot, in order. All times are on that boot's monotonic clock."""
 
     entries: list[_Entry]
@@ -382,7 +392,7 @@ class _Log:
         """Add the data from systemd and the hypervisor, which exists only for the current boot."""
         self.present = True
         self.manager = dict(line.partition("=")[::2] for line in lines)
-        self.started = self.guests.of_files(files)
+        self.started = self.guests.start_times_from_files(files)
         if not self.entries:
             now_s, up_s = map(float, self.manager["clock"].split())
             self.entries.append(_Entry(up_s, now_s - up_s, ""))
@@ -390,7 +400,8 @@ class _Log:
             return
         offset_s = self.settled_offset_s
         first_s, finished_s = (
-            _seconds(self.manager, f"{it}TimestampMonotonic") for it in ("Userspace", "Finish")
+            _field_seconds(self.manager, f"{it}TimestampMonotonic")
+            for it in ("Userspace", "Finish")
         )
         early_s = 0.0 if self.container else first_s
         if finished_s:
@@ -400,25 +411,25 @@ class _Log:
         for block in "\n".join(shown).split("\n\n"):
             unit = dict(line.partition("=")[::2] for line in block.splitlines())
             for message, key in ((STARTING, "InactiveExit"), (STARTED, "ActiveEnter")):
-                if "Id" in unit and (at_s := _seconds(unit, f"{key}TimestampMonotonic")):
+                if "Id" in unit and (at_s := _field_seconds(unit, f"{key}TimestampMonotonic")):
                     self.entries.append(_Entry(at_s, offset_s, message, unit["Id"]))
         self.entries.sort(key=lambda it: (it.at_s, it.message != STARTING))
 
-    def boot(self, before: _Log | None, usual_early_s: float) -> Boot:
+    def boot(self, before: _BootLog | None, usual_early_s: float) -> Boot:
         """Build the ``Boot`` record; ``before`` is the log of the previous boot."""
         finished, origin_s = self.finished, self.origin_s
-        spans = self._starts()
-        firmware_s = _seconds(self.manager, "FirmwareTimestampMonotonic")
+        spans = self._unit_starts()
+        firmware_s = _field_seconds(self.manager, "FirmwareTimestampMonotonic")
         return Boot(
             began_at=round(origin_s + self.settled_offset_s, 2),
             after=before.ending if before else "unknown",
             gap_s=self._gap_s(before) if before and before.ending == "reboot" else None,
             firmware_s=_rounded(firmware_s) if 0 < firmware_s <= LONGEST_S else None,
             finished_s=_rounded(finished.at_s - origin_s) if finished else None,
-            units=_since(origin_s, _units(spans)),
-            guests=_since(origin_s, self._guest_starts(spans)),
-            unusual=tuple(self._unusual(usual_early_s)),
-            shutdown=self._shutdown(),
+            units=_relative_to(origin_s, _without_transient_units(spans)),
+            guests=_relative_to(origin_s, self._guest_starts(spans)),
+            unusual=tuple(self._atypical_reasons(usual_early_s)),
+            shutdown=self._build_shutdown(),
         )
 
     @cached_property
@@ -445,10 +456,10 @@ class _Log:
         return next((it for it in reversed(self.entries) if it.at_s <= limit_s), first).offset_s
 
     @property
-    def stepped(self) -> bool:
+    def has_clock_step(self) -> bool:
         return any(abs(a.offset_s - b.offset_s) > STEP_S for a, b in pairwise(self.entries))
 
-    def _gap_s(self, before: _Log) -> float | None:
+    def _gap_s(self, before: _BootLog) -> float | None:
         """Return the seconds since the previous boot ended, if both clocks are reliable.
 
         If this boot's clock had to be corrected, the previous boot's must have been corrected too.
@@ -456,18 +467,22 @@ class _Log:
         offset_s, last = self.settled_offset_s, before.entries[-1]
         if abs(self.entries[-1].offset_s - offset_s) > STEP_S:
             return None
-        if self.stepped and not before.stepped and last.at_s - before.origin_s < SETTLED_S:
+        if (
+            self.has_clock_step
+            and not before.has_clock_step
+            and last.at_s - before.origin_s < SETTLED_S
+        ):
             return None
         gap_s = self.origin_s + offset_s - last.wall_s
         return round(gap_s, 2) if 0 < gap_s <= LONGEST_S else None
 
-    def _starts(self) -> dict[str, Span]:
+    def _unit_starts(self) -> dict[str, Span]:
         """Return the unit starts from the switch-root until ``LATE_S`` after the boot."""
         if self.finished is None:
             return {}
         last_s = min(self.finished.at_s + LATE_S, self.shutdown_at_s or float("inf"))
         entries = (it for it in self.entries if self.early_s <= it.at_s <= last_s)
-        return _spans(entries, STARTING, (STARTED,))
+        return _unit_spans(entries, STARTING, (STARTED,))
 
     def _guest_starts(self, spans: Mapping[str, Span]) -> dict[str, Span]:
         if self.finished is None:
@@ -478,14 +493,14 @@ class _Log:
             for name, wall_s in self.started.items()
             if self.origin_s <= (at_s := wall_s - offset_s) <= self.finished.at_s + LATE_S
         }
-        guests |= (units := self.guests.of_units(spans))
+        guests |= (units := self.guests.spans_by_guest(spans))
         for name, task in self.guests.tasks("start", offset_s):
             unit = units.get(name)
             if unit and unit.begun_s - LOADER_S <= task.begun_s < unit.begun_s <= task.done_s + 1:
                 guests[name] = Span(begun_s=task.begun_s, done_s=unit.done_s)
         return guests
 
-    def _unusual(self, usual_early_s: float) -> Iterator[Unusual]:
+    def _atypical_reasons(self, usual_early_s: float) -> Iterator[Unusual]:
         if self.finished is None:
             # In any other case the start of the boot has been rotated out of the journal.
             first = self.entries[0]
@@ -493,7 +508,7 @@ class _Log:
                 yield "unfinished"
             return
         entries = (it for it in self.entries if it.at_s <= self.finished.at_s + AT_ONCE_S)
-        spans = _spans(entries, STARTING, (STARTED,))
+        spans = _unit_spans(entries, STARTING, (STARTED,))
         if any(unit in spans for unit in _EMERGENCY):
             yield "emergency mode"
         for reason, prefix in _HELD_UP.items():
@@ -506,7 +521,7 @@ class _Log:
             yield "slow start"
 
     @cached_property
-    def _after_start(self) -> list[_Entry]:
+    def _entries_after_boot(self) -> list[_Entry]:
         """Return the entries after the boot finished, which excludes the initrd's unit stops."""
         return [it for it in self.entries if it.at_s >= (self.finished or it).at_s]
 
@@ -515,7 +530,7 @@ class _Log:
         """Return when the shutdown began: logind's message, or the first of the final stops."""
         if self.present:
             return None
-        entries = self._after_start
+        entries = self._entries_after_boot
         if requested := [it.at_s for it in entries if it.message == SHUTDOWN]:
             return requested[-1]
         last = {(it.message, it.unit): it.at_s for it in entries}
@@ -538,7 +553,7 @@ class _Log:
         return first_s
 
     @cached_property
-    def _in_shutdown(self) -> list[_Entry]:
+    def _shutdown_entries(self) -> list[_Entry]:
         """Return the shutdown's entries; none unless it finished or unmounted a separate /var."""
         if (first_s := self.shutdown_at_s) is None:
             return []
@@ -549,23 +564,23 @@ class _Log:
 
     @property
     def ending(self) -> Ending:
-        if not self._in_shutdown:
+        if not self._shutdown_entries:
             return "abrupt"
-        words = {it.action or it.unit for it in self._in_shutdown}
+        words = {it.action or it.unit for it in self._shutdown_entries}
         return "poweroff" if words & _POWEROFFS else "reboot" if words & _REBOOTS else "unknown"
 
-    def _shutdown(self) -> Shutdown | None:
-        if not (entries := self._in_shutdown):
+    def _build_shutdown(self) -> Shutdown | None:
+        if not (entries := self._shutdown_entries):
             return None
         first_s, last_s = entries[0].at_s, entries[-1].at_s
-        spans = _spans(entries, STOPPING, _GONE)
-        guests = self.guests.of_units(spans)
+        spans = _unit_spans(entries, STOPPING, _GONE)
+        guests = self.guests.spans_by_guest(spans)
         for name, task in self.guests.tasks("shutdown", entries[0].offset_s):
             if first_s - 1 <= task.begun_s <= last_s:
                 done_s = guests.get(name, task).done_s
                 guests[name] = Span(begun_s=min(task.begun_s, done_s), done_s=done_s)
         return Shutdown(
             took_s=_rounded(last_s - first_s),
-            units=_since(first_s, _units(spans)),
-            guests=_since(first_s, guests),
+            units=_relative_to(first_s, _without_transient_units(spans)),
+            guests=_relative_to(first_s, guests),
         )

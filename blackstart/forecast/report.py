@@ -55,7 +55,7 @@ def headline(expectation: Expectation) -> str:
         if wide := next((item for item in returns if item.too_wide), None):
             return f"{NOT_KNOWN}: {TOO_WIDE}; {wide.source}{lost}"
         return f"{NOT_KNOWN}: no past boot or drill has measured it{lost}"
-    last = _longest_first(forecast, timed)[0]
+    last = _sort_latest_first(forecast, timed)[0]
     unknown = len(returns) - len(timed) - never
     count = f"{len(timed)} of {len(returns)}" if len(timed) < len(returns) else f"all {len(timed)}"
     who = f"{count} affected hosts and services"
@@ -63,10 +63,10 @@ def headline(expectation: Expectation) -> str:
     used = {item.basis for item in timed}
     bases = ", ".join(_BASES.get(basis, basis) for basis in Basis if basis in used)
     rest = f"; no forecast for {unknown}" * bool(unknown)
-    return f"{who} {_back(last)} (based on {bases}){rest}{lost}"
+    return f"{who} {_format_recovery(last)} (based on {bases}){rest}{lost}"
 
 
-def _longest_first(forecast: Forecast, returns: Iterable[Return]) -> list[Return]:
+def _sort_latest_first(forecast: Forecast, returns: Iterable[Return]) -> list[Return]:
     """Sort recoveries by latest first, with those that have no interval at the end."""
     return sorted(
         returns,
@@ -78,7 +78,7 @@ def _longest_first(forecast: Forecast, returns: Iterable[Return]) -> list[Return
     )
 
 
-def _back(item: Return) -> str:
+def _format_recovery(item: Return) -> str:
     verb = "expected to serve" if item.subject.startswith("copy/") else "expected back"
     if item.during is not None:
         return f"{verb} {item.back} into the reboot of {item.during}"
@@ -88,7 +88,7 @@ def _back(item: Return) -> str:
 def in_words(item: Return) -> str:
     """Describe when one subject goes down and recovers, and the source of that forecast."""
     if item.back is not None:
-        when = _back(item)
+        when = _format_recovery(item)
     elif item.basis is Basis.NEVER:
         when = "would not come back"
     elif item.too_wide:
@@ -97,10 +97,10 @@ def in_words(item: Return) -> str:
         limits = (("at least {}", item.not_before_s), ("up to {} allowed", item.budget_s))
         known = [text.format(whole_duration(limit)) for text, limit in limits if limit]
         when = ", ".join(["recovery time unknown", *known])
-    return f"{item.subject}: {_gone(item)}{when} ({item.source})"
+    return f"{item.subject}: {_format_going_down(item)}{when} ({item.source})"
 
 
-def _gone(item: Return) -> str:
+def _format_going_down(item: Return) -> str:
     return f"goes down after {item.gone}, " if item.gone and item.gone.upper_s >= 1 else ""
 
 
@@ -111,9 +111,10 @@ def returns(expectation: Expectation, most: int | None) -> list[Line]:
         return []
     shown: Sequence[Return] = forecast.returns
     if len(shown) == 1 and shown[0].back is not None:  # the headline has its interval
-        return [("", f"  {shown[0].subject}: {_gone(shown[0])}forecast based on {shown[0].source}")]
+        only = shown[0]
+        return [("", f"  {only.subject}: {_format_going_down(only)}based on {only.source}")]
     if most is not None and len(shown) > most:
-        shown = [it for it in _longest_first(forecast, shown)[:most] if it.back][::-1]
+        shown = [it for it in _sort_latest_first(forecast, shown)[:most] if it.back][::-1]
     lines = [("", f"  {in_words(item)}") for item in shown]
     rest = len(forecast.returns) - len(shown)
     return [*lines, *([("", f"  {rest} more; use --all to list them")] if shown and rest else [])]
@@ -131,12 +132,12 @@ def chain(expectation: Expectation, *, steps: bool) -> list[Line]:
 def shorter(expectation: Expectation, most: int | None) -> list[Line]:
     """Return the lines for the best suggested changes; a command always comes with its caution."""
     shown = expectation.proposals[:most]
-    lines = [line for item in shown for line in _proposal(item, undo=most is None)]
+    lines = [line for item in shown for line in _proposal_lines(item, undo=most is None)]
     rest = len(expectation.proposals) - len(shown)
     return [*lines, *([("shorter", f"{rest} more suggested; use --all to list")] if rest else [])]
 
 
-def _proposal(item: Proposal, *, undo: bool) -> Iterator[Line]:
+def _proposal_lines(item: Proposal, *, undo: bool) -> Iterator[Line]:
     yield (
         "shorter",
         f"{item.subject} would be back {format_duration(item.gain_s)} sooner: {item.text}",
@@ -188,12 +189,12 @@ def notes(expectation: Expectation) -> list[str]:
 
 def result(score: Score) -> str:
     """Summarise how many recovery times were within their forecast, and name the first misses."""
-    misses = [_miss(item) for item in score.misses]
+    misses = [_format_miss(item) for item in score.misses]
     more = f" and {len(misses) - FEW} more" * (len(misses) > FEW)
     return f"{score}: {', '.join(misses[:FEW])}{more}" if misses else str(score)
 
 
-def _miss(item: Scored) -> str:
+def _format_miss(item: Scored) -> str:
     if item.back_s is None:
         return f"{item.subject} did not recover (forecast: {item.expected})"
     word = "early" if item.outcome is Outcome.EARLY else "late"

@@ -32,7 +32,7 @@ def score(forecast: Forecast, measured: Measured) -> Score:
 
     The measured recovery time is the midpoint between the two probes around it.
     """
-    scored = [_scored(item, measured) for item in forecast.returns]
+    scored = [_score_subject(item, measured) for item in forecast.returns]
     expected = {item.subject for item in forecast.returns}
     scored += [
         Scored(subject=name, outcome=Outcome.NO_FORECAST)
@@ -42,10 +42,10 @@ def score(forecast: Forecast, measured: Measured) -> Score:
     return Score(returns=tuple(scored))
 
 
-def _scored(expected: Return, measured: Measured) -> Scored:
+def _score_subject(expected: Return, measured: Measured) -> Scored:
     seen = measured.seen.get(expected.subject)
     origin_s = 0.0 if expected.counted_from == "start" else measured.held_s
-    outcome = _outcome(expected, seen, origin_s)
+    outcome = _compare_with_interval(expected, seen, origin_s)
     back_s = width = None
     if seen is not None and seen.upper_s is not None:
         back_s = round(seen.back_s - origin_s, 3)
@@ -62,7 +62,7 @@ def _scored(expected: Return, measured: Measured) -> Scored:
     )
 
 
-def _outcome(expected: Return, seen: Seen | None, origin_s: float) -> Outcome:
+def _compare_with_interval(expected: Return, seen: Seen | None, origin_s: float) -> Outcome:
     if expected.back is None or expected.back.is_too_wide:  # a stored forecast may have one
         return Outcome.NO_FORECAST
     if seen is None:
@@ -90,7 +90,7 @@ def calibration(scores: Iterable[Score]) -> Calibration:
     widths = [width for item in counted for width in item.widths]
     shares = [len(item.misses) / item.counted for item in counted[-RECENT:]]
     whole, fraction = divmod(sum(shares), 1.0)
-    fewer, more = (_at_least(int(whole) + extra, len(shares)) for extra in (0, 1))
+    fewer, more = (_binomial_tail(int(whole) + extra, len(shares)) for extra in (0, 1))
     chance = fewer + fraction * (more - fewer)
     return Calibration(
         drills=len(counted),
@@ -102,7 +102,7 @@ def calibration(scores: Iterable[Score]) -> Calibration:
     )
 
 
-def _at_least(misses: int, trials: int) -> float:
+def _binomial_tail(misses: int, trials: int) -> float:
     return sum(
         comb(trials, count) * (1 - COVERAGE) ** count * COVERAGE ** (trials - count)
         for count in range(misses, trials + 1)

@@ -178,13 +178,15 @@ class Scene:
         elif occasion.fault in BOOTS_A_GUEST:
             parts = layout.in_guest.get(occasion.target, [])
             self._roots = {f"start/{occasion.target}": f"guest/{occasion.target}"}
-        self.down = self._with_their_clients(parts)
+        self.down = self._with_dependent_mounts(parts)
         self._needs = {
             part: tuple(it.before for it in layout.graph.needs[part] if it.before in self.down)
             for part in self.down
         }
         self._enough = {
-            name: self._needed(part) for name, part in self.down.items() if not self.why_not(part)
+            name: self._count_awaited_needs(part)
+            for name, part in self.down.items()
+            if not self.why_not(part)
         }
         self.returning = Support(self._needs, self._enough).parts
         self._leads_to: dict[str, list[str]] = {part: [] for part in self.down}
@@ -192,7 +194,7 @@ class Scene:
             for need in needs if part in self.returning else ():
                 self._leads_to[need].append(part)
 
-    def _with_their_clients(self, parts: Iterable[Part]) -> dict[str, Part]:
+    def _with_dependent_mounts(self, parts: Iterable[Part]) -> dict[str, Part]:
         """Add the mounts that these parts serve, and the quorum, leases and names that they need.
 
         A running guest keeps its lease, and a node keeps running without quorum, so these matter
@@ -205,11 +207,11 @@ class Scene:
         needs = [graph.by_id[link.before] for part in down for link in graph.needs[part]]
         return down | {part.id: part for part in needs if part.kind in ANY_OF}
 
-    def _needed(self, part: Part) -> int:
+    def _count_awaited_needs(self, part: Part) -> int:
         """Return for how many of its dependencies that are down a part must wait."""
         graph = self.layout.graph
         needs = [graph.by_id[link.before] for link in graph.needs[part.id]]
-        up = sum(it.id not in self.down and not _is_off(it) for it in needs)
+        up = sum(it.id not in self.down and not _is_stopped_guest(it) for it in needs)
         return (len(needs) if part.at_least is None else part.at_least) - up
 
     def why_not(self, part: Part) -> str | None:
@@ -257,7 +259,7 @@ class Scene:
                 turn = None
             if lacking.get(part, 1) <= 0:
                 del lacking[part]
-                reached = self._reached(part, turn, there, own_of)
+                reached = self._calculate_ready_time(part, turn, there, own_of)
                 heapq.heappush(queue, (reached.at_s, part, reached))
 
         for part in [*lacking]:
@@ -274,14 +276,16 @@ class Scene:
                 consider(stuck, in_turn=False)
         return there
 
-    def _reached(self, part: str, turn: Turn | None, there: Walk, own_of: OwnOf) -> Reached:
+    def _calculate_ready_time(
+        self, part: str, turn: Turn | None, there: Walk, own_of: OwnOf
+    ) -> Reached:
         met = [need for need in self._needs[part] if need in there]
         if self.down[part].at_least is not None:
             met = met if self._enough[part] > 0 else []
         if part in self.stops:
             met = [self.stops[part]]
         carriers, others = met, []
-        if self.down[part].at_least is None and met[:1] == [self._carrier(part)]:
+        if self.down[part].at_least is None and met[:1] == [self._runs_on(part)]:
             carriers, others = met[:1], met[1:]
         by, other = (
             max(it, key=lambda n: there[n].at_s, default=None) for it in (carriers, others)
@@ -301,10 +305,10 @@ class Scene:
             return Reached(at_s, there[other].fixed_s, other, None, tuple(met))
         return Reached(since_s + own.seconds, fixed_s, by, turn, tuple(met))
 
-    def _carrier(self, part: str) -> str | None:
+    def _runs_on(self, part: str) -> str | None:
         """Return the part that this part runs on, which is its first dependency."""
         return next((link.before for link in self.layout.graph.needs[part]), None)
 
 
-def _is_off(part: Part) -> bool:
+def _is_stopped_guest(part: Part) -> bool:
     return part.kind is PartKind.GUEST and part.never is not None

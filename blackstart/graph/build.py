@@ -16,28 +16,34 @@ from blackstart.model.subjects import subject
 # --- Services: DNS, DHCP, Compose projects and declared services.
 
 
-def add_served(grow: Growing) -> None:
+def add_served(builder: Growing) -> None:
     """Add every declared DNS server, DHCP server, Compose project and service to the graph."""
-    inventory = grow.given.inventory
+    inventory = builder.given.inventory
     for name, server in (inventory.dns.servers if inventory.dns else {}).items():
-        carried = _by(grow, f"inventory: dns.servers.{name}", server.guest, str(server.address))
-        _served(grow, PartKind.DNS, name, carried)
+        placement = _find_placement(
+            builder, f"inventory: dns.servers.{name}", server.guest, str(server.address)
+        )
+        _add_service(builder, PartKind.DNS, name, placement)
     for name, dhcp in inventory.dhcp.items():
-        carried = _by(grow, f"inventory: dhcp.{name}", dhcp.guest, str(dhcp.address))
-        _served(grow, PartKind.DHCP, name, carried)
-    for part, key in dhcp_servers(grow).items():
-        if not grow.has(part):
+        placement = _find_placement(
+            builder, f"inventory: dhcp.{name}", dhcp.guest, str(dhcp.address)
+        )
+        _add_service(builder, PartKind.DHCP, name, placement)
+    for part, key in dhcp_servers(builder).items():
+        if not builder.has(part):
             name = part.partition("/")[2]
-            _served(grow, PartKind.DHCP, name, _by(grow, key, name, ""))
+            _add_service(builder, PartKind.DHCP, name, _find_placement(builder, key, name, ""))
     for name, project in inventory.compose.items():
-        carried = _by(grow, f"inventory: compose.{name}", project.guest, "")
-        _served(grow, PartKind.COMPOSE, name, carried)
+        placement = _find_placement(builder, f"inventory: compose.{name}", project.guest, "")
+        _add_service(builder, PartKind.COMPOSE, name, placement)
     for name, service in inventory.services.items():
-        carried = _by(grow, f"inventory: services.{name}", service.guest, _address(service))
-        _served(grow, PartKind.SERVICE, name, carried)
+        placement = _find_placement(
+            builder, f"inventory: services.{name}", service.guest, _service_address(service)
+        )
+        _add_service(builder, PartKind.SERVICE, name, placement)
 
 
-def _address(service: Service) -> str:
+def _service_address(service: Service) -> str:
     """Return the address or host name of a service's endpoint."""
     if service.tcp is not None:
         return endpoint_parts(service.tcp)[0]
@@ -45,47 +51,49 @@ def _address(service: Service) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _Carried:
+class _Placement:
     """The graph part that a service runs on, with the evidence for that."""
 
     part: str
     evidence: tuple[str, ...]
 
 
-def _by(grow: Growing, key: str, guest: str | None, address: str) -> _Carried:
+def _find_placement(builder: Growing, key: str, guest: str | None, address: str) -> _Placement:
     """Return the guest or node named in an inventory entry, or else the machine at ``address``."""
-    if guest in grow.given.inventory.nodes:
-        return _Carried(subject("node", guest), (f"{key}.guest {guest}",))
+    if guest in builder.given.inventory.nodes:
+        return _Placement(subject("node", guest), (f"{key}.guest {guest}",))
     if guest is not None:
-        return _Carried(subject("guest", guest), (f"{key}.guest {guest}", *_where(grow, guest)))
-    part, known = behind(grow, address)
-    return _Carried(part, (key, *([known] if known else [])))
+        return _Placement(
+            subject("guest", guest), (f"{key}.guest {guest}", *_node_evidence(builder, guest))
+        )
+    part, known = behind(builder, address)
+    return _Placement(part, (key, *([known] if known else [])))
 
 
-def _served(grow: Growing, kind: PartKind, name: str, carried: _Carried) -> None:
-    on, _, carrier = carried.part.partition("/")
+def _add_service(builder: Growing, kind: PartKind, name: str, placement: _Placement) -> None:
+    on, _, carrier = placement.part.partition("/")
     host, guest = None, None
     if on == PartKind.NODE:
         host = carrier
     elif on == PartKind.GUEST:
-        guest, host = carrier, node_of(grow, carrier)
-    part = grow.part(Part(id=part_id(kind, name), kind=kind, label=name, host=host, guest=guest))
-    grow.needs(part, carried.part, "runs on it", *carried.evidence)
+        guest, host = carrier, node_of(builder, carrier)
+    part = builder.part(Part(id=part_id(kind, name), kind=kind, label=name, host=host, guest=guest))
+    builder.needs(part, placement.part, "runs on it", *placement.evidence)
 
 
-def _where(grow: Growing, guest: str) -> tuple[str, ...]:
+def _node_evidence(builder: Growing, guest: str) -> tuple[str, ...]:
     """Return the evidence for which node a guest is on."""
-    facts = grow.given.facts.guests.get(guest)
+    facts = builder.given.facts.guests.get(guest)
     if facts is not None and facts.node.value is not None:
         return (f"{facts.node.source}: {guest} is on {facts.node.value}",)
-    return (f"inventory: guests.{guest}.node {grow.given.inventory.guests[guest].node}",)
+    return (f"inventory: guests.{guest}.node {builder.given.inventory.guests[guest].node}",)
 
 
-def node_of(grow: Growing, guest: str) -> str:
+def node_of(builder: Growing, guest: str) -> str:
     """Return the guest's current node, or its declared node if that is unknown."""
-    facts = grow.given.facts.guests.get(guest)
+    facts = builder.given.facts.guests.get(guest)
     seen = facts.node.value if facts else None
-    return seen or grow.given.inventory.guests[guest].node
+    return seen or builder.given.inventory.guests[guest].node
 
 
 # --- Entry point.
@@ -96,8 +104,8 @@ def boot_graph(given: BootInputs) -> BootGraph:
 
     This is a pure function. Anything that could not be read is listed in ``unknown``.
     """
-    grow = Growing(given)
-    add_hosts(grow)
-    add_guests(grow)
-    add_served(grow)
-    return grow.whole()
+    builder = Growing(given)
+    add_hosts(builder)
+    add_guests(builder)
+    add_served(builder)
+    return builder.whole()

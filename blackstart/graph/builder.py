@@ -63,13 +63,13 @@ def boot_inputs(
         inventory=inventory,
         facts=facts,
         fstab={host: boot.fstab for host, boot in boots.items()},
-        names={host: _names(boot) for host, boot in boots.items()},
+        names={host: _name_resolution(boot) for host, boot in boots.items()},
         stores=proxmox.stores if proxmox is not None else unasked,
         high_availability=proxmox.high_availability if proxmox is not None else None,
     )
 
 
-def _names(boot: HostBootFacts) -> HostNames:
+def _name_resolution(boot: HostBootFacts) -> HostNames:
     read = boot.hosts_file
     lines = reversed(read.value or ())  # the first line with a name takes precedence
     table = {name.lower(): line.where for line in lines for name in line.names}
@@ -135,13 +135,13 @@ class Growing:
     def at_address(self, address: str) -> tuple[str, str | None]:
         """Return the part id of the node or guest at an address, and its inventory key."""
         address = canonical(address)
-        kind, name = self._declared.get(address, (None, ""))
+        kind, name = self._machines_by_address.get(address, (None, ""))
         if kind is None:
             return self.outside(address), None
         return part_id(kind, name), f"inventory: {kind}s.{name}.address {address}"
 
     @cached_property
-    def _declared(self) -> dict[str, tuple[PartKind, str]]:
+    def _machines_by_address(self) -> dict[str, tuple[PartKind, str]]:
         """Return the node or guest at each declared address; the first declaration wins."""
         inventory, found = self.given.inventory, dict[str, tuple[PartKind, str]]()
         for kind, declared in (

@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from blackstart.model.boot_graph import BootGraph, Link, LinkKind, PartKind
 from blackstart.model.observed import Record
 
-_ASKERS = (PartKind.MOUNT, PartKind.STORE)
-_RESOLVERS = (PartKind.DNS, PartKind.DHCP)
+_STORAGE_KINDS = (PartKind.MOUNT, PartKind.STORE)
+_SERVER_KINDS = (PartKind.DNS, PartKind.DHCP)
 
 
 class Cycle(Record):
@@ -33,9 +33,9 @@ class Cycle(Record):
         For a mount or storage whose server is a guest, these are its own line and the server's.
         Otherwise there is one line for each link.
         """
-        asking = [link for link in self.links if _kind(link.after) in _ASKERS]
-        named = [link for link in asking if _kind(link.before) == PartKind.NAME] or asking
-        serving = [link for link in self.links if _kind(link.after) in _RESOLVERS]
+        asking = [link for link in self.links if _part_kind(link.after) in _STORAGE_KINDS]
+        named = [link for link in asking if _part_kind(link.before) == PartKind.NAME] or asking
+        serving = [link for link in self.links if _part_kind(link.after) in _SERVER_KINDS]
         if named and serving:
             return (named[0].evidence[0], "; ".join(serving[0].evidence))
         return tuple(dict.fromkeys(line for link in self.links for line in link.evidence[:1]))
@@ -43,11 +43,11 @@ class Cycle(Record):
     @property
     def fix(self) -> str:
         """Return a non-destructive way to break the cycle."""
-        by_name = [link for link in self.links if _kind(link.before) == PartKind.NAME]
-        waited = [link for link in self.links if _kind(link.after) == PartKind.BOOT]
+        by_name = [link for link in self.links if _part_kind(link.before) == PartKind.NAME]
+        waited = [link for link in self.links if _part_kind(link.after) == PartKind.BOOT]
         if by_name:
             name = by_name[0].before.partition("/")[2].split()[0]
-            if _kind(by_name[0].after) == PartKind.STORE:
+            if _part_kind(by_name[0].after) == PartKind.STORE:
                 return (
                     f"define {by_name[0].after} with the IP address of {name} instead of its name"
                 )
@@ -56,12 +56,12 @@ class Cycle(Record):
             return fix + (", and add nofail" if waited else "")
         if not self.deadlock:
             return "start the required guest earlier: qm set VMID --startup order=N"
-        if waited and _kind(waited[0].before) == PartKind.MOUNT:
+        if waited and _part_kind(waited[0].before) == PartKind.MOUNT:
             return "add nofail to that mount, or mount it from a server outside this cycle"
         return "make one of these parts depend on something outside the cycle"
 
 
-def _kind(part: str) -> str:
+def _part_kind(part: str) -> str:
     return part.partition("/")[0]
 
 
@@ -75,40 +75,45 @@ def cycles(graph: BootGraph) -> tuple[Cycle, ...]:
 
     A part that needs any one of several alternatives is in a cycle only if none of them starts.
     """
-    return (*_deadlocks(graph), *(_early(graph, *item) for item in graph.too_early.items()))
+    return (
+        *_deadlocks(graph),
+        *(_early_start_cycle(graph, *item) for item in graph.too_early.items()),
+    )
 
 
 def _deadlocks(graph: BootGraph) -> Iterator[Cycle]:
     waiting = frozenset(graph.by_id) - graph.ready()
-    before = _before(link for link in _among(graph, waiting) if link.kind is LinkKind.NEEDS)
+    before = _incoming_links(
+        link for link in _links_among(graph, waiting) if link.kind is LinkKind.NEEDS
+    )
     order = {part.id: place for place, part in enumerate(graph.parts)}
-    knots = (sorted(knot, key=order.__getitem__) for knot in _knots(before))
+    knots = (sorted(knot, key=order.__getitem__) for knot in _cyclic_components(before))
     for parts in sorted(knots, key=lambda parts: order[parts[0]]):
-        askers = [part for part in parts if graph.by_id[part].kind in _ASKERS]
+        askers = [part for part in parts if graph.by_id[part].kind in _STORAGE_KINDS]
         for begin in askers or parts[:1]:
-            yield Cycle(links=_shortest(before, begin), deadlock=True)
+            yield Cycle(links=_shortest_cycle(before, begin), deadlock=True)
 
 
-def _early(graph: BootGraph, part: str, later: frozenset[str]) -> Cycle:
+def _early_start_cycle(graph: BootGraph, part: str, later: frozenset[str]) -> Cycle:
     """Return the cycle of a part that starts before something that it depends on."""
     lacking = graph.ready() - graph.ready(gone=later)
     links = [
         link
-        for link in _among(graph, lacking)
+        for link in _links_among(graph, lacking)
         if link.kind is LinkKind.NEEDS or (link.kind is LinkKind.AFTER and link.after in later)
     ]
-    return Cycle(links=_shortest(_before(links), part), deadlock=False)
+    return Cycle(links=_shortest_cycle(_incoming_links(links), part), deadlock=False)
 
 
-def _among(graph: BootGraph, parts: frozenset[str]) -> Iterator[Link]:
+def _links_among(graph: BootGraph, parts: frozenset[str]) -> Iterator[Link]:
     return (link for link in graph.links if {link.before, link.after} <= parts)
 
 
-_Before = Mapping[str, Mapping[str, Link]]
+_IncomingLinks = Mapping[str, Mapping[str, Link]]
 """The incoming links of each part, keyed by the part that they come from."""
 
 
-def _before(links: Iterable[Link]) -> _Before:
+def _incoming_links(links: Iterable[Link]) -> _IncomingLinks:
     found: dict[str, dict[str, Link]] = {}
     for link in links:
         found.setdefault(link.after, {})[link.before] = link
@@ -116,14 +121,14 @@ def _before(links: Iterable[Link]) -> _Before:
     return found
 
 
-def _knots(before: Mapping[str, Collection[str]]) -> Iterator[set[str]]:
+def _cyclic_components(before: Mapping[str, Collection[str]]) -> Iterator[set[str]]:
     """Yield the strongly connected components that contain a cycle (Kosaraju's algorithm)."""
     after: dict[str, list[str]] = {part: [] for part in before}
     for part, others in before.items():
         for other in others:
             after[other].append(part)
     taken: set[str] = set()
-    for part in reversed(_finished(before)):
+    for part in reversed(_postorder(before)):
         if part not in taken:
             knot, left = {part}, [part]
             while left:
@@ -135,7 +140,7 @@ def _knots(before: Mapping[str, Collection[str]]) -> Iterator[set[str]]:
                 yield knot
 
 
-def _finished(before: Mapping[str, Collection[str]]) -> list[str]:
+def _postorder(before: Mapping[str, Collection[str]]) -> list[str]:
     """Return all parts in depth-first post-order."""
     entered: set[str] = set()
     found: list[str] = []
@@ -154,7 +159,7 @@ def _finished(before: Mapping[str, Collection[str]]) -> list[str]:
     return found
 
 
-def _shortest(before: _Before, begin: str) -> tuple[Link, ...]:
+def _shortest_cycle(before: _IncomingLinks, begin: str) -> tuple[Link, ...]:
     """Return the shortest cycle through ``begin``, which must exist; ties are broken by id.
 
     The search runs backwards, because a part needs few others but may be needed by thousands.

@@ -60,15 +60,17 @@ def failures(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Failure, ..
             continue
         lost = graph.lost((part.id,)) & whole
         takes = tuple(sorted((lost - {part.id}) & place.keys(), key=place.__getitem__))
-        fallen = tuple(name for name, group in groups.items() if not _stands(group, whole, lost))
+        fallen = tuple(
+            name for name, group in groups.items() if not _has_enough_members(group, whole, lost)
+        )
         if any(graph.by_id[other].guest != (part.guest or part.id) for other in takes):
             found.append(Failure(part=part.id, takes=takes, groups=fallen))
     fails = {item.part for item in found}
-    own = [item for item in found if not _one_of(graph, item.part, fails)]
+    own = [item for item in found if not _depends_only_on_one_of(graph, item.part, fails)]
     return tuple(sorted(own, key=lambda item: -len(item.takes)))
 
 
-def _one_of(graph: BootGraph, part: str, fails: set[str]) -> bool:
+def _depends_only_on_one_of(graph: BootGraph, part: str, fails: set[str]) -> bool:
     """Return whether a part needs exactly one other part, and that part is in ``fails``."""
     needs = graph.needs[part]
     return len(needs) == 1 and needs[0].before in fails
@@ -81,27 +83,27 @@ def shared(graph: BootGraph, groups: Mapping[str, Group]) -> tuple[Shared, ...]:
     keeps its address for a while when the server is down.
     """
     whole = graph.starting(given=_RUNNING)
-    standing = {name: group for name, group in groups.items() if _stands(group, whole)}
+    standing = {name: group for name, group in groups.items() if _has_enough_members(group, whole)}
     fatal: dict[str, dict[str, frozenset[str]]] = {name: {} for name in standing}
     for part in graph.parts:
         if part.kind in _SHARED and part.id in whole:
             lost = graph.lost((part.id,), given=_RUNNING)
             for name, group in standing.items():
-                if not _stands(group, whole, lost):
+                if not _has_enough_members(group, whole, lost):
                     fatal[name][part.id] = lost
     return tuple(
         Shared(
             name=name,
-            members=_parts(group),
+            members=_member_ids(group),
             needed=group.needed,
             starts=name in standing,
-            domains=tuple(_domains(name, group, whole, fatal.get(name, {}))),
+            domains=tuple(_failure_domains(name, group, whole, fatal.get(name, {}))),
         )
         for name, group in groups.items()
     )
 
 
-def _domains(
+def _failure_domains(
     name: str, group: Group, whole: frozenset[str], fatal: Mapping[str, frozenset[str]]
 ) -> Iterator[Failure]:
     """Yield each failure domain once, omitting those implied by another (a storage by its host).
@@ -110,14 +112,16 @@ def _domains(
     """
     for part, lost in fatal.items():
         if not any(part in more and other not in lost for other, more in fatal.items()):
-            takes = tuple(it for it in _parts(group) if it not in whole or it in lost)
+            takes = tuple(it for it in _member_ids(group) if it not in whole or it in lost)
             yield Failure(part=part, takes=takes, groups=(name,))
 
 
-def _parts(group: Group) -> tuple[str, ...]:
+def _member_ids(group: Group) -> tuple[str, ...]:
     return tuple(subject("guest", member) for member in group.members)
 
 
-def _stands(group: Group, ready: frozenset[str], lost: frozenset[str] = frozenset()) -> bool:
-    there = sum(member in ready and member not in lost for member in _parts(group))
+def _has_enough_members(
+    group: Group, ready: frozenset[str], lost: frozenset[str] = frozenset()
+) -> bool:
+    there = sum(member in ready and member not in lost for member in _member_ids(group))
     return there >= group.needed

@@ -22,49 +22,53 @@ from blackstart.model.subjects import subject
 
 
 def need_volumes(
-    grow: Growing, start: str, node: str, config: Mapping[str, str], source: str
+    builder: Growing, start: str, node: str, config: Mapping[str, str], source: str
 ) -> None:
     """Make a guest's start depend on the storage of its volumes and on its bind mounts."""
     for item in opened(config):
-        said = f"{source}: {item.key}: {config.get(item.key, item.volid)}"
+        evidence_line = f"{source}: {item.key}: {config.get(item.key, item.volid)}"
         if item.store is not None:
-            store = _store(grow, node, item.store, said)
-            grow.needs(start, store, f"has its volume {item.key} on it", said)
+            store = _add_storage(builder, node, item.store, evidence_line)
+            builder.needs(start, store, f"has its volume {item.key} on it", evidence_line)
             continue
-        mount = mount_on(grow, node, item.volid)
+        mount = mount_on(builder, node, item.volid)
         if mount is not None:
-            grow.needs(start, mount, f"has its volume {item.key} on it", said)
+            builder.needs(start, mount, f"has its volume {item.key} on it", evidence_line)
 
 
-def _store(grow: Growing, node: str, name: str, said: str) -> str:
+def _add_storage(builder: Growing, node: str, name: str, evidence_line: str) -> str:
     store = part_id(PartKind.STORE, f"{name} on {node}")
-    if grow.has(store):
+    if builder.has(store):
         return store
-    grow.part(Part(id=store, kind=PartKind.STORE, label=name, host=node, evidence=(said,)))
-    grow.needs(store, subject("node", node), f"is on {node}", said)
-    defined = grow.given.stores
+    builder.part(
+        Part(id=store, kind=PartKind.STORE, label=name, host=node, evidence=(evidence_line,))
+    )
+    builder.needs(store, subject("node", node), f"is on {node}", evidence_line)
+    defined = builder.given.stores
     if defined.value is None:
         what = f"could not read the storage definition ({defined.error or 'no answer'})"
-        grow.unknown(store, what, defined.source, defined.because)
+        builder.unknown(store, what, defined.source, defined.because)
         return store
     found = next((item for item in defined.value if item.name == name), None)
     if found is None:
-        grow.unknown(store, f"no storage named {name} is defined", defined.source)
+        builder.unknown(store, f"no storage named {name} is defined", defined.source)
         return store
-    _lies_on(grow, store, node, found)
+    _add_storage_backing(builder, store, node, found)
     return store
 
 
-def _lies_on(grow: Growing, store: str, node: str, found: StoreDefinition) -> None:
+def _add_storage_backing(builder: Growing, store: str, node: str, found: StoreDefinition) -> None:
     """Add a storage's dependency: its server if it is remote, else the mount that holds it."""
-    said = f"{grow.given.stores.source}: {found.kind} {found.name}"
+    evidence_line = f"{builder.given.stores.source}: {found.kind} {found.name}"
     if found.servers:
         server = found.servers[0]
-        need_server(grow, node, store, server, f"{said}, server {server}")
+        need_server(builder, node, store, server, f"{evidence_line}, server {server}")
     elif found.path is not None:
-        mount = mount_on(grow, node, found.path)
+        mount = mount_on(builder, node, found.path)
         if mount is not None:
-            grow.needs(store, mount, f"is located at {found.path}", f"{said}, path {found.path}")
+            builder.needs(
+                store, mount, f"is located at {found.path}", f"{evidence_line}, path {found.path}"
+            )
 
 
 # --- Guests.
@@ -72,21 +76,21 @@ def _lies_on(grow: Growing, store: str, node: str, found: StoreDefinition) -> No
 _ADDRESS_KEY = re.compile(r"^(ipconfig|net)\d+$")
 
 
-def add_guests(grow: Growing) -> None:
+def add_guests(builder: Growing) -> None:
     """Add every guest that is declared as running, on its current node."""
     turns: dict[str, dict[str, StartTurn]] = {}
-    for name, guest in grow.given.inventory.guests.items():
+    for name, guest in builder.given.inventory.guests.items():
         if guest.running:
-            node, turn = _guest(grow, name, guest)
+            node, turn = _add_guest(builder, name, guest)
             if turn is not None:
                 turns.setdefault(node, {})[name] = turn
     for on_node in turns.values():
-        _in_turn(grow, on_node)
-    _leases(grow)
+        _link_start_order(builder, on_node)
+    _add_dhcp_leases(builder)
 
 
-def _guest(grow: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | None]:
-    facts = grow.given.facts.guests.get(name)
+def _add_guest(builder: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | None]:
+    facts = builder.given.facts.guests.get(name)
     node = (facts.node.value if facts else None) or guest.node
     placed = facts.node.source if facts and facts.node.value else f"inventory: guests.{name}.node"
     whole, start = subject("guest", name), part_id(PartKind.START, name)
@@ -95,17 +99,19 @@ def _guest(grow: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | Non
     if config is None or config.value is None or facts is None or facts.onboot.value is None:
         why = (config.error if config else NOT_READ) or "no answer"
         because = config.because if config else None
-        grow.unknown(
+        builder.unknown(
             start, f"could not read its autostart setting and disks ({why})", source, because
         )
     elif facts.node.value is None:
         why = facts.node.error or "no answer"
         away = facts.node.because
-        grow.unknown(start, f"could not read which node starts it ({why})", facts.node.source, away)
+        builder.unknown(
+            start, f"could not read which node starts it ({why})", facts.node.source, away
+        )
     starts_off = facts is not None and facts.onboot.value is False
-    managing = grow.given.high_availability
-    own = identity(grow.given.inventory, name)
-    managed, in_turn = _managed(grow, start, own)
+    managing = builder.given.high_availability
+    own = identity(builder.given.inventory, name)
+    managed, in_turn = _ha_status(builder, start, own)
     setting, off, _ = own.tool.setting
     never, why = None, f"{source}: {setting}: {off}"
     if managed is not None and managing is not None and managed.stays_off:
@@ -121,46 +127,46 @@ def _guest(grow: Growing, name: str, guest: Guest) -> tuple[str, StartTurn | Non
         never=never,
         evidence=(why,) if never else (),
     )
-    grow.part(begin)
-    grow.part(Part(id=whole, kind=PartKind.GUEST, label=name, host=node, guest=name))
+    builder.part(begin)
+    builder.part(Part(id=whole, kind=PartKind.GUEST, label=name, host=node, guest=name))
     boot = part_id(PartKind.BOOT, node)
-    if not grow.has(boot):
-        grow.unknown(start, f"its node {node} is not declared as a hypervisor", placed)
-        boot = grow.outside(node)
-    grow.needs(start, boot, f"is started by {node}", placed)
-    grow.needs(whole, start, "boots", source)
+    if not builder.has(boot):
+        builder.unknown(start, f"its node {node} is not declared as a hypervisor", placed)
+        boot = builder.outside(node)
+    builder.needs(start, boot, f"is started by {node}", placed)
+    builder.needs(whole, start, "boots", source)
     if config is None or config.value is None:
         return node, None
-    need_volumes(grow, start, node, config.value, source)
-    turn = hypervisor_of(grow.given.inventory, node).start_turn(own.id, config.value)
+    need_volumes(builder, start, node, config.value, source)
+    turn = hypervisor_of(builder.given.inventory, node).start_turn(own.id, config.value)
     if turn is None or not in_turn or never is not None:
         return node, None
     return node, replace(turn, written=f"{source}: {turn.written}")
 
 
-def _managed(grow: Growing, start: str, own: Identity) -> tuple[Managed | None, bool]:
+def _ha_status(builder: Growing, start: str, own: Identity) -> tuple[Managed | None, bool]:
     """Return a guest's high availability entry, and whether it takes part in the start order.
 
     A managed guest is started regardless of ``onboot``, later and in no order (ha-manager(1)).
     """
-    managing = grow.given.high_availability
+    managing = builder.given.high_availability
     if managing is None or own.tool.managed_as is None:
         return None, True
     if managing.value is None:
         what = (
             f"could not read whether high availability starts it ({managing.error or 'no answer'})"
         )
-        grow.unknown(start, what, managing.source, managing.because)
+        builder.unknown(start, what, managing.source, managing.because)
         return None, False
     sid = own.tool.managed_as.format(id=own.id)
     found = next((item for item in managing.value.managed if item.sid == sid), None)
     return found, found is None
 
 
-def _in_turn(grow: Growing, turns: Mapping[str, StartTurn]) -> None:
+def _link_start_order(builder: Growing, turns: Mapping[str, StartTurn]) -> None:
     """Link the guests of a node in start order; each follows even if the previous one failed."""
     for one, other in pairwise(sorted(turns, key=lambda name: turns[name].place)):
-        grow.link(
+        builder.link(
             Link(
                 before=part_id(PartKind.START, one),
                 after=part_id(PartKind.START, other),
@@ -172,30 +178,30 @@ def _in_turn(grow: Growing, turns: Mapping[str, StartTurn]) -> None:
         )
 
 
-def _leases(grow: Growing) -> None:
+def _add_dhcp_leases(builder: Growing) -> None:
     """Make guests that use DHCP depend on any one of the declared DHCP servers."""
-    inventory = grow.given.inventory
+    inventory = builder.given.inventory
     lease = part_id(PartKind.LEASE, inventory.site)
-    servers = dhcp_servers(grow)
+    servers = dhcp_servers(builder)
     for name, guest in inventory.guests.items():
-        facts = grow.given.facts.guests.get(name)
+        facts = builder.given.facts.guests.get(name)
         if not guest.running or facts is None or facts.config.value is None or not servers:
             continue
         key = by_dhcp(facts.config.value)
         if key is None:
             continue
         label = f"a DHCP lease (any of {len(servers)})" if len(servers) > 1 else "a DHCP lease"
-        grow.part(Part(id=lease, kind=PartKind.LEASE, label=label, at_least=1))
-        said = f"{facts.config.source}: {key}: {facts.config.value[key]}"
-        grow.needs(subject("guest", name), lease, "gets its address by DHCP", said)
+        builder.part(Part(id=lease, kind=PartKind.LEASE, label=label, at_least=1))
+        evidence_line = f"{facts.config.source}: {key}: {facts.config.value[key]}"
+        builder.needs(subject("guest", name), lease, "gets its address by DHCP", evidence_line)
     for server, evidence in servers.items():
-        if grow.has(lease):
-            grow.needs(lease, server, "comes from this DHCP server", evidence)
+        if builder.has(lease):
+            builder.needs(lease, server, "comes from this DHCP server", evidence)
 
 
-def dhcp_servers(grow: Growing) -> dict[str, str]:
+def dhcp_servers(builder: Growing) -> dict[str, str]:
     """Return the part id of each declared DHCP server, with its inventory key."""
-    inventory = grow.given.inventory
+    inventory = builder.given.inventory
     found = {subject("dhcp", name): f"inventory: dhcp.{name}" for name in inventory.dhcp}
     if not found and inventory.maas is not None and inventory.maas.guest is not None:
         found = {subject("dhcp", inventory.maas.guest): "inventory: maas.guest"}

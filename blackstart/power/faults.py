@@ -49,7 +49,7 @@ class PowerHistory:
     def plan(self, site: Site) -> Plan:
         """Read the hosts' NUT configuration and predict the outcome. Raises ``DriverError``."""
         inventory, machines = site.inventory, in_order(site.inventory)
-        if (phase := _ups(site).course().phase) != "idle":
+        if (phase := _rack_ups(site).course().phase) != "idle":
             raise Rejected(
                 f"the rack's UPS is still {phase} after an earlier drill; try again later"
             )
@@ -59,19 +59,19 @@ class PowerHistory:
         }
         setup = setup_of(inventory, (site.host_power or site.host_boots)(), policies)
         try:
-            foretold = play(setup, self.history)
+            predicted = play(setup, self.history)
         except ValueError as error:
             raise Rejected(f"{in_words(self.history)}: {error}") from error
         boot_s = max(node.boot_budget for node in inventory.nodes.values())
         quiet_s = _longest_delay_s(setup) + NOTICE_S
         order = Order(
             history=self.history,
-            traits=_traits(setup),
+            traits=_ups_behaviour(setup),
             quiet_s=quiet_s,
-            bound_s=max(it.at_s for it in foretold.changes) + quiet_s + boot_s,
+            bound_s=max(it.at_s for it in predicted.changes) + quiet_s + boot_s,
             restore_after_s=inventory.dead_man,
         )
-        stopped = {it.who for it in foretold.changes}
+        stopped = {it.who for it in predicted.changes}
         mounts = (
             subject("mount", name) for name, it in inventory.mounts.items() if it.server in stopped
         )
@@ -86,9 +86,12 @@ class PowerHistory:
             consents=machines,
             parameters={
                 "order": order.model_dump(mode="json"),
-                "lost": sorted(foretold.lost),
-                "unproven": sorted(foretold.unproven),
-                "foretold": [f"outage sequence: {in_words(self.history)}", *_told(foretold)],
+                "lost": sorted(predicted.lost),
+                "unproven": sorted(predicted.unproven),
+                "foretold": [
+                    f"outage sequence: {in_words(self.history)}",
+                    *_prediction_lines(predicted),
+                ],
                 "boot_budget_s": boot_s,
                 "back_on_by": dict.fromkeys(machines, "timer"),
                 "unwitnessed": {},
@@ -97,7 +100,7 @@ class PowerHistory:
 
     def inject(self, site: Site, plan: Plan) -> None:
         """Send the whole outage sequence to the UPS."""
-        _ups(site).play(Order.model_validate(plan.parameters["order"]))
+        _rack_ups(site).play(Order.model_validate(plan.parameters["order"]))
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Wait until the sequence has ended, and check that every step ran and NUT reacted.
@@ -106,15 +109,15 @@ class PowerHistory:
         """
 
         def over() -> Proof:
-            course = _ups(site).course()
+            course = _rack_ups(site).course()
             if course.phase == "playing":
-                return Proof(False, _story(course))
+                return Proof(False, _format_state_changes(course))
             if course.unplayed:
                 missed = f"the step '{course.unplayed[0]}' never happened"
-                return Final(False, f"{missed}; {_story(course)}")
+                return Final(False, f"{missed}; {_format_state_changes(course)}")
             if not course.ended:
                 return Final(False, "the UPS has no record of the outage sequence")
-            story = "; ".join(filter(None, [_story(course), course.trouble]))
+            story = "; ".join(filter(None, [_format_state_changes(course), course.trouble]))
             if course.unwarned and not course.lost:
                 silent = ", ".join(course.unwarned)
                 return Final(False, f"{silent} lost power before any shutdown began; {story}")
@@ -130,10 +133,10 @@ class PowerHistory:
 
     def prove_healed(self, site: Site, plan: Plan) -> Proof:
         """Check that every machine came back by itself, and compare that with the prediction."""
-        course = _ups(site).course()
+        course = _rack_ups(site).course()
         lost = course.lost
-        foretold, unproven = plan.parameters["lost"], plan.parameters["unproven"]
-        surprises = sorted(set(lost).symmetric_difference(foretold).difference(unproven))
+        predicted, unproven = plan.parameters["lost"], plan.parameters["unproven"]
+        surprises = sorted(set(lost).symmetric_difference(predicted).difference(unproven))
         score = f"wrong prediction for {', '.join(surprises)}" if surprises else "as predicted"
         if not surprises and unproven:
             score = f"no prediction for {', '.join(unproven)}"
@@ -147,18 +150,18 @@ class PowerHistory:
         """End the sequence; the UPS clears a forced shutdown and switches on any machine that is
         off.
         """
-        _ups(site).restore()
+        _rack_ups(site).restore()
 
     def prove_reverted(self, site: Site, plan: Plan) -> Proof:
         """Wait until the UPS is idle and on mains power, and every machine has finished booting."""
         booted: set[str] = set()
 
         def restored() -> Proof:
-            course = _ups(site).course()
+            course = _rack_ups(site).course()
             if course.phase != "idle":
                 return Proof(False, f"the UPS is {course.phase}")
             for host in (it for it in plan.nodes_down if it not in booted):
-                if not (seen := _boot_of(site, host)).holds:
+                if not (seen := _wait_for_boot(site, host)).holds:
                     return seen
                 booted.add(host)
             for supply in site.inventory.supplies.values():
@@ -175,7 +178,7 @@ class PowerHistory:
         return until(site, restored, bound_s=bound_s, otherwise=late)
 
 
-def _boot_of(site: Site, host: str) -> Proof:
+def _wait_for_boot(site: Site, host: str) -> Proof:
     def settled() -> Proof:
         seen = look_at(site, host)
         return Proof(seen.settled, f"{host}: systemd state is {seen.state}")
@@ -183,13 +186,13 @@ def _boot_of(site: Site, host: str) -> Proof:
     return until(site, settled, bound_s=ANSWER_S, host=host)
 
 
-def _ups(site: Site) -> PracticeUps:
+def _rack_ups(site: Site) -> PracticeUps:
     if site.ups is None:
         raise Rejected(NOT_THE_RACK)
     return site.ups
 
 
-def _traits(setup: PowerSetup) -> Traits:
+def _ups_behaviour(setup: PowerSetup) -> Traits:
     """Return the behaviour that the rack's UPS must emulate, from its driver and the inventory."""
     if len(setup.supplies) != 1:
         raise Rejected(f"the rack has one UPS, not {len(setup.supplies)}; correct `power:`")
@@ -210,16 +213,16 @@ def _longest_delay_s(setup: PowerSetup) -> float:
     return max(delays)
 
 
-def _told(foretold: Outcome) -> Iterator[str]:
-    for name, loss in sorted(foretold.lost.items()):
+def _prediction_lines(predicted: Outcome) -> Iterator[str]:
+    for name, loss in sorted(predicted.lost.items()):
         yield f"predicted to stay off: {name}: {loss.why}"
-    yield from dict.fromkeys(f"fix: {loss.fix}" for loss in foretold.lost.values())
-    yield from (f"no prediction for {name}: {why}" for name, why in foretold.unproven.items())
-    if not foretold.lost and not foretold.unproven:
+    yield from dict.fromkeys(f"fix: {loss.fix}" for loss in predicted.lost.values())
+    yield from (f"no prediction for {name}: {why}" for name, why in predicted.unproven.items())
+    if not predicted.lost and not predicted.unproven:
         yield "prediction: no machine stays off"
 
 
-def _story(course: Course) -> str:
+def _format_state_changes(course: Course) -> str:
     return ", ".join(f"{it.at_s:.0f} s {it.who} {it.state}" for it in course.changes)
 
 

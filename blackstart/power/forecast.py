@@ -73,15 +73,15 @@ class Forecast(Record):
 
     def problems(self, *kinds: Kind) -> tuple[Problem, ...]:
         """Return the problems of these kinds, or all problems."""
-        return tuple(it for it in _problems(self.outlook) if not kinds or it.kind in kinds)
+        return tuple(it for it in _find_problems(self.outlook) if not kinds or it.kind in kinds)
 
     def gaps(self, *kinds: Kind) -> tuple[Gap, ...]:
         """Return the unproven items of these kinds, or all unproven items."""
         missing = [it.missing for it in self.outlook.numbers if it.missing]
         gaps = dict.fromkeys(
             Gap(gap.kind, gap.machine, why)
-            for gap in _gaps(self.outlook)
-            for why in _reasons(gap.why, missing)
+            for gap in _find_unproven(self.outlook)
+            for why in _split_reasons(gap.why, missing)
         )
         return tuple(it for it in gaps if not kinds or it.kind in kinds)
 
@@ -130,7 +130,7 @@ def by_reason(gaps: Iterable[Gap]) -> list[str]:
     return [f"{', '.join(names)}: {why}" for why, names in machines.items()]
 
 
-def _reasons(text: str, missing: Iterable[str]) -> Iterator[str]:
+def _split_reasons(text: str, missing: Iterable[str]) -> Iterator[str]:
     """Split a joined list of reasons into the ``missing`` texts that it contains, and the rest.
 
     The texts come from the same forecast, so this does not depend on their wording.
@@ -143,7 +143,7 @@ def _reasons(text: str, missing: Iterable[str]) -> Iterator[str]:
         yield rest
 
 
-def _remedies(*harms: Mapping[str, Loss]) -> tuple[Remedy, ...]:
+def _group_remedies(*harms: Mapping[str, Loss]) -> tuple[Remedy, ...]:
     """Return one remedy for each group of machines with the same cause and fix."""
     alike: dict[tuple[str, str], dict[str, Loss]] = {}
     for name, loss in (item for losses in harms for item in losses.items()):
@@ -155,42 +155,44 @@ def _remedies(*harms: Mapping[str, Loss]) -> tuple[Remedy, ...]:
     return tuple(remedies)
 
 
-def _problems(told: PowerOutlook) -> Iterator[Problem]:
-    for window in told.windows:
+def _find_problems(result: PowerOutlook) -> Iterator[Problem]:
+    for window in result.windows:
         if window.alarming:
             cut = {name: loss for name, loss in window.hard_cut.items() if not loss.expected}
             machines = tuple(sorted({*window.lost, *cut}))
-            yield Problem("window", str(window), machines, _remedies(window.lost, cut))
-    for need in told.needs:
+            yield Problem("window", str(window), machines, _group_remedies(window.lost, cut))
+    for need in result.needs:
         if need.short:
             fix = need.fix or f"make {need.machine} start its shutdown earlier, or shut down faster"
             yield Problem("battery", str(need), (need.machine,), (Remedy("", fix),))
-    for kind, race in _races(told):
+    for kind, race in _races_by_kind(result):
         if not race.unproven:
             margin = f" ({whole_duration(race.late_s)} too early)" if race.late_s else ""
             text = re.sub(r"^the ", "The ", f"{race.why}{margin}.")
             fix = race.fix or f"make {race.machine} start its shutdown earlier, or shut down faster"
             machines = (race.machine, race.other) if kind == "nas" else (race.machine,)
             yield Problem(kind, text, machines, (Remedy("", fix),))
-    if told.shortest is not None:
-        lost = told.shortest.outcome.lost
-        steps = in_words(told.shortest.history)
+    if result.shortest is not None:
+        lost = result.shortest.outcome.lost
+        steps = in_words(result.shortest.history)
         text = f"The shortest outage sequence that leaves {and_list([*lost])} off: {steps}."
-        yield Problem("history", text, tuple(lost), _remedies(lost))
+        yield Problem("history", text, tuple(lost), _group_remedies(lost))
 
 
-def _gaps(told: PowerOutlook) -> Iterator[Gap]:
-    for window in told.windows:
+def _find_unproven(result: PowerOutlook) -> Iterator[Gap]:
+    for window in result.windows:
         yield from (Gap("window", name, why) for name, why in window.unproven.items())
         for name in () if window.alarming else window.close_calls:
             why = f"if mains power returns {window.when}, the outcome depends on polling times"
             yield Gap("window", name, f"{why}; leave more time between the steps of the shutdown")
-    yield from (Gap("battery", it.machine, it.unproven) for it in told.needs if it.unproven)
-    yield from (Gap(kind, it.machine, it.unproven) for kind, it in _races(told) if it.unproven)
+    yield from (Gap("battery", it.machine, it.unproven) for it in result.needs if it.unproven)
+    yield from (
+        Gap(kind, it.machine, it.unproven) for kind, it in _races_by_kind(result) if it.unproven
+    )
 
 
-def _races(told: PowerOutlook) -> Iterator[tuple[Kind, Race]]:
-    for race in told.early_cuts:
+def _races_by_kind(result: PowerOutlook) -> Iterator[tuple[Kind, Race]]:
+    for race in result.early_cuts:
         yield "cut", race
-    for race in told.nas_first:
+    for race in result.nas_first:
         yield "nas", race

@@ -37,22 +37,22 @@ def outlook(setup: PowerSetup) -> PowerOutlook:
     """Calculate what a power failure would do to this site, consistently with ``play.py``."""
     if not setup.supplies:
         return PowerOutlook()
-    site = _Outlook(setup)
+    site = _OutlookBuilder(setup)
     windows = tuple(site.windows())
-    histories = site.histories(windows)
+    histories = site.sequences_to_search(windows)
     return PowerOutlook(
         windows=windows,
         course=course(site.possible, site.outages[0], site.outages[1:]),
-        needs=tuple(site.needs()),
+        needs=tuple(site.battery_needs()),
         early_cuts=tuple(site.early_cuts()),
-        nas_first=tuple(site.nas_first()),
-        numbers=tuple(map(_number, site.possible.facts)),
-        shortest=site.shortest(histories),
+        nas_first=tuple(site.nas_races()),
+        numbers=tuple(map(_format_input, site.possible.facts)),
+        shortest=site.shortest_failing(histories),
         searched=len(histories),
     )
 
 
-def _number(fact: Fact) -> Number:
+def _format_input(fact: Fact) -> Number:
     value = fact.value
     if isinstance(value, bool):
         value = "yes" if value else "no"
@@ -69,25 +69,25 @@ def _number(fact: Fact) -> Number:
     )
 
 
-def _back_after(seconds: float) -> History:
+def _outage_of_length(seconds: float) -> History:
     return FAIL, mains_return(after_s=min(seconds, LONGEST_WAIT_S))
 
 
-def _inside(start_s: float, end_s: float | None) -> float:
+def _window_midpoint(start_s: float, end_s: float | None) -> float:
     """Return a moment in the middle of a window, in whole seconds if the window is long enough."""
     middle = start_s + 60 if end_s is None else (start_s + end_s) / 2
     return float(round(middle)) if middle - start_s > 1 else middle
 
 
-def _causes(played: Run, name: str) -> list[str]:
+def _failure_causes(played: Run, name: str) -> list[str]:
     return [it[name].cause if name in it else "" for it in (played.lost, played.hard_cut)]
 
 
-def _moments(played: Run) -> list[float]:
+def _event_times(played: Run) -> list[float]:
     return sorted({0.0, *(round(at, 3) for at, _, _ in played.log if at < LONGEST_WAIT_S - 1)})
 
 
-class _Pieces:
+class _OutcomeByLength:
     """The outcome of one plan as a step function of the outage length.
 
     The outcome can only change where the return of mains power overtakes an event of the outage, or
@@ -97,23 +97,23 @@ class _Pieces:
 
     def __init__(self, plan: Plan, outage: Run, *, paths: bool) -> None:
         self.plan, self.paths = plan, paths
-        moments = _moments(outage)
-        left = self._sample(NEAR_S)
+        moments = _event_times(outage)
+        left = self._simulate_return_at(NEAR_S)
         self.starts, self.runs = [0.0], [left[2]]
         for before, moment in pairwise(moments):
             if moment - before > 2 * NEAR_S:
-                right = self._sample(moment - NEAR_S)
-                self._bisect(left, right)
+                right = self._simulate_return_at(moment - NEAR_S)
+                self._bisect_outcome_change(left, right)
                 left = right
-            right = self._sample(moment + NEAR_S)
+            right = self._simulate_return_at(moment + NEAR_S)
             if right[1] != left[1]:
                 self.starts.append(moment)
                 self.runs.append(right[2])
             left = right
-        self._bisect(left, self._sample(LONGEST_WAIT_S))
+        self._bisect_outcome_change(left, self._simulate_return_at(LONGEST_WAIT_S))
 
-    def _sample(self, at_s: float) -> _Sample:
-        played = run(self.plan, _back_after(at_s))
+    def _simulate_return_at(self, at_s: float) -> _Sample:
+        played = run(self.plan, _outage_of_length(at_s))
         ends = [
             frozenset((name, harm.cause) for name, harm in harms.items())
             for harms in (played.lost, played.hard_cut)
@@ -122,7 +122,7 @@ class _Pieces:
         own = tuple(paths.get(it) for it in self.plan.machines)
         return at_s, (*ends, own), played
 
-    def _bisect(self, left: _Sample, right: _Sample) -> None:
+    def _bisect_outcome_change(self, left: _Sample, right: _Sample) -> None:
         if left[1] == right[1]:
             return
         middle_s = (left[0] + right[0]) / 2
@@ -130,21 +130,21 @@ class _Pieces:
             self.starts.append(max(round(middle_s * 20) / 20, self.starts[-1]))
             self.runs.append(right[2])
         else:
-            middle = self._sample(middle_s)
-            self._bisect(left, middle)
-            self._bisect(middle, right)
+            middle = self._simulate_return_at(middle_s)
+            self._bisect_outcome_change(left, middle)
+            self._bisect_outcome_change(middle, right)
 
-    def at(self, seconds: float) -> Run:
+    def run_at(self, seconds: float) -> Run:
         return self.runs[bisect_right(self.starts, seconds) - 1]
 
 
-class _Outlook:
+class _OutlookBuilder:
     def __init__(self, setup: PowerSetup) -> None:
         self.possible = Possible(setup)
         self.names = list(setup.machines)
         self.variants = self.possible.variants()
         self.plans = [self.possible.usual, *(it.plan for it in self.variants)]
-        self._doubters = list(self.variants)
+        self._variants_to_try = list(self.variants)
         self.outages = [run(it, [FAIL]) for it in self.plans]
 
     # Windows
@@ -153,31 +153,34 @@ class _Outlook:
         paths = any(it.has_times for it in self.variants)
         by_paths = [paths, *(it.has_times for it in self.variants)]
         usual, *others = (
-            _Pieces(plan, outage, paths=wanted)
+            _OutcomeByLength(plan, outage, paths=wanted)
             for plan, outage, wanted in zip(self.plans, self.outages, by_paths, strict=True)
         )
         parts = []
         for start_s in sorted({start for it in (usual, *others) for start in it.starts}):
-            played = usual.at(start_s)
-            runs = zip(self.variants, (it.at(start_s) for it in others), strict=True)
+            played = usual.run_at(start_s)
+            runs = zip(self.variants, (it.run_at(start_s) for it in others), strict=True)
             doubts = doubts_of(self.names, played, runs).by_machine
-            ends = [None if it in doubts else _causes(played, it) for it in self.names]
+            ends = [None if it in doubts else _failure_causes(played, it) for it in self.names]
             parts.append((ends, start_s, doubts))
         merged = [list(group) for _, group in groupby(parts, key=lambda part: part[0])]
-        edges = [self._edge(group[0][1]) for group in merged]
+        edges = [self._boundary_with_margin(group[0][1]) for group in merged]
         for group, start, end in zip(merged, edges, [*edges[1:], None], strict=True):
             missing = Doubts({})
             for _, _, doubts in group:
                 for name, facts in doubts.items():
                     missing.by_machine.setdefault(name, {}).update(facts)
-            yield self._window(start, end, usual.at(start.at_s), missing.texts())
+            yield self._build_window(start, end, usual.run_at(start.at_s), missing.texts())
 
-    def _window(
+    def _build_window(
         self, start: Edge, end: Edge | None, played: Run, unproven: dict[str, str]
     ) -> Window:
-        example = _back_after(_inside(start.at_s, end.at_s if end else None))
+        example = _outage_of_length(_window_midpoint(start.at_s, end.at_s if end else None))
         last_s = end.at_s - 2 * NEAR_S if end else LONGEST_WAIT_S
-        rims = [_back_after(start.at_s + 2 * NEAR_S), _back_after(max(last_s, start.at_s))]
+        rims = [
+            _outage_of_length(start.at_s + 2 * NEAR_S),
+            _outage_of_length(max(last_s, start.at_s)),
+        ]
         remedies = Remedies(self.possible, [example, *rims], USUAL_PHASE)
         proven = [it for it in self.names if it not in unproven]
         extremes = [run(self.possible.usual, example, phase) for phase in (0.0, 1.0)]
@@ -196,7 +199,7 @@ class _Outlook:
         )
 
     @cached_property
-    def _shifts(self) -> list[tuple[float, float]]:
+    def _polling_shifts(self) -> list[tuple[float, float]]:
         """Return the time of each event of the outage, and how far polling can move it."""
         timed = []
         for phase in (USUAL_PHASE, 0.0, 1.0):
@@ -211,10 +214,10 @@ class _Outlook:
             for key, at_s in timed[0].items()
         ]
 
-    def _edge(self, at_s: float) -> Edge:
+    def _boundary_with_margin(self, at_s: float) -> Edge:
         if not at_s:
             return Edge(at_s=0.0)
-        margins = [shift for moment, shift in self._shifts if abs(moment - at_s) < NEAR_S]
+        margins = [shift for moment, shift in self._polling_shifts if abs(moment - at_s) < NEAR_S]
         if not margins:  # a race between an event and the monitor noticing that mains power is back
             plan = self.possible.usual
             periods = (
@@ -223,13 +226,15 @@ class _Outlook:
                 for it in plan.machines.values()
                 if it.monitor
             )
-            margins = [max(shift for _, shift in self._shifts) + max(periods, default=0.0) / 2]
+            margins = [
+                max(shift for _, shift in self._polling_shifts) + max(periods, default=0.0) / 2
+            ]
         return Edge(at_s=at_s, margin_s=math.ceil(max(margins) * 10 - 1e-6) / 10)
 
     # Shutdown times compared with the battery, the outlet cut and the NAS
 
     @cached_property
-    def _unhindered(self) -> list[tuple[Run, Run]]:
+    def _uninterrupted_runs(self) -> list[tuple[Run, Run]]:
         """Simulate each plan without any power cut, with the slowest and the fastest polling."""
         return [
             (run(it, [FAIL], 1.0, patient=True), run(it, [FAIL], 0.0, patient=True))
@@ -237,20 +242,20 @@ class _Outlook:
         ]
 
     @cached_property
-    def _remedies(self) -> list[tuple[Run, Remedies]]:
-        long = _back_after(LONGEST_WAIT_S)
+    def _long_outage_remedies(self) -> list[tuple[Run, Remedies]]:
+        long = _outage_of_length(LONGEST_WAIT_S)
         return [
             (run(self.possible.usual, long, it), Remedies(self.possible, [long], it))
             for it in (1.0, 0.0)
         ]
 
-    def _fix(self, name: str) -> str:
-        for played, remedies in self._remedies:
+    def _fix_for_hard_cut(self, name: str) -> str:
+        for played, remedies in self._long_outage_remedies:
             if name in played.hard_cut:
                 return remedies.loss(name, played.hard_cut[name], lost=False).fix
         return ""
 
-    def _missing(self, name: str, values: Sequence[object]) -> list[str]:
+    def _inputs_that_matter(self, name: str, values: Sequence[object]) -> list[str]:
         """Return the unknown inputs that make ``values``, one for each plan, differ."""
         doubts = Doubts({})
         for variant, value in zip(self.variants, values[1:], strict=True):
@@ -258,16 +263,18 @@ class _Outlook:
                 doubts.add(name, variant)
         return [it.missing for it in doubts.by_machine.get(name, ())]
 
-    def needs(self) -> Iterator[Need]:
+    def battery_needs(self) -> Iterator[Need]:
         for name, machine in self.possible.setup.machines.items():
             if machine.supply is None or not (machine.monitor or machine.unread):
                 continue
             times = [
-                _need(plan, slowest, name, machine.supply)
-                for plan, (slowest, _) in zip(self.plans, self._unhindered, strict=True)
+                _shutdown_and_battery_seconds(plan, slowest, name, machine.supply)
+                for plan, (slowest, _) in zip(self.plans, self._uninterrupted_runs, strict=True)
             ]
             needs_s, gives_s = times[0]
-            reasons = [self._missing(name, [it[place] for it in times]) for place in (0, 1)]
+            reasons = [
+                self._inputs_that_matter(name, [it[place] for it in times]) for place in (0, 1)
+            ]
             if needs_s is None and not reasons[0]:
                 reasons[0] = [f"nothing shuts {name} down before the battery is empty"]
             need = Need(
@@ -282,22 +289,24 @@ class _Outlook:
                 need = need.model_copy(update={"gives_s": None})
                 reasons.append(wrong)
             parts = dict.fromkeys(it for reason in reasons for it in reason)
-            fix = self._fix(name) if need.short else ""
+            fix = self._fix_for_hard_cut(name) if need.short else ""
             yield need.model_copy(update={"unproven": "; ".join(parts), "fix": fix})
 
-    def _race(
+    def _detect_race(
         self, name: str, other: str, why: str, gone: Callable[[Plan, Run], float | None]
     ) -> Iterator[Race]:
         lates = []
-        for plan, runs in zip(self.plans, self._unhindered, strict=True):
+        for plan, runs in zip(self.plans, self._uninterrupted_runs, strict=True):
             pairs = ((it.first(name, "off", "waiting"), gone(plan, it)) for it in runs)
             late = (down - at for down, at in pairs if down is not None and at is not None)
             lates.append(round(max([0.0, *late]), 3))
         if all(lates):
             late_s = lates[0] if len(set(lates)) == 1 else None
-            yield Race(machine=name, other=other, late_s=late_s, why=why, fix=self._fix(name))
+            yield Race(
+                machine=name, other=other, late_s=late_s, why=why, fix=self._fix_for_hard_cut(name)
+            )
         elif any(lates):
-            missing = "; ".join(self._missing(name, [bool(it) for it in lates]))
+            missing = "; ".join(self._inputs_that_matter(name, [bool(it) for it in lates]))
             yield Race(machine=name, other=other, late_s=None, why=why, unproven=missing)
 
     def early_cuts(self) -> Iterator[Race]:
@@ -311,9 +320,9 @@ class _Outlook:
 
             host = self.possible.setup.supplies[supply].host
             why = CAUSES["cut-before-down"].format(name=name, other=host)
-            yield from self._race(name, supply, why, cut)
+            yield from self._detect_race(name, supply, why, cut)
 
-    def nas_first(self) -> Iterator[Race]:
+    def nas_races(self) -> Iterator[Race]:
         for name in self.names:
             for nas in self.possible.usual.machines[name].mounts_from:
 
@@ -321,11 +330,11 @@ class _Outlook:
                     return played.first(nas, "stopping", "dark")
 
                 why = CAUSES["nas-goes-first"].format(name=name, other=nas)
-                yield from self._race(name, nas, why, gone)
+                yield from self._detect_race(name, nas, why, gone)
 
     # The shortest outage sequence that leaves a machine off
 
-    def histories(self, windows: Sequence[Window]) -> list[History]:
+    def sequences_to_search(self, windows: Sequence[Window]) -> list[History]:
         """Return the outage sequences to search, shortest first.
 
         They have one or two failures, with a battery that either lasts or is low immediately.
@@ -333,8 +342,11 @@ class _Outlook:
         low = battery_low()
         steps = cache(lambda make, seconds: make(after_s=seconds))
         plan = self.possible.usual
-        hurried = _moments(run(plan, [FAIL, low]))
-        quick = [*(_inside(*it) for it in pairwise(hurried)), _inside(hurried[-1], None)]
+        hurried = _event_times(run(plan, [FAIL, low]))
+        quick = [
+            *(_window_midpoint(*it) for it in pairwise(hurried)),
+            _window_midpoint(hurried[-1], None),
+        ]
         slow = [it.example[-1].after_s for it in windows]
         histories: list[History] = [it.example for it in windows]
         histories += [(FAIL, low, steps(mains_return, it)) for it in quick]
@@ -343,16 +355,16 @@ class _Outlook:
         pauses = {2.0, 10.0, delay_s + 5, boots[0] // 2, boots[0] + 10, boots[-1] + 10}
         pauses |= {boots[-1] + delay_s + 10, boots[-1] + delay_s + 120}
         firsts: list[History] = [
-            (FAIL, low, steps(mains_return, it)) for it in _spread(quick, MOMENTS)
+            (FAIL, low, steps(mains_return, it)) for it in _evenly_spaced(quick, MOMENTS)
         ]
-        firsts += [(FAIL, steps(mains_return, it)) for it in _spread(slow, MOMENTS // 2)]
-        lengths = _spread(sorted({2.0, 10.0, 30.0, 60.0, *quick}), MOMENTS - 2)
+        firsts += [(FAIL, steps(mains_return, it)) for it in _evenly_spaced(slow, MOMENTS // 2)]
+        lengths = _evenly_spaced(sorted({2.0, 10.0, 30.0, 60.0, *quick}), MOMENTS - 2)
         for first, pause_s, length_s in product(firsts, sorted(pauses), lengths):
             again, back = steps(mains_fail, pause_s), steps(mains_return, length_s)
             histories += [(*first, again, back), (*first, again, low, back)]
         return sorted(histories, key=lambda it: (len(it), sum(step.after_s for step in it)))
 
-    def shortest(self, histories: Sequence[History]) -> Losing | None:
+    def shortest_failing(self, histories: Sequence[History]) -> Losing | None:
         """Return the shortest sequence that leaves a machine off, if any.
 
         Among equally short ones, prefer one whose outcome does not depend on polling times.
@@ -360,38 +372,42 @@ class _Outlook:
         for _, equals in groupby(histories, key=len):
             chancy = None
             for history in equals:
-                names = self._surely_lost(history)
+                names = self._off_in_all_variants(history)
                 extremes = (run(self.possible.usual, history, it).lost for it in (0.0, 1.0))
                 if names and all(lost.keys() >= set(names) for lost in extremes):
-                    return self._losing(history)
+                    return self._with_outcome(history)
                 chancy = chancy or (history if names else None)
             if chancy:
-                return self._losing(chancy)
+                return self._with_outcome(chancy)
         return None
 
-    def _losing(self, history: History) -> Losing:
+    def _with_outcome(self, history: History) -> Losing:
         ending = outcome(self.possible, self.variants, history, USUAL_PHASE)
         return Losing(history=history, outcome=ending)
 
-    def _surely_lost(self, history: History) -> list[str]:
+    def _off_in_all_variants(self, history: History) -> list[str]:
         usual = run(self.possible.usual, history)
         names = [it for it in self.names if it in usual.lost]
-        for variant in self._doubters if names else ():
+        for variant in self._variants_to_try if names else ():
             unproven = differing(names, usual, variant, run(variant.plan, history))
             if not (names := [it for it in names if it not in unproven]):
                 # Try this variant first next time: it is likely to rule out that sequence too.
-                self._doubters.insert(0, self._doubters.pop(self._doubters.index(variant)))
+                self._variants_to_try.insert(
+                    0, self._variants_to_try.pop(self._variants_to_try.index(variant))
+                )
                 break
         return names
 
 
-def _spread(values: Sequence[float], count: int) -> list[float]:
+def _evenly_spaced(values: Sequence[float], count: int) -> list[float]:
     """Return at most ``count`` evenly spaced values, including the first and the last."""
     places = {round(it * (len(values) - 1) / (count - 1)) for it in range(count)}
     return [values[it] for it in sorted(places)]
 
 
-def _need(plan: Plan, played: Run, name: str, supply: str) -> tuple[float | None, float]:
+def _shutdown_and_battery_seconds(
+    plan: Plan, played: Run, name: str, supply: str
+) -> tuple[float | None, float]:
     """Return the seconds from a machine's shutdown trigger until it is off, and until the battery
     is empty.
     """

@@ -68,10 +68,10 @@ def add_forecasts(body: Element, files: Iterable[Path]) -> None:
             problem = f"power failure on {file.stem}: {file} cannot be read"
             web.headline(body, "h2", "unproven", problem)
         else:
-            _section(SubElement(body, "section"), saved)
+            _add_section(SubElement(body, "section"), saved)
 
 
-def _section(body: Element, saved: Saved) -> None:
+def _add_section(body: Element, saved: Saved) -> None:
     forecast = saved.forecast
     web.headline(body, "h2", forecast.verdict, text.headline(forecast)[1])
     when = f"{saved.taken_at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"

@@ -67,18 +67,18 @@ class Lane:
     windows: Sequence[tuple[str, float, float | None]] = ()
 
 
-def _lanes(forecast: Forecast) -> Iterator[Lane]:
-    told = forecast.outlook
+def _build_lanes(forecast: Forecast) -> Iterator[Lane]:
+    outlook = forecast.outlook
 
     def shapes(who: str) -> list[tuple[float, str]]:
-        changes = {it.at_s: SHAPES[it.state] for it in told.course if it.who == who}
+        changes = {it.at_s: SHAPES[it.state] for it in outlook.course if it.who == who}
         return [*({0.0: "up"} | changes).items()]
 
     for supply in forecast.supplies:
         fed = ", ".join(name for name, its in forecast.machines.items() if its == supply)
         yield Lane(f"UPS {supply}", fed and f"feeds {fed}", shapes(f"ups/{supply}"))
     notes = {name: "has no UPS" for name, its in forecast.machines.items() if its is None}
-    for need in told.needs:
+    for need in outlook.needs:
         if need.needs_s is not None and need.gives_s is not None:
             needs, gives = whole_duration(need.needs_s), whole_duration(need.gives_s)
             times = f"shutdown {needs}, battery {gives}"
@@ -86,7 +86,7 @@ def _lanes(forecast: Forecast) -> Iterator[Lane]:
     for name in forecast.machines:
         windows = [
             ("dead" if name in it.lost else "doubt", it.start.at_s, it.end.at_s if it.end else None)
-            for it in told.windows
+            for it in outlook.windows
             if name in (*it.lost, *it.unproven, *it.close_calls)
         ]
         yield Lane(name, notes.get(name, ""), shapes(name), windows)
@@ -103,7 +103,7 @@ class Axis:
         self.moments = sorted({0.0, *moments})
         lengths = [later - earlier for earlier, later in pairwise(self.moments)]
         longest = sorted(lengths, reverse=True)
-        count = next((n for n in (2, 1) if longest[n:] and _dwarfs(longest, n)), 0)
+        count = next((n for n in (2, 1) if longest[n:] and _dwarfs_other_stretches(longest, n)), 0)
         rest = sum(longest[count:])
         drawn = [rest / 4 if it in longest[:count] else it for it in lengths]
         self._places = [0.0, *(88 * it / sum(drawn) for it in accumulate(drawn))]
@@ -118,13 +118,13 @@ class Axis:
         return 100.0 if at_s is None else self._places[bisect_right(self.moments, at_s) - 1]
 
 
-def _dwarfs(longest: Sequence[float], count: int) -> bool:
+def _dwarfs_other_stretches(longest: Sequence[float], count: int) -> bool:
     return longest[count - 1] > max(2 * sum(longest[count:]), 300)
 
 
 def picture(forecast: Forecast) -> Element | None:
     """Return the SVG for a page that includes ``STYLE``, or ``None`` if no time is known."""
-    lanes = list(_lanes(forecast))
+    lanes = list(_build_lanes(forecast))
     ends = sorted({at for lane in lanes for it in lane.windows for at in it[1:] if at is not None})
     moments = {*ends, *(at for lane in lanes for at, _ in lane.shapes)}
     if not any(moments):
@@ -136,34 +136,34 @@ def picture(forecast: Forecast) -> Element | None:
     hatch = SubElement(svg, "pattern", size, id="dead-window", patternTransform="rotate(45)")
     SubElement(hatch, "line", {"class": "hatch"}, x1="3", x2="3", y1="0", y2="6")
     for number, lane in enumerate(lanes):
-        _lane(svg, axis, lane, number * ROW)
-    top = _axis(svg, axis, ends, len(lanes) * ROW + 4)
+        _draw_lane(svg, axis, lane, number * ROW)
+    top = _draw_axis(svg, axis, ends, len(lanes) * ROW + 4)
     for number, (shape, meaning) in enumerate(LEGEND):
         left, middle = number % 2 * COLUMN, top + number // 2 * LINE + LINE // 2
-        _shape(svg, shape, (left + 1, left + 25), middle, unit="", most=12)
-        _text(svg, meaning, f"{left + 32}", middle + 4, "faint")
+        _draw_shape(svg, shape, (left + 1, left + 25), middle, unit="", most=12)
+        _draw_text(svg, meaning, f"{left + 32}", middle + 4, "faint")
     svg.set("height", f"{top + 3 * LINE + 4}")
     return svg
 
 
-def _lane(svg: Element, axis: Axis, lane: Lane, top: int) -> None:
-    label = _text(svg, lane.name, "0", top + 15, "name")
+def _draw_lane(svg: Element, axis: Axis, lane: Lane, top: int) -> None:
+    label = _draw_text(svg, lane.name, "0", top + 15, "name")
     if lane.note and len(lane.name) < LABEL - 10:
         note = SubElement(label, "tspan", {"class": "faint", "font-weight": "normal"})
         note.text = f" {shorten(lane.note, LABEL - len(lane.name), placeholder='…')}"
     middle = top + 32
     for shape, from_s, to_s in lane.windows:
         left = axis.x(from_s)
-        _shape(svg, shape, (left, max(axis.x(to_s), left + SHORTEST)), middle)
+        _draw_shape(svg, shape, (left, max(axis.x(to_s), left + SHORTEST)), middle)
     ends = [*(at_s for at_s, _ in lane.shapes[1:]), None]
     for (from_s, shape), to_s in zip(lane.shapes, ends, strict=True):
         if shape == "unknown":
-            _text(svg, "? ? ?", f"{axis.x(from_s) + 1:.2f}%", middle + 4, "name")
+            _draw_text(svg, "? ? ?", f"{axis.x(from_s) + 1:.2f}%", middle + 4, "name")
         else:
-            _shape(svg, shape, (axis.x(from_s), axis.x(to_s)), middle)
+            _draw_shape(svg, shape, (axis.x(from_s), axis.x(to_s)), middle)
 
 
-def _shape(  # noqa: PLR0913 - a keyword each
+def _draw_shape(  # noqa: PLR0913 - a keyword each
     svg: Element,
     shape: str,
     between: tuple[float, float],
@@ -184,7 +184,7 @@ def _shape(  # noqa: PLR0913 - a keyword each
     )
 
 
-def _axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int:
+def _draw_axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int:
     """Draw the time axis with as many labels as fit, window boundaries first; return its bottom."""
     SubElement(svg, "line", {"class": "grid"}, x1="0", x2="100%", y1=f"{top}", y2=f"{top}")
     lines: tuple[list[float], ...] = ([], [])
@@ -197,17 +197,17 @@ def _axis(svg: Element, axis: Axis, ends: Sequence[float], top: int) -> int:
         lines[line].append(x)
         place, bottom = f"{x:.2f}%", top + 5 + line * LINE
         SubElement(svg, "line", {"class": "grid"}, x1=place, x2=place, y1=f"{top}", y2=f"{bottom}")
-        label = _text(svg, whole_duration(at_s) if at_s else "0", place, bottom + 12, "faint")
+        label = _draw_text(svg, whole_duration(at_s) if at_s else "0", place, bottom + 12, "faint")
         label.set("text-anchor", "middle" if x > TICK_GAP / 2 else "start")
     for x in axis.breaks:
-        _text(svg, "//", f"{x:.2f}%", top + 5, "name").set("text-anchor", "middle")
+        _draw_text(svg, "//", f"{x:.2f}%", top + 5, "name").set("text-anchor", "middle")
     top += LINE * (3 if lines[1] else 2)
     caption = "time since mains power failed" + "; // not to scale" * bool(axis.breaks)
-    _text(svg, caption, "0", top, "faint")
+    _draw_text(svg, caption, "0", top, "faint")
     return top + 8
 
 
-def _text(svg: Element, text: str, x: str, y: int, kind: str = "") -> Element:
+def _draw_text(svg: Element, text: str, x: str, y: int, kind: str = "") -> Element:
     element = SubElement(svg, "text", {"class": kind, "x": x, "y": f"{y}"})
     element.text = text
     return element
@@ -218,7 +218,7 @@ def svg_file(forecast: Forecast) -> str:
     root = Element("svg", {"xmlns": "http://www.w3.org/2000/svg", "class": "power"})
     SubElement(root, "style").text = STYLE
     SubElement(root, "rect", width="100%", height="100%", fill="#fff")
-    top = _paragraph(root, ": ".join(headline(forecast)), FILE_MARGIN, "name")
+    top = _draw_paragraph(root, ": ".join(headline(forecast)), FILE_MARGIN, "name")
     drawn = picture(forecast)
     if drawn is not None:
         drawn.attrib |= {"x": f"{FILE_MARGIN}", "y": f"{top}", "overflow": "visible"}
@@ -226,7 +226,7 @@ def svg_file(forecast: Forecast) -> str:
         root.append(drawn)
         top += int(drawn.attrib["height"])
     for sentence in sentences(forecast):
-        top = _paragraph(root, sentence, top)
+        top = _draw_paragraph(root, sentence, top)
     size = {"width": f"{FILE_WIDTH}", "height": f"{top + FILE_MARGIN}"}
     root.attrib |= {**size, "viewBox": f"0 0 {' '.join(size.values())}"}
     root.attrib |= {"style": "max-width: 100%; height: auto", "preserveAspectRatio": "xMinYMin"}
@@ -235,8 +235,8 @@ def svg_file(forecast: Forecast) -> str:
     return tostring(root, encoding="unicode") + "\n"
 
 
-def _paragraph(svg: Element, text: str, top: int, kind: str = "") -> int:
+def _draw_paragraph(svg: Element, text: str, top: int, kind: str = "") -> int:
     for line in wrap(text, FILE_COLUMNS):
         top += LINE
-        _text(svg, line, f"{FILE_MARGIN}", top, kind)
+        _draw_text(svg, line, f"{FILE_MARGIN}", top, kind)
     return top + 6

@@ -97,13 +97,17 @@ class Readings:
         runtime = self.runtime()
         if runtime.value is None:
             return runtime
-        low = self._low_of_apcupsd(runtime.value) if self.apcupsd else self._low(runtime.value)
+        low = (
+            self._low_battery_s_apcupsd(runtime.value)
+            if self.apcupsd
+            else self._low_battery_s_nut(runtime.value)
+        )
         if low.value is not None and low.value >= runtime.value:
             error = f"{low.value:g} s is not less than the full runtime, {runtime.value:g} s"
             return Observed(source=low.source, error=error)
         return low
 
-    def _low(self, runtime_s: float) -> Seconds:
+    def _low_battery_s_nut(self, runtime_s: float) -> Seconds:
         given = self.values.get("battery.runtime.low")
         by_charge = given is None or (given == "-1" and self.ignores_own_low)
         key = "battery.charge.low" if by_charge else "battery.runtime.low"
@@ -121,7 +125,7 @@ class Readings:
         source = f"{self.asked}: battery.runtime x battery.charge.low / battery.charge"
         return Observed(source=source, value=runtime_s * low.value / charge.value)
 
-    def _low_of_apcupsd(self, runtime_s: float) -> Seconds:
+    def _low_battery_s_apcupsd(self, runtime_s: float) -> Seconds:
         """Return the low-battery time from MINUTES or BATTERYLEVEL, whichever is first."""
         if not self.file:
             return Observed(source=self.asked, error="the server's apcupsd.conf could not be read")
@@ -139,15 +143,15 @@ class Readings:
             return Observed(source="apcupsd is notified of changes immediately", value=0.0)
         if seconds := number(self.options.get("pollinterval")):
             return Observed(source=f"{self.file}: pollinterval", value=seconds)
-        said = self.positive("driver.parameter.pollinterval")
-        if said.known:
-            return said
+        reported = self.positive("driver.parameter.pollinterval")
+        if reported.known:
+            return reported
         return Observed(source="NUT's default of pollinterval (ups.conf(5))", value=2.0)
 
     def delay(self, option: str) -> Seconds:
         """Return the configured ``offdelay`` or ``ondelay``, before the UPS rounds it."""
         if self.apcupsd:
-            return self._delay_of_apcupsd(option)
+            return self._apcupsd_delay(option)
         # The blazer drivers take ondelay in minutes; their variable has it in seconds.
         if option in self.options and not self.driver.startswith("blazer"):
             source, seconds = f"{self.file}: {option}", number(self.options[option])
@@ -156,7 +160,7 @@ class Readings:
             return Observed(source=source, value=seconds)
         return self.positive(_DELAYS[option])
 
-    def _delay_of_apcupsd(self, option: str) -> Seconds:
+    def _apcupsd_delay(self, option: str) -> Seconds:
         off = self.positive("DSHUTD")
         if off.value is None or option == "offdelay":
             return off

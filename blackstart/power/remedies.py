@@ -66,18 +66,18 @@ def apply(setup: PowerSetup, edits: Iterable[Edit]) -> PowerSetup:
         if edit.part == "network":
             network[edit.name] = str(edit.value)
         elif edit.part == "supply":
-            supplies[edit.name] = _with(supplies[edit.name], edit)
+            supplies[edit.name] = _apply_edit(supplies[edit.name], edit)
         elif edit.name not in machines:
             continue
         elif edit.part == "machine":
-            machines[edit.name] = _with(machines[edit.name], edit)
+            machines[edit.name] = _apply_edit(machines[edit.name], edit)
         else:
             monitor = _edited_monitor(setup, machines[edit.name].monitor, edit)
             machines[edit.name] = machines[edit.name].model_copy(update={"monitor": monitor})
     return setup.model_copy(update={"supplies": supplies, "machines": machines, "network": network})
 
 
-def _with(record: Any, edit: Edit) -> Any:
+def _apply_edit(record: Any, edit: Edit) -> Any:
     value: Any = edit.value
     if isinstance(getattr(record, edit.field), Observed):
         value = Observed[Any](value=value, source="the fix")
@@ -103,7 +103,7 @@ def _edited_monitor(setup: PowerSetup, monitor: Monitor | None, edit: Edit) -> M
     if edit.field == "timers":
         forcing = (it.model_copy(update={"action": "force"}) for it in monitor.timers)
         return monitor.model_copy(update={"timers": tuple(forcing) * (edit.value == "force")})
-    edited: Monitor = _with(monitor, edit)
+    edited: Monitor = _apply_edit(monitor, edit)
     return edited
 
 
@@ -115,7 +115,7 @@ class _Step(NamedTuple):
     edits: tuple[Edit, ...]
 
 
-def _step(
+def _make_step(
     text: str,
     part: Literal["supply", "machine", "monitor"],
     name: str,
@@ -126,7 +126,7 @@ def _step(
     return _Step(f"{part} {name} {field}", text, (edit,))
 
 
-def _up(seconds: float, unit: int = 5) -> float:
+def _round_up(seconds: float, unit: int = 5) -> float:
     return float(math.ceil(seconds / unit) * unit)
 
 
@@ -147,56 +147,56 @@ class _Advice:
         name, host, other = self.name, self.ups.host, harm.other
         match harm.cause:
             case "no-ups" | "other-ups":
-                yield from self.plug(name)
+                yield from self.plug_into_ups(name)
             case "no-monitor":
-                yield from self.install(name)
+                yield from self.install_monitor(name)
             case "firmware-stays-off" | "firmware-remembers-off":
                 text = (
                     f'in the firmware of {name} set "restore on AC power loss" to "power on" '
                     "(Redfish: PowerRestorePolicy AlwaysOn)"
                 )
-                yield _step(text, "machine", name, "restore_policy", "AlwaysOn")
+                yield _make_step(text, "machine", name, "restore_policy", "AlwaysOn")
             case "timer-stops-alone":
                 yield from self.timers(other)
             case "shutdown-does-nothing":
-                yield from self.command(other)
+                yield from self.fix_shutdown_command(other)
             case "ignores-ups":
                 text = f"on {other} set MINSUPPLIES 1 in /etc/nut/upsmon.conf"
-                yield _step(text, "monitor", other, "ignores_ups", False)
+                yield _make_step(text, "monitor", other, "ignores_ups", False)
             case "no-cut-order":
-                yield from self.hook(other)
+                yield from self.enable_shutdown_hook(other)
             case "fsd-stays":
-                yield from self.clear()
-                yield from self.server()
+                yield from self.clear_forced_shutdown()
+                yield from self.fix_ups_server()
             case "network-not-on-ups":
                 yield from self.network()
             case "server-gone" | "stops-alone":
-                yield from self.server()
+                yield from self.fix_ups_server()
             case "server-hangs":
                 yield from _Advice(self.plan, self.played, other).steps(self.played.lost[other])
             case "nas-goes-first":
-                yield from self.nas(other, harm.short_s)
+                yield from self.keep_nas_available(other, harm.short_s)
             case "cut-before-down":
                 yield from self.timers(host, only_alone=True)
-                yield from self.delay(host, harm.short_s)
-                yield from self.off_delay(self.ups.off_delay_s + harm.short_s + SPARE_S)
+                yield from self.extend_final_delay(host, harm.short_s)
+                yield from self.extend_off_delay(self.ups.off_delay_s + harm.short_s + SPARE_S)
             case "battery-too-short":
-                yield from self.battery(harm.short_s)
+                yield from self.shut_down_earlier(harm.short_s)
             case "flat-battery":
-                yield from self.recharge()
-                yield from self.battery(harm.short_s)
+                yield from self.wait_for_recharge()
+                yield from self.shut_down_earlier(harm.short_s)
             case "reboots-too-early":
-                yield from self.longer_wait()
+                yield from self.extend_poweroff_wait()
         if name in self.played.lost:
-            yield from self.plug(name)
-            yield from self.wait()
+            yield from self.plug_into_ups(name)
+            yield from self.enable_poweroff_wait()
 
-    def plug(self, name: str) -> Iterator[_Step]:
+    def plug_into_ups(self, name: str) -> Iterator[_Step]:
         if self.plan.machines[name].supply != self.supply:
             text = f"plug {name} into a battery outlet of UPS {self.supply}"
-            yield _step(text, "machine", name, "supply", self.supply)
+            yield _make_step(text, "machine", name, "supply", self.supply)
 
-    def install(self, name: str) -> Iterator[_Step]:
+    def install_monitor(self, name: str) -> Iterator[_Step]:
         if self.monitor(name) is None:
             host = self.ups.host
             role, server = ("primary", "localhost") if name == host else ("secondary", host)
@@ -206,7 +206,7 @@ class _Advice:
                 f"{self.ups.name}@{server} 1 USER PASSWORD {role}{flag} and "
                 'SHUTDOWNCMD "/sbin/shutdown -h +0" in /etc/nut/upsmon.conf'
             )
-            yield _step(text, "monitor", name, "install", self.supply)
+            yield _make_step(text, "monitor", name, "install", self.supply)
 
     def timers(self, name: str, *, only_alone: bool = False) -> Iterator[_Step]:
         monitor = self.monitor(name)
@@ -217,21 +217,21 @@ class _Advice:
                 f"on {name} make the CMDSCRIPT in /etc/nut/upssched.conf run upsmon -c fsd instead "
                 "of its own shutdown command"
             )
-            yield _step(text, "monitor", name, "timers", "force")
+            yield _make_step(text, "monitor", name, "timers", "force")
         elif not monitor.primary and not only_alone:
             text = f"on {name} remove the START-TIMER line from /etc/nut/upssched.conf"
             if monitor.apcupsd:
                 text = f"on {name} set TIMEOUT 0 in /etc/apcupsd/apcupsd.conf"
-            yield _step(text, "monitor", name, "timers", "remove")
+            yield _make_step(text, "monitor", name, "timers", "remove")
 
-    def command(self, name: str) -> Iterator[_Step]:
+    def fix_shutdown_command(self, name: str) -> Iterator[_Step]:
         if (monitor := self.monitor(name)) and not monitor.stops:
             text = f'on {name} set SHUTDOWNCMD "/sbin/shutdown -h +0" in /etc/nut/upsmon.conf'
             if monitor.apcupsd:
                 text = f"on {name} make /etc/apcupsd/doshutdown end with exit 0, or remove it"
-            yield _step(text, "monitor", name, "stops", True)
+            yield _make_step(text, "monitor", name, "stops", True)
 
-    def hook(self, name: str) -> Iterator[_Step]:
+    def enable_shutdown_hook(self, name: str) -> Iterator[_Step]:
         if (monitor := self.monitor(name)) and not monitor.runs_hook:
             text = (
                 f"on {name} set POWERDOWNFLAG /etc/killpower in /etc/nut/upsmon.conf, and check "
@@ -242,24 +242,24 @@ class _Advice:
                     f"on {name} restore /lib/systemd/system-shutdown/apcupsd_shutdown (package "
                     "apcupsd), and remove /etc/apcupsd/killpower"
                 )
-            yield _step(text, "monitor", name, "runs_hook", True)
+            yield _make_step(text, "monitor", name, "runs_hook", True)
 
-    def clear(self) -> Iterator[_Step]:
+    def clear_forced_shutdown(self) -> Iterator[_Step]:
         if self.ups.forced:
             text = f"on {self.ups.host} run systemctl restart nut-server nut-monitor"
-            yield _step(text, "supply", self.supply, "forced", False)
+            yield _make_step(text, "supply", self.supply, "forced", False)
 
-    def server(self) -> Iterator[_Step]:
+    def fix_ups_server(self) -> Iterator[_Step]:
         """Yield the steps that enable the UPS's host to coordinate a shutdown."""
         host = self.ups.host
-        yield from self.plug(host)
-        yield from self.install(host)
-        yield from self.command(host)
+        yield from self.plug_into_ups(host)
+        yield from self.install_monitor(host)
+        yield from self.fix_shutdown_command(host)
         yield from self.timers(host, only_alone=True)
         monitor = self.monitor(host)
         if monitor and monitor.supply == self.supply and not monitor.primary:
             text = f"on {host} set the role in the MONITOR line of /etc/nut/upsmon.conf to primary"
-            yield _step(text, "monitor", host, "primary", True)
+            yield _make_step(text, "monitor", host, "primary", True)
 
     def network(self) -> Iterator[_Step]:
         names = [name for name, supply in self.plan.network.items() if supply != self.supply]
@@ -268,45 +268,45 @@ class _Advice:
             text = f"plug {and_list(names)} into a battery outlet of UPS {self.supply}"
             yield _Step("network", text, tuple(edits))
 
-    def nas(self, nas: str, short_s: float) -> Iterator[_Step]:
+    def keep_nas_available(self, nas: str, short_s: float) -> Iterator[_Step]:
         monitor = self.monitor(nas)
         if not monitor or monitor.supply == self.supply:
-            yield from self.plug(nas)
+            yield from self.plug_into_ups(nas)
         yield from self.timers(nas)
-        yield from self.server()
+        yield from self.fix_ups_server()
         mutual = self.name in self.plan.machines[nas].mounts_from
         if monitor and monitor.supply == self.supply and not mutual:
-            yield from self.delay(nas, short_s)
+            yield from self.extend_final_delay(nas, short_s)
         text = f"on {self.name} remove the shares of {nas} from /etc/fstab and from its storages"
-        yield _step(text, "machine", self.name, "mounts_from", nas)._replace(key=text)
+        yield _make_step(text, "machine", self.name, "mounts_from", nas)._replace(key=text)
 
-    def delay(self, name: str, short_s: float) -> Iterator[_Step]:
+    def extend_final_delay(self, name: str, short_s: float) -> Iterator[_Step]:
         if monitor := self.monitor(name):
-            seconds = _up(monitor.final_delay_s + short_s + SPARE_S)
+            seconds = _round_up(monitor.final_delay_s + short_s + SPARE_S)
             text = f"on {name} set FINALDELAY {seconds:.0f} in /etc/nut/upsmon.conf"
             if monitor.apcupsd:
                 text = f"on {name} make /etc/apcupsd/doshutdown run sleep {seconds:.0f}"
-            yield _step(text, "monitor", name, "final_delay_s", seconds)
+            yield _make_step(text, "monitor", name, "final_delay_s", seconds)
 
-    def off_delay(self, seconds: float) -> Iterator[_Step]:
-        seconds = _up(seconds, 10)
+    def extend_off_delay(self, seconds: float) -> Iterator[_Step]:
+        seconds = _round_up(seconds, 10)
         text = (
             f"on {self.ups.host} set offdelay = {seconds:.0f} and ondelay = {seconds + 10:.0f} for "
             f"{self.ups.name} in /etc/nut/ups.conf"
         )
-        step = _step(text, "supply", self.supply, "off_delay_s", seconds)
+        step = _make_step(text, "supply", self.supply, "off_delay_s", seconds)
         later = Edit(part="supply", name=self.supply, field="on_delay_s", value=seconds + 10)
         yield step._replace(edits=(*step.edits, later))
 
-    def battery(self, short_s: float) -> Iterator[_Step]:
-        seconds, host = _up(self.ups.low_s + short_s + SPARE_S, 60), self.ups.host
+    def shut_down_earlier(self, short_s: float) -> Iterator[_Step]:
+        seconds, host = _round_up(self.ups.low_s + short_s + SPARE_S, 60), self.ups.host
         text = (
             f"on {host} add ignorelb and override.battery.runtime.low = {seconds:.0f} for "
             f"{self.ups.name} in /etc/nut/ups.conf"
         )
         if (monitor := self.monitor(host)) and monitor.apcupsd:
             text = f"on {host} set MINUTES {seconds / 60:.0f} in /etc/apcupsd/apcupsd.conf"
-        step = _step(text, "supply", self.supply, "low_s", seconds)
+        step = _make_step(text, "supply", self.supply, "low_s", seconds)
         if seconds >= self.ups.runtime_s:
             more = Edit(part="supply", name=self.supply, field="runtime_s", value=seconds + 60)
             text = (
@@ -316,15 +316,15 @@ class _Advice:
             step = step._replace(text=text, edits=(*step.edits, more))
         yield step
 
-    def recharge(self) -> Iterator[_Step]:
+    def wait_for_recharge(self) -> Iterator[_Step]:
         if not self.ups.waits_for_charge:
             text = (
                 f"set battery.charge.restart of UPS {self.supply} (apcupsd: RETURNCHARGE), so that "
                 "it recharges before it switches on"
             )
-            yield _step(text, "supply", self.supply, "waits_for_charge", True)
+            yield _make_step(text, "supply", self.supply, "waits_for_charge", True)
 
-    def longer_wait(self) -> Iterator[_Step]:
+    def extend_poweroff_wait(self) -> Iterator[_Step]:
         monitor, name = self.machine.monitor, self.name
         assert monitor
         longest_s = monitor.hook_timeout_s - HOOK_SPARE_S
@@ -332,11 +332,11 @@ class _Advice:
             text = f"on {name} set POWEROFF_WAIT={longest_s:.0f} in /etc/nut/nut.conf"
             if monitor.reboots_after_s == 0:
                 text += ", without quotes or a comment on its line"
-            yield _step(text, "monitor", name, "reboots_after_s", longest_s)
+            yield _make_step(text, "monitor", name, "reboots_after_s", longest_s)
         text = f"on {name} remove POWEROFF_WAIT from /etc/nut/nut.conf"
-        yield _step(text, "monitor", name, "reboots_after_s", "none")
+        yield _make_step(text, "monitor", name, "reboots_after_s", "none")
 
-    def wait(self) -> Iterator[_Step]:
+    def enable_poweroff_wait(self) -> Iterator[_Step]:
         """Yield the step that makes the machines reboot themselves if their power stays on.
 
         In a long outage the outlets must go off before the reboot, and systemd limits the wait.
@@ -352,14 +352,14 @@ class _Advice:
         outage = run(self.plan, [mains_fail()], 1.0, patient=True)
         cut_s = (outage.first(f"ups/{self.supply}", "ordered") or 0.0) + self.ups.off_delay_s
         gaps = {it: cut_s - (outage.first(it, "off", "waiting") or cut_s) for it in lacking}
-        wanted_s = max(WAIT_S, _up(max(gaps.values()) + 5))
+        wanted_s = max(WAIT_S, _round_up(max(gaps.values()) + 5))
         waits = {
             name: min(wanted_s, it.hook_timeout_s - HOOK_SPARE_S) for name, it in lacking.items()
         }
         text = "; ".join(
             text
             for seconds in dict.fromkeys(waits.values())
-            for text in _wait_texts(
+            for text in _poweroff_wait_instructions(
                 {k: v for k, v in lacking.items() if waits[k] == seconds}, seconds
             )
         )
@@ -377,7 +377,9 @@ class _Advice:
         yield _Step(f"wait {self.supply}", text, tuple(edits))
 
 
-def _wait_texts(monitors: Mapping[str, MonitorPlan], seconds: float) -> Iterator[str]:
+def _poweroff_wait_instructions(
+    monitors: Mapping[str, MonitorPlan], seconds: float
+) -> Iterator[str]:
     """Yield the instructions that make these machines reboot after ``seconds`` in their hook."""
     nut = [name for name, it in monitors.items() if not it.apcupsd]
     if old := [it for it in nut if monitors[it].ignores_poweroff_wait]:
@@ -404,19 +406,21 @@ class Remedies:
         self.possible, self.histories, self.phase = possible, histories, phase
         self._played: dict[tuple[Edit, ...], tuple[Plan, list[Run]]] = {}
 
-    def _play(self, edits: tuple[Edit, ...]) -> tuple[Plan, list[Run]]:
+    def _simulate_with_edits(self, edits: tuple[Edit, ...]) -> tuple[Plan, list[Run]]:
         if edits not in self._played:
             possible = Possible(apply(self.possible.setup, edits)) if edits else self.possible
             runs = [run(possible.usual, it, self.phase) for it in self.histories]
             self._played[edits] = possible.usual, runs
         return self._played[edits]
 
-    def _harms(self, runs: list[Run], name: str, lost: bool) -> Iterator[tuple[Run, str, Harm]]:
+    def _remaining_harms(
+        self, runs: list[Run], name: str, lost: bool
+    ) -> Iterator[tuple[Run, str, Harm]]:
         """Yield the machine's problem if it remains, then any new problems that the fix causes."""
         for played in runs:
             if harm := (played.lost if lost else played.hard_cut).get(name):
                 yield played, name, harm
-        for before, played in zip(self._play(())[1], runs, strict=True):
+        for before, played in zip(self._simulate_with_edits(())[1], runs, strict=True):
             for old, new in ((before.lost, played.lost), (before.hard_cut, played.hard_cut)):
                 yield from ((played, it, harm) for it, harm in new.items() if it not in old)
 
@@ -425,8 +429,10 @@ class Remedies:
         steps: dict[str, _Step] = {}
         enough: list[_Step] = []
         for _ in range(MOST_STEPS):
-            plan, runs = self._play(tuple(edit for it in steps.values() for edit in it.edits))
-            left = next(self._harms(runs, name, lost), None)
+            plan, runs = self._simulate_with_edits(
+                tuple(edit for it in steps.values() for edit in it.edits)
+            )
+            left = next(self._remaining_harms(runs, name, lost), None)
             if left is None:
                 enough = list(steps.values())
                 break

@@ -48,25 +48,25 @@ def sentences(forecast: Forecast) -> list[str]:
     """Return the explanation that accompanies the chart, in the SVG file and on the pages."""
     texts = [problem.text for problem in forecast.problems()]
     if forecast.outlook.shortest is None and not forecast.has_unread_hosts:
-        texts.append(_no_history(forecast))
+        texts.append(_describe_safe_search(forecast))
     return [*texts, *(f"Unproven for {text}" for text in by_reason(forecast.gaps()))]
 
 
 def show(console: Console, forecast: Forecast, *, everything: bool) -> None:
     """Print the forecast; without ``everything``, list only the main inputs."""
-    for label, text, style in _lines(forecast, everything=everything):
+    for label, text, style in _report_lines(forecast, everything=everything):
         print_line(console, label, text, style)
 
 
-def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
-    told = forecast.outlook
+def _report_lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
+    outlook = forecast.outlook
     explained: set[str] = set()
     yield *headline(forecast), DECISIONS[forecast.verdict][1]
     problems = iter(forecast.problems("window"))
-    for window in told.windows:
+    for window in outlook.windows:
         if window.alarming:
             label = "dead" if window.lost else "hard cut"
-            yield from _problem(label, next(problems), explained)
+            yield from _problem_lines(label, next(problems), explained)
             if window.close_calls:
                 names = ", ".join(window.close_calls)
                 yield "", f"  the outcome for {names} depends on when the UPS monitors poll", ""
@@ -74,7 +74,7 @@ def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
             yield "unknown", str(window), YELLOW
         else:
             yield "expected" if window.hard_cut else "safe", str(window), ""
-    for need in told.needs:
+    for need in outlook.needs:
         if not need.short and (need.needs_s, need.gives_s) != (None, None):
             yield "battery", str(need), YELLOW * bool(need.unproven)
     labels: Mapping[Kind, str] = {
@@ -85,15 +85,15 @@ def _lines(forecast: Forecast, *, everything: bool) -> Iterator[Line]:
     }
     for kind, label in labels.items():
         for problem in forecast.problems(kind):
-            yield from _problem(label, problem, explained)
-    if told.shortest is None and not forecast.has_unread_hosts:
-        yield "sequence", _no_history(forecast), ""
+            yield from _problem_lines(label, problem, explained)
+    if outlook.shortest is None and not forecast.has_unread_hosts:
+        yield "sequence", _describe_safe_search(forecast), ""
     yield from (("unproven", text, YELLOW) for text in by_reason(forecast.gaps()))
-    shown = [it for it in told.numbers if everything or _is_main_input(it)]
+    shown = [it for it in outlook.numbers if everything or _is_main_input(it)]
     yield from (("input", cited(it), "") for it in shown)
-    if len(shown) < len(told.numbers):
-        yield "more", f"{len(told.numbers) - len(shown)} more inputs; use --all to list them", ""
-    yield "next", _next(forecast), ""
+    if len(shown) < len(outlook.numbers):
+        yield "more", f"{len(outlook.numbers) - len(shown)} more inputs; use --all to list them", ""
+    yield "next", _next_step(forecast), ""
 
 
 def _is_main_input(number: Number) -> bool:
@@ -101,7 +101,7 @@ def _is_main_input(number: Number) -> bool:
     return not number.cause and (number.of.startswith("ups/") or number.field == "stop_s")
 
 
-def _problem(label: str, problem: Problem, explained: set[str]) -> Iterator[Line]:
+def _problem_lines(label: str, problem: Problem, explained: set[str]) -> Iterator[Line]:
     """Yield the lines for a problem, omitting reasons and fixes that are in ``explained``."""
     yield label, problem.text, RED
     for remedy in problem.remedies:
@@ -111,13 +111,13 @@ def _problem(label: str, problem: Problem, explained: set[str]) -> Iterator[Line
                 yield "", f"  {begin} {text}", ""
 
 
-def _no_history(forecast: Forecast) -> str:
+def _describe_safe_search(forecast: Forecast) -> str:
     verb = "is known to leave" if forecast.gaps() else "leaves"
     count = forecast.outlook.searched
     return f"None of the {count} simulated outage sequences {verb} a machine off."
 
 
-def _next(forecast: Forecast) -> str:
+def _next_step(forecast: Forecast) -> str:
     if forecast.verdict is Verdict.PASS:
         return command_line("verify --before cold-start")
     first = (
@@ -128,12 +128,12 @@ def _next(forecast: Forecast) -> str:
 
 def document(forecast: Forecast) -> Mapping[str, Any]:
     """Return the whole forecast as JSON-compatible data."""
-    told = forecast.outlook
-    plain = told.model_dump(mode="json")
-    for key, items in (("windows", told.windows), ("needs", told.needs)):
+    outlook = forecast.outlook
+    plain = outlook.model_dump(mode="json")
+    for key, items in (("windows", outlook.windows), ("needs", outlook.needs)):
         plain[key] = [{"text": str(it), **it.model_dump(mode="json")} for it in items]
-    if told.shortest is not None:
-        plain["shortest"]["text"] = in_words(told.shortest.history)
+    if outlook.shortest is not None:
+        plain["shortest"]["text"] = in_words(outlook.shortest.history)
     return {
         "site": forecast.site,
         "decision": DECISIONS[forecast.verdict][0].lower(),

@@ -193,7 +193,7 @@ class _Monitor:
         self.news = self.link = self.outage = 0
 
 
-class _Site:
+class _Simulation:
     def __init__(self, plan: Plan, steps: Sequence[PowerStep], phase: float, patient: bool) -> None:
         self.steps, self.phase, self.patient = steps, phase, patient
         self.now = 0.0
@@ -227,22 +227,26 @@ class _Site:
                 if monitor.plan.primary:
                     monitor.alive = monitor.polling = monitor.logged_in = False
                 else:
-                    self.later(0.0, self.sees_forced, monitor, monitor.link)
+                    self.schedule(0.0, self.on_forced_noticed, monitor, monitor.link)
         self.next_step()
         queue, stalled = self.queue, 0
         while queue or self.awaited:
             if queue:
-                self.now, _, act, whom, token = heappop(queue)
-                act(whom, token)
+                self.now, _, handler, target, token = heappop(queue)
+                handler(target, token)
             else:
                 stalled = stalled or self.done + 1
-                self.release()
+                self.schedule_awaited_step()
         down = (it for it in self.machines.values() if it.state not in {"running", "dark"})
-        return Run(self.log, {it.name: self.why_lost(it) for it in down}, self.hard_cut, stalled)
+        return Run(
+            self.log, {it.name: self.explain_staying_off(it) for it in down}, self.hard_cut, stalled
+        )
 
-    def later(self, seconds: float, act: Callable[[Any, Any], None], whom: Any, token: Any) -> None:
+    def schedule(
+        self, seconds: float, handler: Callable[[Any, Any], None], target: Any, token: Any
+    ) -> None:
         self.count += 1
-        heappush(self.queue, (self.now + seconds, self.count, act, whom, token))
+        heappush(self.queue, (self.now + seconds, self.count, handler, target, token))
 
     # The outage sequence
 
@@ -256,80 +260,80 @@ class _Site:
         else:
             ready = not step.once_dark or any(it.dark for it in self.supplies.values())
         if ready:
-            self.release()
+            self.schedule_awaited_step()
 
-    def release(self) -> None:
+    def schedule_awaited_step(self) -> None:
         assert self.awaited
-        self.later(self.awaited.after_s, self.step, self.awaited, None)
+        self.schedule(self.awaited.after_s, self.apply_step, self.awaited, None)
         self.awaited = None
 
-    def step(self, step: PowerStep, _: None) -> None:
+    def apply_step(self, step: PowerStep, _: None) -> None:
         if step.what == "mains-fail":
             self.mains_fail()
         elif step.what == "mains-return":
             self.mains_return()
         else:
             for ups in self.supplies.values():
-                self.settle(ups)
+                self.account_battery_use(ups)
                 ups.left_s = min(ups.left_s, ups.plan.low_s)
-                self.discharge(ups)
+                self.schedule_discharge(ups)
         self.done += 1
         self.next_step()
 
     def mains_fail(self) -> None:
         self.mains = False
         self.log.append((self.now, "mains", "off"))
-        self.power_goes(self.on_mains_alone, ordered=False)
+        self.cut_power(self.on_mains_alone, ordered=False)
         for ups in self.supplies.values():
             self.log.append((self.now, ups.row, "battery"))
-            self.discharge(ups)
+            self.schedule_discharge(ups)
             for monitor in ups.monitors:
-                self.tell(monitor)
+                self.notify_power_status(monitor)
 
     def mains_return(self) -> None:
         for ups in self.supplies.values():
-            self.settle(ups)
+            self.account_battery_use(ups)
         self.mains = True
         self.log.append((self.now, "mains", "on"))
         for ups in self.supplies.values():
             self.log.append((self.now, ups.row, "mains"))
             ups.low = False
-            self.plan_to_light(ups)
+            self.schedule_outlets_on(ups)
             for monitor in ups.monitors:
-                self.tell(monitor)
-        self.power_returns(self.on_mains_alone)
+                self.notify_power_status(monitor)
+        self.restore_power(self.on_mains_alone)
 
     # A UPS
 
-    def settle(self, ups: _Ups) -> None:
+    def account_battery_use(self, ups: _Ups) -> None:
         """Deduct the battery time used so far; a UPS whose outlets are off uses none."""
         if not self.mains and not ups.dark:
             ups.left_s = max(ups.left_s - (self.now - ups.since), 0.0)
         ups.drain += 1
 
-    def discharge(self, ups: _Ups) -> None:
+    def schedule_discharge(self, ups: _Ups) -> None:
         ups.since = self.now
         ups.drain += 1
         if ups.dark and ups.left_s > ups.plan.low_s:
             return
-        self.later(max(ups.left_s - ups.plan.low_s, 0.0), self.runs_low, ups, ups.drain)
+        self.schedule(max(ups.left_s - ups.plan.low_s, 0.0), self.on_battery_low, ups, ups.drain)
         if not self.patient:
-            self.later(max(ups.left_s, 0.0), self.runs_empty, ups, ups.drain)
+            self.schedule(max(ups.left_s, 0.0), self.on_battery_empty, ups, ups.drain)
 
-    def runs_low(self, ups: _Ups, drain: int) -> None:
+    def on_battery_low(self, ups: _Ups, drain: int) -> None:
         if drain == ups.drain and not ups.low:
             ups.low = True
             if not ups.dark:
                 self.log.append((self.now, ups.row, "low"))
             for monitor in ups.monitors:
                 if monitor.polling and monitor.linked:
-                    self.tell_low(monitor, self.phase * self.period(monitor))
+                    self.notify_battery_low(monitor, self.phase * self.polling_delay_s(monitor))
 
-    def runs_empty(self, ups: _Ups, drain: int) -> None:
+    def on_battery_empty(self, ups: _Ups, drain: int) -> None:
         if drain == ups.drain and not ups.dark:
             self.outlets_off(ups, ordered=False)
 
-    def order_cut(self, ups: _Ups) -> None:
+    def order_outlet_cut(self, ups: _Ups) -> None:
         if ups.dark or ups.ordered:
             return
         self.log.append((self.now, ups.row, "ordered"))
@@ -337,9 +341,9 @@ class _Site:
             ups.dropped = True
         elif not self.patient:
             ups.ordered = True
-            self.later(ups.plan.off_delay_s, self.cut_is_due, ups, None)
+            self.schedule(ups.plan.off_delay_s, self.on_off_delay_elapsed, ups, None)
 
-    def cut_is_due(self, ups: _Ups, _: None) -> None:
+    def on_off_delay_elapsed(self, ups: _Ups, _: None) -> None:
         ups.ordered = False
         if self.mains and not ups.plan.cycles_on_mains:
             ups.dropped = True
@@ -349,18 +353,18 @@ class _Site:
             self.outlets_off(ups, ordered=True)
 
     def outlets_off(self, ups: _Ups, *, ordered: bool) -> None:
-        self.settle(ups)
+        self.account_battery_use(ups)
         ups.dark, ups.dropped = True, False
         self.log.append((self.now, ups.row, "dark"))
-        self.power_goes(ups.fed, ordered=ordered)
+        self.cut_power(ups.fed, ordered=ordered)
         if self.awaited and self.awaited.once_dark:
-            self.release()
-        self.plan_to_light(ups)
+            self.schedule_awaited_step()
+        self.schedule_outlets_on(ups)
 
-    def plan_to_light(self, ups: _Ups) -> None:
+    def schedule_outlets_on(self, ups: _Ups) -> None:
         if ups.dark and self.mains:
             least_s = RECHARGE_S if ups.plan.waits_for_charge else 0.0
-            self.later(max(ups.dark_until - self.now, least_s), self.outlets_on, ups, ups.drain)
+            self.schedule(max(ups.dark_until - self.now, least_s), self.outlets_on, ups, ups.drain)
 
     def outlets_on(self, ups: _Ups, drain: int) -> None:
         if drain == ups.drain and ups.dark:
@@ -368,75 +372,75 @@ class _Site:
             if ups.plan.waits_for_charge:
                 ups.left_s = ups.plan.runtime_s
             self.log.append((self.now, ups.row, "lit"))
-            self.power_returns(ups.fed)
+            self.restore_power(ups.fed)
 
     # A machine
 
-    def enter(self, machine: _Machine, state: str) -> None:
+    def set_state(self, machine: _Machine, state: str) -> None:
         machine.state = state
         machine.life += 1
         self.log.append((self.now, machine.name, state))
 
-    def power_goes(self, machines: list[_Machine], *, ordered: bool) -> None:
+    def cut_power(self, machines: list[_Machine], *, ordered: bool) -> None:
         for machine in machines:
             if machine.state not in {"off", "waiting"} and machine.name not in self.hard_cut:
-                self.hard_cut[machine.name] = self.why_cut(machine, ordered=ordered)
+                self.hard_cut[machine.name] = self.explain_hard_cut(machine, ordered=ordered)
         for machine in machines:
             if machine.state == "running":
                 machine.left_at = self.now
             machine.was_off = machine.state == "off"
             machine.hangs_on, machine.parked = None, False
-            self.enter(machine, "dark")
+            self.set_state(machine, "dark")
             if monitor := machine.monitor:
                 monitor.alive = monitor.polling = monitor.syncing = False
                 if monitor.logged_in:
-                    self.later(IDLE_LOGIN_S, self.login_expires, monitor, monitor.link)
-        self.network_changes()
+                    self.schedule(IDLE_LOGIN_S, self.on_login_expired, monitor, monitor.link)
+        self.update_network()
 
-    def power_returns(self, machines: list[_Machine]) -> None:
+    def restore_power(self, machines: list[_Machine]) -> None:
         for machine in machines:
             policy = machine.plan.restore_policy
             if policy == "AlwaysOn" or (policy == "LastState" and not machine.was_off):
                 machine.rounds, machine.rebooted = 0, False
-                self.boot(machine)
+                self.start_boot(machine)
             else:
                 machine.refused = True
-                self.enter(machine, "off")
-        self.network_changes()
+                self.set_state(machine, "off")
+        self.update_network()
 
-    def boot(self, machine: _Machine) -> None:
+    def start_boot(self, machine: _Machine) -> None:
         machine.refused = machine.flag = machine.has_stopped = False
         machine.restarted, machine.reason = True, ""
-        self.enter(machine, "booting")
-        self.later(machine.plan.boot_s, self.booted, machine, machine.life)
+        self.set_state(machine, "booting")
+        self.schedule(machine.plan.boot_s, self.on_boot_finished, machine, machine.life)
 
-    def booted(self, machine: _Machine, life: int) -> None:
+    def on_boot_finished(self, machine: _Machine, life: int) -> None:
         if life != machine.life:
             return
-        self.enter(machine, "running")
+        self.set_state(machine, "running")
         for ups in machine.serves:
-            self.relink(ups, silent=False)
+            self.update_connections(ups, silent=False)
         if monitor := machine.monitor:
             monitor.alive = monitor.polling = True
             monitor.on_battery = monitor.low = False
             monitor.link += 1
-            monitor.linked = monitor.logged_in = self.reaches(monitor)
-            self.tell(monitor, at_once=True)
+            monitor.linked = monitor.logged_in = self.can_reach_server(monitor)
+            self.notify_power_status(monitor, at_once=True)
             if monitor.linked and monitor.ups.forced:
-                self.decide(monitor, "stale")
-        self.unmount_again()
+                self.decide_to_shut_down(monitor, "stale")
+        self.retry_hung_unmounts()
 
-    def stop(self, machine: _Machine) -> None:
-        self.enter(machine, "stopping")
+    def start_shutdown(self, machine: _Machine) -> None:
+        self.set_state(machine, "stopping")
         machine.has_stopped = True
         machine.left_at, machine.due_at = self.now, self.now + machine.plan.stop_s
-        self.later(machine.plan.stop_s, self.stopped, machine, machine.life)
+        self.schedule(machine.plan.stop_s, self.on_shutdown_finished, machine, machine.life)
         for ups in machine.serves:
-            self.relink(ups, silent=False)
+            self.update_connections(ups, silent=False)
         if self.awaited and self.awaited.while_stopping == machine.name:
-            self.release()
+            self.schedule_awaited_step()
 
-    def stopped(self, machine: _Machine, life: int) -> None:
+    def on_shutdown_finished(self, machine: _Machine, life: int) -> None:
         if life != machine.life:
             return
         machine.hangs_on = None
@@ -448,77 +452,79 @@ class _Site:
         assert monitor
         self.log_out(monitor)
         if not (machine.flag and monitor.plan.runs_hook):
-            self.enter(machine, "off")
+            self.set_state(machine, "off")
         elif monitor.plan.apcupsd and machine.serves:
-            self.later(APCUPSD_KILLPOWER_S, self.hook, machine, life)
+            self.schedule(APCUPSD_KILLPOWER_S, self.run_shutdown_hook, machine, life)
         else:
-            self.hook(machine, life)
+            self.run_shutdown_hook(machine, life)
 
-    def hook(self, machine: _Machine, life: int) -> None:
+    def run_shutdown_hook(self, machine: _Machine, life: int) -> None:
         if life != machine.life:
             return
         assert machine.monitor
         for ups in machine.serves:
-            self.order_cut(ups)
+            self.order_outlet_cut(ups)
         wait_s = machine.monitor.plan.reboots_after_s
-        self.enter(machine, "off" if wait_s is None else "waiting")
+        self.set_state(machine, "off" if wait_s is None else "waiting")
         if wait_s is not None and not self.patient:
             wait_s = min(wait_s, machine.monitor.plan.hook_timeout_s)
-            self.later(wait_s, self.wait_ends, machine, machine.life)
+            self.schedule(wait_s, self.on_poweroff_wait_elapsed, machine, machine.life)
 
-    def wait_ends(self, machine: _Machine, life: int) -> None:
+    def on_poweroff_wait_elapsed(self, machine: _Machine, life: int) -> None:
         if life != machine.life:
             return
         assert machine.monitor
         if not machine.monitor.plan.reboots:
-            self.enter(machine, "off")
+            self.set_state(machine, "off")
         elif machine.rounds >= ROUNDS and (machine.monitor.ups.forced or not self.mains):
             machine.parked = True
         else:
             machine.rounds += 1
             machine.rebooted = True
-            self.boot(machine)
+            self.start_boot(machine)
 
-    def unmount_again(self) -> None:
+    def retry_hung_unmounts(self) -> None:
         for machine in self.machines.values():
             if machine.hangs_on:
-                self.stopped(machine, machine.life)
+                self.on_shutdown_finished(machine, machine.life)
 
     # The connection from a monitor to its server
 
-    def network_changes(self) -> None:
+    def update_network(self) -> None:
         self.network = all(self.mains if it is None else not it.dark for it in self.switches)
         for ups in self.supplies.values():
-            self.relink(ups, silent=True)
-        self.unmount_again()
+            self.update_connections(ups, silent=True)
+        self.retry_hung_unmounts()
 
-    def reaches(self, monitor: _Monitor) -> bool:
+    def can_reach_server(self, monitor: _Monitor) -> bool:
         host = monitor.ups.host
         return host.state == "running" and (self.network or host is monitor.machine)
 
-    def relink(self, ups: _Ups, *, silent: bool) -> None:
+    def update_connections(self, ups: _Ups, *, silent: bool) -> None:
         if ups.host.state != "running":
             ups.forced = False
         for monitor in ups.monitors:
             machine = monitor.machine
             if machine.parked and self.mains and not ups.forced:
                 machine.parked = False
-                self.later(0.0, self.wait_ends, machine, machine.life)
-            if not monitor.alive or monitor.linked == self.reaches(monitor):
+                self.schedule(0.0, self.on_poweroff_wait_elapsed, machine, machine.life)
+            if not monitor.alive or monitor.linked == self.can_reach_server(monitor):
                 continue
             monitor.linked = not monitor.linked
             monitor.link += 1
             monitor.news += 1
             if monitor.linked:
                 monitor.logged_in = True
-                self.tell(monitor)
-                self.tell_forced(monitor)
+                self.notify_power_status(monitor)
+                self.notify_forced_shutdown(monitor)
                 continue
-            self.later(IDLE_LOGIN_S if silent else 0.0, self.login_expires, monitor, monitor.link)
+            self.schedule(
+                IDLE_LOGIN_S if silent else 0.0, self.on_login_expired, monitor, monitor.link
+            )
             if monitor.polling and monitor.on_battery:
-                self.server_goes(monitor, NO_ANSWER_S if silent else 0.0)
+                self.schedule_server_timeout(monitor, NO_ANSWER_S if silent else 0.0)
 
-    def server_goes(self, monitor: _Monitor, timeout_s: float) -> None:
+    def schedule_server_timeout(self, monitor: _Monitor, timeout_s: float) -> None:
         """Schedule the shutdown of a monitor that lost its server while the UPS was on battery."""
         plan = monitor.plan
         seconds = self.phase * (plan.alert_poll_s + timeout_s)
@@ -530,13 +536,13 @@ class _Site:
             if not plan.primary:
                 patience_s = max(patience_s, plan.host_sync_s)
             seconds = max(seconds, last_poll_s + plan.first_poll_after(patience_s))
-        self.later(seconds, self.misses_server, monitor, monitor.link)
+        self.schedule(seconds, self.on_server_timeout, monitor, monitor.link)
 
-    def misses_server(self, monitor: _Monitor, link: int) -> None:
+    def on_server_timeout(self, monitor: _Monitor, link: int) -> None:
         if link == monitor.link:
-            self.decide(monitor, "no-server" if self.network else "no-network")
+            self.decide_to_shut_down(monitor, "no-server" if self.network else "no-network")
 
-    def login_expires(self, monitor: _Monitor, link: int) -> None:
+    def on_login_expired(self, monitor: _Monitor, link: int) -> None:
         if link == monitor.link:
             self.log_out(monitor)
 
@@ -544,74 +550,76 @@ class _Site:
         if monitor.logged_in:
             monitor.logged_in = False
             for primary in monitor.ups.monitors:
-                if primary.syncing and self.is_last(primary):
-                    self.final_delay(primary, primary.machine.life)
+                if primary.syncing and self.are_secondaries_logged_out(primary):
+                    self.start_final_delay(primary, primary.machine.life)
 
-    def is_last(self, primary: _Monitor) -> bool:
+    def are_secondaries_logged_out(self, primary: _Monitor) -> bool:
         others = (it for it in primary.ups.monitors if it is not primary)
         return not primary.linked or not any(it.logged_in for it in others)
 
     # A monitor
 
-    def period(self, monitor: _Monitor) -> float:
+    def polling_delay_s(self, monitor: _Monitor) -> float:
         plan = monitor.plan
         return monitor.ups.plan.poll_s + (plan.alert_poll_s if monitor.on_battery else plan.poll_s)
 
-    def tell(self, monitor: _Monitor, *, at_once: bool = False) -> None:
+    def notify_power_status(self, monitor: _Monitor, *, at_once: bool = False) -> None:
         monitor.news += 1
         if not (monitor.polling and monitor.linked):
             return
-        period = 0.0 if at_once else self.period(monitor)
+        period = 0.0 if at_once else self.polling_delay_s(monitor)
         if not self.mains:
-            self.later(self.phase * period, self.sees_battery, monitor, monitor.news)
+            self.schedule(self.phase * period, self.on_battery_noticed, monitor, monitor.news)
             if monitor.ups.low:
-                self.tell_low(monitor, self.phase * period)
+                self.notify_battery_low(monitor, self.phase * period)
         elif monitor.on_battery:
-            self.later((1 - self.phase) * period, self.sees_mains, monitor, monitor.news)
+            self.schedule((1 - self.phase) * period, self.on_mains_noticed, monitor, monitor.news)
 
-    def tell_low(self, monitor: _Monitor, seconds: float) -> None:
+    def notify_battery_low(self, monitor: _Monitor, seconds: float) -> None:
         seconds += APCUPSD_CONFIRMS_S if monitor.plan.apcupsd else 0.0
-        self.later(seconds, self.sees_low, monitor, monitor.news)
+        self.schedule(seconds, self.on_low_noticed, monitor, monitor.news)
 
-    def tell_forced(self, monitor: _Monitor) -> None:
+    def notify_forced_shutdown(self, monitor: _Monitor) -> None:
         if monitor.ups.forced and monitor.polling and monitor.linked:
-            period = self.period(monitor) - monitor.ups.plan.poll_s
-            self.later(self.phase * period, self.sees_forced, monitor, monitor.link)
+            period = self.polling_delay_s(monitor) - monitor.ups.plan.poll_s
+            self.schedule(self.phase * period, self.on_forced_noticed, monitor, monitor.link)
 
-    def sees_battery(self, monitor: _Monitor, news: int) -> None:
+    def on_battery_noticed(self, monitor: _Monitor, news: int) -> None:
         if news == monitor.news and monitor.polling and not monitor.on_battery:
             monitor.on_battery = True
             for timer in monitor.plan.timers:
                 token = (timer, monitor.outage, monitor.machine.life)
-                self.later(timer.after_s, self.timer_ends, monitor, token)
+                self.schedule(timer.after_s, self.on_timer_fired, monitor, token)
 
-    def sees_mains(self, monitor: _Monitor, news: int) -> None:
+    def on_mains_noticed(self, monitor: _Monitor, news: int) -> None:
         if news == monitor.news and monitor.polling:
             monitor.on_battery = monitor.low = False
             monitor.outage += 1
 
-    def sees_low(self, monitor: _Monitor, news: int) -> None:
+    def on_low_noticed(self, monitor: _Monitor, news: int) -> None:
         if news != monitor.news or not monitor.polling or monitor.low:
             return
-        self.sees_battery(monitor, news)
+        self.on_battery_noticed(monitor, news)
         monitor.low = True
         plan = monitor.plan
         if plan.primary or plan.apcupsd:
-            self.decide(monitor, "low")
+            self.decide_to_shut_down(monitor, "low")
         else:
             token = (monitor.outage, monitor.machine.life)
-            self.later(plan.first_poll_after(plan.host_sync_s), self.gives_up, monitor, token)
+            self.schedule(
+                plan.first_poll_after(plan.host_sync_s), self.on_host_sync_timeout, monitor, token
+            )
 
-    def gives_up(self, monitor: _Monitor, token: tuple[int, int]) -> None:
+    def on_host_sync_timeout(self, monitor: _Monitor, token: tuple[int, int]) -> None:
         if token == (monitor.outage, monitor.machine.life):
-            self.decide(monitor, "low")
+            self.decide_to_shut_down(monitor, "low")
 
-    def sees_forced(self, monitor: _Monitor, link: int) -> None:
+    def on_forced_noticed(self, monitor: _Monitor, link: int) -> None:
         if link == monitor.link and monitor.ups.forced:
             stale = monitor.ups.plan.forced and not monitor.ups.host.restarted
-            self.decide(monitor, "stale" if stale else "forced")
+            self.decide_to_shut_down(monitor, "stale" if stale else "forced")
 
-    def timer_ends(self, monitor: _Monitor, token: tuple[TimerPlan, int, int]) -> None:
+    def on_timer_fired(self, monitor: _Monitor, token: tuple[TimerPlan, int, int]) -> None:
         timer, outage, life = token
         machine = monitor.machine
         if life != machine.life or not monitor.alive:
@@ -619,15 +627,19 @@ class _Site:
         if timer.cancelled and outage != monitor.outage:
             return
         if timer.action == "force":
-            self.decide(monitor, "forced" if monitor.plan.primary else "timer", by_timer=True)
+            self.decide_to_shut_down(
+                monitor, "forced" if monitor.plan.primary else "timer", by_timer=True
+            )
         elif timer.action == "stop":
             monitor.alive = monitor.polling = monitor.syncing = False
             machine.reason = "timer"
             self.log.append((self.now, machine.name, DECIDED))
-            self.stop(machine)
+            self.start_shutdown(machine)
             self.log_out(monitor)
 
-    def decide(self, monitor: _Monitor, reason: str, *, by_timer: bool = False) -> None:
+    def decide_to_shut_down(
+        self, monitor: _Monitor, reason: str, *, by_timer: bool = False
+    ) -> None:
         if not monitor.polling or (monitor.plan.ignores_ups and not by_timer):
             return
         plan, machine, ups = monitor.plan, monitor.machine, monitor.ups
@@ -638,34 +650,36 @@ class _Site:
             ups.forced = True
             self.log.append((self.now, ups.row, "forced"))
             for other in ups.monitors:
-                self.tell_forced(other)
-        if plan.primary and not plan.apcupsd and not self.is_last(monitor):
+                self.notify_forced_shutdown(other)
+        if plan.primary and not plan.apcupsd and not self.are_secondaries_logged_out(monitor):
             # upsmon counts whole seconds, and waits until more than HOSTSYNC have passed.
             machine.due_at = self.now + plan.host_sync_s + plan.final_delay_s + machine.plan.stop_s
-            self.later(plan.host_sync_s + self.phase, self.final_delay, monitor, machine.life)
+            self.schedule(
+                plan.host_sync_s + self.phase, self.start_final_delay, monitor, machine.life
+            )
         else:
-            self.final_delay(monitor, machine.life)
+            self.start_final_delay(monitor, machine.life)
 
-    def final_delay(self, monitor: _Monitor, life: int) -> None:
+    def start_final_delay(self, monitor: _Monitor, life: int) -> None:
         machine = monitor.machine
         if monitor.syncing and life == machine.life:
             monitor.syncing = False
             machine.due_at = self.now + monitor.plan.final_delay_s + machine.plan.stop_s
-            self.later(monitor.plan.final_delay_s, self.shutdown_command, monitor, life)
+            self.schedule(monitor.plan.final_delay_s, self.run_shutdown_command, monitor, life)
 
-    def shutdown_command(self, monitor: _Monitor, life: int) -> None:
+    def run_shutdown_command(self, monitor: _Monitor, life: int) -> None:
         machine = monitor.machine
         if life != machine.life:
             return
         monitor.alive, machine.flag = False, True
         if monitor.plan.stops:
-            self.stop(machine)
+            self.start_shutdown(machine)
         if not monitor.plan.stays_logged_in:
             self.log_out(monitor)
 
     # Causes
 
-    def why_cut(self, machine: _Machine, *, ordered: bool) -> Harm:  # noqa: PLR0911
+    def explain_hard_cut(self, machine: _Machine, *, ordered: bool) -> Harm:  # noqa: PLR0911
         monitor, feed = machine.monitor, machine.feed
         if feed is None:
             return Harm("no-ups")
@@ -675,7 +689,7 @@ class _Site:
         if ups is not feed:
             return Harm("other-ups", ups.name)
         if machine.hangs_on and not (machine.restarted and machine.hangs_on.state == "booting"):
-            return self.why_hanging(machine, machine.hangs_on)
+            return self.explain_hung_unmount(machine, machine.hangs_on)
         if plan.ignores_ups and monitor.polling:
             return Harm("ignores-ups", machine.name)
         if machine.state == "running" and not monitor.alive:
@@ -689,23 +703,23 @@ class _Site:
                 return Harm("server-gone", ups.host.name)
         short_s = max(machine.due_at - self.now, 0.0)
         if monitor.polling or machine.state == "booting":
-            short_s = self.period(monitor) + plan.final_delay_s + machine.plan.stop_s
+            short_s = self.polling_delay_s(monitor) + plan.final_delay_s + machine.plan.stop_s
         if machine.restarted:
             cause = "reboots-too-early" if machine.rebooted else "flat-battery"
             return Harm(cause, "", short_s + machine.plan.boot_s)
         return Harm("cut-before-down" if ordered else "battery-too-short", ups.host.name, short_s)
 
-    def why_hanging(self, machine: _Machine, nas: _Machine) -> Harm:
+    def explain_hung_unmount(self, machine: _Machine, nas: _Machine) -> Harm:
         if nas.state == "running":
             return Harm("network-not-on-ups")
         return Harm("nas-goes-first", nas.name, machine.due_at - nas.left_at)
 
-    def why_lost(self, machine: _Machine) -> Harm:  # noqa: PLR0911
+    def explain_staying_off(self, machine: _Machine) -> Harm:  # noqa: PLR0911
         if machine.refused:
             always = machine.plan.restore_policy == "AlwaysOff"
             return Harm("firmware-stays-off" if always else "firmware-remembers-off")
         if machine.hangs_on:
-            return self.why_hanging(machine, machine.hangs_on)
+            return self.explain_hung_unmount(machine, machine.hangs_on)
         assert machine.monitor
         ups, plan = machine.monitor.ups, machine.monitor.plan
         host, reason = ups.host, machine.reason
@@ -740,4 +754,4 @@ def run(
     ``patient`` measures how long each shutdown takes when nothing interferes: the outlets stay on,
     no unmount hangs, and no hook reboots.
     """
-    return _Site(plan, steps, phase, patient).run()
+    return _Simulation(plan, steps, phase, patient).run()

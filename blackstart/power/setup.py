@@ -60,9 +60,9 @@ def setup_of(
     devices = inventory.power.network if inventory.power is not None else ()
     restore_policies = _restore_policies(inventory, policies)
     return PowerSetup(
-        supplies={label: _supply(site, label) for label in site.supplies},
+        supplies={label: _build_supply(site, label) for label in site.supplies},
         machines={
-            name: _machine(site, name, restore_policies[name], stops.get(name))
+            name: _build_machine(site, name, restore_policies[name], stops.get(name))
             for name in inventory.nodes
         },
         network={device: site.declared_feed(device) for device in devices},
@@ -91,7 +91,9 @@ class PowerSite:
             for watched in software.watched if software is not None else ():
                 server = machine_called(watched.server, host, inventory, hosts)
                 any_name = software is not None and software.program == "apcupsd"
-                label = _label_of(server, None if any_name else watched.name, supplies, inventory)
+                label = _find_supply_label(
+                    server, None if any_name else watched.name, supplies, inventory
+                )
                 if label is None:
                     label = f"{watched.name}-{server}" if watched.name in supplies else watched.name
                     supplies[label] = PowerSupply.model_construct(
@@ -194,7 +196,7 @@ def machine_called(written: str, on: str, inventory: Inventory, hosts: Hosts) ->
     return written if meant is None else meant
 
 
-def _label_of(
+def _find_supply_label(
     server: str, name: str | None, supplies: Mapping[str, PowerSupply], inventory: Inventory
 ) -> str | None:
     named = {label: it for label, it in supplies.items() if name in (None, it.name)}
@@ -244,7 +246,7 @@ def _with_cause(fact: Observed[T], cause: Cause | None) -> Observed[T]:
     return fact if fact.known or cause is None else fact.model_copy(update={"because": cause})
 
 
-def _supply(site: PowerSite, label: str) -> Supply:
+def _build_supply(site: PowerSite, label: str) -> Supply:
     declared, readings = site.supplies[label], site.readings(label)
     runtime, low = readings.runtime(), readings.low()
     if (lasts_s := declared.low_battery_lasts) is not None:
@@ -272,7 +274,9 @@ def _supply(site: PowerSite, label: str) -> Supply:
     )
 
 
-def _machine(site: PowerSite, name: str, policy: Observed[str], drilled: Seconds | None) -> Machine:
+def _build_machine(
+    site: PowerSite, name: str, policy: Observed[str], drilled: Seconds | None
+) -> Machine:
     facts, node = site.hosts.get(name), site.inventory.nodes[name]
     obeyed, monitor, unread = site.obeyed.get(name, {}), None, ""
     cause, stop = _why_host_unread(site, name), stop_time(site, name, drilled)
@@ -285,7 +289,7 @@ def _machine(site: PowerSite, name: str, policy: Observed[str], drilled: Seconds
     elif len(obeyed) > 1:
         unread = f"{name} monitors more than one UPS ({', '.join(obeyed)}), which is unsupported"
     elif obeyed:
-        monitor = _monitor(name, facts, *next(iter(obeyed.items())))
+        monitor = _build_monitor(name, facts, *next(iter(obeyed.items())))
     else:
         unread = unread_monitor(name, facts)
     return Machine(
@@ -296,7 +300,7 @@ def _machine(site: PowerSite, name: str, policy: Observed[str], drilled: Seconds
         stop_s=stop,
         boot_s=Observed(source=f"inventory: nodes.{name}.boot_budget", value=node.boot_budget),
         restore_policy=policy,
-        mounts_from=_servers_of(site, name),
+        mounts_from=_file_servers_of(site, name),
     )
 
 
@@ -304,7 +308,9 @@ def _restore_policies(
     inventory: Inventory, from_bmcs: Mapping[str, Observed[str]]
 ) -> dict[str, Observed[str]]:
     """Return each node's power restore policy; nodes without a BMC share one cause if unknown."""
-    policies = {name: _policy(inventory, name, from_bmcs.get(name)) for name in inventory.nodes}
+    policies = {
+        name: _restore_policy(inventory, name, from_bmcs.get(name)) for name in inventory.nodes
+    }
     names = [name for name, it in policies.items() if not it.known and name not in from_bmcs]
     if len(names) < 2:
         return policies
@@ -316,7 +322,7 @@ def _restore_policies(
     return policies | {name: _with_cause(policies[name], cause) for name in names}
 
 
-def _policy(inventory: Inventory, name: str, policy: Observed[str] | None) -> Observed[str]:
+def _restore_policy(inventory: Inventory, name: str, policy: Observed[str] | None) -> Observed[str]:
     if policy is not None and policy.known:
         return policy
     key = f"nodes.{name}.power_returns"
@@ -348,7 +354,7 @@ def stop_time(site: PowerSite, name: str, drilled: Seconds | None = None) -> Sec
     return Observed(source=source, value=seconds)
 
 
-def _servers_of(site: PowerSite, name: str) -> tuple[str, ...]:
+def _file_servers_of(site: PowerSite, name: str) -> tuple[str, ...]:
     servers = {it.server for it in site.inventory.mounts.values() if it.host == name}
     facts = site.hosts.get(name)
     for mount in (facts.mounted.value if facts is not None else None) or ():
@@ -357,7 +363,7 @@ def _servers_of(site: PowerSite, name: str) -> tuple[str, ...]:
     return tuple(node for node in site.inventory.nodes if node in servers and node != name)
 
 
-def _monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -> Monitor:
+def _build_monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -> Monitor:
     software = monitor_of(facts)
     assert software is not None
     file = f"ssh {host}: {software.monitor_file}"
@@ -367,11 +373,11 @@ def _monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -
         primary=watched.primary,
         program=software.program,
         version=software.version,
-        **_times(software, file, primary=watched.primary),
+        **_monitor_timers(software, file, primary=watched.primary),
         stays_logged_in=at_least(software.version, "2.8.1")
         and (exits in ("no", "off", "false") or exits.startswith("-")),
-        stops=_stops(software, file),
-        runs_hook=_runs_hook(host, facts, software, watched),
+        stops=_command_powers_off(software, file),
+        runs_hook=_runs_shutdown_hook(host, facts, software, watched),
         reboots_after_s=poweroff_wait_s(software),
         hook_timeout_s=software.hook_timeout_s,
         ignores_poweroff_wait=software.ignores_poweroff_wait,
@@ -392,7 +398,7 @@ def _monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -
     )
 
 
-def _times(software: UpsSoftware, file: str, *, primary: bool) -> dict[str, Any]:
+def _monitor_timers(software: UpsSoftware, file: str, *, primary: bool) -> dict[str, Any]:
     def setting(key: str, default_s: float, whose: str = "NUT's") -> Seconds:
         text = software.settings.get(key)
         if text is None:
@@ -412,7 +418,7 @@ def _times(software: UpsSoftware, file: str, *, primary: bool) -> dict[str, Any]
     return dict(zip(fields, (poll, poll, at_once, pause, no_limit), strict=True))
 
 
-def _stops(software: UpsSoftware, file: str) -> Observed[bool]:
+def _command_powers_off(software: UpsSoftware, file: str) -> Observed[bool]:
     command = software.shutdown_command
     source = f"{file}: " + (f'SHUTDOWNCMD "{command}"' if software.program == "nut" else command)
     if software.shutdown_action in ("stop", "nothing"):
@@ -420,7 +426,7 @@ def _stops(software: UpsSoftware, file: str) -> Observed[bool]:
     return Observed(source=source, error="unclear whether this command powers the machine off")
 
 
-def _runs_hook(
+def _runs_shutdown_hook(
     host: str, facts: HostBootFacts, software: UpsSoftware, watched: WatchedUps
 ) -> Observed[bool]:
     source = f"ssh {host}: {software.monitor_file}"

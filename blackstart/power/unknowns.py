@@ -41,46 +41,48 @@ class _Kind(NamedTuple):
     hint: str
 
 
-def _time(what: str, usual_s: float, hint: str, least_s: float = 0.0) -> _Kind:
+def _duration_input(what: str, usual_s: float, hint: str, least_s: float = 0.0) -> _Kind:
     return _Kind(what, (usual_s, least_s, FOREVER_S), hint)
 
 
-_IN_UPSMON = "make /etc/nut/upsmon.conf on {host} readable for the inventory's user"
-_OF_SUPPLY = {
-    "runtime_s": _time(
+_UPSMON_HINT = "make /etc/nut/upsmon.conf on {host} readable for the inventory's user"
+_SUPPLY_INPUTS = {
+    "runtime_s": _duration_input(
         "battery runtime", 1800.0, "calibrate the UPS, or set runtimecal for its driver"
     ),
-    "low_s": _time(
+    "low_s": _duration_input(
         "time from battery low to empty", 300.0, "measure it, and declare {key}.low_battery_lasts"
     ),
-    "poll_s": _time("driver polling interval", 2.0, "set pollinterval in ups.conf on {host}"),
-    "off_delay_s": _time("off delay", 20.0, "set offdelay in ups.conf on {host}"),
-    "on_delay_s": _time("on delay", 30.0, "set ondelay in ups.conf on {host}"),
+    "poll_s": _duration_input(
+        "driver polling interval", 2.0, "set pollinterval in ups.conf on {host}"
+    ),
+    "off_delay_s": _duration_input("off delay", 20.0, "set offdelay in ups.conf on {host}"),
+    "on_delay_s": _duration_input("on delay", 30.0, "set ondelay in ups.conf on {host}"),
     "cycles_on_mains": _Kind(
         "ability to cycle the outlets on mains power",
         (True, False),
         "test it with a lamp as the only load, and declare {key}.cycles_on_mains",
     ),
 }
-_OF_MACHINE = {
-    "stop_s": _time(
+_MACHINE_INPUTS = {
+    "stop_s": _duration_input(
         "shutdown time",
         60.0,
         "measure it with the ups-shutdown drill, or declare {key}.stop_budget",
     ),
-    "boot_s": _time("boot time", 60.0, "declare {key}.boot_budget"),
+    "boot_s": _duration_input("boot time", 60.0, "declare {key}.boot_budget"),
     "restore_policy": _Kind(
         "power restore policy",
         ("AlwaysOn", "AlwaysOff"),
         "declare the BMC of {host}, or {key}.power_returns",
     ),
 }
-_OF_MONITOR = {
-    "poll_s": _time("POLLFREQ", 5.0, _IN_UPSMON),
-    "alert_poll_s": _time("POLLFREQALERT", 5.0, _IN_UPSMON),
-    "host_sync_s": _time("HOSTSYNC", 15.0, _IN_UPSMON),
-    "final_delay_s": _time("FINALDELAY", 5.0, _IN_UPSMON),
-    "dead_time_s": _time("DEADTIME", 15.0, _IN_UPSMON),
+_MONITOR_INPUTS = {
+    "poll_s": _duration_input("POLLFREQ", 5.0, _UPSMON_HINT),
+    "alert_poll_s": _duration_input("POLLFREQALERT", 5.0, _UPSMON_HINT),
+    "host_sync_s": _duration_input("HOSTSYNC", 15.0, _UPSMON_HINT),
+    "final_delay_s": _duration_input("FINALDELAY", 5.0, _UPSMON_HINT),
+    "dead_time_s": _duration_input("DEADTIME", 15.0, _UPSMON_HINT),
     "stops": _Kind(
         "effect of the shutdown command",
         (True, False),
@@ -95,7 +97,9 @@ _APCUPSD = {
     "poll_s": "polling interval",
     "final_delay_s": "shutdown delay",
 }
-_TIMER = _time("upssched timer", 300.0, "set it in whole seconds in upssched.conf on {host}")
+_TIMER = _duration_input(
+    "upssched timer", 300.0, "set it in whole seconds in upssched.conf on {host}"
+)
 _ACTION = _Kind(
     "upssched timer action",
     ("nothing", "force", "stop"),
@@ -143,7 +147,7 @@ class Fact(NamedTuple):
         return isinstance(self.kind.choices[0], float)
 
 
-def _fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any]) -> Fact:
+def _make_fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any]) -> Fact:
     value: Any = seen.value
     problem = "" if seen.known else seen.error or "no value"
     if not problem and isinstance(kind.choices[0], float):
@@ -156,7 +160,7 @@ def _fact(of: str, field: str, kind: _Kind, host: str, seen: Observed[Any]) -> F
     return Fact(of, field, kind, host, seen.source, None if problem else value, problem, because)
 
 
-def _version(text: str) -> str:
+def _parse_version(text: str) -> str:
     """Extract ``X.Y.Z`` from a program's banner; empty if there is none."""
     match = re.search(r"\d+\.\d+\.\d+", text)
     return match[0] if match else ""
@@ -164,7 +168,7 @@ def _version(text: str) -> str:
 
 def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
     nut = monitor.program == "nut"
-    for field, kind in _OF_MONITOR.items():
+    for field, kind in _MONITOR_INPUTS.items():
         # apcupsd has no equivalent of these settings, unless its doshutdown script sleeps.
         if (
             nut
@@ -172,22 +176,22 @@ def _monitor_facts(name: str, monitor: Monitor) -> Iterator[Fact]:
             or (field == "final_delay_s" and monitor.final_delay_s.value)
         ):
             named = kind if nut or field not in _APCUPSD else kind._replace(what=_APCUPSD[field])
-            yield _fact(name, field, named, name, getattr(monitor, field))
+            yield _make_fact(name, field, named, name, getattr(monitor, field))
     for number, timer in enumerate(monitor.timers):
-        yield _fact(name, f"timer {number}", _TIMER, name, timer.after_s)
+        yield _make_fact(name, f"timer {number}", _TIMER, name, timer.after_s)
         if timer.action == "unknown":
-            unseen = lost(timer.after_s.source, "the CMDSCRIPT could not be interpreted")
-            yield _fact(name, f"action {number}", _ACTION, name, unseen)
-    version = _version(monitor.version)
+            unknown = lost(timer.after_s.source, "the CMDSCRIPT could not be interpreted")
+            yield _make_fact(name, f"action {number}", _ACTION, name, unknown)
+    version = _parse_version(monitor.version)
     if nut and not version:
-        yield _fact(name, "version", _VERSION, name, lost("upsmon -V", "it could not be read"))
+        yield _make_fact(name, "version", _VERSION, name, lost("upsmon -V", "it could not be read"))
     if nut and monitor.stays_logged_in and (not version or at_least(version, "2.8.1")):
         if not at_least(version, "2.8.5"):
-            unseen = lost("upsmon.conf", "before NUT 2.8.5, upsmon may log out despite it")
-            yield _fact(name, "stays_logged_in", _LOGIN, name, unseen)
+            unknown = lost("upsmon.conf", "before NUT 2.8.5, upsmon may log out despite it")
+            yield _make_fact(name, "stays_logged_in", _LOGIN, name, unknown)
         else:
             seen = Observed[bool](value=True, source=f"upsmon.conf on {name}")
-            yield _fact(name, "stays_logged_in", _LOGIN, name, seen)
+            yield _make_fact(name, "stays_logged_in", _LOGIN, name, seen)
 
 
 class Variant(NamedTuple):
@@ -216,34 +220,34 @@ class Possible:
             if supply.host not in self.machines:
                 problem = f"the UPS is attached to {supply.host}, which is not a declared node"
                 cause = Cause(supply.host, problem, _UNREAD.hint.format(host=supply.host))
-                unseen = Observed[Any](source="inventory", error=problem, because=cause)
+                unknown = Observed[Any](source="inventory", error=problem, because=cause)
                 self.machines[supply.host] = Machine(
                     supply=name,
                     monitor=None,
                     unread=problem,
                     because=cause,
-                    stop_s=unseen,
-                    boot_s=unseen,
-                    restore_policy=unseen,
+                    stop_s=unknown,
+                    boot_s=unknown,
+                    restore_policy=unknown,
                 )
-        self.facts = tuple(self._facts())
-        self.usual = self._plan({})
+        self.facts = tuple(self._collect_facts())
+        self.usual = self._build_plan({})
 
-    def _facts(self) -> Iterator[Fact]:
+    def _collect_facts(self) -> Iterator[Fact]:
         for name, supply in self.setup.supplies.items():
-            for field, kind in _OF_SUPPLY.items():
-                yield _fact(f"ups/{name}", field, kind, supply.host, getattr(supply, field))
+            for field, kind in _SUPPLY_INPUTS.items():
+                yield _make_fact(f"ups/{name}", field, kind, supply.host, getattr(supply, field))
         for name, machine in self.machines.items():
-            for field, kind in _OF_MACHINE.items():
+            for field, kind in _MACHINE_INPUTS.items():
                 if field != "stop_s" or machine.monitor or machine.unread:
-                    yield _fact(name, field, kind, name, getattr(machine, field))
+                    yield _make_fact(name, field, kind, name, getattr(machine, field))
             if machine.monitor:
                 yield from _monitor_facts(name, machine.monitor)
             elif machine.unread:
                 monitor = Observed[str](source=name, error=machine.unread, because=machine.because)
-                yield _fact(name, "monitor", _UNREAD, name, monitor)
+                yield _make_fact(name, "monitor", _UNREAD, name, monitor)
 
-    def _plan(self, chosen: Mapping[tuple[str, str], Any]) -> Plan:
+    def _build_plan(self, chosen: Mapping[tuple[str, str], Any]) -> Plan:
         values: dict[str, dict[str, Any]] = {}
         for fact in self.facts:
             usual = fact.kind.choices[0] if fact.problem else fact.value
@@ -265,7 +269,7 @@ class Possible:
         machines = {
             name: MachinePlan(
                 machine.supply,
-                self._monitor(name, values[name]),
+                self._monitor_plan(name, values[name]),
                 values[name].get("stop_s", 0.0),
                 values[name]["boot_s"],
                 values[name]["restore_policy"],
@@ -275,7 +279,7 @@ class Possible:
         }
         return Plan(supplies, machines, self.setup.network)
 
-    def _monitor(self, name: str, own: Mapping[str, Any]) -> MonitorPlan | None:
+    def _monitor_plan(self, name: str, own: Mapping[str, Any]) -> MonitorPlan | None:
         machine = self.machines[name]
         if (monitor := machine.monitor) is None:
             served = [key for key, it in self.setup.supplies.items() if it.host == name]
@@ -294,17 +298,17 @@ class Possible:
             monitor.supply,
             monitor.primary,
             apcupsd=not nut,
-            impatient=_version(own.get("version", monitor.version)) in ("2.8.1", "2.8.2"),
+            impatient=_parse_version(own.get("version", monitor.version)) in ("2.8.1", "2.8.2"),
             stays_logged_in=own.get("stays_logged_in", False),
             reboots_after_s=monitor.reboots_after_s,
             timers=tuple(timers),
             hook_timeout_s=monitor.hook_timeout_s,
             ignores_poweroff_wait=monitor.ignores_poweroff_wait,
             ignores_ups=monitor.ignores_ups,
-            **{field: own.get(field, 0.0) for field in _OF_MONITOR},
+            **{field: own.get(field, 0.0) for field in _MONITOR_INPUTS},
         )
 
-    def central(self) -> set[str]:
+    def shared_dependencies(self) -> set[str]:
         """Return the UPS units and the machines on which other machines depend."""
         names = {f"ups/{name}" for name in self.setup.supplies}
         names |= {it.host for it in self.setup.supplies.values()}
@@ -319,7 +323,7 @@ class Possible:
 
         Machines on which no other depends barely interact, so their inputs are varied together.
         """
-        central = self.central()
+        central = self.shared_dependencies()
         unknown = [it for it in self.facts if it.problem]
         groups: dict[tuple[str, str], list[Fact]] = {}
         for fact in unknown:
@@ -338,7 +342,7 @@ class Possible:
                     choices.append(joint)
         return [
             Variant(
-                self._plan({(it.of, it.field): value for it, value in chosen}),
+                self._build_plan({(it.of, it.field): value for it, value in chosen}),
                 tuple(it for it, _ in chosen),
                 joint=number >= singles,
             )

@@ -47,7 +47,7 @@ def script(root: str = "") -> str:
     return _SH("script", ROOT=shlex.quote(root))
 
 
-def _ask(site: Site, node: str, request: str) -> dict[str, str]:
+def _run_script(site: Site, node: str, request: str) -> dict[str, str]:
     """Run the script on the node; return its lines keyed by first word. Raises ``DriverError``."""
     result = site.runner.run(node, f"{COMMAND} {request}", stdin=script(), timeout_s=SCRIPT_S)
     if not result.ok:
@@ -56,7 +56,7 @@ def _ask(site: Site, node: str, request: str) -> dict[str, str]:
 
 
 @dataclass
-class _Idleness:
+class _ShutdownWatcher:
     """Distinguishes a node that will never shut down from one that has not started to yet."""
 
     site: Site
@@ -64,13 +64,13 @@ class _Idleness:
     since: float | None = None
     """Since when every poll has found the old boot id and no sign of a shutdown."""
 
-    def look(self) -> tuple[Sighting, bool]:
+    def poll(self) -> tuple[Sighting, bool]:
         """Return the node's boot state, and whether it stays up. Raises ``DriverError``."""
         since, self.since = self.since, None
         seen = look_at(self.site, self.plan.target)
         if seen.boot_id != self.plan.prior["boot_id"] or seen.state == "stopping":
             return seen, False
-        if _ask(self.site, self.plan.target, "look").get("under-way") != "no":
+        if _run_script(self.site, self.plan.target, "look").get("under-way") != "no":
             return seen, False
         now = self.site.clock.monotonic()
         self.since = now if since is None else since
@@ -95,7 +95,7 @@ class UpsShutdown:
             site.power.back_on_by(node)
         except DriverError as error:
             raise Refusal([f"{NAME}: nothing could switch {node} on again: {error}"]) from error
-        answer = _ask(site, node, "ask")
+        answer = _run_script(site, node, "ask")
         if "refused" in answer or "program" not in answer:
             raise Refusal([f"{NAME}: {node}: {answer.get('refused', 'the node gave no answer')}"])
         within_s = self.within_s or max(WITHIN_S, 2 * (inventory.nodes[node].stop_budget or 0.0))
@@ -126,7 +126,7 @@ class UpsShutdown:
         """Check the node again, set the wake alarm and start the shutdown, all in one login."""
         self._ordered_at = site.clock.monotonic()
         try:
-            answer = _ask(site, self.target, f"start {int(plan.parameters['wake_at'])}")
+            answer = _run_script(site, self.target, f"start {int(plan.parameters['wake_at'])}")
         except (Unreachable, TimedOut):  # the shutdown may have ended the login
             return
         if "started" not in answer:
@@ -135,7 +135,7 @@ class UpsShutdown:
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
         """Wait until the BMC reports the node as off, and return the shutdown time or a hang."""
-        node, clock, idleness = self.target, site.clock, _Idleness(site, plan)
+        node, clock, watcher = self.target, site.clock, _ShutdownWatcher(site, plan)
         command = f"the shutdown command of {plan.parameters['program']}"
         no_effect = Proof(False, f"{node} is still running after {command}")
         logged_in_at = self._ordered_at
@@ -144,11 +144,13 @@ class UpsShutdown:
             nonlocal logged_in_at
             with suppress(DriverError):  # also for a state between on and off
                 if site.power.state(node) == "off":
-                    return self._off(site, clock.monotonic() - self._ordered_at, command)
+                    return self._confirm_powered_off(
+                        site, clock.monotonic() - self._ordered_at, command
+                    )
             if clock.monotonic() - logged_in_at < LOGIN_EVERY_S:
                 return None
             try:
-                seen, stays = idleness.look()
+                seen, stays = watcher.poll()
             except DriverError:
                 site.runner.forget(node)
                 return None
@@ -162,17 +164,19 @@ class UpsShutdown:
         proof = wait_for(clock, ended, bound_s=within_s)
         if proof is not None:
             return proof
-        if idleness.since is not None:
+        if watcher.since is not None:
             return no_effect
         try:
             if site.power.state(node) == "off":
-                return self._off(site, clock.monotonic() - self._ordered_at, command)
+                return self._confirm_powered_off(
+                    site, clock.monotonic() - self._ordered_at, command
+                )
         except DriverError as error:
             return Proof(False, f"could not determine whether {node} powered off: {error}")
         late = f"{node} is still on {format_duration(within_s)} after {command}"
         return Stop(True, f"{late}; check its console to see what it is waiting for", None)
 
-    def _off(self, site: Site, stop_s: float, command: str) -> Proof:
+    def _confirm_powered_off(self, site: Site, stop_s: float, command: str) -> Proof:
         """Return the measured shutdown time, unless the node still answers despite the BMC's
         report.
         """
@@ -205,17 +209,17 @@ class UpsShutdown:
 
         Waits at most for the shutdown timeout plus the boot budget.
         """
-        node, idleness = self.target, _Idleness(site, plan)
+        node, watcher = self.target, _ShutdownWatcher(site, plan)
 
         def back() -> Proof:
             with suppress(DriverError):  # a person may have switched it on
                 self.revert(site, plan)
-            seen, stays = idleness.look()
+            seen, stays = watcher.poll()
             rebooted = seen.boot_id != plan.prior["boot_id"]
             if not stays and not (rebooted and seen.settled):
                 return Proof(False, f"systemd state is {seen.state}")
             wake_at = int(plan.parameters["wake_at"])
-            if wake_at and _ask(site, node, f"clear {wake_at}").get("alarm") != "cleared":
+            if wake_at and _run_script(site, node, f"clear {wake_at}").get("alarm") != "cleared":
                 return Proof(False, "blackstart's wake alarm is still set")
             if stays:
                 return Proof(True, f"{node} never shut down; systemd state is {seen.state}")

@@ -15,7 +15,7 @@ from blackstart.model.restore_points import ArchivedConfig, restorable
 from blackstart.rehearsal.model import ArchivedGuest, Point, Refused
 
 
-def _ask_again() -> str:
+def _doctor_hint() -> str:
     return f"run {command_line('doctor')} to find the failing connection or missing privilege"
 
 
@@ -29,16 +29,16 @@ def points_to_restore(
     newest: dict[str, tuple[GuestRow, Volume]] = {}
     refused: list[Refused] = []
     for name in guests:
-        found = _newest(inventory, proxmox, name)
+        found = _newest_backup(inventory, proxmox, name)
         if isinstance(found, Refused):
             refused.append(found)
         else:
             newest[name] = found
-    readers = {name: _readers(proxmox, *found) for name, found in newest.items()}
+    readers = {name: _nodes_with_backup(proxmox, *found) for name, found in newest.items()}
     opened = read({name: (readers[name][0], it.volid) for name, (_, it) in newest.items()})
     points: list[Point] = []
     for name, (row, volume) in newest.items():
-        point = _point(name, row, volume, readers[name], opened)
+        point = _build_restore_point(name, row, volume, readers[name], opened)
         if isinstance(point, Refused):
             refused.append(point)
         else:
@@ -46,7 +46,7 @@ def points_to_restore(
     return points, refused
 
 
-def _newest(
+def _newest_backup(
     inventory: Inventory, proxmox: ProxmoxFacts, guest: str
 ) -> tuple[GuestRow, Volume] | Refused:
     if inventory.guests[guest].vmid is None:
@@ -57,7 +57,7 @@ def _newest(
         found, sources = backups_of(proxmox, row)
     except Unproven as error:
         remedy = error.because.fix if error.because is not None else ""
-        return Refused(guest=guest, why=str(error), remedy=remedy or _ask_again(), known=False)
+        return Refused(guest=guest, why=str(error), remedy=remedy or _doctor_hint(), known=False)
     usable = restorable(found)
     if usable:
         return row, usable[0]
@@ -69,7 +69,7 @@ def _newest(
     )
 
 
-def _readers(proxmox: ProxmoxFacts, row: GuestRow, volume: Volume) -> tuple[str, ...]:
+def _nodes_with_backup(proxmox: ProxmoxFacts, row: GuestRow, volume: Volume) -> tuple[str, ...]:
     """Return the nodes whose storage has the backup, with the guest's own node first."""
     nodes = {
         place.partition("/")[0]
@@ -79,7 +79,7 @@ def _readers(proxmox: ProxmoxFacts, row: GuestRow, volume: Volume) -> tuple[str,
     return tuple(sorted(nodes, key=lambda node: (node != row.node, node)))
 
 
-def _point(
+def _build_restore_point(
     guest: str,
     row: GuestRow,
     volume: Volume,
@@ -89,7 +89,7 @@ def _point(
     seen = opened[guest]
     if seen.value is None:
         why = f"{volume.volid} could not be opened: {seen.source}: {seen.error}"
-        return Refused(guest=guest, why=why, remedy=_ask_again(), known=False)
+        return Refused(guest=guest, why=why, remedy=_doctor_hint(), known=False)
     archived = ArchivedGuest(config=seen.value.config, drives=seen.value.drives)
     # A backup server reports the size of the disks; a backup file only reports its own size.
     size = volume.size if ":backup/vm/" in volume.volid or ":backup/ct/" in volume.volid else None

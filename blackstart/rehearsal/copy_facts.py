@@ -58,18 +58,18 @@ _LONG_COMMAND = re.compile(r"(command '.{30}).{30,}(' failed)")
 _WEB = {"http": 80, "https": 443}
 
 
-def why_broken(said: str) -> str:
+def why_broken(output: str) -> str:
     """Build the error for a copy from the last lines of its restore log.
 
     The last line says which step failed. The one before usually names only a command and its exit
     code; the cause is further up.
     """
-    *before, last = said.splitlines()
+    *before, last = output.splitlines()
     lines = [_LONG_COMMAND.sub(r"\1 ...\2", line.strip()) for line in before if line.strip()]
-    return f"{NEVER_RAN if last == NOT_STARTED else BROKEN}: {_cause(lines)}"
+    return f"{NEVER_RAN if last == NOT_STARTED else BROKEN}: {_extract_cause(lines)}"
 
 
-def _cause(log: list[str]) -> str:
+def _extract_cause(log: list[str]) -> str:
     lines = [line for line in dict.fromkeys(log) if not _WARNING.search(line)]
     outside = [line for line in lines if SAYS_NOTHING.search(line)]
     damage = [line for line in lines if _DAMAGE.search(line)]
@@ -197,7 +197,7 @@ def promises(inventory: Inventory, guest: str) -> Mapping[str, Promise]:
             address, port = endpoint_parts(service.tcp)
             found[f"service/{name}"] = Promise(address=address, port=port)
         elif service.http is not None:
-            found[f"service/{name}"] = _of_url(service.http)
+            found[f"service/{name}"] = _endpoint_of_url(service.http)
     names = inventory.dns.servers if inventory.dns is not None else {}
     servers = [(f"dns/{name}", DNS_PORT, it.address, it.guest) for name, it in names.items()]
     servers += [
@@ -215,7 +215,7 @@ def promised_ports(inventory: Inventory, guest: str) -> Mapping[str, int]:
     return {name: promise.port for name, promise in promises(inventory, guest).items()}
 
 
-def _of_url(text: str) -> Promise:
+def _endpoint_of_url(text: str) -> Promise:
     url = urlsplit(text)
     return Promise(address=url.hostname or "", port=url.port or _WEB.get(url.scheme, 80))
 

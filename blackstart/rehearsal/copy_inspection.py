@@ -78,22 +78,22 @@ T = TypeVar("T")
 def interfaces(vmid: int, kind: str = "qemu") -> str:
     """Return the command that lists the network interfaces of a running guest."""
     if kind == "lxc":
-        return _inside(vmid, kind, "ip -j address")
+        return _guest_exec_command(vmid, kind, "ip -j address")
     return f"qm guest cmd {vmid} network-get-interfaces"
 
 
 def sockets(vmid: int, kind: str = "qemu") -> str:
     """Return the command that prints a guest's sockets and mounts; the guest needs only cat(1)."""
     files = " ".join(f"/proc/net/{name}" for name in ("tcp", "tcp6", "udp", "udp6"))
-    return _inside(vmid, kind, f"cat {files} /proc/self/mountinfo /etc/fstab")
+    return _guest_exec_command(vmid, kind, f"cat {files} /proc/self/mountinfo /etc/fstab")
 
 
 def digest(vmid: int, file: str, kind: str = "qemu") -> str:
     """Return the command that prints the SHA-256 of a file in a guest."""
-    return _inside(vmid, kind, f"sha256sum {shlex.quote(file)}")
+    return _guest_exec_command(vmid, kind, f"sha256sum {shlex.quote(file)}")
 
 
-def _inside(vmid: int, kind: str, line: str) -> str:
+def _guest_exec_command(vmid: int, kind: str, line: str) -> str:
     if kind == "lxc":
         return f"timeout {LOOK_S:.0f} pct exec {vmid} -- {line}"
     return f"qm guest exec {vmid} --timeout {ANSWER_S} -- {line}"
@@ -118,18 +118,18 @@ def digested(answer: Any) -> str:
     """Parse the output of sha256sum; return ``ABSENT`` for a missing file. Raises ``Rejected``."""
     if answer.get("exitcode") == 0:
         return str(answer["out-data"]).partition("  ")[0]
-    said = str(answer.get("err-data") or f"exit {answer.get('exitcode')}").strip()
-    if _NO_FILE.search(said):
+    output = str(answer.get("err-data") or f"exit {answer.get('exitcode')}").strip()
+    if _NO_FILE.search(output):
         return ABSENT
-    raise Rejected(said)
+    raise Rejected(output)
 
 
 def running(answer: Any) -> Running:
     """Parse a guest's sockets and mounts. Raises ``Rejected`` if there is no socket table."""
     text = str(answer.get("out-data", ""))
     if "local_address" not in text:
-        said = answer.get("err-data") or f"exit {answer.get('exitcode')}"
-        raise Rejected(f"could not read the copy's listening sockets: {said}")
+        output = answer.get("err-data") or f"exit {answer.get('exitcode')}"
+        raise Rejected(f"could not read the copy's listening sockets: {output}")
     found = [
         (bound_to(match[1]), int(match[2], 16), match[3] == "0A")
         for match in map(_OPEN.match, text.splitlines())
@@ -141,7 +141,7 @@ def running(answer: Any) -> Running:
             for at, port, tcp in found
             if not at.is_loopback  # unreachable from other machines
         ),
-        read_only=_lost_its_root(text.splitlines()),
+        read_only=_is_root_unexpectedly_read_only(text.splitlines()),
     )
 
 
@@ -163,7 +163,7 @@ def isolation(text: str, copies: Iterable[int]) -> Isolation:
     )
 
 
-def _lost_its_root(lines: list[str]) -> bool:
+def _is_root_unexpectedly_read_only(lines: list[str]) -> bool:
     """Return whether the root is read-only although fstab declares it as writable."""
     roots = [match for match in map(_ROOT.fullmatch, lines) if match is not None]
     declared = [match for match in map(_ROOT_DECLARED.match, lines) if match is not None]
@@ -214,7 +214,7 @@ class CopiesAsked:
         copies = self.rehearsal.turn.copies
         for copy in copies:
             if not self.is_over(copy):
-                self._look(copy)
+                self._poll_copy(copy)
         return all(map(self.is_over, copies))
 
     def was_well(self, guest: str) -> bool:
@@ -224,29 +224,29 @@ class CopiesAsked:
     def is_holding(self) -> bool:
         """Return whether any copy is healthy but still in its hold time."""
         once = (name for name, it in self.facts.items() if self.was_well(name) and not it.stayed)
-        return any(map(self._is_settled, once))
+        return any(map(self._has_final_state, once))
 
     def is_over(self, copy: Copy) -> bool:
         """Return whether a copy never ran, has stayed healthy, or lacks a dependency."""
         guest = copy.point.guest
-        if self._is_settled(guest):
+        if self._has_final_state(guest):
             return self.facts[guest].stayed or self.facts[guest].well_at is None
         if self.site.clock.monotonic() <= self._up_at.get(guest, math.inf) + ALONE_S:
             return False
         turn, facts = self.rehearsal.turn, self.facts[guest]
         return out_of_reach(self.site.inventory, turn, copy, facts) is not None
 
-    def _look(self, copy: Copy) -> None:
+    def _poll_copy(self, copy: Copy) -> None:
         """Poll one copy; a healthy one is polled once more, after the hold time."""
         guest, now = copy.point.guest, self.site.clock.monotonic()
         well_at = self.facts[guest].well_at if guest in self.facts else None
-        again = well_at is not None and self._is_settled(guest)
+        again = well_at is not None and self._has_final_state(guest)
         if well_at is not None and again and now < well_at + self.site.inventory.hold:
             return
         self.facts[guest] = found = self.ask(copy)
         if found.interfaces.known:
             self._up_at.setdefault(guest, self.site.clock.monotonic())
-        well = self._is_settled(guest) and found.interfaces.known
+        well = self._has_final_state(guest) and found.interfaces.known
         if well and not again:
             well_at = self.site.clock.monotonic()
         update = {"well_at": well_at, "stayed": well and again}
@@ -269,7 +269,7 @@ class CopiesAsked:
         self.network[host] = Observed(source=source, value=seen)
         return seen.holds
 
-    def _is_settled(self, guest: str) -> bool:
+    def _has_final_state(self, guest: str) -> bool:
         facts = self.facts.get(guest)
         if facts is None:
             return False
@@ -283,14 +283,14 @@ class CopiesAsked:
     def ask(self, copy: Copy) -> CopyFacts:
         """Read the current facts of a copy."""
         kind = copy.point.kind
-        found: Observed[dict[str, tuple[str, ...]]] = self._observe(
+        found: Observed[dict[str, tuple[str, ...]]] = self._read_fact(
             copy, interfaces(copy.vmid, kind), linked if kind == "lxc" else addresses_by_mac
         )
         if found.known:
-            inside = self._observe(copy, sockets(copy.vmid, kind), running)
+            inside = self._read_fact(copy, sockets(copy.vmid, kind), running)
             projects = self.site.inventory.compose.items()
             sentinels = {
-                name: self._observe(
+                name: self._read_fact(
                     copy,
                     digest(copy.vmid, posixpath.join(project.directory, project.sentinel), kind),
                     digested,
@@ -300,7 +300,7 @@ class CopiesAsked:
             }
             return CopyFacts(interfaces=found, running=inside, sentinels=sentinels)
         # Either the agent is not running yet, or the restore or the start failed.
-        why = self._run(why_not_there(self.rehearsal.mark_of(copy)))
+        why = self._try_run_on_host(why_not_there(self.rehearsal.mark_of(copy)))
         if why is not None and why.ok:
             found = lost(found.source, why_broken(why.stdout))
         elif not copy.point.agent and AGENT_SILENT in (found.error or ""):
@@ -310,29 +310,33 @@ class CopiesAsked:
             running=lost(sockets(copy.vmid, kind), found.error or ""),
             never_ran=why is not None and why.ok,
         )
-        shown = self._run(self._guard(copy) + console(copy.vmid)) if facts.has_no_agent else None
+        shown = (
+            self._try_run_on_host(self._mark_check_prefix(copy) + console(copy.vmid))
+            if facts.has_no_agent
+            else None
+        )
         return facts if shown is None else facts.model_copy(update={"console": shown.stdout})
 
-    def _guard(self, copy: Copy) -> str:
+    def _mark_check_prefix(self, copy: Copy) -> str:
         if not self.guarded:
             return ""
         ours = has_mark(copy.vmid, self.rehearsal.mark_of(copy), copy.tool)
         return f"{ours} || {{ echo '{copy.vmid} is not our copy' >&2; exit 1; }}; "
 
-    def _run(self, line: str) -> CommandResult | None:
+    def _try_run_on_host(self, line: str) -> CommandResult | None:
         try:
             return self.site.runner.run(self.rehearsal.target, line, timeout_s=LOOK_S)
         except DriverError:
             return None
 
-    def _observe(self, copy: Copy, line: str, read: Callable[[Any], T]) -> Observed[T]:
+    def _read_fact(self, copy: Copy, line: str, read: Callable[[Any], T]) -> Observed[T]:
         source = f"ssh {self.rehearsal.target}: {line}"
         try:
-            guarded = self._guard(copy) + line
+            guarded = self._mark_check_prefix(copy) + line
             result = self.site.runner.run(self.rehearsal.target, guarded, timeout_s=LOOK_S)
             if copy.point.kind == "lxc" and (result.stdout or _NO_FILE.search(result.stderr)):
-                said = {"out-data": result.stdout, "err-data": result.stderr}
-                return Observed(source=source, value=read(said | {"exitcode": result.exit_code}))
+                output = {"out-data": result.stdout, "err-data": result.stderr}
+                return Observed(source=source, value=read(output | {"exitcode": result.exit_code}))
             if not result.ok:
                 return lost(source, result.stderr.strip() or f"exit {result.exit_code}")
             return Observed(source=source, value=read(json.loads(result.stdout)))

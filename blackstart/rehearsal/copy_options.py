@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from blackstart.rehearsal.undo import CopyTool
 
 
-def _one_of(names: str) -> str:
+def _names_pattern(names: str) -> str:
     """Return a pattern that matches any of these space-separated names; ``[n]`` is a number."""
     return f"({'|'.join(names.split())})".replace(".", "[.]").replace("[n]", "[0-9]+")
 
@@ -36,13 +36,13 @@ class Allowed:
         """Return the pattern for one item of the option's list."""
         free = " ".join(part for part in self.parts.split() if "=" not in part)
         limited = [part for part in self.parts.split() if "=" in part]
-        return f"({'|'.join([self.value, f'{_one_of(free)}=[^,]*', *limited])})"
+        return f"({'|'.join([self.value, f'{_names_pattern(free)}=[^,]*', *limited])})"
 
     @property
     def line(self) -> str:
         """Return the pattern for a whole configuration line."""
         value = f"({self.item}(,|$))*" if self.parts else f"({self.value})"
-        return f"{_one_of(self.names)}: {value}"
+        return f"{_names_pattern(self.names)}: {value}"
 
 
 _TEXT = ".*"
@@ -50,7 +50,7 @@ _VOLUME = "[A-Za-z][^,=:]*:[^,]+"
 _RANDOM = "/dev/u?random"
 _DRIVES = "ide[n] sata[n] scsi[n] virtio[n] efidisk[n] tpmstate[n]"
 _MOUNTS = "rootfs mp[n]"
-DISKS: Mapping[CopyTool, str] = {"qm": _one_of(_DRIVES), "pct": _one_of(_MOUNTS)}
+DISKS: Mapping[CopyTool, str] = {"qm": _names_pattern(_DRIVES), "pct": _names_pattern(_MOUNTS)}
 """Patterns for disk keys. Each disk must belong to the copy, unless it is a ``READ_ONLY_MEDIUM``.
 """
 READ_ONLY_MEDIUM = "(file=|volume=)?(none|[^,:]+:iso/[^,]+),(.*,)?media=cdrom(,.*)?"
@@ -130,7 +130,7 @@ ALLOWED: Mapping[CopyTool, tuple[Allowed, ...]] = {
         ),
     ),
 }
-SET_BY_RESTORE = re.compile(_one_of("net[n] onboot protection lock parent"))
+SET_BY_RESTORE = re.compile(_names_pattern("net[n] onboot protection lock parent"))
 """Keys whose value in the backup never reaches the copy."""
 MAY_BE_NEEDED = re.compile(
     r"(hostpci|usb|virtiofs|serial|parallel|dev)[0-9]+|args|hookscript|ivshmem|(lxc|features)\..+"
@@ -145,7 +145,7 @@ def allowed_lines(tool: CopyTool) -> str:
 
 def taken_out(tool: CopyTool, key: str, value: str) -> tuple[str, ...]:
     """Return what to remove from an option: nothing, ``key``, or sub-options as ``key.name``."""
-    option = next((it for it in ALLOWED[tool] if re.fullmatch(_one_of(it.names), key)), None)
+    option = next((it for it in ALLOWED[tool] if re.fullmatch(_names_pattern(it.names), key)), None)
     if option is None:
         return (key,)
     if not option.parts:

@@ -129,7 +129,7 @@ class InsideCopy:
 
         Raises ``NotOurs``, or another ``DriverError`` if the script could not be run.
         """
-        inside = Inside(self._guarded, self.host, self.copy.vmid, self.copy.point.kind)
+        inside = Inside(self._guarded_runner, self.host, self.copy.vmid, self.copy.point.kind)
         command = f"{shlex.join(['set', '--', *arguments])}\n{script}"
         return inside.run(f"copy {self.copy.vmid}", command, timeout_s=timeout_s, data=data)
 
@@ -141,12 +141,13 @@ class InsideCopy:
         """
         log, tool, vmid = claim(self.mark), self.copy.tool, self.copy.vmid
         steps = (
-            f"{self._ours} || exit; : >{log}; {tool} shutdown {vmid} --timeout {within_s} "
+            f"{self._mark_test} || exit; : >{log}; {tool} shutdown {vmid} --timeout {within_s} "
             f">>{log} 2>&1 || {{ echo {NOT_SHUT_DOWN} >>{log}; exit; }}; "
-            f"{self._ours} || exit; {tool} start {vmid} >>{log} 2>&1 || echo {NOT_STARTED} >>{log}"
+            f"{self._mark_test} || exit; {tool} start {vmid} >>{log} 2>&1 "
+            f"|| echo {NOT_STARTED} >>{log}"
         )
-        result = self._on_host(
-            f"systemd-run --quiet --collect --unit={self._unit} "
+        result = self._run_on_host(
+            f"systemd-run --quiet --collect --unit={self._restore_unit} "
             f"--property=RuntimeMaxSec={2 * within_s + ANSWER_S} sh -c {shlex.quote(steps)}"
         )
         if not result.ok:
@@ -154,21 +155,23 @@ class InsideCopy:
 
     def rebooted(self) -> list[str] | None:
         """Return the reboot's output, or ``None`` until it ends. Raises ``DriverError``."""
-        line = f"! systemctl is-active --quiet {self._unit} && tail -n 20 {claim(self.mark)}"
-        result = self._on_host(line)
+        line = (
+            f"! systemctl is-active --quiet {self._restore_unit} && tail -n 20 {claim(self.mark)}"
+        )
+        result = self._run_on_host(line)
         return result.stdout.splitlines() if result.ok else None
 
     @property
-    def _ours(self) -> str:
+    def _mark_test(self) -> str:
         return has_mark(self.copy.vmid, self.mark, self.copy.tool)
 
     @property
-    def _unit(self) -> str:
+    def _restore_unit(self) -> str:
         return DestroyCopy(vmid=self.copy.vmid, mark=self.mark).restoring
 
     @property
-    def _guarded(self) -> CommandRunner:
-        return _Guarded(self.runner, self._ours, self.copy.vmid)
+    def _guarded_runner(self) -> CommandRunner:
+        return _Guarded(self.runner, self._mark_test, self.copy.vmid)
 
-    def _on_host(self, line: str) -> CommandResult:
-        return self._guarded.run(self.host, line, timeout_s=ANSWER_S)
+    def _run_on_host(self, line: str) -> CommandResult:
+        return self._guarded_runner.run(self.host, line, timeout_s=ANSWER_S)

@@ -99,17 +99,17 @@ class Rehearsal(HostFault):
         steps = changes_of(plan)
         for change in steps:
             if isinstance(change, StartCopy):
-                self._wait(site, steps)
-                if self._failed(site, change):
+                self._wait_for_restores(site, steps)
+                if self._has_failed(site, change):
                     continue
             self.apply(site, plan, change)
 
-    def _failed(self, site: Site, copy: StartCopy) -> bool:
+    def _has_failed(self, site: Site, copy: StartCopy) -> bool:
         """Return whether a copy's restore or start has failed with a logged reason."""
         line = why_not_there(copy.mark)
         return site.runner.run(self.target, line, timeout_s=LOOK_TIMEOUT_S).ok
 
-    def _wait(self, site: Site, steps: tuple[Change, ...]) -> None:
+    def _wait_for_restores(self, site: Site, steps: tuple[Change, ...]) -> None:
         """Wait until all restores have ended. Raises ``TimedOut`` after 12 hours."""
         waiting = [step for step in steps if isinstance(step, RestoreCopy)]
 
@@ -126,7 +126,7 @@ class Rehearsal(HostFault):
             raise TimedOut(f"{self.target}: timed out while restoring the copy {waiting[0].vmid}")
 
     def prove_active(self, site: Site, plan: Plan) -> Proof:
-        """Check that copies are running or have failed for a logged reason; invariants judge each."""
+        """Check that copies are running or have failed for a logged reason."""
         steps = changes_of(plan)
         started = [step for step in steps if isinstance(step, StartCopy)]
         off = [
@@ -134,7 +134,7 @@ class Rehearsal(HostFault):
             for step in started
             if not site.runner.run(self.target, step.active(), timeout_s=LOOK_TIMEOUT_S).ok
         ]
-        lost = [str(step.vmid) for step in off if not self._failed(site, step)]
+        lost = [str(step.vmid) for step in off if not self._has_failed(site, step)]
         running = len(started) - len(off)
         if not started or (lost and not running):
             problem = f"copies not running: {', '.join(lost)}" if lost else "no copy was started"

@@ -37,15 +37,15 @@ class FilesRestored:
         elif ended == "lost":
             findings.unproven(f"the restore command was killed by something else within {took}")
         elif ended == "0":
-            _compare(findings, declared, found)
+            _check_restored_files(findings, declared, found)
             findings.seen(f"restored within {took}")
         elif ended is not None:
-            said = found.said or "no output"
-            findings.failed(f"the restore command exited with {ended}: {said}")
+            output = found.said or "no output"
+            findings.failed(f"the restore command exited with {ended}: {output}")
         return (findings.judgement(f"restored on {declared.host} within {took}, and verified"),)
 
 
-def _compare(findings: Findings, declared: OwnRestore, found: RestoredFiles) -> None:
+def _check_restored_files(findings: Findings, declared: OwnRestore, found: RestoredFiles) -> None:
     """Check the restored files against the declared ``sentinel``, ``written`` and ``proof``."""
     if declared.sentinel is not None:
         now = findings.after(found.running, f"{declared.sentinel} on {declared.host}")
@@ -66,9 +66,9 @@ def _compare(findings: Findings, declared: OwnRestore, found: RestoredFiles) -> 
             if float(age) > declared.max_age:
                 findings.failed(f"the newest backup is {old} old; the limit is {allowed}")
     if declared.proof is not None:
-        said = findings.after(found.proof, "the result of the `proof:` command")
-        if said:
-            findings.failed(f"the `proof:` command failed: {said.splitlines()[-1]}")
+        output = findings.after(found.proof, "the result of the `proof:` command")
+        if output:
+            findings.failed(f"the `proof:` command failed: {output.splitlines()[-1]}")
 
 
 def files_restored(restore: str, seen: Mapping[str, RestoredFiles]) -> FilesRestored:

@@ -105,15 +105,15 @@ class FilesAsked:
         """Return whether the command has finished; if it succeeded, inspect the restored files."""
         now = self.site.clock.monotonic()
         self._began = now if self._began is None else self._began
-        ended = self._ask(self.restore.step.ended())
+        ended = self._read_output(self.restore.step.ended())
         found = RestoredFiles(ended=ended, took_s=now - self._began)
         self.found[self.restore.declared_as] = found
         if ended.value is None or ended.value == "running":
             return False
-        said = self._ask(self.restore.step.said()).value or ""
+        said = self._read_output(self.restore.step.said()).value or ""
         update: dict[str, object] = {"said": said.rpartition("\n")[2]}
         if ended.value == "0":
-            update |= self._looked()
+            update |= self._inspect_restored_files()
         self.found[self.restore.declared_as] = found.model_copy(update=update)
         return True
 
@@ -121,15 +121,15 @@ class FilesAsked:
         """Describe the command that is still running."""
         return f"the restore of {self.restore.declared_as} on {self.restore.target} to finish"
 
-    def _looked(self) -> dict[str, Observed[str]]:
+    def _inspect_restored_files(self) -> dict[str, Observed[str]]:
         """Run the declared checks of the restored files."""
         longer_s = {"proof": PROOF_S}
         return {
-            name: self._ask(line, LOOK_TIMEOUT_S + longer_s.get(name, 0.0))
+            name: self._read_output(line, LOOK_TIMEOUT_S + longer_s.get(name, 0.0))
             for name, line in questions(self.restore).items()
         }
 
-    def _ask(self, line: str, timeout_s: float = LOOK_TIMEOUT_S) -> Observed[str]:
+    def _read_output(self, line: str, timeout_s: float = LOOK_TIMEOUT_S) -> Observed[str]:
         """Run a command on the restore's host, and return its stripped output."""
         host = self.restore.target
         source = f"ssh {host}: {line}"
@@ -147,12 +147,12 @@ def questions(restore: FileRestore) -> dict[str, str]:
     files, declared = restore.step.files, restore.declared
     found: dict[str, str] = {}
     if declared.sentinel is not None:
-        found["sentinel"] = _restored(files, declared.sentinel, DIGEST)
+        found["sentinel"] = _command_for_restored_file(files, declared.sentinel, DIGEST)
         in_use = shlex.quote(declared.sentinel)
         found["running"] = f'it={in_use}; if [ -e "$it" ]; then {DIGEST}; fi'
     if declared.written is not None:
         age = 'echo $(($(date +%s) - $(stat -c %Y "$it")))'
-        found["age_s"] = _restored(files, declared.written, age)
+        found["age_s"] = _command_for_restored_file(files, declared.written, age)
     if declared.proof is not None:
         proof = f"INTO=$PWD timeout {PROOF_S:.0f} sh -c {shlex.quote(declared.proof)} 2>&1"
         line = f'cd {files} && if said=$({proof}); then :; else echo "exit $? $said"; fi'
@@ -160,7 +160,7 @@ def questions(restore: FileRestore) -> dict[str, str]:
     return found
 
 
-def _restored(files: str, path: str, line: str) -> str:
+def _command_for_restored_file(files: str, path: str, line: str) -> str:
     """Return a command that runs ``line`` on the restored file ``$it``, unless it links out."""
     at = f"it=$(readlink -f {shlex.quote(files + path)})"
     return f'{at}; case $it in "$(readlink -f {files})"/*) if [ -e "$it" ]; then {line}; fi ;; esac'

@@ -36,7 +36,7 @@ class RemoveFiles(Undo):
         return f"{self.directory.rpartition('/.')[2]}.service"
 
     @property
-    def _removing(self) -> str:
+    def _removal_unit(self) -> str:
         return f"{self.directory.rpartition('/.')[2]}-removal.service"
 
     def command(self) -> str:
@@ -44,7 +44,7 @@ class RemoveFiles(Undo):
         timeout.
         """
         removal = (
-            f"systemd-run --quiet --collect --unit={self._removing} "
+            f"systemd-run --quiet --collect --unit={self._removal_unit} "
             f"--property=RuntimeMaxSec={REMOVAL_BOUND_S} rm -rf --one-file-system {self.directory}"
         )
         return (
@@ -63,7 +63,7 @@ class RemoveFiles(Undo):
 
     def under_way(self) -> str:
         """Return a shell test that succeeds while the files are being deleted."""
-        return f"systemctl is-active --quiet {self._removing}"
+        return f"systemctl is-active --quiet {self._removal_unit}"
 
 
 class RestoreFiles(Change):
@@ -81,7 +81,7 @@ class RestoreFiles(Change):
     within_s: Annotated[int, Field(ge=1)]
 
     @property
-    def _back(self) -> RemoveFiles:
+    def _undo_step(self) -> RemoveFiles:
         return RemoveFiles(directory=self.directory)
 
     @property
@@ -95,7 +95,7 @@ class RestoreFiles(Change):
     def possible(self) -> str:
         """Return a shell test that succeeds if systemd-run exists and the directory is new."""
         place = self.directory.rpartition("/")[0] or "/"
-        return f"command -v systemd-run >/dev/null && [ -d {place} ] && {self._back.proof()}"
+        return f"command -v systemd-run >/dev/null && [ -d {place} ] && {self._undo_step.proof()}"
 
     def command(self) -> str:
         """Return the command that starts the restore in the background, under systemd.
@@ -124,7 +124,7 @@ class RestoreFiles(Change):
         return (
             f"mkdir -m 700 {self.directory} {self.files} {scratch} && "
             f"systemd-run --collect --setenv=TMPDIR={scratch} "
-            f"--unit={self._back.unit} --working-directory={self.files} "
+            f"--unit={self._undo_step.unit} --working-directory={self.files} "
             f'--setenv=INTO={self.files} --setenv=HOME="$HOME" {given} sh -c {quoted}'
         )
 
@@ -132,7 +132,7 @@ class RestoreFiles(Change):
         """Return a command that prints the exit status, or ``full``, ``running`` or ``lost``."""
         return (
             f"cat {self.directory}/ended 2>/dev/null || {{ [ -d {self.directory} ] && "
-            f"if systemctl is-active --quiet {self._back.unit}; then echo running; "
+            f"if systemctl is-active --quiet {self._undo_step.unit}; then echo running; "
             f"else cat {self.directory}/ended 2>/dev/null || echo lost; fi; }}"
         )
 
@@ -141,7 +141,7 @@ class RestoreFiles(Change):
         return f"tail -n {SAID_LINES} {self.directory}/said"
 
     def undo(self) -> tuple[RemoveFiles, ...]:
-        return (self._back,)
+        return (self._undo_step,)
 
 
 class RestoredFiles(Record):

@@ -46,9 +46,9 @@ class CopiesWell:
         """Return one judgement for each copy."""
         if not self.turn.copies:
             return nothing_to_judge(self.name, self.turn.host, "no guest was restored")
-        return tuple(self._copy(evidence, copy) for copy in self.turn.copies)
+        return tuple(self._judge_copy(evidence, copy) for copy in self.turn.copies)
 
-    def _copy(self, evidence: Evidence, copy: Copy) -> Judgement:
+    def _judge_copy(self, evidence: Evidence, copy: Copy) -> Judgement:
         guest, inventory = copy.point.guest, evidence.inventory
         findings = Findings(self.name, guest)
         findings.seen(f"restored from {copy.point.archive} as {copy.vmid} on {self.turn.host}")
@@ -65,8 +65,8 @@ class CopiesWell:
         elif facts.console:
             projects = (name for name, it in inventory.compose.items() if it.guest == guest)
             unasked = [*promised_ports(inventory, guest), *(f"compose/{it}" for it in projects)]
-            return _by_console(findings, facts.console, unasked)
-        elif SILENT in error and _is_silent_anyway(evidence, guest):
+            return _judge_by_console(findings, facts.console, unasked)
+        elif SILENT in error and _is_original_agent_down(evidence, guest):
             findings.unproven(f"{error}, but the original guest's agent does not respond either")
         elif SILENT in error:
             what = "did not boot" if facts.well_at is None else "stopped responding"
@@ -75,14 +75,16 @@ class CopiesWell:
             findings.after(facts.interfaces, f"the addresses of the copy of {guest}")
             findings.after(facts.running, f"the listening ports of the copy of {guest}")
             problems = lacking(inventory, guest, facts)
-            missing = out_of_reach(inventory, self.turn, copy, facts) or _taken_out(copy)
+            missing = out_of_reach(inventory, self.turn, copy, facts) or _describe_removed_options(
+                copy
+            )
             for problem in problems:
                 if missing is not None:
                     findings.unproven(f"{problem}; {missing}")
                 else:
                     findings.failed(problem)
-            _compare(findings, evidence, facts)
-            _in_time(findings, evidence, guest, facts)
+            _compare_sentinels(findings, evidence, facts)
+            _check_restore_time(findings, evidence, guest, facts)
             if facts.well_at is not None and not (facts.stayed or problems):
                 findings.unproven(
                     "the drill timed out before the copy was checked again after `hold`"
@@ -100,13 +102,15 @@ class CopiesWell:
         )
 
 
-def _taken_out(copy: Copy) -> str | None:
+def _describe_removed_options(copy: Copy) -> str | None:
     """Name the host resources that were removed from a copy, if a service may need them."""
     names = [name for name in copy.point.left_out if MAY_BE_NEEDED.fullmatch(name)]
     return f"the guest may need {', '.join(names)}, which a copy cannot have" if names else None
 
 
-def _in_time(findings: Findings, evidence: Evidence, guest: str, facts: CopyFacts) -> None:
+def _check_restore_time(
+    findings: Findings, evidence: Evidence, guest: str, facts: CopyFacts
+) -> None:
     """Record the time from the start of the restore until the copy served, and check its budget."""
     if facts.well_at is None:
         return
@@ -120,7 +124,7 @@ def _in_time(findings: Findings, evidence: Evidence, guest: str, facts: CopyFact
         findings.failed(f"{took}; the restore budget is {format_duration(budget_s)}")
 
 
-def _is_silent_anyway(evidence: Evidence, guest: str) -> bool:
+def _is_original_agent_down(evidence: Evidence, guest: str) -> bool:
     """Return whether the original guest is running but its configured agent does not answer."""
     running = evidence.before.guests.get(guest)
     return (
@@ -128,7 +132,7 @@ def _is_silent_anyway(evidence: Evidence, guest: str) -> bool:
     )
 
 
-def _by_console(findings: Findings, console: str, promised: list[str]) -> Judgement:
+def _judge_by_console(findings: Findings, console: str, promised: list[str]) -> Judgement:
     """Judge a copy without a guest agent by its console, which shows the boot but no services."""
     if stopped := stopped_at(console):
         findings.failed(f"the copy's boot is stuck; its console shows: {stopped}")
@@ -142,7 +146,7 @@ def _by_console(findings: Findings, console: str, promised: list[str]) -> Judgem
     )
 
 
-def _compare(findings: Findings, evidence: Evidence, facts: CopyFacts) -> None:
+def _compare_sentinels(findings: Findings, evidence: Evidence, facts: CopyFacts) -> None:
     """Check that each sentinel file in the copy has the same content as in the running guest."""
     for name, seen in facts.sentinels.items():
         what, running = evidence.inventory.compose[name].sentinel, evidence.before.compose.get(name)
@@ -177,12 +181,12 @@ class CopiesCutOff:
                     "the host did not block the copies' frames: the nftables table was gone"
                 )
             findings.seen(f"the host blocked {seen.refused or 0} frames of the copies")
-            self._capture(findings, seen.capture)
+            self._judge_capture(findings, seen.capture)
         return (
             findings.judgement("only copies were on the isolated network, and no frame left it"),
         )
 
-    def _capture(self, findings: Findings, capture: Capture | None) -> None:
+    def _judge_capture(self, findings: Findings, capture: Capture | None) -> None:
         """Judge the host's outgoing frames; a capture that saw no traffic proves nothing."""
         if capture is None:
             findings.unproven("outgoing frames were not recorded: the nftables table was gone")
@@ -215,13 +219,13 @@ class CopiesCameBack:
     def judge(self, evidence: Evidence) -> tuple[Judgement, ...]:
         """Return one judgement for each copy that had a pending upgrade."""
         judged = tuple(
-            self._copy(copy.point.guest, counted(copy.upgrade))
+            self._judge_copy(copy.point.guest, counted(copy.upgrade))
             for copy in self.turn.copies
             if copy.upgrade is not None
         )
         return judged or nothing_to_judge(self.name, self.turn.host, "no copy was upgraded")
 
-    def _copy(self, guest: str, due: str) -> Judgement:
+    def _judge_copy(self, guest: str, due: str) -> Judgement:
         findings = Findings(self.name, guest)
         trial = self.trials.get(guest, Trial(unproven=("the upgrade did not finish in time",)))
         for reason in trial.failed:

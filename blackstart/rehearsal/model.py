@@ -69,7 +69,9 @@ class ArchivedGuest(ArchivedConfig):
         ``pct restore`` creates every volume at its full size, including those that are not in the
         backup.
         """
-        sizes = [_bytes(self.config.get(key, "")) for key in (*self.drives, *self._mounts)]
+        sizes = [
+            _parse_disk_size(self.config.get(key, "")) for key in (*self.drives, *self._mounts)
+        ]
         return None if None in sizes else sum(size or 0 for size in sizes)
 
     @property
@@ -99,9 +101,9 @@ class ArchivedGuest(ArchivedConfig):
         A sub-option is named ``key.name``.
         """
         keys = (key for key in sorted(self.config) if not SET_BY_RESTORE.fullmatch(key))
-        return tuple(name for key in keys for name in self._left_out_of(key))
+        return tuple(name for key in keys for name in self._options_to_remove(key))
 
-    def _left_out_of(self, key: str) -> tuple[str, ...]:
+    def _options_to_remove(self, key: str) -> tuple[str, ...]:
         text = self.config[key]
         if re.fullmatch(DISKS[self._tool], key) and not re.fullmatch(READ_ONLY_MEDIUM, text):
             if key not in self.volumes and not _CLOUD_INIT.fullmatch(text):
@@ -112,7 +114,7 @@ class ArchivedGuest(ArchivedConfig):
         return taken_out(self._tool, key, text)
 
 
-def _bytes(text: str) -> int | None:
+def _parse_disk_size(text: str) -> int | None:
     found = _SIZE.fullmatch(properties(text).get("size", ""))
     return None if found is None else int(float(found[1]) * _UNIT[found[2]])
 

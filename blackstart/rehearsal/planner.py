@@ -78,7 +78,7 @@ def free_ids(proxmox: ProxmoxFacts, start: int) -> Iterator[int]:
 
 def may_need(graph: BootGraph, guests: Collection[str]) -> frozenset[str]:
     """Return all other guests that these guests depend on, including every alternative."""
-    needs = _Needs(graph)
+    needs = _Dependencies(graph)
     return frozenset(other for guest in guests for other in needs.of(guest)) - {*guests}
 
 
@@ -116,35 +116,35 @@ def plan(  # noqa: PLR0913 - the last two are optional
     ``silent`` has the error of each host whose capacity is unknown. ``spare`` are guests among
     ``points`` that were not requested; they are included only for a guest that needs them.
     """
-    needs = _Needs(graph)
+    needs = _Dependencies(graph)
     left = {point.guest: point for point in points if point.guest not in spare}
     usable = [it.guest for it in points if it.guest in spare and _fits_alone(it, rooms)]
-    along = needs.fewest(left, usable) if usable else frozenset()
+    along = needs.minimal_dependencies(left, usable) if usable else frozenset()
     whole = {it.guest: it for it in points if it.guest in left or it.guest in along}
     turns: list[Turn] = []
     # First place each guest together with its dependencies, then the remaining ones alone.
-    for group_of in (needs.of, _alone):
+    for group_of in (needs.of, _no_dependencies):
         while left:
-            fillings = [_filled(room, left, whole, group_of) for room in rooms]
-            best = max(fillings, key=lambda it: it.worth(left), default=None)
+            fillings = [_fill_host(room, left, whole, group_of) for room in rooms]
+            best = max(fillings, key=lambda it: it.sort_key(left), default=None)
             if best is None or not best.stores:
                 break
-            turns.append(_turn(best, whole, needs, ids, along))
+            turns.append(_build_batch(best, whole, needs, ids, along))
             left = {name: point for name, point in left.items() if name not in best.stores}
-    refused = tuple(_refusal(point, rooms, silent) for point in left.values())
+    refused = tuple(_explain_no_capacity(point, rooms, silent) for point in left.values())
     return RehearsalPlan(turns=tuple(turns), refused=refused)
 
 
-def _alone(_: str) -> frozenset[str]:
+def _no_dependencies(_: str) -> frozenset[str]:
     return frozenset()
 
 
 def _fits_alone(point: Point, rooms: Sequence[Room]) -> bool:
     only = {point.guest: point}
-    return any(_filled(room, only, only, _alone).stores for room in rooms)
+    return any(_fill_host(room, only, only, _no_dependencies).stores for room in rooms)
 
 
-class _Needs:
+class _Dependencies:
     """Answers which guests a guest depends on, according to the boot graph."""
 
     def __init__(self, graph: BootGraph) -> None:
@@ -173,7 +173,7 @@ class _Needs:
             )
         return self._known[guest]
 
-    def lacking(self, guest: str, there: Iterable[str]) -> tuple[str, ...]:
+    def missing_dependencies(self, guest: str, there: Iterable[str]) -> tuple[str, ...]:
         """Return the guest's dependencies that are not in ``there``, if it fails without them."""
         absent = self.of(guest) - {*there}
         part = f"guest/{guest}"
@@ -181,12 +181,14 @@ class _Needs:
             return ()
         return () if part in self._ready_without(absent) else tuple(sorted(absent))
 
-    def fewest(self, guests: Collection[str], usable: Sequence[str]) -> frozenset[str]:
+    def minimal_dependencies(
+        self, guests: Collection[str], usable: Sequence[str]
+    ) -> frozenset[str]:
         """Return the minimal subset of ``usable`` that the guests need, preferring earlier ones."""
         others = {other for guest in guests for other in self.of(guest)} - {*guests}
         for name in (*sorted(others - {*usable}), *reversed(usable)):
             there = {*guests, *others} - {name}
-            if not any(self.lacking(guest, there) for guest in guests):
+            if not any(self.missing_dependencies(guest, there) for guest in guests):
                 others.discard(name)
         return frozenset(others & {*usable})
 
@@ -203,7 +205,7 @@ class _Needs:
 
 
 @dataclass
-class _Filling:
+class _CandidateBatch:
     """A candidate batch: a host's remaining capacity, and the storage chosen for each guest."""
 
     room: Room
@@ -211,7 +213,7 @@ class _Filling:
     free: dict[str, int]
     stores: dict[str, str] = field(default_factory=dict)
 
-    def worth(self, left: Mapping[str, Point]) -> tuple[bool, int, int]:
+    def sort_key(self, left: Mapping[str, Point]) -> tuple[bool, int, int]:
         """Return the sort key: the host's consent, guests placed, and guests on their own host."""
         done = [left[name] for name in self.stores if name in left]
         own = sum(point.node == self.room.host for point in done)
@@ -221,7 +223,7 @@ class _Filling:
         """Add all guests of the group, or none if they do not all fit."""
         memory, free, stores = self.memory, dict(self.free), dict(self.stores)
         for point in group:
-            store = _store(self.room, point, free, {*stores.values()})
+            store = _choose_storage(self.room, point, free, {*stores.values()})
             if store is None or point.memory > memory:
                 return
             memory -= point.memory
@@ -230,7 +232,9 @@ class _Filling:
         self.memory, self.free, self.stores = memory, free, stores
 
 
-def _store(room: Room, point: Point, free: Mapping[str, int], used: Collection[str]) -> str | None:
+def _choose_storage(
+    room: Room, point: Point, free: Mapping[str, int], used: Collection[str]
+) -> str | None:
     """Choose a copy's storage: one that is already in use, or else the one with most free space.
 
     Return ``None`` if the copy does not fit.
@@ -241,25 +245,25 @@ def _store(room: Room, point: Point, free: Mapping[str, int], used: Collection[s
     return max(fitting, key=lambda name: (name in used, free[name]), default=None)
 
 
-def _filled(
+def _fill_host(
     room: Room,
     left: Mapping[str, Point],
     whole: Mapping[str, Point],
     group_of: Callable[[str], frozenset[str]],
-) -> _Filling:
+) -> _CandidateBatch:
     """Fill a host with as many guests as fit, each with its dependencies, in start order."""
     free = {name: size for stores in room.stores.values() for name, size in stores.items()}
-    filling = _Filling(room=room, memory=room.memory, free=free)
+    filling = _CandidateBatch(room=room, memory=room.memory, free=free)
     for guest in left:
         group = ({*group_of(guest), guest} & whole.keys()) - filling.stores.keys()
         filling.add([whole[name] for name in sorted(group)])
     return filling
 
 
-def _turn(
-    filling: _Filling,
+def _build_batch(
+    filling: _CandidateBatch,
     whole: Mapping[str, Point],
-    needs: _Needs,
+    needs: _Dependencies,
     ids: Iterator[int],
     along: Collection[str],
 ) -> Turn:
@@ -269,7 +273,7 @@ def _turn(
             point=point,
             vmid=next(ids),
             store=filling.stores[name],
-            without=needs.lacking(name, filling.stores),
+            without=needs.missing_dependencies(name, filling.stores),
             needed_by=tuple(it for it in asked if name in along and name in needs.of(it)),
         )
         for name, point in whole.items()
@@ -278,7 +282,7 @@ def _turn(
     return Turn(host=filling.room.host, copies=tuple(copies))
 
 
-def _refusal(point: Point, rooms: Sequence[Room], silent: Mapping[str, str]) -> Refused:
+def _explain_no_capacity(point: Point, rooms: Sequence[Room], silent: Mapping[str, str]) -> Refused:
     """Explain why a guest fits on no host, even alone."""
     reading = [room for room in rooms if room.host in point.readers]
     if not reading:

@@ -89,7 +89,7 @@ def lines(
     """Yield the plan as (label, text, style). ``expected`` has the forecast of each batch."""
     guests = {copy.point.guest for turn in plan.turns for copy in turn.copies}
     batches = f"{len(plan.turns)} batch{'es' * (len(plan.turns) != 1)}"
-    counted = f"{_many(len(guests), 'guest')} in {batches}"
+    counted = f"{_count_noun(len(guests), 'guest')} in {batches}"
     refused = f", {len(plan.refused)} refused" if plan.refused else ""
     headline = f"rehearsal of {inventory.site}: {counted}{refused}"
     if plan.verdict is Verdict.PASS:  # only a restore shows that a backup works
@@ -97,46 +97,46 @@ def lines(
     else:
         yield plan.verdict.upper(), headline, _STYLES[plan.verdict]
     for number, turn in enumerate(plan.turns, 1):
-        yield f"batch {number}", _room(turn), "bold"
+        yield f"batch {number}", _format_resources(turn), "bold"
         for copy in turn.copies:
-            yield "", f"  {_copy(copy)}", ""
-            yield "", f"    {_backup(copy, inventory, now)}", ""
-            for remark in _remarks(copy):
+            yield "", f"  {_format_copy(copy)}", ""
+            yield "", f"    {_format_backup(copy, inventory, now)}", ""
+            for remark in _copy_remarks(copy):
                 yield "", f"    {remark}", ""
         if expected:
-            yield from _takes(expected[number - 1])
+            yield from _forecast_lines(expected[number - 1])
     for item in plan.refused:
         style = "bold red" if item.known else "bold yellow"
         yield "refused" if item.known else "unproven", f"{item.guest}: {item.why}", style
         yield "", f"  fix: {item.remedy}", ""
 
 
-def _takes(expectation: Expectation) -> Iterator[tuple[str, str, str]]:
+def _forecast_lines(expectation: Expectation) -> Iterator[tuple[str, str, str]]:
     """Yield the forecast of when a batch's copies will serve, counted from the restore's start."""
     yield "forecast", forecast.headline(expectation), ""
     if forecast.is_timed(expectation):
         yield from ((label, text, "") for label, text in forecast.returns(expectation, None))
 
 
-def _room(turn: Turn) -> str:
-    disks = [f"{_gib(size)} on {store}" for store, size in sorted(turn.disk.items())]
-    return f"on {turn.host}, uses {', '.join([f'{_gib(turn.memory)} of memory', *disks])}"
+def _format_resources(turn: Turn) -> str:
+    disks = [f"{_format_gib(size)} on {store}" for store, size in sorted(turn.disk.items())]
+    return f"on {turn.host}, uses {', '.join([f'{_format_gib(turn.memory)} of memory', *disks])}"
 
 
-def _copy(copy: Copy) -> str:
+def _format_copy(copy: Copy) -> str:
     point = copy.point
-    taken = f"{_gib(point.memory)} of memory, {_gib(point.disk)} on {copy.store}"
+    taken = f"{_format_gib(point.memory)} of memory, {_format_gib(point.disk)} on {copy.store}"
     return f"{point.guest} ({point.vmid}) is restored as {copy.vmid}: {taken}"
 
 
-def _backup(copy: Copy, inventory: Inventory, now: float) -> str:
+def _format_backup(copy: Copy, inventory: Inventory, now: float) -> str:
     age_s, allowed_s = now - copy.point.made_at, inventory.rpo_of(copy.point.guest)
-    old = f"{_age(age_s)} old"
-    late = f" (the limit is {_age(allowed_s)})" if age_s > allowed_s else ""
+    old = f"{_format_age(age_s)} old"
+    late = f" (the limit is {_format_age(allowed_s)})" if age_s > allowed_s else ""
     return f"from {copy.point.archive}, {old}{late}"
 
 
-def _remarks(copy: Copy) -> Iterator[str]:
+def _copy_remarks(copy: Copy) -> Iterator[str]:
     if copy.needed_by:
         yield f"included as a dependency of {', '.join(copy.needed_by)}"
     if copy.point.left_out:
@@ -144,10 +144,10 @@ def _remarks(copy: Copy) -> Iterator[str]:
     if copy.without:
         yield f"depends on {', '.join(copy.without)}, which this batch does not include"
     if copy.upgrade is not None:
-        yield from _due(copy.upgrade)
+        yield from _pending_upgrade_lines(copy.upgrade)
 
 
-def _due(upgrade: Upgrade) -> Iterator[str]:
+def _pending_upgrade_lines(upgrade: Upgrade) -> Iterator[str]:
     yield f"pending upgrade: {counted(upgrade)} ({upgrade.size / MIB:.1f} MiB)"
     for package in upgrade.packages:
         yield f"  {package.name} {package.replaces or '(new)'} -> {package.version}"
@@ -157,16 +157,16 @@ def _due(upgrade: Upgrade) -> Iterator[str]:
     yield from upgrade.notes
 
 
-def _age(seconds: float) -> str:
+def _format_age(seconds: float) -> str:
     whole = max(seconds, 0.0)
     return format_duration(whole) if whole < 2 * 86400 else f"{whole / 86400:.1f} days"
 
 
-def _gib(size: int) -> str:
+def _format_gib(size: int) -> str:
     return f"{size / GIB:.1f} GiB"
 
 
-def _many(number: int, what: str) -> str:
+def _count_noun(number: int, what: str) -> str:
     return f"{number} {what}{'s' * (number != 1)}"
 
 

@@ -66,7 +66,7 @@ class IsolateNetwork(Change):
     mtu: Annotated[int, Field(ge=69, le=65535)] | None = None
 
     @property
-    def _back(self) -> RemoveNetwork:
+    def _undo_step(self) -> RemoveNetwork:
         return RemoveNetwork(bridge=self.bridge)
 
     def cuts_network(self) -> bool:
@@ -75,11 +75,11 @@ class IsolateNetwork(Change):
 
     def possible(self) -> str:
         """Return a shell test that succeeds if nft works and the bridge does not exist yet."""
-        return self._back.proof()
+        return self._undo_step.proof()
 
     def command(self) -> str:
         """Return the command; it brings the bridge up last, so that it is never unfiltered."""
-        table = self._back.table
+        table = self._undo_step.table
         ports = ", ".join(f'"tap{vmid}i*", "veth{vmid}i*"' for vmid in self.copies)
         marking = (
             "counter sent { }; chain from { type filter hook prerouting priority -300; "
@@ -108,7 +108,7 @@ class IsolateNetwork(Change):
         )
 
     def undo(self) -> tuple[RemoveNetwork, ...]:
-        return (self._back,)
+        return (self._undo_step,)
 
 
 def network_of_copies(bridge: OwnBridge) -> str:
@@ -131,7 +131,7 @@ class RestoreCopy(Change):
     cards: dict[Key, Card]
 
     @property
-    def _back(self) -> DestroyCopy:
+    def _undo_step(self) -> DestroyCopy:
         return DestroyCopy(vmid=self.vmid, mark=self.mark, tool=self.tool)
 
     def cuts_network(self) -> bool:
@@ -161,16 +161,17 @@ class RestoreCopy(Change):
         )
         return (
             f"mkdir -p {CLAIMS} && : >{log} && sync {log} {CLAIMS} && systemd-run --quiet "
-            f"--collect --unit={self._back.restoring} --property=RuntimeMaxSec={RESTORE_BOUND_S} "
+            f"--collect --unit={self._undo_step.restoring} "
+            f"--property=RuntimeMaxSec={RESTORE_BOUND_S} "
             f"sh -c '{restore} >>{log} 2>&1 || echo {NOT_RESTORED} >>{log}'"
         )
 
     def under_way(self) -> str:
         """Return a shell test that succeeds while the restore is running."""
-        return f"systemctl is-active --quiet {self._back.restoring}"
+        return f"systemctl is-active --quiet {self._undo_step.restoring}"
 
     def undo(self) -> tuple[DestroyCopy, ...]:
-        return (self._back,)
+        return (self._undo_step,)
 
 
 def why_not_there(mark: Mark) -> str:
@@ -209,7 +210,7 @@ class StartCopy(Change):
 
         A failed start is not a refusal: it is logged in the copy's claim file.
         """
-        file = self._file
+        file = self._config_file
         # Only keys are shown: a value may hold a secret.
         unlisted = (
             f"{{ lines=$(LC_ALL=C grep -avxE '{allowed_lines(self.tool)}' {file}); [ $? = 1 ]; }}"
@@ -219,9 +220,12 @@ class StartCopy(Change):
             (is_ours(self.vmid, self.mark, self.tool), "was not created by this rehearsal"),
             (has_mark(self.vmid, self.mark, self.tool), "was not restored"),
             (f"! grep -q '^lock:' {file}", "is locked"),
-            (self._take_out(), "still has a device of its host"),
-            (f"{self._volumes()} | grep -qv cloudinit", "has no disk"),
-            (f"{self._volumes()} | {self._owns_each()}", "has a disk of another guest"),
+            (self._remove_options_command(), "still has a device of its host"),
+            (f"{self._list_volumes_command()} | grep -qv cloudinit", "has no disk"),
+            (
+                f"{self._list_volumes_command()} | {self._volume_ownership_test()}",
+                "has a disk of another guest",
+            ),
             (
                 f"! {{ grep '^net[0-9]*:' {file} | grep -qvE 'bridge={self.bridge}(,|$)'; }}",
                 "has a NIC on another network",
@@ -241,10 +245,10 @@ class StartCopy(Change):
         )
 
     @property
-    def _file(self) -> str:
+    def _config_file(self) -> str:
         return f"{DIRECTORIES[self.tool]}/{self.vmid}.conf"
 
-    def _take_out(self) -> str:
+    def _remove_options_command(self) -> str:
         """Return a command that removes ``left_out``, snapshots and pending changes from the copy.
 
         ``qm set`` or ``pct set`` deletes whole options, and only those that the restore wrote. The
@@ -260,34 +264,36 @@ class StartCopy(Change):
             else:
                 edits.append(f"/^{key}:/{{s/,{part}=[^,]*//;s/: {part}=[^,]*,?/: /;/: $/d}}")
         if not options:
-            return self._edit(*edits)
+            return self._edit_config_command(*edits)
         return (
-            f"{self._edit(*edits)} && "
-            f"keys=$(cut -d: -f1 {self._file} | grep -xE '{'|'.join(options)}' | paste -sd,) && "
+            f"{self._edit_config_command(*edits)} && "
+            f"keys=$(cut -d: -f1 {self._config_file} "
+            f"| grep -xE '{'|'.join(options)}' | paste -sd,) && "
             f'{{ [ -z "$keys" ] || {self.tool} set {self.vmid} --delete "$keys" >/dev/null; }} && '
-            f"{self._edit()}"
+            f"{self._edit_config_command()}"
         )
 
-    def _edit(self, *edits: str) -> str:
+    def _edit_config_command(self, *edits: str) -> str:
         """Return a command that applies sed(1) edits to the configuration and drops its sections.
 
         It writes in place: a temporary file with the mark could outlive the copy, while an emptied
         configuration is still identified by the claim file.
         """
-        script, file = ";".join(["/^[[]/,$d", *edits]), self._file
+        script, file = ";".join(["/^[[]/,$d", *edits]), self._config_file
         return (
             f"text=$(sed -E '{script}' {file}) && "
             f"""{{ [ "$text" = "$(cat {file})" ] || printf '%s\\n' "$text" >{file}; }}"""
         )
 
-    def _volumes(self) -> str:
+    def _list_volumes_command(self) -> str:
         """Return a command that lists the copy's writable volumes, including a cloud-init drive."""
         return (
-            f"sed -nE 's/^{DISKS[self.tool]}: *//p' {self._file} | grep -avxE '{READ_ONLY_MEDIUM}' "
+            f"sed -nE 's/^{DISKS[self.tool]}: *//p' {self._config_file} "
+            f"| grep -avxE '{READ_ONLY_MEDIUM}' "
             "| sed -E 's/^(.*,)?(file|volume)=//;s/,.*//'"
         )
 
-    def _owns_each(self) -> str:
+    def _volume_ownership_test(self) -> str:
         """Return a shell test that succeeds if every volume on standard input belongs to the copy.
 
         Proxmox VE's own storage types and LINSTOR have the owner in the name; others are queried.

@@ -67,7 +67,7 @@ class DestroyCopy(Undo):
         return f"{self.mark}.service"
 
     @property
-    def _destroying(self) -> str:
+    def _destroy_unit(self) -> str:
         return f"{self.mark}-destroy.service"
 
     def command(self) -> str:
@@ -75,50 +75,51 @@ class DestroyCopy(Undo):
 
         systemd runs it, because deleting disks may outlast the caller's timeout.
         """
-        unit = self._destroying
+        unit = self._destroy_unit
         return (
-            f"if {self._is_left()}; then {self.under_way()} || systemd-run --quiet --collect "
+            f"if {self._copy_exists_test()}; then {self.under_way()} || "
+            "systemd-run --quiet --collect "
             f"--unit={unit} --property=RuntimeMaxSec={DESTROY_BOUND_S} sh -c '{self.by_hand()}'; "
             f"timeout --foreground {PATIENCE_S} "
             f"sh -c 'while {self.under_way()}; do sleep 1; done'; fi; "
-            f"{self._forget()} || {self.under_way()}"
+            f"{self._remove_claim_command()} || {self.under_way()}"
         )
 
     def by_hand(self) -> str:
         return (
-            f"if {self._is_left()}; then systemctl --quiet stop {self.restoring}; "
+            f"if {self._copy_exists_test()}; then systemctl --quiet stop {self.restoring}; "
             f"if {is_ours(self.vmid, self.mark, self.tool)}; then "
             f"{self.tool} unlock {self.vmid}; {self.tool} stop {self.vmid}; "
             f"{self.tool} destroy {self.vmid} --purge 1 --destroy-unreferenced-disks 1; fi; fi; "
-            f"{self._forget()}"
+            f"{self._remove_claim_command()}"
         )
 
     def proof(self) -> str:
         """Return a shell test that succeeds if pmxcfs is up and no guest in the cluster has the
         mark.
         """
-        return f"{self._is_gone()} && ! {self.under_way()}"
+        return f"{self._copy_gone_test()} && ! {self.under_way()}"
 
     def under_way(self) -> str:
         """Return a shell test that succeeds while the copy is being destroyed."""
-        return f"systemctl is-active --quiet {self._destroying}"
+        return f"systemctl is-active --quiet {self._destroy_unit}"
 
-    def _is_left(self) -> str:
+    def _copy_exists_test(self) -> str:
         """Return a shell test that succeeds while the copy exists or is being restored."""
         restoring = f"systemctl is-active --quiet {self.restoring}"
         return f"{{ {is_ours(self.vmid, self.mark, self.tool)} || {restoring}; }}"
 
-    def _forget(self) -> str:
+    def _remove_claim_command(self) -> str:
         return (
-            f"{self._is_gone()} && rm -f {claim(self.mark)} && "
+            f"{self._copy_gone_test()} && rm -f {claim(self.mark)} && "
             f"{{ rmdir {CLAIMS} 2>/dev/null || true; }}"
         )
 
-    def _is_gone(self) -> str:
+    def _copy_gone_test(self) -> str:
         """Return a shell test that succeeds if pmxcfs is up and the copy does not exist."""
         return (
             f'ls /etc/pve/nodes/* >/dev/null && ! grep -rqsx "#{self.mark}" /etc/pve/nodes && '
-            f"! {self._is_left()}"
+            f"! {self._copy_exists_test()}"
         )
 
 

@@ -92,7 +92,7 @@ class Drilling(Protocol):
         """Show a message, and record it in the journal together with ``data``."""
 
 
-class _Ended(Exception):
+class _UpgradeEnded(Exception):
     """Ends a copy's upgrade for these reasons: as failed if ``proven``, and else as unproven."""
 
     def __init__(self, *reasons: str, proven: bool) -> None:
@@ -109,7 +109,7 @@ class UpgradeRehearsal(Rehearsal):
 
 
 @dataclass
-class _Look:
+class _Inspection:
     """The result of one inspection of a copy. ``final`` means that waiting will not help."""
 
     problems: list[str] = field(default_factory=list)
@@ -128,11 +128,11 @@ class _Look:
         return units is not None and units.booting
 
 
-class _Course:
+class _CopyUpgrade:
     """The upgrade of one copy, from the download to the check after the reboot."""
 
     def __init__(self, whole: CopiesUpgraded, copy: Copy, upgrade: Upgrade) -> None:
-        self._whole, self._copy, self._upgrade = whole, copy, upgrade
+        self._batch, self._copy, self._upgrade = whole, copy, upgrade
         self._guest, self._inventory = copy.point.guest, whole.site.inventory
         self._now = whole.site.clock.monotonic
         self._projects = {
@@ -142,7 +142,7 @@ class _Course:
         self.was_read = False
         """Whether the copy's pre-upgrade state has been read, so that its dependencies may change.
         """
-        self._before = _Look()
+        self._before = _Inspection()
         self._changes: StateChanges | None = None
         self._containers: dict[str, Container] = {}
         self._failed: list[str] = []
@@ -155,13 +155,13 @@ class _Course:
 
     @property
     def _inside(self) -> InsideCopy:
-        rehearsal, copy = self._whole.rehearsal, self._copy
-        return InsideCopy(self._whole.site.runner, rehearsal.target, copy, rehearsal.mark_of(copy))
+        rehearsal, copy = self._batch.rehearsal, self._copy
+        return InsideCopy(self._batch.site.runner, rehearsal.target, copy, rehearsal.mark_of(copy))
 
     def fetch(self) -> None:
         """Download and verify the upgrade's files. Raises ``BlackstartError`` and ``OSError``."""
         upgrade = self._upgrade
-        with self._part("fetch"):
+        with self._timed_step("fetch"):
             if upgrade.packages or upgrade.removed:
                 parcel = self.parcels["packages"] = Parcel()
                 for package in upgrade.packages:
@@ -175,23 +175,23 @@ class _Course:
 
     def missing(self) -> str:
         """Describe what the copy has yet to do in its current step, as an infinitive."""
-        return self._awaited or self._whole.before.missing(self._guest)
+        return self._awaited or self._batch.before.missing(self._guest)
 
     def run(self) -> Waiting[Trial]:
         """Run all steps of the upgrade, and return the result."""
         unproven: tuple[str, ...] = ()
         try:
-            yield from self._come_up()
+            yield from self._wait_until_healthy()
             self._awaited = "to be upgraded once the copies that depend on it are up"
-            yield from self._until(lambda: self._whole.may_change(self._copy))
+            yield from self._wait_until(lambda: self._batch.may_change(self._copy))
             if "packages" in self.parcels:
-                yield from self._install()
+                yield from self._install_packages()
             if "images" in self.parcels:
-                yield from self._load()
+                yield from self._load_images()
             self._awaited = "to reboot once the copies that it depends on are upgraded"
-            yield from self._until(lambda: self._whole.may_reboot(self._copy))
-            yield from self._reboot()
-        except _Ended as end:
+            yield from self._wait_until(lambda: self._batch.may_reboot(self._copy))
+            yield from self._reboot_and_check()
+        except _UpgradeEnded as end:
             if end.proven:
                 self._failed += end.reasons
             else:
@@ -210,64 +210,68 @@ class _Course:
 
     # -- the steps ------------------------------------------------------------------
 
-    def _come_up(self) -> Waiting[None]:
+    def _wait_until_healthy(self) -> Waiting[None]:
         """Wait until the copy is healthy, and read its pre-upgrade state."""
-        asked, guest = self._whole.before, self._guest
+        asked, guest = self._batch.before, self._guest
         not_tried = "upgrade not attempted, because the restored copy was already unhealthy"
 
         def is_over() -> bool:
-            return asked.is_over(self._copy) or not self._whole.is_booting
+            return asked.is_over(self._copy) or not self._batch.is_booting
 
-        yield from self._until(lambda: is_over() or asked.was_well(guest))
+        yield from self._wait_until(lambda: is_over() or asked.was_well(guest))
         if asked.was_well(guest):
-            self._took["boot"] = round(self._now() - self._whole.started_at, 1)
-            self._before = look = yield from self._settle(self._look)
-            if look.problems:
-                causes, others = self._explained(look)
-                raise _Ended(f"{not_tried}: {'; '.join([*causes, *others])}", proven=False)
-            yield from self._until(is_over)
+            self._took["boot"] = round(self._now() - self._batch.started_at, 1)
+            self._before = inspection = yield from self._inspect_until_stable(self._inspect)
+            if inspection.problems:
+                causes, others = self._problems_with_logs(inspection)
+                raise _UpgradeEnded(f"{not_tried}: {'; '.join([*causes, *others])}", proven=False)
+            yield from self._wait_until(is_over)
         facts = asked.facts.get(guest)
         if facts is None or not facts.stayed:
             problems = lacking(self._inventory, guest, facts) if facts else ()
             error = facts and (facts.interfaces.error or facts.running.error)
             why = "; ".join(problems) or error or "the copy was not observed to stay up"
-            raise _Ended(f"{not_tried}: {why}", proven=False)
+            raise _UpgradeEnded(f"{not_tried}: {why}", proven=False)
         if self._before.state is None or self._before.projects.keys() != self._projects.keys():
             why = "; ".join(self._before.unseen)
-            raise _Ended(f"could not read the copy before the upgrade: {why}", proven=False)
+            raise _UpgradeEnded(f"could not read the copy before the upgrade: {why}", proven=False)
         self.was_read = True
 
-    def _install(self) -> Waiting[None]:
+    def _install_packages(self) -> Waiting[None]:
         """Install and remove the planned packages."""
         upgrade = self._upgrade
-        before = Installed.read((yield from self._ask("packages")))
+        before = Installed.read((yield from self._run_script_part("packages")))
         differing = before.differing(upgrade.installed)
         if matter := touched(differing, upgrade):
-            raise self._outdated(f"different packages than {self._guest} has now ({some(matter)})")
+            raise self._outdated_backup_error(
+                f"different packages than {self._guest} has now ({some(matter)})"
+            )
         if differing:
             self._notes.append(
                 f"the backup differs from the guest in unrelated packages: {some(differing)}"
             )
         wanted = [f"./{it.file}" for it in upgrade.packages] + [f"{it}-" for it in upgrade.removed]
-        code, log = yield from self._job("packages", SHELL("apt", WANTED=shlex.join(wanted)))
+        code, log = yield from self._run_job("packages", SHELL("apt", WANTED=shlex.join(wanted)))
         if code and log.package is not None:
-            raise self._failure(f"the upgrade failed in {log.package}: {log.words}")
+            raise self._failure_during_upgrade(f"the upgrade failed in {log.package}: {log.words}")
         if code:
             wrong = f"apt failed before the first package: {log.words}"
         else:
-            after = Installed.read((yield from self._ask("packages")))
+            after = Installed.read((yield from self._run_script_part("packages")))
             wrong = some(not_as_due(before, after, upgrade))
         if wrong and differing:
-            raise self._outdated(f"different packages ({some(differing)}), and then {wrong}")
+            raise self._outdated_backup_error(
+                f"different packages ({some(differing)}), and then {wrong}"
+            )
         if wrong:
-            raise _Ended(f"the copy was not upgraded as planned: {wrong}", proven=False)
+            raise _UpgradeEnded(f"the copy was not upgraded as planned: {wrong}", proven=False)
         self._removed_manual = missed(before, after)
         self._failed += [
             f"{name} was installed manually, and the upgrade removes it"
             for name in self._removed_manual
         ]
 
-    def _load(self) -> Waiting[None]:
+    def _load_images(self) -> Waiting[None]:
         """Load the new images, and have Compose recreate their containers."""
         images = self._upgrade.images
         steps = [
@@ -278,7 +282,9 @@ class _Course:
             declared, containers = self._projects[name], self._before.projects[name]
             due = {service for it in images if it.project == name for service in it.services}
             if absent := due - {it.service for it in containers}:
-                raise self._outdated(f"no container for {some(sorted(absent))} in compose/{name}")
+                raise self._outdated_backup_error(
+                    f"no container for {some(sorted(absent))} in compose/{name}"
+                )
             steps.append(
                 SHELL(
                     "up",
@@ -287,134 +293,154 @@ class _Course:
                     SERVICES=shlex.join(sorted({*due, *declared.services})),
                 )
             )
-        code, log = yield from self._job("images", "".join(steps))
+        code, log = yield from self._run_job("images", "".join(steps))
         if code == NOT_LOADED and NO_ROOM.search(log.words):
-            raise _Ended(f"the copy has no disk space for the images: {log.words}", proven=False)
+            raise _UpgradeEnded(
+                f"the copy has no disk space for the images: {log.words}", proven=False
+            )
         if code == NOT_LOADED:
-            look = self._look_at_containers()
-            if look.problems:
-                raise self._failure(look=look)
-            raise _Ended(f"docker load failed: {log.words}", proven=False)
+            inspection = self._inspect_containers()
+            if inspection.problems:
+                raise self._failure_during_upgrade(inspection=inspection)
+            raise _UpgradeEnded(f"docker load failed: {log.words}", proven=False)
         if code:
-            raise self._failure(f"docker compose up failed: {log.words}")
+            raise self._failure_during_upgrade(f"docker compose up failed: {log.words}")
         # A reboot must not interrupt a container that is migrating its data.
-        with self._part("start containers"):
-            look = yield from self._settle(self._look_at_containers)
-        if look.problems:
-            raise self._failure(look=look)
-        if old := on_old_images(self._upgrade, look.projects):
-            raise self._outdated(f"a Compose file that names other images ({some(old)})")
+        with self._timed_step("start containers"):
+            inspection = yield from self._inspect_until_stable(self._inspect_containers)
+        if inspection.problems:
+            raise self._failure_during_upgrade(inspection=inspection)
+        if old := on_old_images(self._upgrade, inspection.projects):
+            raise self._outdated_backup_error(
+                f"a Compose file that names other images ({some(old)})"
+            )
 
-    def _reboot(self) -> Waiting[None]:
+    def _reboot_and_check(self) -> Waiting[None]:
         """Reboot the copy, and check that it is healthy and that nothing stopped working."""
         budget_s = self._inventory.rehearse.boot_budget
-        self._tell("is rebooting")
-        with self._part("reboot"):
+        self._report_progress("is rebooting")
+        with self._timed_step("reboot"):
             try:
                 self._inside.reboot(math.ceil(budget_s))
             except DriverError as error:
-                raise _Ended(f"could not reboot the copy: {error}", proven=False) from error
-            said = yield from self._patiently(self._inside.rebooted, 2 * budget_s + SILENCE_S)
-        if said[-1:] == [NOT_SHUT_DOWN] and "can't lock file" in "".join(said):
-            raise _Ended(f"could not reboot the copy: {last_words(said[:-1])}", proven=False)
-        if said[-1:] == [NOT_SHUT_DOWN]:
+                raise _UpgradeEnded(f"could not reboot the copy: {error}", proven=False) from error
+            output = yield from self._retry_until_result(
+                self._inside.rebooted, 2 * budget_s + SILENCE_S
+            )
+        if output[-1:] == [NOT_SHUT_DOWN] and "can't lock file" in "".join(output):
+            raise _UpgradeEnded(
+                f"could not reboot the copy: {last_words(output[:-1])}", proven=False
+            )
+        if output[-1:] == [NOT_SHUT_DOWN]:
             self._came_back = False
-            raise _Ended(f"the copy did not shut down: {last_words(said[:-1])}", proven=True)
-        if said[-1:] == [NOT_STARTED]:
-            why = why_broken("\n".join(said))
-            raise _Ended(why, proven=not SAYS_NOTHING.search(why))
+            raise _UpgradeEnded(
+                f"the copy did not shut down: {last_words(output[:-1])}", proven=True
+            )
+        if output[-1:] == [NOT_STARTED]:
+            why = why_broken("\n".join(output))
+            raise _UpgradeEnded(why, proven=not SAYS_NOTHING.search(why))
         began = self._now()
-        look = yield from self._settle(self._look_again)
-        waited_s = self._now() - began - (0.0 if look.problems else self._inventory.hold)
+        inspection = yield from self._inspect_until_stable(self._inspect_after_reboot)
+        waited_s = self._now() - began - (0.0 if inspection.problems else self._inventory.hold)
         self._took["come back"] = round(max(waited_s, 0.0), 1)
-        if look.problems:
-            raise self._not_back(look)
-        if look.unseen:
-            raise _Ended(*(f"after the upgrade, {it}" for it in look.unseen), proven=False)
-        if look.changes is None or not look.changes.rebooted:
-            raise _Ended("the copy's reboot could not be confirmed", proven=False)
+        if inspection.problems:
+            raise self._failure_after_reboot(inspection)
+        if inspection.unseen:
+            raise _UpgradeEnded(
+                *(f"after the upgrade, {it}" for it in inspection.unseen), proven=False
+            )
+        if inspection.changes is None or not inspection.changes.rebooted:
+            raise _UpgradeEnded("the copy's reboot could not be confirmed", proven=False)
         self._came_back = True
 
-    def _not_back(self, look: _Look) -> _Ended:
+    def _failure_after_reboot(self, inspection: _Inspection) -> _UpgradeEnded:
         """Build the failure for a copy that has problems after its reboot."""
-        end = _blamed(*self._explained(look))
-        if down := self._whole.not_back(self._copy):
+        end = _classify_failure(*self._problems_with_logs(inspection))
+        if down := self._batch.not_back(self._copy):
             why = f"the guest depends on {some(down)}, whose copy did not recover"
-            return _Ended(f"{end.reasons[0]}; {why}", proven=False)
+            return _UpgradeEnded(f"{end.reasons[0]}; {why}", proven=False)
         if end.proven:
             self._came_back = False
         if others := [it for it in self._upgrade.removed if it not in self._removed_manual]:
             removed = f"{end.reasons[0]} (the upgrade removes {some(others)})"
-            return _Ended(removed, *end.reasons[1:], proven=end.proven)
+            return _UpgradeEnded(removed, *end.reasons[1:], proven=end.proven)
         return end
 
-    def _failure(self, *reasons: str, look: _Look | None = None) -> _Ended:
+    def _failure_during_upgrade(
+        self, *reasons: str, inspection: _Inspection | None = None
+    ) -> _UpgradeEnded:
         """Build the failure for an upgrade that went wrong, after reading its changes so far."""
-        look = look or self._look_at_containers()
-        self._read_state(look)
-        causes, others = self._explained(look)
+        inspection = inspection or self._inspect_containers()
+        self._read_state(inspection)
+        causes, others = self._problems_with_logs(inspection)
         if any(map(NO_NETWORK.search, reasons)):
-            return _blamed([*reasons], [])
-        return _blamed([*reasons, *causes], others)
+            return _classify_failure([*reasons], [])
+        return _classify_failure([*reasons, *causes], others)
 
-    def _outdated(self, what: str) -> _Ended:
+    def _outdated_backup_error(self, what: str) -> _UpgradeEnded:
         point = self._copy.point
         again = f"vzdump {point.vmid} --storage {point.archive.partition(':')[0]} --remove 0"
-        return _Ended(
+        return _UpgradeEnded(
             f"the backup has {what}; make a new one on {point.node}: {again}", proven=False
         )
 
     # -- jobs in the copy -----------------------------------------------------------
 
-    def _job(self, name: str, script: str) -> Waiting[tuple[int, Log]]:
+    def _run_job(self, name: str, script: str) -> Waiting[tuple[int, Log]]:
         """Transfer a parcel to the copy and run a script on it; return exit code and log."""
         parcel = self.parcels[name]
         parcel.seal(SHELL("prologue") + SHELL("verify", DAMAGED=DAMAGED) + script)
-        with self._part(f"hand in {name}"):
-            yield from self._hand_in(name, parcel)
-        self._tell(f"is installing {name}")
-        with self._part(f"install {name}"):
-            yield from self._ask("start", name, PLACES[name])
-            ended = yield from self._watch(name)
-        log = Log.read((yield from self._ask("report", name)))
+        with self._timed_step(f"hand in {name}"):
+            yield from self._transfer_parcel(name, parcel)
+        self._report_progress(f"is installing {name}")
+        with self._timed_step(f"install {name}"):
+            yield from self._run_script_part("start", name, PLACES[name])
+            ended = yield from self._wait_for_job(name)
+        log = Log.read((yield from self._run_script_part("report", name)))
         self._asked += log.asked
         if isinstance(ended, str):
             who = log.package or ("apt" if name == "packages" else "docker")
             if who == "apt":
-                raise _Ended(f"apt {ended} before the first package: {log.words}", proven=False)
-            raise self._failure(f"{who} {ended}: {log.words}")
+                raise _UpgradeEnded(
+                    f"apt {ended} before the first package: {log.words}", proven=False
+                )
+            raise self._failure_during_upgrade(f"{who} {ended}: {log.words}")
         if ended == DAMAGED:
-            raise _Ended(f"files were corrupted in transfer to the copy: {log.words}", proven=False)
-        yield from self._ask("clean", PLACES[name])
+            raise _UpgradeEnded(
+                f"files were corrupted in transfer to the copy: {log.words}", proven=False
+            )
+        yield from self._run_script_part("clean", PLACES[name])
         return int(ended), log
 
-    def _hand_in(self, name: str, parcel: Parcel) -> Waiting[None]:
+    def _transfer_parcel(self, name: str, parcel: Parcel) -> Waiting[None]:
         sent, paused_at, told_at = 0, self._now(), -math.inf
         for places, data in parcel.pieces(PIECE_BYTES[self._copy.tool]):
             if self._now() >= told_at + TELL_S:
                 told_at = self._now()
                 total = math.ceil(parcel.size / MIB)
-                self._tell(f"is receiving {name}: {sent // MIB} of {total} MiB")
-            yield from self._ask("receive", PLACES[name], *places, data=data)
+                self._report_progress(f"is receiving {name}: {sent // MIB} of {total} MiB")
+            yield from self._run_script_part("receive", PLACES[name], *places, data=data)
             sent += len(data)
             if self._now() >= paused_at + SLICE_S:
                 yield
                 paused_at = self._now()
         parcel.close()
 
-    def _watch(self, name: str) -> Waiting[int | str]:
+    def _wait_for_job(self, name: str) -> Waiting[int | str]:
         """Wait for a job; return its exit code, or a description of why it has not finished."""
         budget_s = self._inventory.rehearse.upgrade_budget
         deadline = self._now() + budget_s
         last, since = "", self._now()
         while True:
             late = self._now() >= deadline
-            answer = yield from self._ask("poll", name, within_s=deadline - self._now())
+            answer = yield from self._run_script_part("poll", name, within_s=deadline - self._now())
             state, _, value = answer.strip().partition(" ")
             if state == "ended":
                 return int(value)
             if state == "lost":
-                raise _Ended("the upgrade was interrupted by a kill or a reboot", proven=False)
+                raise _UpgradeEnded(
+                    "the upgrade was interrupted by a kill or a reboot", proven=False
+                )
             if answer != last:
                 last, since = answer, self._now()
             if state == "reading" and (late or self._now() >= since + self._inventory.hold):
@@ -425,7 +451,7 @@ class _Course:
 
     # -- inspections ----------------------------------------------------------------
 
-    def _settle(self, look_at: Callable[[], _Look]) -> Waiting[_Look]:
+    def _inspect_until_stable(self, look_at: Callable[[], _Inspection]) -> Waiting[_Inspection]:
         """Inspect the copy until it is healthy for the hold time or cannot recover; return the
         result.
         """
@@ -433,75 +459,77 @@ class _Course:
         well_at = final_at = answers_at = math.inf
         while True:
             now = self._now()
-            look = look_at()
-            answers_at = min(answers_at, now) if look.answers else math.inf
+            inspection = look_at()
+            answers_at = min(answers_at, now) if inspection.answers else math.inf
             # Unreadable facts are retried for a while, but not for the whole budget.
-            read = not look.unseen or now >= answers_at + SILENCE_S
-            well = not look.problems and ((read and not look.booting) or now >= deadline)
+            read = not inspection.unseen or now >= answers_at + SILENCE_S
+            well = not inspection.problems and (
+                (read and not inspection.booting) or now >= deadline
+            )
             well_at = min(well_at, self._now()) if well else math.inf
-            booting = ["systemd has not finished booting"] * look.booting
-            reasons = some([*look.problems, *booting, *look.unseen])
+            booting = ["systemd has not finished booting"] * inspection.booting
+            reasons = some([*inspection.problems, *booting, *inspection.unseen])
             self._awaited = f"to be ready ({reasons})" if reasons else "to stay up"
-            hopeless = look.final or (bool(self._failed) and look.answers)
-            final = hopeless and bool(look.problems) and not look.booting
+            hopeless = inspection.final or (bool(self._failed) and inspection.answers)
+            final = hopeless and bool(inspection.problems) and not inspection.booting
             final_at = min(final_at, now) if final else math.inf
             if now >= min(well_at, final_at) + hold or (not well and now >= deadline):
-                return look
+                return inspection
             yield from self._pause(hold if well else min(hold, POLL_S))
 
-    def _look(self) -> _Look:
+    def _inspect(self) -> _Inspection:
         """Inspect the copy's containers and system state."""
-        look = self._look_at_containers()
-        self._read_state(look)
-        return look
+        inspection = self._inspect_containers()
+        self._read_state(inspection)
+        return inspection
 
-    def _look_again(self) -> _Look:
+    def _inspect_after_reboot(self) -> _Inspection:
         """Inspect the rebooted copy for everything that is declared or that worked before."""
-        facts = self._whole.before.ask(self._copy)
+        facts = self._batch.before.ask(self._copy)
         if not facts.interfaces.known:
             error = facts.interfaces.error or ""
             if "not running" in error:
                 off = AGENT_SILENT not in error
-                return _Look([f"the copy did not boot: {error}"], final=off, answers=False)
-            return _Look(unseen=[f"could not query the copy: {error}"], answers=False)
-        look = self._look()
-        look.problems[:0] = lacking(self._inventory, self._guest, facts)
+                return _Inspection([f"the copy did not boot: {error}"], final=off, answers=False)
+            return _Inspection(unseen=[f"could not query the copy: {error}"], answers=False)
+        inspection = self._inspect()
+        inspection.problems[:0] = lacking(self._inventory, self._guest, facts)
         if not facts.running.known:
-            look.unseen.append(f"could not read the copy's ports: {facts.running.error}")
-        for name, was in self._whole.before.facts[self._guest].sentinels.items():
+            inspection.unseen.append(f"could not read the copy's ports: {facts.running.error}")
+        for name, was in self._batch.before.facts[self._guest].sentinels.items():
             now, file = facts.sentinels[name], self._projects[name].sentinel
             if not now.known:
-                look.unseen.append(f"could not read sentinel {file}: {now.error}")
+                inspection.unseen.append(f"could not read sentinel {file}: {now.error}")
             elif was.known and now.value != was.value:
-                look.problems.append(f"sentinel {file} changed during the upgrade")
-        if look.changes is not None and look.state is not None:
-            look.problems += look.changes.losses
-            look.final |= any(map(is_final, look.changes.lost))
+                inspection.problems.append(f"sentinel {file} changed during the upgrade")
+        if inspection.changes is not None and inspection.state is not None:
+            inspection.problems += inspection.changes.losses
+            inspection.final |= any(map(is_final, inspection.changes.lost))
             # Anything that is still starting when the budget runs out has not recovered.
-            waiting = look.unseen if self._before.booting else look.problems
-            waiting += [it.text for it in look.changes.pending]
-            look.unseen += [it.text for it in look.changes.unread]
-            units = look.state.units.value.units if look.state.units.value else {}
-            for loss in look.changes.lost:
+            waiting = inspection.unseen if self._before.booting else inspection.problems
+            waiting += [it.text for it in inspection.changes.pending]
+            inspection.unseen += [it.text for it in inspection.changes.unread]
+            units = inspection.state.units.value.units if inspection.state.units.value else {}
+            for loss in inspection.changes.lost:
                 if loss.part == "units" and loss.subject in units:
-                    look.logs[loss.text] = ("journal", loss.subject)
-        return look
+                    inspection.logs[loss.text] = ("journal", loss.subject)
+        return inspection
 
-    def _look_at_containers(self) -> _Look:
+    def _inspect_containers(self) -> _Inspection:
         """Inspect the copy's Compose services that are declared or that ran before the upgrade."""
-        look = _Look()
+        inspection = _Inspection()
         for name, project in self._projects.items():
             script = SHELL("prologue") + compose_question('"$1"', CONTAINER_FIELDS)
             try:
-                text = _output(self._inside.run(script, project.directory))
-                containers = look.projects[name] = read_containers(text, project.directory)
+                text = _stdout_or_raise(self._inside.run(script, project.directory))
+                containers = inspection.projects[name] = read_containers(text, project.directory)
             except NotOurs:
                 raise
-            except _Refused as error:
-                look.problems.append(f"compose/{name}: {error}")
+            except _ScriptFailed as error:
+                inspection.problems.append(f"compose/{name}: {error}")
                 continue
             except (DriverError, ValueError, LookupError) as error:
-                look.unseen.append(f"could not read compose/{name}: {error}")
+                inspection.unseen.append(f"could not read compose/{name}: {error}")
                 continue
             ran = (
                 it.service for it in self._before.projects.get(name, ()) if it.status == "running"
@@ -509,59 +537,65 @@ class _Course:
             for service in dict.fromkeys([*project.services, *ran]):
                 own = [it for it in containers if it.service == service]
                 if not own and service in project.services:
-                    look.problems.append(f"compose/{name}: {service} has no container")
+                    inspection.problems.append(f"compose/{name}: {service} has no container")
                 for container in own:
                     if trouble := container.trouble(self._containers):
-                        look.problems.append(f"compose/{name}: {service} {trouble}")
-                        look.logs[look.problems[-1]] = ("logs", container.id)
-                        look.final |= container.status in ("exited", "dead")
+                        inspection.problems.append(f"compose/{name}: {service} {trouble}")
+                        inspection.logs[inspection.problems[-1]] = ("logs", container.id)
+                        inspection.final |= container.status in ("exited", "dead")
             self._containers |= {it.id: it for it in containers}
-        return look
+        return inspection
 
-    def _read_state(self, look: _Look) -> None:
+    def _read_state(self, inspection: _Inspection) -> None:
         try:
-            look.state = read_state(self._inside.run(STATE_SCRIPT, timeout_s=STATE_S).stdout)
+            inspection.state = read_state(self._inside.run(STATE_SCRIPT, timeout_s=STATE_S).stdout)
         except NotOurs:
             raise
         except DriverError as error:
-            look.unseen.append(f"could not read the copy's state: {error}")
+            inspection.unseen.append(f"could not read the copy's state: {error}")
             return
         if self._before.state is None:
-            look.unseen += look.state.unread.values()
+            inspection.unseen += inspection.state.unread.values()
         else:
-            look.changes = self._changes = compare(self._before.state, look.state)
+            inspection.changes = self._changes = compare(self._before.state, inspection.state)
 
-    def _explained(self, look: _Look) -> tuple[list[str], list[str]]:
+    def _problems_with_logs(self, inspection: _Inspection) -> tuple[list[str], list[str]]:
         """Return the problems of units and containers with their last log lines, and all others."""
         causes = []
-        for problem, (part, name) in list(look.logs.items())[:MOST_LOGS]:
+        for problem, (part, name) in list(inspection.logs.items())[:MOST_LOGS]:
             try:
-                words = last_words(self._inside.run(_script(part), name).stdout.splitlines())
+                words = last_words(
+                    self._inside.run(_script_with_prologue(part), name).stdout.splitlines()
+                )
             except DriverError:
                 words = ""
             causes.append(f"{problem}: {words}" if words else problem)
-        return causes, [it for it in look.problems if it not in list(look.logs)[:MOST_LOGS]]
+        return causes, [
+            it for it in inspection.problems if it not in list(inspection.logs)[:MOST_LOGS]
+        ]
 
     # -- waiting --------------------------------------------------------------------
 
-    def _ask(
+    def _run_script_part(
         self, part: str, *arguments: str, data: bytes | None = None, within_s: float = 0.0
     ) -> Waiting[str]:
         """Run a part of the script in the copy and return its output; retry while it is
         unreachable.
         """
-        result = yield from self._patiently(
-            lambda: self._inside.run(_script(part), *arguments, data=data),
+        result = yield from self._retry_until_result(
+            lambda: self._inside.run(_script_with_prologue(part), *arguments, data=data),
             max(within_s, SILENCE_S),
         )
         if result.ok:
             return result.stdout
         words = last_words(result.stderr.splitlines()) or f"exit {result.exit_code}"
         if NO_ROOM.search(words):
-            raise _Ended(f"the copy has no disk space for the upgrade files: {words}", proven=False)
-        raise _Ended(f"the step '{part}' failed in the copy: {words}", proven=False)
+            raise _UpgradeEnded(
+                f"the copy has no disk space for the upgrade files: {words}", proven=False
+            )
+        raise _UpgradeEnded(f"the step '{part}' failed in the copy: {words}", proven=False)
 
-    def _patiently(self, ask: Callable[[], T | None], within_s: float) -> Waiting[T]:
+    def _retry_until_result(self, ask: Callable[[], T | None], within_s: float) -> Waiting[T]:
         """Call ``ask`` until it returns something other than ``None`` without an error, or time
         out.
         """
@@ -576,19 +610,19 @@ class _Course:
             except DriverError as error:
                 why = str(error)
             if late:
-                raise _Ended(f"the copy stopped responding: {why}", proven=False)
+                raise _UpgradeEnded(f"the copy stopped responding: {why}", proven=False)
             yield
 
-    def _until(self, condition: Callable[[], bool]) -> Waiting[None]:
+    def _wait_until(self, condition: Callable[[], bool]) -> Waiting[None]:
         while not condition():
             yield
 
     def _pause(self, seconds: float) -> Waiting[None]:
         end = self._now() + seconds
-        yield from self._until(lambda: self._now() >= end)
+        yield from self._wait_until(lambda: self._now() >= end)
 
     @contextmanager
-    def _part(self, name: str) -> Iterator[None]:
+    def _timed_step(self, name: str) -> Iterator[None]:
         began = self._now()
         if name != "fetch":  # the download happens before the copy exists
             self._awaited = f"to finish the step '{step_label(name)}'"
@@ -597,30 +631,30 @@ class _Course:
         finally:
             self._took[name] = round(self._now() - began, 1)
 
-    def _tell(self, text: str) -> None:
-        self._whole.note(f"copy of {self._guest} {text}")
+    def _report_progress(self, text: str) -> None:
+        self._batch.note(f"copy of {self._guest} {text}")
 
 
-class _Refused(Rejected):
+class _ScriptFailed(Rejected):
     """A script ran in the copy and exited with an error."""
 
 
-def _output(result: CommandResult) -> str:
+def _stdout_or_raise(result: CommandResult) -> str:
     if not result.ok:
-        raise _Refused(last_words(result.stderr.splitlines()) or f"exit {result.exit_code}")
+        raise _ScriptFailed(last_words(result.stderr.splitlines()) or f"exit {result.exit_code}")
     return result.stdout
 
 
-def _script(part: str) -> str:
+def _script_with_prologue(part: str) -> str:
     return SHELL("prologue") + SHELL(part)
 
 
-def _blamed(causes: list[str], others: list[str]) -> _Ended:
+def _classify_failure(causes: list[str], others: list[str]) -> _UpgradeEnded:
     """Build a failure, or an unproven result if every logged cause is a lack of network access."""
     if causes and all(map(NO_NETWORK.search, causes)):
         why = f"the upgrade needs network access, which a copy does not have: {causes[0]}"
-        return _Ended(why, proven=False)
-    return _Ended(*causes, *others, proven=True)
+        return _UpgradeEnded(why, proven=False)
+    return _UpgradeEnded(*causes, *others, proven=True)
 
 
 class CopiesUpgraded:
@@ -636,7 +670,7 @@ class CopiesUpgraded:
         self.before = CopiesAsked(drill.site, self.rehearsal, guarded=True)
         self.trials: dict[str, Trial] = {}
         self._courses = {
-            copy.point.guest: _Course(self, copy, copy.upgrade)
+            copy.point.guest: _CopyUpgrade(self, copy, copy.upgrade)
             for copy in turn.copies
             if copy.upgrade is not None
         }
@@ -706,9 +740,9 @@ class CopiesUpgraded:
         """Return whether the pre-upgrade state of every copy that needs this one has been read."""
         guest = copy.point.guest
         needing = (it for it in self.rehearsal.turn.copies if guest in it.needs)
-        return all(map(self._was_seen, needing))
+        return all(map(self._is_baseline_read, needing))
 
-    def _was_seen(self, copy: Copy) -> bool:
+    def _is_baseline_read(self, copy: Copy) -> bool:
         if copy.point.guest in self._running:
             return self._courses[copy.point.guest].was_read
         return self.before.is_over(copy) or not self.is_booting

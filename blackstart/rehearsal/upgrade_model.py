@@ -87,8 +87,8 @@ def last_words(lines: Iterable[str]) -> str:
     A long line is cut between words, because half a secret would not be recognised and masked.
     """
     plain = (" ".join(_CONTROL.sub(" ", line).split()) for line in lines)
-    said = [line for line in plain if line and not _NOISE.match(line)]
-    kept = list(dict.fromkeys(said[-LAST_LINES:]))
+    output = [line for line in plain if line and not _NOISE.match(line)]
+    kept = list(dict.fromkeys(output[-LAST_LINES:]))
     return " | ".join(
         line if len(line) <= LINE_LENGTH else f"{line[:LINE_LENGTH].rpartition(' ')[0]} ..."
         for line in kept
@@ -118,7 +118,7 @@ class Installed:
         versions, others, libraries, manual = {}, {}, set(), set()
         for line in text.splitlines():
             if "\t" not in line:
-                manual.add(_name(line))
+                manual.add(_package_name(line))
                 continue
             status, key, version, section, relations = line.split("\t")
             if status in ("not-installed", "config-files"):
@@ -126,7 +126,7 @@ class Installed:
             versions[key] = version
             others[key] = frozenset(it.split()[0] for it in relations.split(",") if it.strip())
             if section.rpartition("/")[2] in ("libs", "oldlibs"):
-                libraries.add(_name(key))
+                libraries.add(_package_name(key))
         return cls(versions, frozenset(manual - libraries), others)
 
     def differing(self, original: Mapping[str, str]) -> list[str]:
@@ -135,14 +135,14 @@ class Installed:
         return [key for key in keys if self.versions.get(key) != original.get(key)]
 
 
-def _name(key: str) -> str:
+def _package_name(key: str) -> str:
     return key.partition(":")[0]
 
 
 def touched(keys: Iterable[str], upgrade: Upgrade) -> list[str]:
     """Return those of the package ``keys`` that the upgrade installs or removes."""
-    names = {it.name for it in upgrade.packages} | {*map(_name, upgrade.removed)}
-    return [key for key in keys if _name(key) in names]
+    names = {it.name for it in upgrade.packages} | {*map(_package_name, upgrade.removed)}
+    return [key for key in keys if _package_name(key) in names]
 
 
 def not_as_due(before: Installed, after: Installed, upgrade: Upgrade) -> Iterator[str]:
@@ -151,18 +151,20 @@ def not_as_due(before: Installed, after: Installed, upgrade: Upgrade) -> Iterato
         version = after.versions.get(package.key)
         if version != package.version:
             yield f"{package.name} is {version or 'missing'}, not {package.version}"
-    had, has = ({*map(_name, it.versions)} for it in (before, after))
+    had, has = ({*map(_package_name, it.versions)} for it in (before, after))
     yield from (
         f"{it} is still installed" for it in upgrade.removed if it in {*has, *after.versions}
     )
-    yield from (f"{it} was removed" for it in sorted(had - has - {*map(_name, upgrade.removed)}))
+    yield from (
+        f"{it} was removed" for it in sorted(had - has - {*map(_package_name, upgrade.removed)})
+    )
 
 
 def missed(before: Installed, after: Installed) -> list[str]:
     """Return the manually installed packages that were removed without a replacement."""
     new = (key for key, it in after.versions.items() if before.versions.get(key) != it)
     replaced = {name for key in new for name in after.stand_in_for[key]}
-    gone = {*map(_name, before.versions)} - {*map(_name, after.versions)}
+    gone = {*map(_package_name, before.versions)} - {*map(_package_name, after.versions)}
     return sorted((gone & before.by_hand) - replaced)
 
 
@@ -183,23 +185,23 @@ class Log:
             lines.setdefault(kind, []).append(rest)
         step = _STEP.match("".join(lines.get("step", ())))
         package = step and (step[1] or step[2])
-        said = lines.get("last", [])
+        output = lines.get("last", [])
         for number, line in enumerate(error := lines.get("error", [])):
             if line.startswith("dpkg: error"):
                 blamed = _BLAMED.match(line)
                 package = blamed[1] if blamed else package
                 # The cause is indented below this line; the maintainer script's output is above.
                 cause = [it for it in error[number + 1 : number + 2] if it.startswith(" ")]
-                said = [*error[:number], *(cause or [line])]
+                output = [*error[:number], *(cause or [line])]
                 break
-        steps = [number for number, line in enumerate(said) if _STEP.match(line)]
+        steps = [number for number, line in enumerate(output) if _STEP.match(line)]
         asked = (
             *(f"replace {it}? Your version was kept" for it in lines.get("file", ())),
             *(f"debconf question {it}: the default was used" for it in lines.get("question", ())),
         )
         return cls(
             package,
-            last_words(said[steps[-1] + 1 :] if steps else said) or "no output",
+            last_words(output[steps[-1] + 1 :] if steps else output) or "no output",
             tuple(dict.fromkeys(last_words([it]) for it in asked)),
         )
 

@@ -36,7 +36,7 @@ _UNWRITTEN = (
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 
-def _sealed(text: str, *, scratch: str, offline: bool) -> str:
+def _read_only_script(text: str, *, scratch: str, offline: bool) -> str:
     """Wrap a script to run with the host read-only, and the ``scratch`` directories in memory."""
     inner = shlex.quote(_SH("sealed", SCRATCH=scratch) + text)
     return f"exec unshare --mount {'--net ' * offline}--propagation private sh -c {inner}"
@@ -46,9 +46,9 @@ _SHARED = _SH("shared", IN_USE=IN_USE)
 _PLAN = _SH(
     "manager",
     APT=HIDDEN + _SHARED + _SH("apt", UNWRITTEN=_UNWRITTEN),
-    DNF=_sealed(_SHARED + _SH("dnf"), scratch="/var/log /run /tmp", offline=True),
+    DNF=_read_only_script(_SHARED + _SH("dnf"), scratch="/var/log /run /tmp", offline=True),
 )
-_CHECKER = _SH("checker_wanted") + _sealed(
+_CHECKER = _SH("checker_wanted") + _read_only_script(
     _SH("checker"), scratch="/var/log /var/lib/pve-manager /var/cache/apt /tmp", offline=False
 )
 SECTIONS = with_access_checks(
@@ -71,7 +71,7 @@ def look_at_dues(
 ) -> Mapping[str, HostDue]:
     """Read the pending upgrades of these hosts, skipping any that was already unreachable."""
     answers = gather(
-        {host: partial(_look, runner, host, facts) for host, facts in boots.items()},
+        {host: partial(_read_host_upgrades, runner, host, facts) for host, facts in boots.items()},
         workers=AT_ONCE,
         timeout_s=LONGEST_S * max(1, -(-len(boots) // AT_ONCE)),
     )
@@ -81,7 +81,7 @@ def look_at_dues(
     }
 
 
-def _look(runner: CommandRunner, host: str, boot: HostBootFacts) -> HostDue:
+def _read_host_upgrades(runner: CommandRunner, host: str, boot: HostBootFacts) -> HostDue:
     if not boot.container.known:
         return HostDue(**dict.fromkeys(HostDue.model_fields, missing_because(boot.container)))
     return understand(host, run_with_retry(runner, host, SECTIONS, timeout_s=_ATTEMPT_S))
@@ -95,7 +95,7 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostDue:
     reader = Reader(host, SECTIONS, masked)
     checked = explain_timeout(reader.fact("due_checker", read_checker))
     return HostDue(
-        plan=_plan(host, reader),
+        plan=_parse_plan_fact(host, reader),
         ground=explain_timeout(reader.fact("due_ground", read_ground)),
         checker=part(checked, lambda it: it[0]),
         obstacles=part(checked, lambda it: it[1]),
@@ -103,7 +103,7 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostDue:
     )
 
 
-def _plan(host: str, reader: Reader) -> Observed[Plan]:
+def _parse_plan_fact(host: str, reader: Reader) -> Observed[Plan]:
     """Parse the upgrade plan. A failure gets a cause, so that all its checks report it once."""
     try:
         plan = explain_timeout(reader.fact("due", read_plan), f"packages of {host}")

@@ -41,14 +41,14 @@ def upgrade_of(site: Site, guest: str) -> Upgrade:
     """Return the pending upgrade of a declared guest. Raises ``Unproven`` with a remedy."""
     runner, address = _runner_for(site, guest), str(site.inventory.guests[guest].address)
     try:
-        upgrade = _packages(runner, guest, address)
+        upgrade = _read_package_upgrade(runner, guest, address)
         images: list[Image] = []
         notes = list(upgrade.notes)
         for label, declared in site.inventory.compose.items():
             if declared.guest == guest:
-                lines = _ask_compose(runner, guest, declared.directory)
+                lines = _read_compose_project(runner, guest, declared.directory)
                 project = _Project.read(label, address, lines)
-                images += project.due(declared.services)
+                images += project.pending_images(declared.services)
                 notes += project.notes
     except DriverError as error:
         raise Unproven(
@@ -84,7 +84,7 @@ def _access_remedy(runner: CommandRunner) -> str:
     return f"check that the guest runs on {runner.node}{agent}, or declare it with `ssh: true`"
 
 
-def _seen_from_here(url: str, guest_address: str) -> str:
+def _rewrite_loopback_url(url: str, guest_address: str) -> str:
     """Rewrite a URL on the guest's loopback interface to use the guest's address."""
     parts = urlsplit(url)
     try:
@@ -108,7 +108,7 @@ _LEFT_OUT = {
 }
 
 
-def _packages(runner: CommandRunner, guest: str, address: str) -> Upgrade:
+def _read_package_upgrade(runner: CommandRunner, guest: str, address: str) -> Upgrade:
     answers = run(runner, guest, APT, timeout_s=longest(APT) + LOGIN_S)
     if answers["installed"].lines == ("no apt",):
         raise Unproven(
@@ -126,18 +126,19 @@ def _packages(runner: CommandRunner, guest: str, address: str) -> Upgrade:
     sources, plan = _Sources(guest, address, answers["sources"].lines), answers["plan"].lines
     age_s = sources.age_s()
     removed = tuple(
-        it.rstrip("*") for it in _listed(plan, "The following packages will be REMOVED:")
+        it.rstrip("*")
+        for it in _packages_under_heading(plan, "The following packages will be REMOVED:")
     )
     counts = [int(match[1]) for match in map(_SUMMARY.fullmatch, plan) if match]
     if counts[:1] != [len(removed)]:
         raise ValueError("apt's summary does not match its list of removals")
-    notes = [_age_note(guest, age_s)]
+    notes = [_describe_list_age(guest, age_s)]
     for heading, words in _LEFT_OUT.items():
-        if names := _listed(plan, heading):
+        if names := _packages_under_heading(plan, heading):
             notes.append(f"{words}: {', '.join(names)}")
     return Upgrade(
         guest=guest,
-        packages=tuple(_downloads(plan, sources, installed)),
+        packages=tuple(_parse_downloads(plan, sources, installed)),
         removed=removed,
         installed=installed,
         lists_age_s=age_s,
@@ -145,14 +146,14 @@ def _packages(runner: CommandRunner, guest: str, address: str) -> Upgrade:
     )
 
 
-def _age_note(guest: str, age_s: float) -> str:
+def _describe_list_age(guest: str, age_s: float) -> str:
     days = int(age_s // DAY_S)
     age = {0: "less than a day", 1: "1 day"}.get(days, f"{days} days")
     advice = "; run `apt-get update` there to rehearse today's upgrades"
     return f"the newest package list of {guest} is {age} old" + advice * (days >= OLD_LISTS_DAYS)
 
 
-def _listed(plan: Lines, heading: str) -> list[str]:
+def _packages_under_heading(plan: Lines, heading: str) -> list[str]:
     """Return the package names that apt indents below a heading."""
     names: list[str] = []
     for line in plan[plan.index(heading) + 1 :] if heading in plan else ():
@@ -162,7 +163,9 @@ def _listed(plan: Lines, heading: str) -> list[str]:
     return names
 
 
-def _downloads(plan: Lines, sources: _Sources, installed: Mapping[str, str]) -> Iterator[Package]:
+def _parse_downloads(
+    plan: Lines, sources: _Sources, installed: Mapping[str, str]
+) -> Iterator[Package]:
     """Yield the packages to download, from the output of ``apt-get --print-uris``.
 
     If some files lack SHA-256, ``plan`` lists every file a second time with SHA-512.
@@ -211,14 +214,14 @@ class _Sources:
     lines: Lines
     _mirrors: dict[str, list[str]] = field(default_factory=dict)
 
-    def _rows(self, word: str, fields: int) -> list[list[str]]:
+    def _tagged_rows(self, word: str, fields: int) -> list[list[str]]:
         rows = (line.split(" ", fields) for line in self.lines)
         return [row[1:] for row in rows if row[0] == word and len(row) == fields + 1]
 
     @cached_property
     def _targets(self) -> list[list[str]]:
         """Return (repository, suite, path in the suite, local file) for each package list."""
-        return self._rows("source", 4)
+        return self._tagged_rows("source", 4)
 
     def age_s(self) -> float:
         """Return the age of the newest package list. Raises ``Unproven`` if a source has none.
@@ -227,7 +230,7 @@ class _Sources:
         """
         if not self._targets:
             raise Unproven(f"{self.guest} has no package sources; add them in /etc/apt")
-        changed = {path: int(time) for time, path in self._rows("list", 2)}
+        changed = {path: int(time) for time, path in self._tagged_rows("list", 2)}
         lists = {it.partition("_Packages")[0] for it in changed if "_Packages" in it}
         has_lists: dict[str, bool] = {}
         for uri, suite, key, file in self._targets:
@@ -242,7 +245,7 @@ class _Sources:
                 f"{self.guest} has no package lists for {', '.join(missing)}; run `apt-get update` "
                 "there, and remove a source that it cannot read"
             )
-        ((now,),) = self._rows("now", 1)
+        ((now,),) = self._tagged_rows("now", 1)
         return max(0, int(now) - max(changed.values()))
 
     def urls(self, uri: str) -> tuple[str, ...]:
@@ -254,16 +257,16 @@ class _Sources:
             if root not in self._mirrors:
                 self._mirrors[root] = _package_mirrors(self._mirror_list(root))
             urls = [it.rstrip("/") + uri.removeprefix(root) for it in self._mirrors[root]]
-        usable = [_seen_from_here(it, self.address) for it in urls if it.startswith(_HTTP)]
+        usable = [_rewrite_loopback_url(it, self.address) for it in urls if it.startswith(_HTTP)]
         return tuple(usable[:MAX_MIRRORS])
 
     def _mirror_list(self, root: str) -> list[str]:
         scheme, _, place = root.partition(":")
         if scheme in ("mirror+file", "mirror+copy"):
-            return [line for path, line in self._rows("mirror", 2) if path == place]
+            return [line for path, line in self._tagged_rows("mirror", 2) if path == place]
         url = f"{scheme.partition('+')[2] or 'http'}:{place}"
         try:
-            lines = mirrors_at(_seen_from_here(url, self.address))
+            lines = mirrors_at(_rewrite_loopback_url(url, self.address))
         except DriverError as error:
             raise Unproven(
                 f"the list of mirrors that {self.guest} uses cannot be fetched: {error}; "
@@ -278,7 +281,7 @@ class _Sources:
         parts = urlsplit(url)
         keys = [(it, host) for host in (parts.hostname, None) for it in (parts.scheme, "http")]
         proxy = next((proxies[key] for key in keys if key in proxies), "DIRECT")
-        return _seen_from_here(proxy, self.address) if proxy.startswith(_HTTP) else None
+        return _rewrite_loopback_url(proxy, self.address) if proxy.startswith(_HTTP) else None
 
 
 def _package_mirrors(lines: list[str]) -> list[str]:
@@ -294,7 +297,7 @@ def _package_mirrors(lines: list[str]) -> list[str]:
 # --- Images.
 
 
-def _ask_compose(runner: CommandRunner, guest: str, directory: str) -> Lines:
+def _read_compose_project(runner: CommandRunner, guest: str, directory: str) -> Lines:
     bound_s = longest([PROJECT]) + LOGIN_S
     answer = run(runner, guest, [PROJECT], arguments=[directory], timeout_s=bound_s)[PROJECT.name]
     if answer.error is not None:
@@ -347,13 +350,15 @@ class _Project:
             for image_id, digests in map(json.loads, rows("image"))
         }
         containers = [_Container(*json.loads(it)) for it in rows("container")]
-        return cls(label, address, engine, platform, _services(lines), containers, pulled_as)
+        return cls(
+            label, address, engine, platform, _parse_compose_services(lines), containers, pulled_as
+        )
 
-    def due(self, declared: tuple[str, ...]) -> list[Image]:
+    def pending_images(self, declared: tuple[str, ...]) -> list[Image]:
         """Return the new images for the services that are declared or have a container."""
         images: dict[tuple[str, str], Image] = {}
         for service in dict.fromkeys((*declared, *sorted(it.service for it in self.containers))):
-            image = self._due(service)
+            image = self._pending_image(service)
             if image is None:
                 continue
             if (same := images.get((image.name, image.manifest))) is not None:
@@ -361,7 +366,7 @@ class _Project:
             images[image.name, image.manifest] = image
         return list(images.values())
 
-    def _due(self, service: str) -> Image | None:
+    def _pending_image(self, service: str) -> Image | None:
         keys = self.services.get(service, {})
         text = keys.get("image", "")
         containers = [it for it in self.containers if it.service == service]
@@ -381,7 +386,9 @@ class _Project:
         ids = {it.image_id for it in containers}
         known = {*ids, *self.pulled_as.get(min(ids), ())} if len(ids) == 1 else set()
         try:
-            url, manifest = self._ask(reference, known, keys.get("platform", self.platform))
+            url, manifest = self._query_registries(
+                reference, known, keys.get("platform", self.platform)
+            )
         except DriverError as error:
             unknown = isinstance(error, HttpError) and error.status in (*NOT_FOUND, *LOGIN_WANTED)
             if not (unknown and never_pulled):
@@ -404,12 +411,12 @@ class _Project:
             size=sum(manifest.blobs.values()),
         )
 
-    def _ask(
+    def _query_registries(
         self, reference: Reference, known: set[str], platform: str
     ) -> tuple[str, Manifest | None]:
         """Look for a newer image; return the URL and result of the first server that answers."""
         errors: list[DriverError] = []
-        for url in (_seen_from_here(it, self.address) for it in self.engine.urls(reference)):
+        for url in (_rewrite_loopback_url(it, self.address) for it in self.engine.urls(reference)):
             try:
                 return url, Repository(url).newer_than(known, reference.tag, platform)
             except DriverError as error:
@@ -441,7 +448,7 @@ def _why_not_pulled(keys: Mapping[str, str], *, unchanged: bool, never_pulled: b
     return _LOCAL if never_pulled and not reference.host else None
 
 
-def _services(lines: Lines) -> dict[str, dict[str, str]]:
+def _parse_compose_services(lines: Lines) -> dict[str, dict[str, str]]:
     """Parse each service's settings from the filtered output of ``docker compose config``."""
     services: dict[str, dict[str, str]] = {}
     keys: dict[str, str] = {}

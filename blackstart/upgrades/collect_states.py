@@ -10,12 +10,12 @@ from blackstart.drivers.bounded import gather
 from blackstart.errors import DriverError
 from blackstart.model.observed import lost, unread
 from blackstart.model.subjects import AT_ONCE, hosts_with_login, times_as_long
-from blackstart.upgrades import read_rollback as way_back
+from blackstart.upgrades import read_rollback
 from blackstart.upgrades.read_state import STATE_S, run_state_script
 from blackstart.upgrades.rollback import HostReading
 from blackstart.upgrades.system_state import SystemState
 
-WAY_BACK_S = sections.longest(way_back.SECTIONS) + sections.LOGIN_S
+WAY_BACK_S = sections.longest(read_rollback.SECTIONS) + sections.LOGIN_S
 HOST_S = STATE_S + sections.LOGIN_S + WAY_BACK_S
 """The timeout for reading one host."""
 
@@ -23,7 +23,7 @@ HOST_S = STATE_S + sections.LOGIN_S + WAY_BACK_S
 def read_hosts(site: Site) -> dict[str, HostReading]:
     """Read all hosts with a login in parallel; an unreachable host has only unknown facts."""
     answers = gather(
-        {host: partial(_read, site.runner, host) for host in hosts_with_login(site.inventory)},
+        {host: partial(_read_host, site.runner, host) for host in hosts_with_login(site.inventory)},
         workers=AT_ONCE,
         timeout_s=HOST_S * times_as_long(site.inventory),
     )
@@ -40,11 +40,11 @@ def unread_host(why: str | Exception) -> HostReading:
     )
 
 
-def _read(runner: CommandRunner, host: str) -> HostReading:
+def _read_host(runner: CommandRunner, host: str) -> HostReading:
     state = run_state_script(runner, host)
     try:
-        answers = sections.run(runner, host, way_back.SECTIONS, timeout_s=WAY_BACK_S)
+        answers = sections.run(runner, host, read_rollback.SECTIONS, timeout_s=WAY_BACK_S)
     except DriverError as error:
         return unread_host(error).model_copy(update={"state": state})
-    menu, root = way_back.read_way_back(answers)
+    menu, root = read_rollback.read_way_back(answers)
     return HostReading(state=state, menu=menu, root=root)

@@ -107,14 +107,14 @@ def request(
                 return
             if status not in _REDIRECTS or "Location" not in response.headers:
                 raise HttpError(url, status, response.headers.get("WWW-Authenticate", ""))
-        target = _redirected(url, response.headers["Location"])
+        target = _redirect_target(url, response.headers["Location"])
         if server_of(target) != server_of(url):
             sent.pop("Authorization", None)
         url = target
     raise Rejected(f"{server_of(url)} redirects more than {MAX_REDIRECTS} times")
 
 
-def _redirected(url: str, location: str) -> str:
+def _redirect_target(url: str, location: str) -> str:
     try:
         target = urljoin(url, location)
     except ValueError:
@@ -154,7 +154,7 @@ def _send(
     return call_with_timeout(send, timeout_s=CONNECT_S + 2 * READ_S, what=name)
 
 
-def _chunks(response: requests.Response, most: int) -> Iterator[bytes]:
+def _iter_body(response: requests.Response, most: int) -> Iterator[bytes]:
     """Yield the response body in chunks; fail if it exceeds ``most`` bytes or takes too long."""
     name, bound_s = server_of(response.url), READ_S + most / SLOWEST_BYTES_PER_S
     deadline, size = time.monotonic() + bound_s, 0
@@ -175,7 +175,7 @@ def _chunks(response: requests.Response, most: int) -> Iterator[bytes]:
 
 def document(response: requests.Response) -> bytes:
     """Read a size-limited response body into memory. Raises ``DriverError``."""
-    return b"".join(_chunks(response, MAX_DOCUMENT_BYTES))
+    return b"".join(_iter_body(response, MAX_DOCUMENT_BYTES))
 
 
 def save(response: requests.Response, file: BinaryIO, size: int, digest: str) -> None:
@@ -186,7 +186,7 @@ def save(response: requests.Response, file: BinaryIO, size: int, digest: str) ->
     algorithm, _, expected = digest.partition(":")
     hashed, start = hashlib.new(algorithm), file.tell()
     try:
-        for chunk in _chunks(response, size):
+        for chunk in _iter_body(response, size):
             hashed.update(chunk)
             file.write(chunk)
         if file.tell() - start != size or hashed.hexdigest() != expected:
@@ -202,13 +202,13 @@ def save(response: requests.Response, file: BinaryIO, size: int, digest: str) ->
 def with_retries(call: Callable[[], T]) -> T:
     """Call a function, and retry after transient errors: broken connections and server errors."""
 
-    def may_pass(error: BaseException) -> bool:
+    def is_transient(error: BaseException) -> bool:
         if isinstance(error, HttpError):
             return error.status in _TRANSIENT
         return type(error) is Unreachable
 
     return Retrying(
-        retry=retry_if_exception(may_pass),
+        retry=retry_if_exception(is_transient),
         stop=stop_after_attempt(ATTEMPTS),
         wait=wait_exponential(multiplier=PAUSE_S),
         reraise=True,
@@ -271,7 +271,7 @@ def fetch_package(package: Package) -> BinaryIO:
                 else:
                     return file
         reasons = "; ".join(dict.fromkeys(map(str, errors)))
-        raise Unproven(f"{what} cannot be fetched: {reasons}; {_remedy(errors)}")
+        raise Unproven(f"{what} cannot be fetched: {reasons}; {_suggest_download_fix(errors)}")
 
 
 def _download(package: Package, url: str, proxy: str | None, file: BinaryIO) -> None:
@@ -302,7 +302,7 @@ def _netrc_login(url: str) -> str | None:
     return basic_login(entry[0], entry[2] or "")
 
 
-def _remedy(errors: list[DriverError]) -> str:
+def _suggest_download_fix(errors: list[DriverError]) -> str:
     statuses = {it.status for it in errors if isinstance(it, HttpError)}
     update = "run `apt-get update` in the guest, and try again"
     if any(isinstance(it, Corrupt) for it in errors):

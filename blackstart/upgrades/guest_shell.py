@@ -80,7 +80,7 @@ class Inside:
         late = f"{host}: the command timed out after {timeout_s:.0f} s"
         stdout, stderr = result.stdout, result.stderr
         if self.kind != "lxc" and result.ok:
-            stdout, stderr = _agent_output(host, result.stdout, late)
+            stdout, stderr = _parse_agent_output(host, result.stdout, late)
         before, ran, after = stderr.rpartition(_RAN)
         status = after.partition("\n")[0].strip()
         if not ran or not status.isdecimal():
@@ -94,7 +94,7 @@ class Inside:
         """Do nothing, because there is no connection to the guest to drop."""
 
 
-def _agent_output(host: str, text: str, late: str) -> tuple[str, str]:
+def _parse_agent_output(host: str, text: str, late: str) -> tuple[str, str]:
     """Parse stdout and stderr from ``qm guest exec``, which prints only a pid after a timeout."""
     try:
         answer = json.loads(text[text.index("{") :])

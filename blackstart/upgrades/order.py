@@ -28,15 +28,22 @@ def upgrade_order(inventory: Inventory, here: Collection[str] = ()) -> tuple[Tur
     """
 
     def weight(node: str) -> tuple[bool, int, int, int, str]:
-        shared = len([*_shared(inventory, node)])
-        return node in here, _depth(inventory, node), shared, len(_guests(inventory, node)), node
+        shared = len([*_site_services(inventory, node)])
+        return (
+            node in here,
+            _count_storage_dependents(inventory, node),
+            shared,
+            len(_running_guests(inventory, node)),
+            node,
+        )
 
     return tuple(
-        Turn(node, tuple(_carries(inventory, node))) for node in sorted(inventory.nodes, key=weight)
+        Turn(node, tuple(_describe_reboot_impact(inventory, node)))
+        for node in sorted(inventory.nodes, key=weight)
     )
 
 
-def _guests(inventory: Inventory, node: str) -> list[str]:
+def _running_guests(inventory: Inventory, node: str) -> list[str]:
     return [name for name, guest in inventory.guests_of(node).items() if guest.running]
 
 
@@ -44,24 +51,24 @@ def _node_of(inventory: Inventory, host: str) -> str:
     return inventory.guests[host].node if host in inventory.guests else host
 
 
-def _clients(inventory: Inventory, node: str) -> list[str]:
+def _mount_clients(inventory: Inventory, node: str) -> list[str]:
     """Return the other nodes that mount shares from this node, directly or in a guest."""
     mounts = (it for it in inventory.mounts.values() if _node_of(inventory, it.server) == node)
     return sorted({_node_of(inventory, mount.host) for mount in mounts} - {node})
 
 
-def _depth(inventory: Inventory, node: str) -> int:
+def _count_storage_dependents(inventory: Inventory, node: str) -> int:
     """Count the nodes that need this node's shares, also indirectly; a NAS serves all."""
     reached, todo = {node}, [node]
     while todo:
-        new = {*_clients(inventory, todo.pop())} - reached
+        new = {*_mount_clients(inventory, todo.pop())} - reached
         reached |= new
         todo += new
     nas = any(inventory.nodes[it].role == "nas" for it in reached if it in inventory.nodes)
     return len(reached) + (len(inventory.nodes) if nas else 0)
 
 
-def _shared(inventory: Inventory, node: str) -> Iterator[str]:
+def _site_services(inventory: Inventory, node: str) -> Iterator[str]:
     """Yield the site-wide services that this node provides: DNS, DHCP and the UPS server."""
     addresses = {str(item.address): name for name, item in inventory.nodes.items()}
     addresses |= {str(item.address): item.node for item in inventory.guests.values()}
@@ -80,11 +87,11 @@ def _shared(inventory: Inventory, node: str) -> Iterator[str]:
         yield "the UPS server"
 
 
-def _carries(inventory: Inventory, node: str) -> Iterator[str]:
-    if guests := _guests(inventory, node):
+def _describe_reboot_impact(inventory: Inventory, node: str) -> Iterator[str]:
+    if guests := _running_guests(inventory, node):
         yield f"guests {some(guests, 4)}"
-    yield from _shared(inventory, node)
-    if clients := _clients(inventory, node):
+    yield from _site_services(inventory, node)
+    if clients := _mount_clients(inventory, node):
         yield f"the mounts of {some(clients, 4)}"
     elif inventory.nodes[node].role == "nas":
         yield "its file shares"

@@ -58,7 +58,7 @@ def read_plan(lines: Sequence[str]) -> Plan:
     (manager,) = rows["manager"]
     if manager == "none":
         return Plan(manager="")
-    plan = _apt(rows, lines) if manager == "apt" else _dnf(rows)
+    plan = _parse_apt_plan(rows, lines) if manager == "apt" else _parse_dnf_plan(rows)
     services = tagged(rows["unit"])
     staying = {it.name for it in plan.incoming}
     return plan.model_copy(
@@ -72,13 +72,13 @@ def read_plan(lines: Sequence[str]) -> Plan:
                 )
                 if name in staying
             ),
-            "modules": tuple(_modules(rows)),
+            "modules": tuple(_parse_used_modules(rows)),
             "inspected": tuple(rows["inspected"]),
         }
     )
 
 
-def _require_fresh(rows: Rows, refresh: str, *, there: bool) -> int:
+def _require_fresh_lists(rows: Rows, refresh: str, *, there: bool) -> int:
     """Return when the package lists were updated; raise ``StaleLists`` if missing or too old."""
     fix = f"{refresh}, and check that it reports no error"
     if not there or not rows["updated"]:
@@ -90,13 +90,13 @@ def _require_fresh(rows: Rows, refresh: str, *, there: bool) -> int:
     return updated
 
 
-def _system(rows: Rows) -> dict[str, str]:
+def _parse_os_release(rows: Rows) -> dict[str, str]:
     """Return the fields of os-release(5)."""
     pairs = (row.partition("=") for row in rows["os"])
     return {key: value.strip("\"'") for key, _, value in pairs}
 
 
-def _modules(rows: Rows) -> Iterator[UsedModule]:
+def _parse_used_modules(rows: Rows) -> Iterator[UsedModule]:
     owners = {
         module_name(path): re.split("[:,]", name)[0]
         for name, _, path in (row.partition(": ") for row in rows["owner"])
@@ -109,7 +109,7 @@ def _modules(rows: Rows) -> Iterator[UsedModule]:
         )
 
 
-def _error(lines: Iterable[str]) -> str:
+def _format_error(lines: Iterable[str]) -> str:
     return mask(" ".join(" ".join(lines).split()))[:400]
 
 
@@ -122,15 +122,15 @@ _REMOVED = re.compile(r"(?:Remv|Purg) (\S+)(?: \[(\S+)\])?")
 _COUNTED = re.compile(r"\d+ upgraded, \d+ newly installed")
 
 
-def _apt(rows: Rows, lines: Sequence[str]) -> Plan:
-    updated = _require_fresh(rows, "apt-get update", there=bool(rows["listed"]))
+def _parse_apt_plan(rows: Rows, lines: Sequence[str]) -> Plan:
+    updated = _require_fresh_lists(rows, "apt-get update", there=bool(rows["listed"]))
     unlisted = tuple(mask(it) for it in dict.fromkeys(rows["unlisted"]) if it not in rows["listed"])
     if unlisted and max(map(int, rows["configured"]), default=0) > updated:
         raise StaleLists(
             f"the sources have changed, and there is no package list for {listed(unlisted)}",
             "apt-get update; correct or remove each source that it cannot read",
         )
-    system, suites = _system(rows), _suites(lines)
+    system, suites = _parse_os_release(rows), _releases_by_suite(lines)
     own = next(
         filter(None, (system.get(f"{it}_CODENAME") for it in ("UBUNTU", "DEBIAN", "VERSION"))), ""
     )
@@ -138,27 +138,29 @@ def _apt(rows: Rows, lines: Sequence[str]) -> Plan:
         suites = {}
     output, failed = rows["plan"], rows["status"] != ["0"]
     if not failed and not any(map(_COUNTED.match, output)):
-        raise NotUnderstood(_error(output))
+        raise NotUnderstood(_format_error(output))
     errors = [it for it in output if it.startswith("E: ") or "Depends: " in it or "Breaks: " in it]
     if failed and (not errors or any("Permission denied" in it for it in errors)):
-        raise NotUnderstood(_error(output))
-    shown = _shown(rows["show"])
+        raise NotUnderstood(_format_error(output))
+    shown = _parse_apt_cache_show(rows["show"])
     changes = tuple(
         _with_deb_kernel(it, shown.get(it.name, {}), tagged(rows["kernel"]).get(it.name, []))
         for it in _apt_changes(output, shown, suites, own)
     )
-    held = _paragraph(output, "kept back")
+    held = _packages_under_heading(output, "kept back")
     if rows["unphased"]:
-        held = tuple(it for it in held if it in _paragraph(rows["unphased"], "kept back"))
+        held = tuple(
+            it for it in held if it in _packages_under_heading(rows["unphased"], "kept back")
+        )
     numbers = {
         _codename(it): it["Version"]
-        for it in _releases(lines)
+        for it in _parse_release_files(lines)
         if "Version" in it and it["Origin"] != "Proxmox"
     }
     freed = sum(int(row.partition(" ")[2] or 0) for row in rows["size"])
     return Plan(
         manager="apt",
-        error=_error(errors) if failed else "",
+        error=_format_error(errors) if failed else "",
         release=own,
         releases=tuple(sorted({name for names in suites.values() for name in names})),
         unlisted=unlisted,
@@ -174,7 +176,7 @@ def _apt(rows: Rows, lines: Sequence[str]) -> Plan:
     )
 
 
-def _releases(lines: Sequence[str]) -> list[dict[str, str]]:
+def _parse_release_files(lines: Sequence[str]) -> list[dict[str, str]]:
     """Return the fields of each Release file that belongs to the distribution."""
     releases: list[dict[str, str]] = []
     for line in lines:
@@ -190,10 +192,10 @@ def _codename(release: Mapping[str, str]) -> str:
     return re.split("[-/]", release["Codename"])[0]
 
 
-def _suites(lines: Sequence[str]) -> dict[str, set[str]]:
+def _releases_by_suite(lines: Sequence[str]) -> dict[str, set[str]]:
     """Return the distribution's releases, by the name that apt gives each suite in a plan."""
     suites: dict[str, set[str]] = {}
-    for it in _releases(lines):
+    for it in _parse_release_files(lines):
         label = f"{it['Label']}:" if "Label" in it else ""
         version = f"{it['Version']}/" if "Version" in it else ""
         suites.setdefault(f"{label}{version}{it.get('Suite', '')}", set()).add(_codename(it))
@@ -212,7 +214,7 @@ def _with_deb_kernel(change: Change, fields: Mapping[str, str], installed: list[
     return change.model_copy(update={"kernel": kernel, "in_place": True})
 
 
-def _shown(rows: Iterable[str]) -> dict[str, dict[str, str]]:
+def _parse_apt_cache_show(rows: Iterable[str]) -> dict[str, dict[str, str]]:
     """Parse the output of ``apt-cache show`` into fields by package."""
     packages: dict[str, dict[str, str]] = {}
     fields: dict[str, str] = {}
@@ -223,7 +225,7 @@ def _shown(rows: Iterable[str]) -> dict[str, dict[str, str]]:
     return packages
 
 
-def _paragraph(output: Iterable[str], title: str) -> tuple[str, ...]:
+def _packages_under_heading(output: Iterable[str], title: str) -> tuple[str, ...]:
     """Return the package names that apt lists below a heading."""
     names: list[str] = []
     inside = False
@@ -241,7 +243,7 @@ def _apt_changes(
     suites: Mapping[str, set[str]],
     own: str,
 ) -> Iterator[Change]:
-    downgraded = _paragraph(output, "DOWNGRADED")
+    downgraded = _packages_under_heading(output, "DOWNGRADED")
     # apt may remove a package temporarily and then reinstall it.
     staying = {line.split()[1] for line in output if line.startswith("Inst ")}
     for line in output:
@@ -259,8 +261,10 @@ def _apt_changes(
             )
         elif (match := _REMOVED.match(line)) and match[1] not in staying:
             name = match[1].partition(":")[0]
-            heirs = [it for it, fields in shown.items() if name in _related(fields, "Replaces")]
-            renamed = [it for it in heirs if name in _related(shown[it], "Provides")]
+            heirs = [
+                it for it, fields in shown.items() if name in _related_packages(fields, "Replaces")
+            ]
+            renamed = [it for it in heirs if name in _related_packages(shown[it], "Provides")]
             yield Change(
                 name=name,
                 action="remove",
@@ -272,7 +276,7 @@ def _apt_changes(
             raise NotUnderstood(mask(line)[:120])
 
 
-def _related(fields: Mapping[str, str], relation: str) -> list[str]:
+def _related_packages(fields: Mapping[str, str], relation: str) -> list[str]:
     return re.findall(r"(?:^|, )([^\s,:]+)", fields.get(relation, ""))
 
 
@@ -299,14 +303,14 @@ _SIDE_BY_SIDE = re.compile(r"(kernel|raspberrypi\d*-kernel|kmod-|gpg-pubkey)")
 """Name prefixes of the packages of which rpm keeps several versions, whatever they provide."""
 
 
-def _bytes(number: str, unit: str) -> int:
+def _parse_size(number: str, unit: str) -> int:
     power = "KMGT".find(unit[:1].upper()) + 1 if unit else 0
     return int(float(number) * KIB**power)
 
 
-def _dnf(rows: Rows) -> Plan:
+def _parse_dnf_plan(rows: Rows) -> Plan:
     text = "".join(f"{line}\n" for line in rows["plan"])
-    _require_fresh(rows, "dnf makecache", there="no cache for" not in text)
+    _require_fresh_lists(rows, "dnf makecache", there="no cache for" not in text)
     have = [row.split() for row in rows["have"]]
     installonly = tuple(dict.fromkeys(rows["installonly"]))
     counted = Counter(
@@ -314,7 +318,7 @@ def _dnf(rows: Rows) -> Plan:
         for name, arch, _ in have
         if name not in installonly and not _SIDE_BY_SIDE.match(name)
     )
-    own = _system(rows).get("VERSION_ID", "").partition(".")[0]
+    own = _parse_os_release(rows).get("VERSION_ID", "").partition(".")[0]
     known: dict[str, Any] = {
         "manager": "dnf",
         "release": own,
@@ -328,8 +332,8 @@ def _dnf(rows: Rows) -> Plan:
     }
     if "Nothing to do" not in text and "Operation aborted" not in text:
         if "Problem" not in text:
-            raise NotUnderstood(_error(rows["plan"][-4:]))
-        return Plan(error=_error([text[text.index("Problem") :]]), **known)
+            raise NotUnderstood(_format_error(rows["plan"][-4:]))
+        return Plan(error=_format_error([text[text.index("Problem") :]]), **known)
     versions = {name: version for name, _, version in have}
     changes: list[Change] = []
     held, added = [], 0
@@ -341,17 +345,17 @@ def _dnf(rows: Rows) -> Plan:
                 continue
             row = Change(name=name, action=action, arch=arch, source=source)
             changes += _dnf_changes(row, version.removeprefix("0:"), below, versions, own)
-            added += _bytes(size, unit) * (action == "install")
+            added += _parse_size(size, unit) * (action == "install")
     if ("Operation aborted" in text and not changes) or (_SKIPPED.search(text) and not held):
-        raise NotUnderstood(_error(rows["plan"]))
+        raise NotUnderstood(_format_error(rows["plan"]))
     # dnf 4 reports only archive sizes, which are a lower bound for new packages.
     download, growth = _DOWNLOAD.search(text), _GROWTH.search(text)
     return Plan(
         changes=tuple(_with_rpm_kernel(it, tagged(rows["kernel"])) for it in changes),
         releases=tuple(sorted({it.release or own for it in changes if it.new}, key=version_key)),
         held=tuple(dict.fromkeys(held)),
-        download=_bytes(*download.groups()) if download else 0,
-        growth=_bytes(*growth.groups()) if growth else added * ("be freed" not in text),
+        download=_parse_size(*download.groups()) if download else 0,
+        growth=_parse_size(*growth.groups()) if growth else added * ("be freed" not in text),
         **known,
     )
 

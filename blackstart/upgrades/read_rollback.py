@@ -22,13 +22,13 @@ _BOOT_COUNTER = re.compile(r"\+\d+(-\d+)?(?=\.(conf|efi)$)")
 _UNPRINTABLE = re.compile(r"[^ -~]")
 
 
-def _rows(answer: Answer) -> list[tuple[str, str]]:
+def _tagged_rows(answer: Answer) -> list[tuple[str, str]]:
     lines = (_UNPRINTABLE.sub("?", line).strip() for line in answer.output())
     return [(line.partition(" ")[0], line.partition(" ")[2]) for line in lines]
 
 
-def _menu(answer: Answer) -> BootMenu:
-    rows = _rows(answer)
+def _parse_boot_menu(answer: Answer) -> BootMenu:
+    rows = _tagged_rows(answer)
     grub, entries, submenu = {}, {}, ""
     for tag, text in rows:
         first, _, rest = text.partition(" ")
@@ -48,8 +48,8 @@ def _menu(answer: Answer) -> BootMenu:
     )
 
 
-def _root(answer: Answer) -> Root:
-    rows = _rows(answer)
+def _parse_root_volume(answer: Answer) -> Root:
+    rows = _tagged_rows(answer)
     last = dict(rows)
     kind, _, source = last["root"].partition(" ")
     boot_kind, _, boot_source = last["boot"].partition(" ")
@@ -79,6 +79,6 @@ def read_way_back(answers: Mapping[str, Answer]) -> tuple[Observed[BootMenu], Ob
     """Parse the output of ``SECTIONS`` into the boot menu and the root file system."""
     menu, root = SECTIONS
     return (
-        observe(menu.source, lambda: _menu(answers[menu.name])),
-        observe(root.source, lambda: _root(answers[root.name])),
+        observe(menu.source, lambda: _parse_boot_menu(answers[menu.name])),
+        observe(root.source, lambda: _parse_root_volume(answers[root.name])),
     )

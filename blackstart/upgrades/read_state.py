@@ -117,20 +117,20 @@ def read_state(text: str) -> SystemState:
     sources = {section.name: section.source for section in SECTIONS}
 
     def part(name: str, parse: Callable[[Lines], T]) -> Observed[T]:
-        return _observed(sources[name], answers[name], parse)
+        return _parse_section(sources[name], answers[name], parse)
 
     return SystemState(
-        system=part("system", _system),
-        packages=part("packages", _packages),
-        modules=part("modules", _modules),
-        units=part("units", _units),
-        ports=part("ports", _ports),
-        containers=part("containers", _containers),
-        files=part("files", _files),
+        system=part("system", _parse_system),
+        packages=part("packages", _parse_packages),
+        modules=part("modules", _parse_modules),
+        units=part("units", _parse_units),
+        ports=part("ports", _parse_ports),
+        containers=part("containers", _parse_containers),
+        files=part("files", _parse_file_digests),
     )
 
 
-def _observed(source: str, answer: Answer, parse: Callable[[Lines], T]) -> Observed[T]:
+def _parse_section(source: str, answer: Answer, parse: Callable[[Lines], T]) -> Observed[T]:
     if answer.error is not None:
         return lost(source, answer.error)
     if answer.lines and answer.lines[0].startswith("unknown "):
@@ -143,22 +143,22 @@ def _observed(source: str, answer: Answer, parse: Callable[[Lines], T]) -> Obser
         return lost(source, f"could not parse the output: {str(error)[:80]}")
 
 
-def _tagged(lines: Lines, tag: str) -> list[str]:
+def _lines_with_tag(lines: Lines, tag: str) -> list[str]:
     return [line.removeprefix(f"{tag} ") for line in lines if line.startswith(f"{tag} ")]
 
 
-def _system(lines: Lines) -> System:
+def _parse_system(lines: Lines) -> System:
     return System(
-        kernel=_tagged(lines, "kernel")[0],
-        boot_id=_tagged(lines, "boot")[0],
-        release="".join(_tagged(lines, "release")[:1]).strip("\"'"),
-        container=bool(_tagged(lines, "container")),
-        kernels=tuple(sorted({*_tagged(lines, "image")})),
-        wants_reboot=bool(_tagged(lines, "reboot")),
+        kernel=_lines_with_tag(lines, "kernel")[0],
+        boot_id=_lines_with_tag(lines, "boot")[0],
+        release="".join(_lines_with_tag(lines, "release")[:1]).strip("\"'"),
+        container=bool(_lines_with_tag(lines, "container")),
+        kernels=tuple(sorted({*_lines_with_tag(lines, "image")})),
+        wants_reboot=bool(_lines_with_tag(lines, "reboot")),
     )
 
 
-def _packages(lines: Lines) -> Packages:
+def _parse_packages(lines: Lines) -> Packages:
     versions: dict[str, set[str]] = {}
     unfinished = set()
     for line in lines:
@@ -178,10 +178,10 @@ def _packages(lines: Lines) -> Packages:
     )
 
 
-def _modules(lines: Lines) -> Modules:
+def _parse_modules(lines: Lines) -> Modules:
     paths = {module_name(line): line for line in lines if " " not in line}
     loaded = {}
-    for line in _tagged(lines, "loaded"):
+    for line in _lines_with_tag(lines, "loaded"):
         name, _, _, users, *rest = line.split()
         taints = rest[-1] if rest and rest[-1].startswith("(") else ""
         loaded[name] = Module(
@@ -190,19 +190,19 @@ def _modules(lines: Lines) -> Modules:
             or paths.get(name, "").startswith(_HELPERS),
         )
     devices: dict[str, str] = {}
-    for line in _tagged(lines, "device"):
+    for line in _lines_with_tag(lines, "device"):
         alias, _, driver = line.partition(" ")
         devices[alias] = devices.get(alias) or driver
     return Modules(
         loaded=loaded,
-        wanted=tuple(sorted({*map(module_name, _tagged(lines, "wanted"))})),
-        built_in=tuple(sorted({*map(module_name, _tagged(lines, "builtin"))})),
+        wanted=tuple(sorted({*map(module_name, _lines_with_tag(lines, "wanted"))})),
+        built_in=tuple(sorted({*map(module_name, _lines_with_tag(lines, "builtin"))})),
         available=tuple(sorted(paths)) if paths else None,
         devices=devices,
     )
 
 
-def _age(now: int, timestamp: str) -> int | None:
+def _seconds_since(now: int, timestamp: str) -> int | None:
     """Return the seconds from a UTC timestamp to ``now``, or ``None`` if it has no valid time."""
     match = _TIME.search(timestamp)
     if match is None:
@@ -210,20 +210,20 @@ def _age(now: int, timestamp: str) -> int | None:
     return now - int(datetime.fromisoformat(match[0]).replace(tzinfo=UTC).timestamp())
 
 
-def _blocks(lines: Lines) -> Iterator[dict[str, str]]:
+def _parse_property_blocks(lines: Lines) -> Iterator[dict[str, str]]:
     for block in "\n".join(lines).split("\n\n"):
         if block.strip():
             yield dict(line.split("=", 1) for line in block.strip().splitlines())
 
 
-def _names(text: str) -> tuple[str, ...]:
+def _split_unit_names(text: str) -> tuple[str, ...]:
     """Split a list of unit names; systemctl quotes the names that contain a backslash."""
     return tuple(
         word[1:-1].replace("\\\\", "\\") if word.startswith('"') else word for word in text.split()
     )
 
 
-def _unit(shown: Mapping[str, str], now: int) -> Unit:
+def _parse_unit(shown: Mapping[str, str], now: int) -> Unit:
     checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
     restarts = shown.get("NRestarts", "")
     return Unit(
@@ -231,27 +231,29 @@ def _unit(shown: Mapping[str, str], now: int) -> Unit:
         sub=shown["SubState"],
         file="transient" if shown.get("Transient") == "yes" else shown.get("UnitFileState", ""),
         type=shown.get("Type", ""),
-        aliases=tuple(name for name in _names(shown.get("Names", "")) if name != shown["Id"]),
-        triggers=_names(shown.get("Triggers", "")),
-        wanted_by=_names(f"{shown.get('WantedBy', '')} {shown.get('RequiredBy', '')}"),
+        aliases=tuple(
+            name for name in _split_unit_names(shown.get("Names", "")) if name != shown["Id"]
+        ),
+        triggers=_split_unit_names(shown.get("Triggers", "")),
+        wanted_by=_split_unit_names(f"{shown.get('WantedBy', '')} {shown.get('RequiredBy', '')}"),
         restarts=int(restarts) if restarts.isdecimal() else 0,
-        age_s=_age(now, shown.get("ActiveEnterTimestamp", "")),
+        age_s=_seconds_since(now, shown.get("ActiveEnterTimestamp", "")),
         skipped=checked and shown.get("ConditionResult") == "no",
     )
 
 
-def _units(lines: Lines) -> Units:
-    manager, *shown = _blocks(lines)
+def _parse_units(lines: Lines) -> Units:
+    manager, *shown = _parse_property_blocks(lines)
     if not shown:
         raise _Unknown("systemd lists no units")
     now = int(manager["Now"])
     return Units(
         state=manager["SystemState"],
         started=manager.get("UserspaceTimestampMonotonic", ""),
-        age_s=_age(now, manager.get("UserspaceTimestamp", "")) or 0,
+        age_s=_seconds_since(now, manager.get("UserspaceTimestamp", "")) or 0,
         installed=tuple(sorted({*manager.get("Files", "").split()})),
         units={
-            it["Id"]: _unit(it, now)
+            it["Id"]: _parse_unit(it, now)
             for it in shown
             if (it["LoadState"], it["ActiveState"]) != ("not-found", "inactive")
         },
@@ -266,7 +268,7 @@ def bound_to(text: str) -> IPv4Address | IPv6Address:
     return mapped or address
 
 
-def _ports(lines: Lines) -> Ports:
+def _parse_ports(lines: Lines) -> Ports:
     owners: dict[str, tuple[str, str]] = {}
     loopback: dict[str, bool] = {}
     for line in lines:
@@ -285,10 +287,12 @@ def _ports(lines: Lines) -> Ports:
     for key, local in loopback.items():
         program, unit = owners.get(key, ("", ""))
         listeners[key] = Listener(loopback=local, program=program, unit=unit)
-    return Ports(listeners=listeners, random_from=int([*_tagged(lines, "range"), "32768"][0]))
+    return Ports(
+        listeners=listeners, random_from=int([*_lines_with_tag(lines, "range"), "32768"][0])
+    )
 
 
-def _containers(lines: Lines) -> dict[str, Container]:
+def _parse_containers(lines: Lines) -> dict[str, Container]:
     """Parse the containers, keyed by a stable name, as Compose and Swarm rename recreated ones."""
     containers: dict[str, Container] = {}
     for line in filter(None, lines[1:]):
@@ -306,13 +310,13 @@ def _containers(lines: Lines) -> dict[str, Container]:
             status=status,
             health=health,
             restarts=restarts,
-            age_s=_age(int(lines[0]), started),
+            age_s=_seconds_since(int(lines[0]), started),
             temporary=bool(temporary),
         )
     return containers
 
 
-def _files(lines: Lines) -> dict[str, str]:
+def _parse_file_digests(lines: Lines) -> dict[str, str]:
     digests = {}
     for line in lines:
         if match := _DIGEST.fullmatch(line):

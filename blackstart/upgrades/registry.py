@@ -164,7 +164,7 @@ def _digest_of(body: bytes, algorithm: str = "sha256") -> str:
     return f"{algorithm}:{hashlib.new(algorithm, body).hexdigest()}"
 
 
-def _for_platform(entries: list[_Descriptor], platform: str) -> _Descriptor:
+def _select_for_platform(entries: list[_Descriptor], platform: str) -> _Descriptor:
     """Select the entry for ``OS/ARCHITECTURE[/VARIANT]``, or else the nearest older variant."""
     system, architecture, variant, *_ = [*platform.split("/"), "", ""]
     default = _DEFAULT_VARIANTS.get(architecture, "")
@@ -189,35 +189,42 @@ class Repository:
     def newer_than(self, known: Collection[str], tag: str, platform: str) -> Manifest | None:
         """Return the manifest of a tag, or ``None`` if one of its digests is already ``known``."""
         # HEAD requests do not count towards a registry's pull limit.
-        if known and self._ask(f"manifests/{tag}", _claimed_digest, method="HEAD") in known:
+        if (
+            known
+            and self._request_with_login(f"manifests/{tag}", _digest_header, method="HEAD") in known
+        ):
             return None
-        body, parsed = self._document(tag)
+        body, parsed = self._fetch_document(tag)
         digests = {_digest_of(body)}
         if parsed.manifests is None:
-            manifest = self._image(_digest_of(body), body, parsed)
+            manifest = self._build_manifest(_digest_of(body), body, parsed)
         else:
-            manifest = self.manifest(_for_platform(parsed.manifests, platform).digest)
+            manifest = self.manifest(_select_for_platform(parsed.manifests, platform).digest)
         digests |= {manifest.digest, manifest.config.digest}
         return manifest if digests.isdisjoint(known) else None
 
     def manifest(self, digest: str) -> Manifest:
         """Download and verify the manifest with this digest."""
-        return self._image(digest, *self._document(digest))
+        return self._build_manifest(digest, *self._fetch_document(digest))
 
     def save_blob(self, digest: str, size: int, file: BinaryIO) -> None:
         """Download and verify a blob, appending it to a file."""
-        self._ask(f"blobs/{digest}", partial(save, file=file, size=size, digest=digest))
+        self._request_with_login(
+            f"blobs/{digest}", partial(save, file=file, size=size, digest=digest)
+        )
 
-    def _image(self, digest: str, body: bytes, parsed: _Document) -> Manifest:
+    def _build_manifest(self, digest: str, body: bytes, parsed: _Document) -> Manifest:
         if parsed.config is None or parsed.media_type not in MANIFESTS:
             raise NotOffered(
                 f"the image on {server_of(self.url)} is neither OCI nor Docker schema 2"
             )
         return Manifest(digest, parsed.media_type, body, parsed.config, parsed.layers)
 
-    def _document(self, name: str) -> tuple[bytes, _Document]:
+    def _fetch_document(self, name: str) -> tuple[bytes, _Document]:
         """Download and verify a manifest or index, by tag or digest."""
-        body, headers = self._ask(f"manifests/{name}", lambda it: (document(it), it.headers))
+        body, headers = self._request_with_login(
+            f"manifests/{name}", lambda it: (document(it), it.headers)
+        )
         expected = name if ":" in name else headers.get("Docker-Content-Digest", "")
         try:
             parsed = _Document.model_validate_json(body)
@@ -229,7 +236,9 @@ class Repository:
         parsed.media_type = parsed.media_type or headers.get("Content-Type", "").partition(";")[0]
         return body, parsed
 
-    def _ask(self, path: str, read: Callable[[requests.Response], T], method: str = "GET") -> T:
+    def _request_with_login(
+        self, path: str, read: Callable[[requests.Response], T], method: str = "GET"
+    ) -> T:
         """Send a request, logging in if the registry demands it, also when a token expires."""
 
         def attempt() -> T:
@@ -247,7 +256,7 @@ class Repository:
 
     def _answer_challenge(self, refusal: HttpError) -> dict[str, str]:
         secure = self.url.startswith("https:")
-        login = _stored_login(urlsplit(self.url).netloc) if secure else {}
+        login = _docker_login_header(urlsplit(self.url).netloc) if secure else {}
         scheme, _, rest = refusal.challenge.partition(" ")
         given = {key.lower(): quoted or bare for key, quoted, bare in _PARAMETER.findall(rest)}
         realm = given.get("realm", "")
@@ -279,11 +288,11 @@ class _Token(BaseModel):
     access_token: str = Field(default="", pattern=r"^[!-~]*$")
 
 
-def _claimed_digest(response: requests.Response) -> str | None:
+def _digest_header(response: requests.Response) -> str | None:
     return response.headers.get("Docker-Content-Digest")
 
 
-def _stored_login(host: str) -> dict[str, str]:
+def _docker_login_header(host: str) -> dict[str, str]:
     """Return the authorization header from this computer's ``docker login``, if it is on file."""
     directory = Path(os.environ.get("DOCKER_CONFIG") or "~/.docker").expanduser()
     try:
@@ -327,10 +336,15 @@ def fetch_image(image: Image) -> BinaryIO:
     try:
         with nameless_file(image.reference, image.size) as file:
             manifest = repository.manifest(image.manifest)
-            for name, body in _layout(image, manifest).items():
-                _add(file, name, len(body), partial(file.write, body))
+            for name, body in _oci_layout_files(image, manifest).items():
+                _write_tar_member(file, name, len(body), partial(file.write, body))
             for digest, size in manifest.blobs.items():
-                _add(file, _path(digest), size, partial(repository.save_blob, digest, size, file))
+                _write_tar_member(
+                    file,
+                    _blob_path(digest),
+                    size,
+                    partial(repository.save_blob, digest, size, file),
+                )
             file.write(bytes(2 * tarfile.BLOCKSIZE))
             return file
     except DriverError as error:
@@ -339,7 +353,7 @@ def fetch_image(image: Image) -> BinaryIO:
         ) from None
 
 
-def _layout(image: Image, manifest: Manifest) -> Mapping[str, bytes]:
+def _oci_layout_files(image: Image, manifest: Manifest) -> Mapping[str, bytes]:
     entry = {
         "mediaType": manifest.media_type,
         "digest": manifest.digest,
@@ -350,9 +364,9 @@ def _layout(image: Image, manifest: Manifest) -> Mapping[str, bytes]:
         },
     }
     classic = {
-        "Config": _path(manifest.config.digest),
+        "Config": _blob_path(manifest.config.digest),
         "RepoTags": [image.name],
-        "Layers": [_path(it.digest) for it in manifest.layers],
+        "Layers": [_blob_path(it.digest) for it in manifest.layers],
     }
     documents = {
         "oci-layout": {"imageLayoutVersion": "1.0.0"},
@@ -360,14 +374,14 @@ def _layout(image: Image, manifest: Manifest) -> Mapping[str, bytes]:
         "manifest.json": [classic],
     }
     files = {name: json.dumps(it).encode() for name, it in documents.items()}
-    return files | {_path(manifest.digest): manifest.body}
+    return files | {_blob_path(manifest.digest): manifest.body}
 
 
-def _path(digest: str) -> str:
+def _blob_path(digest: str) -> str:
     return f"blobs/{digest.replace(':', '/')}"
 
 
-def _add(file: BinaryIO, name: str, size: int, write: Callable[[], object]) -> None:
+def _write_tar_member(file: BinaryIO, name: str, size: int, write: Callable[[], object]) -> None:
     """Write one tar member. ``TarFile`` is not used, because it cannot retry a broken download."""
     member = tarfile.TarInfo(name)
     member.size = size

@@ -76,7 +76,7 @@ class Unreadable(Exception):
     """A saved state file exists but cannot be used."""
 
 
-def _load(file: Path) -> KeptState | None:
+def _load_state(file: Path) -> KeptState | None:
     """Load a saved state, or return ``None`` if there is no file. Raises ``Unreadable``."""
     try:
         document = json.loads(file.read_bytes())
@@ -91,22 +91,22 @@ def _load(file: Path) -> KeptState | None:
         raise Unreadable(f"{file} is damaged") from None
 
 
-def _save(file: Path, kept: KeptState) -> None:
+def _save_state(file: Path, kept: KeptState) -> None:
     for directory in (STATES, file.parent):
         private_directory(directory)
     write_private(file, kept.model_dump_json() + "\n")
 
 
-def _gaps(state: SystemState) -> set[str]:
+def _incomplete_parts(state: SystemState) -> set[str]:
     booting = state.units.value is not None and state.units.value.booting
     return {*state.unread, *(["boot"] if booting else [])}
 
 
-def _is_unread(state: SystemState) -> bool:
+def _is_wholly_unreadable(state: SystemState) -> bool:
     return len(state.unread) == len(PARTS)
 
 
-def _date(moment: datetime) -> str:
+def _format_time(moment: datetime) -> str:
     return f"{moment:%Y-%m-%d %H:%M} UTC"
 
 
@@ -130,11 +130,11 @@ class Upgrading:
         """Save each host's state, and report the rollback options and the upgrade order."""
         self.document = {"when": "before", "hosts": {host: {} for host in hosts}}
         self.lines += [("pending", f"{host}: {text}") for host, text in due.items()]
-        kept = {host: self._keep(host, reading.state) for host, reading in hosts.items()}
+        kept = {host: self._save_host_state(host, reading.state) for host, reading in hosts.items()}
         if fresh := [host for host, text in kept.items() if not text]:
             self.lines.append(("saved", f"the current state of {', '.join(fresh)}, in {STATES}"))
         self.lines += [("saved", f"{host}: {text}") for host, text in kept.items() if text]
-        self._plan(hosts)
+        self._report_upgrade_order(hosts)
 
     def decided(self, verdict: Verdict) -> None:
         """Withhold the commands that upgrade and reboot a node, unless the decision is GO."""
@@ -154,20 +154,24 @@ class Upgrading:
         self.document = {"when": "after", "hosts": {host: {} for host in hosts}}
         if not hosts:
             problem = "no host has an ssh login, so no state can be compared"
-            self._cannot_compare(self.inventory.site, problem, "give the hosts `ssh:`, then ")
+            self._report_missing_state(self.inventory.site, problem, "give the hosts `ssh:`, then ")
         for host, reading in hosts.items():
-            file = next((it for it in self._files(host) if it.exists()), self._files(host)[0])
+            file = next(
+                (it for it in self._state_files(host) if it.exists()), self._state_files(host)[0]
+            )
             try:
-                kept = _load(file)
+                kept = _load_state(file)
             except Unreadable as error:
-                self._cannot_compare(host, str(error), f"{self._remove(file)}, then ")
+                self._report_missing_state(host, str(error), f"{self._rm_command(file)}, then ")
                 continue
             if kept is None:
-                self._cannot_compare(host, f"no pre-upgrade state of {host} is saved in {STATES}")
-            elif _is_unread(reading.state):
-                self._away(host, reading.state, Severity.CRITICAL)
+                self._report_missing_state(
+                    host, f"no pre-upgrade state of {host} is saved in {STATES}"
+                )
+            elif _is_wholly_unreadable(reading.state):
+                self._report_unreadable_host(host, reading.state, Severity.CRITICAL)
             else:
-                self._compare(host, file, kept, reading)
+                self._compare_with_saved_state(host, file, kept, reading)
 
     @staticmethod
     def escalated(findings: Iterable[Finding]) -> tuple[Finding, ...]:
@@ -186,7 +190,7 @@ class Upgrading:
             return command_line(f"verify {words}")
         return f"{program()} verify {self.named.typed} {words}"
 
-    def _files(self, host: str) -> tuple[Path, ...]:
+    def _state_files(self, host: str) -> tuple[Path, ...]:
         """Return the path of a host's saved state, followed by an alternative to look for.
 
         The alternative exists because ``--save`` turns named hosts into declared ones.
@@ -200,55 +204,59 @@ class Upgrading:
         return (STATES / f"{host}@localhost.json",) if host in self.named.here else (alone,)
 
     @staticmethod
-    def _remove(file: Path) -> str:
+    def _rm_command(file: Path) -> str:
         return f"rm {shlex.quote(str(file))}"
 
-    def _find(self, check: str, host: str, verdict: Verdict, **more: Any) -> None:
+    def _add_finding(self, check: str, host: str, verdict: Verdict, **more: Any) -> None:
         more = {"severity": Severity.WARNING, "breaks": Breaks.VISIBILITY, **more}
         finding = Finding(check=check, target=host, verdict=verdict, claim=CLAIMS[check], **more)
         self.findings.append(finding)
 
-    def _away(self, host: str, state: SystemState, severity: Severity) -> None:
+    def _report_unreadable_host(self, host: str, state: SystemState, severity: Severity) -> None:
         problem = f"the state of {host} could not be read: {state.system.error}"
         again = self.command(f"--{self.document['when']} upgrade")
         because = Cause(f"state of {host}", problem, f"try again: {again}")
-        self._find(
+        self._add_finding(
             KEPT, host, Verdict.UNPROVEN, problem=problem, because=because, severity=severity
         )
 
     # --- Before.
 
-    def _keep(self, host: str, state: SystemState) -> str:
+    def _save_host_state(self, host: str, state: SystemState) -> str:
         """Save a host's state unless the existing file is more useful; return a remark, if any."""
-        file = self._files(host)[0]
-        if _is_unread(state):
-            self._away(host, state, Severity.WARNING)
+        file = self._state_files(host)[0]
+        if _is_wholly_unreadable(state):
+            self._report_unreadable_host(host, state, Severity.WARNING)
             return "could not be read" + "; the earlier saved state is kept" * file.exists()
         try:
-            old = _load(file)
+            old = _load_state(file)
             changes = compare(old.state, state) if old else StateChanges()
-            text = self._reason_to_stay(file, old, state, changes) if old else ""
+            text = self._why_keep_old_state(file, old, state, changes) if old else ""
             if old is None or not text:
-                if old is not None and (changes.upgraded or _gaps(state) - _gaps(old.state)):
-                    text = self._set_aside(file, old)
+                if old is not None and (
+                    changes.upgraded or _incomplete_parts(state) - _incomplete_parts(old.state)
+                ):
+                    text = self._archive_old_state(file, old)
                 old = KeptState(format=FORMAT, taken_at=self.now, state=state)
-                _save(file, old)
+                _save_state(file, old)
         except Unreadable as error:
-            self._find(KEPT, host, Verdict.FAIL, problem=str(error), fix=self._remove(file))
+            self._add_finding(
+                KEPT, host, Verdict.FAIL, problem=str(error), fix=self._rm_command(file)
+            )
             return f"state not saved: {error}"
         except OSError as error:
             problem = f"{file}: {error.strerror}"
             fix = "run the command in a directory that you can write to"
-            self._find(KEPT, host, Verdict.FAIL, problem=problem, fix=fix)
+            self._add_finding(KEPT, host, Verdict.FAIL, problem=problem, fix=fix)
             return f"state not saved: {problem}"
         self.document["hosts"][host] |= {"file": str(file), "taken_at": old.taken_at.isoformat()}
         gaps = [f"{PARTS[part]}: {why}" for part, why in old.state.unread.items()]
-        gaps += ["the host is still booting"] * ("boot" in _gaps(old.state))
+        gaps += ["the host is still booting"] * ("boot" in _incomplete_parts(old.state))
         problem = f"the saved state is incomplete ({'; '.join(gaps)})" if gaps else ""
-        self._find(KEPT, host, Verdict.UNPROVEN if gaps else Verdict.PASS, problem=problem)
+        self._add_finding(KEPT, host, Verdict.UNPROVEN if gaps else Verdict.PASS, problem=problem)
         return text
 
-    def _reason_to_stay(
+    def _why_keep_old_state(
         self, file: Path, old: KeptState, state: SystemState, changes: StateChanges
     ) -> str:
         passed = old.passed_at is not None and self.now - old.passed_at > SAME_EVENING
@@ -256,32 +264,34 @@ class Upgrading:
             return ""
         if changes.upgraded:
             why = "the host has been upgraded since"
-        elif _gaps(state) - _gaps(old.state):
+        elif _incomplete_parts(state) - _incomplete_parts(old.state):
             why = "less of the host could be read this time"
         else:
             return ""
         return (
-            f"the state saved on {_date(old.taken_at)} is kept, because {why}; "
-            f"to discard it: {self._remove(file)}"
+            f"the state saved on {_format_time(old.taken_at)} is kept, because {why}; "
+            f"to discard it: {self._rm_command(file)}"
         )
 
     @staticmethod
-    def _set_aside(file: Path, old: KeptState) -> str:
+    def _archive_old_state(file: Path, old: KeptState) -> str:
         previous = file.with_name(f"{file.name}.previous")
-        _save(previous, old)
-        return f"the state saved on {_date(old.taken_at)} was moved to {previous}"
+        _save_state(previous, old)
+        return f"the state saved on {_format_time(old.taken_at)} was moved to {previous}"
 
-    def _snapshot(self, reading: HostReading) -> Way:
+    def _snapshot_option(self, reading: HostReading) -> Way:
         return snapshot_way(reading.root, f"before-upgrade-{self.now:%Y%m%d-%H%M}")
 
-    def _plan(self, hosts: Mapping[str, HostReading]) -> None:
+    def _report_upgrade_order(self, hosts: Mapping[str, HostReading]) -> None:
         turns = upgrade_order(self.inventory, self.named.here if self.named else ())
         self.document["order"] = []
         for number, turn in enumerate(turns, 1):
             reading = hosts.get(turn.node)
-            steps = [*self._steps(turn.node, reading, alone=len(turns) == 1)]
+            steps = [*self._upgrade_steps(turn.node, reading, alone=len(turns) == 1)]
             back = (
-                self._way_back(turn.node, reading) if reading else ["unknown without an ssh login"]
+                self._report_rollback_options(turn.node, reading)
+                if reading
+                else ["unknown without an ssh login"]
             )
             down = f"; its reboot takes down: {'; '.join(turn.carries)}" * bool(turn.carries)
             title = f"node {number} of {len(turns)}, one at a time: " * (len(turns) > 1)
@@ -295,26 +305,26 @@ class Upgrading:
                 {"node": turn.node, "carries": turn.carries, "way_back": back, "steps": dict(steps)}
             )
 
-    def _way_back(self, host: str, reading: HostReading) -> list[str]:
+    def _report_rollback_options(self, host: str, reading: HostReading) -> list[str]:
         system = reading.state.system.value
         if system is None:
             return ["unknown, because the host could not be read"]
         kernel = kernel_way(reading, system.kernel)
         if kernel.repair:
-            self._find(WAY_BACK, host, Verdict.FAIL, problem=kernel.text, fix=kernel.repair)
+            self._add_finding(WAY_BACK, host, Verdict.FAIL, problem=kernel.text, fix=kernel.repair)
         elif not kernel.known:
-            self._find(WAY_BACK, host, Verdict.UNPROVEN, problem=kernel.text)
+            self._add_finding(WAY_BACK, host, Verdict.UNPROVEN, problem=kernel.text)
         else:
             absent = None if kernel.command else kernel.text
-            self._find(WAY_BACK, host, Verdict.PASS, not_applicable=absent)
-        return [str(kernel), self._snapshot(reading).text]
+            self._add_finding(WAY_BACK, host, Verdict.PASS, not_applicable=absent)
+        return [str(kernel), self._snapshot_option(reading).text]
 
-    def _steps(
+    def _upgrade_steps(
         self, node: str, reading: HostReading | None, *, alone: bool
     ) -> Iterator[tuple[str, str]]:
         if not alone:
             yield "before", self.command(f"--before reboot:{node}")
-        if reading is not None and (snapshot := self._snapshot(reading).command):
+        if reading is not None and (snapshot := self._snapshot_option(reading).command):
             yield "snapshot", snapshot
         tools = reading.menu.value.tools if reading and reading.menu.value else ()
         upgrades = {"apt-get": "apt-get dist-upgrade", "dnf": "dnf upgrade", "yum": "yum update"}
@@ -336,25 +346,29 @@ class Upgrading:
 
     # --- After.
 
-    def _cannot_compare(self, host: str, problem: str, first: str = "") -> None:
+    def _report_missing_state(self, host: str, problem: str, first: str = "") -> None:
         fix = f"{first}before the next upgrade: {self.command('--before upgrade')}"
         because = Cause(f"state of {host}", problem, fix)
         critical = Severity.CRITICAL
-        self._find(
+        self._add_finding(
             KEPT, host, Verdict.UNPROVEN, problem=problem, because=because, severity=critical
         )
 
-    def _compare(self, host: str, file: Path, kept: KeptState, reading: HostReading) -> None:
+    def _compare_with_saved_state(
+        self, host: str, file: Path, kept: KeptState, reading: HostReading
+    ) -> None:
         changes = compare(kept.state, reading.state)
-        back = self._way_back_from(host, reading, changes) if changes.lost else []
-        self._find(KEPT, host, Verdict.PASS)
-        self._judge(host, changes, (f"compared with {file}", *(f"rollback: {it}" for it in back)))
+        back = self._rollback_options_after(host, reading, changes) if changes.lost else []
+        self._add_finding(KEPT, host, Verdict.PASS)
+        self._add_comparison_findings(
+            host, changes, (f"compared with {file}", *(f"rollback: {it}" for it in back))
+        )
         if changes.upgraded:
-            title = f"upgraded since {_date(kept.taken_at)}"
+            title = f"upgraded since {_format_time(kept.taken_at)}"
         elif any(item.part == "packages" for item in changes.unread):
             title = "could not determine whether the host was upgraded"
         else:
-            title = f"nothing has been upgraded since {_date(kept.taken_at)}"
+            title = f"nothing has been upgraded since {_format_time(kept.taken_at)}"
         rebooted = "rebooted" if changes.rebooted else "not rebooted"
         self.lines.append(("changed", f"{host}: {title}; {rebooted}"))
         lines = changes.lines(None) if self.everything else changes.lines(4)
@@ -368,13 +382,15 @@ class Upgrading:
         unproven = changes.lost or changes.unknown or changes.waiting_kernel
         if changes.upgraded and not unproven and kept.passed_at is None:
             with suppress(OSError):  # the state then stays until it is stale
-                _save(file, kept.model_copy(update={"passed_at": self.now}))
+                _save_state(file, kept.model_copy(update={"passed_at": self.now}))
 
-    def _judge(self, host: str, changes: StateChanges, evidence: tuple[str, ...]) -> None:
+    def _add_comparison_findings(
+        self, host: str, changes: StateChanges, evidence: tuple[str, ...]
+    ) -> None:
         critical = {"severity": Severity.CRITICAL, "breaks": Breaks.BOOT, "evidence": evidence}
         for item in changes.lost:
             fix = f"on {host}: {item.fix}"
-            self._find(
+            self._add_finding(
                 SURVIVES[item.part], host, Verdict.FAIL, problem=item.text, fix=fix, **critical
             )
         again = f"wait a minute, then run: {self.command('--after upgrade')}"
@@ -383,19 +399,21 @@ class Upgrading:
             weight = {} if item.part == "files" else critical
             fix = again if item in changes.pending else ""
             check = SURVIVES[item.part]
-            self._find(check, host, Verdict.UNPROVEN, problem=item.text, fix=fix, **weight)
+            self._add_finding(check, host, Verdict.UNPROVEN, problem=item.text, fix=fix, **weight)
         wrong = {item.check for item in self.findings if item.target == host}
         for check in sorted({*SURVIVES.values()} - wrong):
-            self._find(check, host, Verdict.PASS, **critical)
+            self._add_finding(check, host, Verdict.PASS, **critical)
         if changes.waiting_kernel:
             problem = f"kernel {changes.waiting_kernel} is installed but has not been booted yet"
             fix = (
                 f"when {self.command(f'--before reboot:{host}')} says GO, "
                 f"reboot {host}, then {self.command('--after upgrade')}"
             )
-            self._find(NEW_KERNEL, host, Verdict.FAIL, problem=problem, fix=fix)
+            self._add_finding(NEW_KERNEL, host, Verdict.FAIL, problem=problem, fix=fix)
 
-    def _way_back_from(self, host: str, reading: HostReading, changes: StateChanges) -> list[str]:
+    def _rollback_options_after(
+        self, host: str, reading: HostReading, changes: StateChanges
+    ) -> list[str]:
         ways = [str(kernel_way(reading, changes.kernel[0]))] if changes.kernel else []
         root = reading.root.value
         if root is not None and root.snapshot:

@@ -95,17 +95,21 @@ def kernel_way(host: HostReading, release: str) -> Way:
         return Way(f"boot kernel {release} once", pin + refresh)
     plain = host.root.value is None or host.root.value.plain_boot
     by_grub = "systemd-boot" not in menu.loaders
-    return _by_grub(menu, release, plain=plain) if by_grub else _by_systemd_boot(menu, release)
+    return (
+        _grub_rollback(menu, release, plain=plain)
+        if by_grub
+        else _systemd_boot_rollback(menu, release)
+    )
 
 
-def _by_systemd_boot(menu: BootMenu, release: str) -> Way:
+def _systemd_boot_rollback(menu: BootMenu, release: str) -> Way:
     entry = menu.entries.get(release) or next((it for it in menu.unified if release in it), "")
     if entry:
         return Way(f"boot kernel {release} once", f"bootctl set-oneshot {shlex.quote(entry)}")
     return Way(f"systemd-boot has no entry for kernel {release}; list its entries", "bootctl list")
 
 
-def _by_grub(menu: BootMenu, release: str, *, plain: bool) -> Way:
+def _grub_rollback(menu: BootMenu, release: str, *, plain: bool) -> Way:
     grub = "grub2" if "grub2-reboot" in menu.tools else "grub"
     known = menu.entries if "bls" in menu.loaders else menu.grub
     entry = known.get(release, "").removesuffix(".conf")

@@ -256,7 +256,7 @@ class StateChanges(Record):
         elif self.wants_reboot:
             lines.append("a package requires a reboot")
         lines += [f"{what} ({len(it)}): {some(it, most)}" for what, it in listed.items() if it]
-        lines += [_question(path) for path in self.questions[:most]]
+        lines += [_describe_leftover_config(path) for path in self.questions[:most]]
         if rest := len(self.questions) - len(self.questions[:most]):
             lines.append(f"{rest} more configuration files have a second version beside them")
         return (*lines, *self.notes)
@@ -276,34 +276,34 @@ def module_name(file: str) -> str:
 
 def compare(before: SystemState, after: SystemState) -> StateChanges:
     """Compare two states: what changed, what was lost, and what could not be determined."""
-    found = _Comparison(before, after)
+    comparison = _Comparison(before, after)
     for when, state in (("before", before), ("now", after)):
         for part, why in state.unread.items():
             if when == "before" or part not in before.unread:
                 text = f"the {PARTS[part]} could not be read {when}: {why}"
-                found.unread.append(Problem(part=part, text=text))
+                comparison.unread.append(Problem(part=part, text=text))
     if before.system.value and after.system.value:
-        _compare_systems(found, before.system.value, after.system.value)
+        _compare_systems(comparison, before.system.value, after.system.value)
     if before.packages.value and after.packages.value:
-        _compare_packages(found, before.packages.value, after.packages.value)
+        _compare_packages(comparison, before.packages.value, after.packages.value)
     if before.units.value and after.units.value:
-        _compare_boots(found, before.units.value, after.units.value)
-        _compare_units(found, before.units.value.units, after.units.value)
+        _compare_boots(comparison, before.units.value, after.units.value)
+        _compare_units(comparison, before.units.value.units, after.units.value)
     if before.ports.value and after.ports.value:
-        _compare_ports(found, before.ports.value, after.ports.value)
+        _compare_ports(comparison, before.ports.value, after.ports.value)
     if before.modules.value and after.modules.value:
-        _compare_modules(found, before.modules.value, after.modules.value)
+        _compare_modules(comparison, before.modules.value, after.modules.value)
     if before.containers.value is not None and after.containers.value is not None:
-        _compare_containers(found, before.containers.value, after.containers.value)
+        _compare_containers(comparison, before.containers.value, after.containers.value)
     if before.files.value is not None and after.files.value is not None:
-        _compare_files(found, before.files.value, after.files.value)
+        _compare_files(comparison, before.files.value, after.files.value)
     return StateChanges(
-        **found.fields,
-        rebooted=found.rebooted,
-        notes=tuple(found.notes),
-        lost=tuple(found.lost),
-        unread=tuple(found.unread),
-        pending=tuple(found.pending),
+        **comparison.fields,
+        rebooted=comparison.rebooted,
+        notes=tuple(comparison.notes),
+        lost=tuple(comparison.lost),
+        unread=tuple(comparison.unread),
+        pending=tuple(comparison.pending),
     )
 
 
@@ -332,23 +332,23 @@ class _Comparison:
         units = self.after.units.value
         return units is not None and units.booting and units.age_s < LONGEST_BOOT_S
 
-    def lose(self, part: Part, text: str, fix: str, subject: str = "") -> None:
+    def add_loss(self, part: Part, text: str, fix: str, subject: str = "") -> None:
         self.lost.append(Problem(part=part, text=text, fix=fix, subject=subject))
 
     def add_restart_loop(self, part: Part, text: str, fix: str, subject: str) -> None:
         self.lost.append(Problem(part=part, text=text, fix=fix, subject=subject, looping=True))
 
-    def wait(self, part: Part, text: str, subject: str = "") -> None:
+    def add_pending(self, part: Part, text: str, subject: str = "") -> None:
         self.pending.append(Problem(part=part, text=text, subject=subject))
 
-    def miss(self, part: Part, text: str, fix: str, subject: str = "") -> None:
+    def add_missing(self, part: Part, text: str, fix: str, subject: str = "") -> None:
         """Record something as missing: a loss, or pending while the system is booting."""
         if self.booting:
-            self.wait(part, f"{text}, but the system is still booting", subject)
+            self.add_pending(part, f"{text}, but the system is still booting", subject)
         else:
-            self.lose(part, text, fix, subject)
+            self.add_loss(part, text, fix, subject)
 
-    def note(self, what: str, names: Iterable[str]) -> None:
+    def add_note(self, what: str, names: Iterable[str]) -> None:
         if text := some(names):
             self.notes.append(f"{what}: {text}")
 
@@ -359,32 +359,32 @@ _PRODUCTS = ("proxmox-ve", "pve-manager", "proxmox-backup-server", "proxmox-mail
 """Packages that apt may remove to resolve a conflict, while their services keep running for now."""
 
 
-def _compare_systems(found: _Comparison, old: System, new: System) -> None:
+def _compare_systems(comparison: _Comparison, old: System, new: System) -> None:
     if old.release != new.release:
-        found.notes.append(f"release: {old.release} → {new.release}")
+        comparison.notes.append(f"release: {old.release} → {new.release}")
     if new.container:
         return
     if old.kernel != new.kernel:
-        found.fields["kernel"] = (old.kernel, new.kernel)
+        comparison.fields["kernel"] = (old.kernel, new.kernel)
     newest = max({*new.kernels} - {*old.kernels}, key=kernel_key, default="")
     if kernel_key(newest) > kernel_key(new.kernel):
-        found.fields["waiting_kernel"] = newest
-    found.fields["wants_reboot"] = new.wants_reboot
+        comparison.fields["waiting_kernel"] = newest
+    comparison.fields["wants_reboot"] = new.wants_reboot
 
 
-def _compare_packages(found: _Comparison, old: Packages, new: Packages) -> None:
+def _compare_packages(comparison: _Comparison, old: Packages, new: Packages) -> None:
     had, has = old.versions, new.versions
-    found.fields["added"] = {name: has[name] for name in sorted(has.keys() - had)}
-    found.fields["removed"] = {name: had[name] for name in sorted(had.keys() - has)}
-    found.fields["changed"] = {
+    comparison.fields["added"] = {name: has[name] for name in sorted(has.keys() - had)}
+    comparison.fields["removed"] = {name: had[name] for name in sorted(had.keys() - has)}
+    comparison.fields["changed"] = {
         name: (had[name], has[name]) for name in sorted(had.keys() & has) if had[name] != has[name]
     }
     if unfinished := [name for name in new.unfinished if name not in old.unfinished]:
         text = f"the installation of {some(unfinished)} is incomplete"
-        found.lose("packages", text, "dpkg --configure -a")
+        comparison.add_loss("packages", text, "dpkg --configure -a")
     for name in _PRODUCTS:
         if name in had and name not in has:
-            found.lose("packages", f"{name} has been removed", f"apt install {name}")
+            comparison.add_loss("packages", f"{name} has been removed", f"apt install {name}")
 
 
 # --- Units.
@@ -399,22 +399,24 @@ _SESSIONS = re.compile(
 _ENABLED = ("enabled", "enabled-runtime", "generated")
 
 
-def _compare_boots(found: _Comparison, old: Units, new: Units) -> None:
+def _compare_boots(comparison: _Comparison, old: Units, new: Units) -> None:
     if old.booting and old.age_s < LONGEST_BOOT_S:
         text = "the earlier state was read while the system was still booting"
-        found.unread.append(Problem(part="units", text=text))
-    if found.booting:
-        found.wait("units", "the system is still booting")
+        comparison.unread.append(Problem(part="units", text=text))
+    if comparison.booting:
+        comparison.add_pending("units", "the system is still booting")
     elif new.state == "stopping":
-        found.wait("units", "the system is shutting down")
+        comparison.add_pending("units", "the system is shutting down")
     elif new.booting and not old.booting:
         text = f"the boot has not finished after {new.age_s // 60} minutes"
-        found.lose("units", text, "systemctl list-jobs")
+        comparison.add_loss("units", text, "systemctl list-jobs")
     elif new.state == "maintenance" != old.state:
-        found.lose("units", "the system booted into emergency mode", "journalctl -b -p err")
+        comparison.add_loss(
+            "units", "the system booted into emergency mode", "journalctl -b -p err"
+        )
 
 
-def _is_young(age_s: int | None) -> bool:
+def _started_recently(age_s: int | None) -> bool:
     return age_s is not None and age_s < YOUNG_S
 
 
@@ -422,10 +424,10 @@ def _is_looping(unit: Unit, earlier: int = 0) -> bool:
     restarts = unit.restarts - earlier
     if unit.sub.startswith("auto-restart"):
         return restarts > 1
-    return restarts >= LOOP and (unit.active == "activating" or _is_young(unit.age_s))
+    return restarts >= LOOP and (unit.active == "activating" or _started_recently(unit.age_s))
 
 
-def _is_expected(name: str, units: Mapping[str, Unit]) -> bool:
+def _should_stay_active(name: str, units: Mapping[str, Unit]) -> bool:
     """Return whether an active unit is meant to stay active, rather than started on demand."""
     unit = units[name]
     if unit.file == "transient" or unit.type == "idle":
@@ -444,7 +446,7 @@ def _is_expected(name: str, units: Mapping[str, Unit]) -> bool:
     return unit.file == "disabled" and unit.type != "dbus" and "@" not in name
 
 
-def _successor(name: str, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> Unit | None:
+def _find_renamed_unit(name: str, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> Unit | None:
     """Find an old unit in the new state: by name, by alias, or with another version in its name."""
     if name in new:
         return new[name]
@@ -462,59 +464,64 @@ def _successor(name: str, old: Mapping[str, Unit], new: Mapping[str, Unit]) -> U
     )
 
 
-def _look_at(unit: str) -> str:
+def _status_command(unit: str) -> str:
     return f"systemctl status -- {shlex.quote(unit)}"
 
 
-def _compare_units(found: _Comparison, old: Mapping[str, Unit], after: Units) -> None:
+def _compare_units(comparison: _Comparison, old: Mapping[str, Unit], after: Units) -> None:
     new, triggers = after.units, after.triggers
     for name, unit in sorted(new.items()):
         was = next((old[it] for it in (name, *unit.aliases) if it in old), None)
         if not _SESSIONS.fullmatch(name) and unit.file != "transient":
-            _judge_present(found, name, was, unit, triggers.get(name, ""))
+            _check_unit_health(comparison, name, was, unit, triggers.get(name, ""))
     ended = []
     for name, was in sorted(old.items()):
         if not was.is_up or _is_looping(was) or _SESSIONS.fullmatch(name) or name in triggers:
             continue
-        now = _successor(name, old, new)
-        if (now and now.active != "inactive") or not _is_expected(name, old):
+        now = _find_renamed_unit(name, old, new)
+        if (now and now.active != "inactive") or not _should_stay_active(name, old):
             continue
         lasting = was.sub in ("running", "mounted")
         installed = now is not None or re.sub(r"@.*\.", "@.", name) in after.installed
-        retired = not installed and not found.fields.get("removed")
+        retired = not installed and not comparison.fields.get("removed")
         if not lasting and (retired or (now is not None and now.skipped)):
             ended.append(name)
         elif (file := (now or was).file) not in ("disabled", "masked"):
             what = "is no longer mounted" if name.endswith(".mount") else "no longer runs"
-            found.miss("units", f"{name} {what}", _look_at(name), name)
+            comparison.add_missing("units", f"{name} {what}", _status_command(name), name)
         else:
             verb = "unmask" if file == "masked" else "enable --now"
             text = f"{name} no longer runs: it is {file}"
-            found.miss("units", text, f"systemctl {verb} -- {shlex.quote(name)}", name)
-    found.note("units that were retired or are now skipped", ended)
+            comparison.add_missing("units", text, f"systemctl {verb} -- {shlex.quote(name)}", name)
+    comparison.add_note("units that were retired or are now skipped", ended)
 
 
-def _judge_present(
-    found: _Comparison, name: str, was: Unit | None, unit: Unit, trigger: str
+def _check_unit_health(
+    comparison: _Comparison, name: str, was: Unit | None, unit: Unit, trigger: str
 ) -> None:
     """Record a unit that has failed, is in a restart loop or is starting, unless it was before."""
     if was and (was.active in ("failed", "activating") or _is_looping(was)):
         return
-    earlier = was.restarts if was and not found.rebooted and was.restarts <= unit.restarts else 0
+    earlier = (
+        was.restarts if was and not comparison.rebooted and was.restarts <= unit.restarts else 0
+    )
     ran = was is not None and was.is_up
     if trigger.endswith(".timer") and not ran:
         if unit.active == "failed":
-            found.notes.append(f"the timer job {name} has failed")
+            comparison.notes.append(f"the timer job {name} has failed")
     elif unit.active == "failed":
-        found.lose("units", f"{name} has failed", _look_at(name), name)
+        comparison.add_loss("units", f"{name} has failed", _status_command(name), name)
     elif _is_looping(unit, earlier):
-        found.add_restart_loop(
-            "units", f"{name} restarts in a loop ({unit.restarts} times)", _look_at(name), name
+        comparison.add_restart_loop(
+            "units",
+            f"{name} restarts in a loop ({unit.restarts} times)",
+            _status_command(name),
+            name,
         )
     elif ran and unit.active in ("activating", "deactivating"):
-        found.wait("units", f"{name} is still {unit.active}", name)
-    elif unit.is_up and unit.restarts > earlier and _is_young(unit.age_s):
-        found.wait("units", f"{name} has just been restarted by systemd", name)
+        comparison.add_pending("units", f"{name} is still {unit.active}", name)
+    elif unit.is_up and unit.restarts > earlier and _started_recently(unit.age_s):
+        comparison.add_pending("units", f"{name} has just been restarted by systemd", name)
 
 
 # --- Ports.
@@ -530,7 +537,7 @@ _PICK_PORTS = re.compile(r"rpc.*|dhc.*|dnsmasq|pihole-FTL|unbound|named|pdns.*|a
 """Programs that choose ports at random, also outside the kernel's range."""
 
 
-def _is_service(key: str, ports: Ports) -> bool:
+def _is_stable_port(key: str, ports: Ports) -> bool:
     """Return whether a port is expected to listen again after a reboot."""
     number, _, protocol = key.partition("/")
     port, listener = int(number), ports.listeners[key]
@@ -548,34 +555,40 @@ def _is_service(key: str, ports: Ports) -> bool:
     return chosen and port < ports.random_from and port not in _DHCP_CLIENTS
 
 
-def _comes_and_goes(listener: Listener, units: Units | None) -> bool:
+def _is_transient_listener(listener: Listener, units: Units | None) -> bool:
     """Return whether a listener's unit is transient, or a local on-demand helper such as CUPS."""
     if units is None or listener.unit not in units.units:
         return False
-    on_demand = listener.unit in units.triggers or not _is_expected(listener.unit, units.units)
+    on_demand = listener.unit in units.triggers or not _should_stay_active(
+        listener.unit, units.units
+    )
     return units.units[listener.unit].file == "transient" or (listener.loopback and on_demand)
 
 
-def _port(key: str, listener: Listener) -> str:
+def _format_port(key: str, listener: Listener) -> str:
     return f"{key} ({listener.program})" if listener.program else key
 
 
-def _compare_ports(found: _Comparison, old: Ports, new: Ports) -> None:
+def _compare_ports(comparison: _Comparison, old: Ports, new: Ports) -> None:
     closed = []
     for key, was in sorted(old.listeners.items(), key=lambda item: version_key(item[0])):
         now = new.listeners.get(key)
         if now is not None and (was.loopback or not now.loopback):
             continue
-        if _is_service(key, old) and not _comes_and_goes(was, found.before.units.value):
+        if _is_stable_port(key, old) and not _is_transient_listener(
+            was, comparison.before.units.value
+        ):
             what = "no longer listens" if now is None else "now listens on loopback only"
-            fix = _look_at(was.unit) if was.unit.endswith(".service") else "ss -lntup"
-            found.miss("ports", f"port {_port(key, was)} {what}", fix, key)
+            fix = _status_command(was.unit) if was.unit.endswith(".service") else "ss -lntup"
+            comparison.add_missing("ports", f"port {_format_port(key, was)} {what}", fix, key)
         elif key.endswith("/tcp") and int(key[:-4]) < RANDOM_PORTS:
-            closed.append(_port(key, was))
-    opened = [key for key in new.listeners if key not in old.listeners and _is_service(key, new)]
+            closed.append(_format_port(key, was))
+    opened = [
+        key for key in new.listeners if key not in old.listeners and _is_stable_port(key, new)
+    ]
     opened.sort(key=version_key)
-    found.note("new ports", (_port(key, new.listeners[key]) for key in opened))
-    found.note("closed ports (temporary or loopback only)", closed)
+    comparison.add_note("new ports", (_format_port(key, new.listeners[key]) for key in opened))
+    comparison.add_note("closed ports (temporary or loopback only)", closed)
 
 
 # --- Kernel modules.
@@ -586,7 +599,7 @@ _LENT = ("vfio-pci", "pci-stub", "usbfs")
 """Drivers that hold a device while a guest or a program uses it."""
 
 
-def _series(state: SystemState) -> tuple[int, ...]:
+def _kernel_series(state: SystemState) -> tuple[int, ...]:
     """Return the kernel series, within which modules stay the same.
 
     In Enterprise Linux, each build starts a new series.
@@ -595,92 +608,107 @@ def _series(state: SystemState) -> tuple[int, ...]:
     return series(release, 4 if ".el" in release else 2)
 
 
-def _compare_modules(found: _Comparison, old: Modules, new: Modules) -> None:
-    same_series = _series(found.before) == _series(found.after)
+def _compare_modules(comparison: _Comparison, old: Modules, new: Modules) -> None:
+    same_series = _kernel_series(comparison.before) == _kernel_series(comparison.after)
     dropped = []
     for name, module in sorted(old.loaded.items()):
         if name in new.loaded or name in new.built_in:
             continue
         fix = f"modprobe {shlex.quote(name)}"
-        if new.available is None and (old.available is None or not found.rebooted):
+        if new.available is None and (old.available is None or not comparison.rebooted):
             continue  # there is no evidence that the module could not be loaded again
         if name in (new.available or ()):
             if name in new.wanted:
-                found.miss("modules", f"module {name} is no longer loaded at boot", fix, name)
+                comparison.add_missing(
+                    "modules", f"module {name} is no longer loaded at boot", fix, name
+                )
         elif module.foreign or name in new.wanted or (same_series and not module.helper):
             fix = "dkms autoinstall" if module.foreign else "install the package that has it"
-            found.lose("modules", f"module {name} is missing from the running kernel", fix, name)
+            comparison.add_loss(
+                "modules", f"module {name} is missing from the running kernel", fix, name
+            )
         elif not module.helper:
             dropped.append(name)
-    found.note("modules that the new kernel does not have under this name", dropped)
+    comparison.add_note("modules that the new kernel does not have under this name", dropped)
     for alias, driver in sorted(old.devices.items()):
         unbound = new.devices.get(alias) == "" and driver not in ("", *_LENT)
         if unbound and _DEVICES.fullmatch(alias):
             text = f"a device that used the driver {driver} now has no driver ({alias[:22]})"
-            found.miss("modules", text, "journalctl -k -b -p warning")
+            comparison.add_missing("modules", text, "journalctl -k -b -p warning")
 
 
 # --- Containers and configuration files.
 
 
 def _compare_containers(
-    found: _Comparison, old: Mapping[str, Container], new: Mapping[str, Container]
+    comparison: _Comparison, old: Mapping[str, Container], new: Mapping[str, Container]
 ) -> None:
-    images = found.fields["images"] = {}
+    images = comparison.fields["images"] = {}
     for key, was in sorted(old.items()):
         now = new.get(key)
         if now is not None and now.image_id != was.image_id:
             same = was.image == now.image
             images[key] = (was.image_id, now.image_id) if same else (was.image, now.image)
-        looped = was.restarts >= LOOP and _is_young(was.age_s)
+        looped = was.restarts >= LOOP and _started_recently(was.age_s)
         if was.status != "running" or was.temporary or looped:
             continue
         if now is None:
             text = f"container {key} is missing{'' if new else ', or Docker is stopped'}"
-            found.miss(
-                "containers", text, "docker ps -a" if new else _look_at("docker.service"), key
+            comparison.add_missing(
+                "containers",
+                text,
+                "docker ps -a" if new else _status_command("docker.service"),
+                key,
             )
         else:
-            _judge_container(found, key, was, now)
+            _check_container_health(comparison, key, was, now)
     started = (key for key, it in new.items() if it.status == "running" and not it.temporary)
-    found.note("new containers", sorted(key for key in started if key not in old))
+    comparison.add_note("new containers", sorted(key for key in started if key not in old))
 
 
-def _judge_container(found: _Comparison, key: str, was: Container, now: Container) -> None:
+def _check_container_health(
+    comparison: _Comparison, key: str, was: Container, now: Container
+) -> None:
     fix = f"docker logs --tail 50 {shlex.quote(now.name)}"
-    kept = not found.rebooted and was.image_id == now.image_id and was.restarts <= now.restarts
+    kept = not comparison.rebooted and was.image_id == now.image_id and was.restarts <= now.restarts
     restarts = now.restarts - (was.restarts if kept else 0)
-    unsteady = now.status == "restarting" or (restarts > 0 and _is_young(now.age_s))
+    unsteady = now.status == "restarting" or (restarts > 0 and _started_recently(now.age_s))
     if now.status not in ("running", "restarting"):
-        found.miss("containers", f"container {key} no longer runs: it is {now.status}", fix, key)
+        comparison.add_missing(
+            "containers", f"container {key} no longer runs: it is {now.status}", fix, key
+        )
     elif unsteady and restarts >= LOOP:
-        found.add_restart_loop(
+        comparison.add_restart_loop(
             "containers", f"container {key} restarts in a loop ({now.restarts} times)", fix, key
         )
     elif unsteady:
-        found.wait("containers", f"container {key} has just been restarted by Docker", key)
+        comparison.add_pending(
+            "containers", f"container {key} has just been restarted by Docker", key
+        )
     elif was.health == "healthy" and now.health == "unhealthy":
-        found.miss("containers", f"container {key} is unhealthy", fix, key)
+        comparison.add_missing("containers", f"container {key} is unhealthy", fix, key)
     elif was.health == "healthy" and now.health == "starting":
-        found.wait("containers", f"container {key} has not passed its health check yet", key)
+        comparison.add_pending(
+            "containers", f"container {key} has not passed its health check yet", key
+        )
 
 
 _OFFERED = (".dpkg-dist", ".dpkg-new", ".ucf-dist", ".ucf-new", ".rpmnew")
 _SET_ASIDE = (".dpkg-old", ".dpkg-bak", ".ucf-old", ".rpmsave", ".rpmorig")
 
 
-def _question(path: str) -> str:
+def _describe_leftover_config(path: str) -> str:
     file = path.rpartition(".")[0]
     if path.endswith(_OFFERED):
         return f"{file} was kept; the package's new version is {path}"
     return f"{file} was replaced or removed; your version is {path}"
 
 
-def _compare_files(found: _Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+def _compare_files(comparison: _Comparison, old: Mapping[str, str], new: Mapping[str, str]) -> None:
     differing = sorted(path for path in {*old, *new} if old.get(path) != new.get(path))
     left_over = {path for path in differing if path.endswith((*_OFFERED, *_SET_ASIDE))}
-    found.fields["questions"] = tuple(sorted(left_over & new.keys()))
-    found.fields["files"] = {
+    comparison.fields["questions"] = tuple(sorted(left_over & new.keys()))
+    comparison.fields["files"] = {
         path: "new" if path not in old else "changed" if path in new else "removed"
         for path in differing
         if path not in left_over
