@@ -172,7 +172,7 @@ def details(expectation: Expectation, *, everything: bool) -> list[list[Line]]:
     ]
 
 
-def lines(expectation: Expectation, *, everything: bool, label: str = "down") -> list[Line]:
+def lines(expectation: Expectation, *, everything: bool, label: str = "downtime") -> list[Line]:
     """Return the headline and its details as labelled lines."""
     blocks = details(expectation, everything=everything)
     return [(label, headline(expectation)), *(line for block in blocks for line in block)]
