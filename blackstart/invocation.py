@@ -1,7 +1,8 @@
-"""blackstart's own commands as a person has to type them, here and for the site of this run.
+"""Builds blackstart command lines, for messages to the user and for child processes.
 
-Messages get a command from ``command_line``. Without its ``--inventory`` it would be about the
-rack, and a shell does not find ``blackstart`` in an environment that is not activated.
+Messages get their commands from ``command_line``, which adds two things: ``--inventory``, so that
+the command applies to the same site from any directory, and the program's full path where a shell
+would not find ``blackstart``.
 """
 
 from __future__ import annotations
@@ -11,28 +12,31 @@ import shlex
 import shutil
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from blackstart.directories import RACK_INVENTORY, default_site
 from blackstart.shipped import as_typed
 
-DEFAULTS: Mapping[str, str] = {"inventory": "inventory/rack.yaml", "drills": "reports/drills"}
-"""The options that say which site is meant and where its records are."""
+DEFAULTS: Mapping[str, str] = {"inventory": RACK_INVENTORY, "drills": "reports/drills"}
+"""The default values of the options that select the site and its stored drills."""
+CHILD_PLUGIN = "-pblackstart.plugin.child"
 TAKEN_BY: Mapping[str, frozenset[str]] = {
     "inventory": frozenset(
         {
             *("addresses", "doctor", "drill", "explain", "findings", "graph", "halt", "history"),
-            *("incidents", "look", "power", "recover", "rehearse", "resume", "verify"),
+            *("incidents", "look", "power", "recover", "rehearse", "resume", "verify", "watch"),
         }
     ),
     "drills": frozenset({"findings", "graph", "history", "power", "recover", "report", "verify"}),
 }
+"""The commands that accept each of these options."""
 _given: dict[str, str] = {}
 
 
 @contextmanager
 def started_with(**options: str | Path) -> Iterator[None]:
-    """Within the block, commands repeat these options of the present run."""
+    """Make ``command_line`` repeat these options of the current run during the block."""
     before = dict(_given)
     _given.update({name: as_typed(value) for name, value in options.items()})
     try:
@@ -43,14 +47,11 @@ def started_with(**options: str | Path) -> Iterator[None]:
 
 
 def inventory_file() -> str | None:
-    """The inventory of this run, by a path that is right in every directory.
-
-    ``None`` where a command finds it without being told.
-    """
+    """Return the absolute path of the current run's inventory, or ``None`` for the rack's."""
     file = _given.get("inventory")
     if file is None or file == DEFAULTS["inventory"]:
         return None
-    return str(Path(file).absolute()) if Path(file).exists() else file  # or it is a shipped one
+    return str(Path(file).absolute()) if Path(file).exists() else file  # else a shipped file
 
 
 def module_command(module: str, *arguments: str) -> list[str]:
@@ -63,11 +64,11 @@ def pytest_command(*arguments: str) -> list[str]:
 
     Start it with ``signals.child_environment()``, so that it does not outlive this process.
     """
-    return module_command("pytest", "-pblackstart.plugin.child", *arguments)
+    return module_command("pytest", CHILD_PLUGIN, *(it for it in arguments if it != CHILD_PLUGIN))
 
 
 def program(name: str = "blackstart") -> str:
-    """What starts a program of this installation in the user's shell."""
+    """Return the shell command that starts a program of this installation."""
     own, on_path = Path(sys.executable).with_name(name), shutil.which(name)
     if not os.access(own, os.X_OK):
         return name if on_path else f"{shlex.quote(sys.executable)} -m {name}"
@@ -78,15 +79,24 @@ def program(name: str = "blackstart") -> str:
 
 
 def command_line(words: str, **options: str | Path | None) -> str:
-    """The line for a shell that runs a command; ``words`` are quoted already.
+    """Return a shell command line for blackstart; ``words`` must already be quoted.
 
-    It has ``--inventory`` and ``--drills`` of the present run, where the command takes them and
-    they are not its defaults. ``options`` replace them.
+    It repeats the current run's ``--inventory`` and ``--drills`` if the command accepts them and
+    they differ from the defaults. ``options`` override these values.
     """
-    wanted = _given | {name: str(value) for name, value in options.items() if value is not None}
+    given = {name: str(value) for name, value in options.items() if value is not None}
+    wanted = {**DEFAULTS, **_given, **given}
+    implied = {**DEFAULTS, "inventory": ""} if _has_default_site() else DEFAULTS
     named = (
         f"--{name} {shlex.quote(wanted[name])}"
-        for name, default in DEFAULTS.items()
-        if words.partition(" ")[0] in TAKEN_BY[name] and wanted.get(name, default) != default
+        for name, default in implied.items()
+        if words.partition(" ")[0] in TAKEN_BY[name] and wanted[name] != default
     )
     return " ".join([program(), words, *named])
+
+
+def _has_default_site() -> bool:
+    """Return whether a command without ``--inventory`` might use a site other than the rack."""
+    with suppress(OSError):
+        return default_site() is not None
+    return True

@@ -1,7 +1,7 @@
-"""Where the commands of a site run, and as which user.
+"""Where the commands for a site run, and as which user.
 
-An owner's site is reached from this computer as it is. The rack has a network of its own, and a
-``Location`` of its own.
+A user's site is reached directly from this computer. The rack is in a separate network namespace,
+so it has its own subclass of ``Location``.
 """
 
 from __future__ import annotations
@@ -13,70 +13,78 @@ from pathlib import Path
 
 from blackstart.signals import run_to_its_end
 
+_RESTART_VARIABLES = ("BLACKSTART_ENTERED", "BLACKSTART_ENVIRONMENT_FILE")
+"""The rack sets these when it restarts a command in its network, or through sudo."""
+
 
 class Location:
-    """This computer as it is."""
+    """The place from which a site is reached; this base class is the local computer."""
 
     @property
     def is_up(self) -> bool:
-        """Whether the site is there to be asked."""
+        """Return whether the site's machines exist and can be contacted."""
         return True
 
     @property
     def secrets(self) -> Path | None:
-        """The directory for references with ``rack:``."""
+        """Return the directory that holds the secrets referenced as ``rack:NAME``."""
         return None
 
     @property
     def made_at(self) -> float:
-        """When the site's machines were made, in seconds since the epoch: no fault is older."""
+        """Return the Unix time at which the machines were created; no open fault is older."""
         return 0.0
 
     def describe(self) -> Mapping[str, str]:
-        """What a drill's record says about the machines."""
+        """Return a description of the machines, for a drill's journal."""
         return {}
 
     @property
     def obstacle(self) -> str | None:
-        """Why its machines cannot run on this computer, with the remedy, if they cannot."""
+        """Return why the site's machines cannot run on this computer, or ``None`` if they can."""
         return None
 
     def prepare(self) -> bool:
-        """Get the rights that its machines take; whether these have yet to be built."""
+        """Obtain the privileges to run the machines, and return whether they must be built."""
         return False
 
     def enter(self, words: Sequence[str]) -> None:
-        """Run the present command again where the site is reachable, unless this is the place.
+        """Restart the current command where the site is reachable, unless it already runs there.
 
-        ``words`` is the whole command line, with its interpreter.
+        ``words`` is the complete command line, including the interpreter.
         """
 
     def run(self, words: Sequence[str], *, keep: bool = False) -> int:  # noqa: ARG002 - the rack's
-        """Run drills to their end; their exit code. ``keep`` leaves up what this has started.
+        """Run a drill command and return its exit code. ``keep`` leaves started machines running.
 
-        They run as the calling user, also behind sudo, so that this user owns all files. Raises
-        ``KeyboardInterrupt`` after a signal was passed on and drills have rolled back.
+        The command runs as the calling user, even under sudo, so that this user owns all files.
+        Raises ``KeyboardInterrupt`` after a signal was forwarded and the drills have rolled back.
         """
         return run_to_its_end([*caller_prefix(), *words], caller_environment())
 
     @contextmanager
     def changing(self) -> Iterator[None]:
-        """The site's machines may be changed as a whole within the block."""
+        """Hold the privileges needed to reset the site's machines during the block."""
         yield
 
 
 HERE = Location()
 
 
+def is_restarted() -> bool:
+    """Return whether this process is a restart of the user's command by ``Location``."""
+    return any(name in os.environ for name in _RESTART_VARIABLES)
+
+
 def caller() -> tuple[int, int] | None:
-    """User and group id of the caller of sudo; ``None`` when root itself called."""
+    """Return the user and group id of the user who ran sudo, or ``None`` without sudo."""
     if os.geteuid() != 0 or "SUDO_UID" not in os.environ:
         return None
     return int(os.environ["SUDO_UID"]), int(os.environ["SUDO_GID"])
 
 
 def caller_prefix() -> list[str]:
-    """The prefix that runs a command as the caller of sudo; empty when root itself called."""
+    """Return the prefix that runs a command as the user who ran sudo; empty without sudo."""
     ids = caller()
     if ids is None:
         return []
@@ -84,12 +92,12 @@ def caller_prefix() -> list[str]:
 
 
 def caller_environment() -> dict[str, str]:
-    """The caller's environment, without what sudo added."""
+    """Return the environment without the variables that sudo added."""
     return {key: value for key, value in os.environ.items() if not key.startswith("SUDO_")}
 
 
 def give_to_caller(*paths: Path) -> None:
-    """Make the caller of sudo the owner of files and trees that root made for that user."""
+    """Make the user who ran sudo the owner of these files and directory trees."""
     ids = caller()
     if ids is None:
         return

@@ -1,6 +1,6 @@
-"""Files shipped with blackstart beside its code: scenarios, checks, past incidents, inventories.
+"""Locates the files that ship with blackstart: scenarios, checks, incidents and inventories.
 
-In a checkout they are at its top level, and the package links to them.
+In a source checkout they are at the top level, and the package has symbolic links to them.
 """
 
 from __future__ import annotations
@@ -11,38 +11,58 @@ from pathlib import Path
 PACKAGE = Path(__file__).parent
 SHIPPED = frozenset({"scenarios", "checks", "incidents", "inventory"})
 TESTS = ("checks", "scenarios")
-"""What pytest runs. An owner's directory of the same name adds to it."""
+"""The shipped directories that pytest runs. A user's directory of the same name adds to them."""
 
 
 def named(path: str | Path, directory: Path = Path()) -> Path:
-    """The path as seen from a directory; where it does not exist there, the shipped one."""
+    """Return ``path`` if the user has it in ``directory``, else the shipped file of that name."""
     here = Path(path)
     ours = PACKAGE / here
-    there = (directory / here).exists()
+    there = (directory / here).exists() and not is_source_copy(directory / here)
     if there or not here.parts or here.parts[0] not in SHIPPED or not ours.exists():
         return here
     return ours
 
 
+def is_source_copy(path: Path) -> bool:
+    """Return whether ``path`` holds only shipped checks or scenarios of a source checkout.
+
+    A clone of blackstart has them at its top level. If blackstart is installed somewhere else,
+    they would otherwise look like the user's own.
+    """
+    whole = path.absolute()
+    if whole.is_dir():
+        files = [*whole.rglob("*.py")] if whole.name in TESTS else []
+        return bool(files) and all(map(is_source_copy, files))
+    directory = whole.parent
+    link, ours = directory.parent / PACKAGE.name / directory.name, PACKAGE / directory.name
+    return (
+        directory.name in TESTS
+        and link.is_symlink()
+        and link.resolve() == directory.resolve() != ours.resolve()
+        and (ours / whole.name).is_file()
+    )
+
+
 def example() -> str:
-    """An inventory to learn from, by a path that can be opened here."""
+    """Return the path of the example inventory."""
     return str(named("inventory/example-homelab.yaml"))
 
 
 def as_typed(path: str | Path) -> str:
-    """The path as a person types it: a shipped file by its short name."""
+    """Return a path as the user would type it: a shipped file without the package directory."""
     file = Path(path)
     return str(file.relative_to(PACKAGE) if file.is_relative_to(PACKAGE) else file)
 
 
 def argument(words: str, directory: Path = Path()) -> str:
-    """The same for an argument of pytest, ``FILE::TEST[TARGET]``."""
+    """Resolve the file of a pytest argument (``FILE::TEST[TARGET]``) with ``named``."""
     file, colons, test = words.partition("::")
     return f"{named(file, directory)}{colons}{test}"
 
 
 def shipped_argument(words: str, directory: Path = Path()) -> str:
-    """The same for a scenario that a command needs itself: never an owner's of that name."""
+    """Resolve a pytest argument to the shipped file, even if the user has one of that name."""
     file, colons, test = words.partition("::")
     here, ours = directory / file, PACKAGE / file
     is_ours = here.exists() and ours.exists() and here.samefile(ours)
@@ -51,9 +71,9 @@ def shipped_argument(words: str, directory: Path = Path()) -> str:
 
 @cache
 def module_of(file: Path) -> str | None:
-    """The name by which a shipped check or scenario is imported; ``None`` for an owner's file.
+    """Return the module name of a shipped check or scenario, or ``None`` for a user's file.
 
-    An owner's file of the same name is then another module. ``file`` is an absolute path.
+    ``file`` is an absolute path. The name keeps it apart from a user's file of the same name.
     """
     whole = file.resolve()
     for kind in TESTS:
@@ -65,7 +85,7 @@ def module_of(file: Path) -> str | None:
 
 
 def beside(directory: Path) -> Path | None:
-    """The shipped directory of the same name; ``None`` where there is none, or this is it."""
+    """Return the shipped directory with the same name as a user's directory, or ``None``."""
     ours = PACKAGE / directory.name
     if directory.name not in TESTS or not directory.is_dir() or not ours.is_dir():
         return None

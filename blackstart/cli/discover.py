@@ -13,6 +13,7 @@ import click
 
 from blackstart.cli.discover_hosts import as_declared, asked, read_hosts, try_logins
 from blackstart.cli.logins import plain_access
+from blackstart.cli.site import adopt_as_default
 from blackstart.discover.compare import Entries, compared, lacks
 from blackstart.discover.document import (
     NO_HOSTS,
@@ -50,6 +51,7 @@ from blackstart.model.saved_text import encoding_of
 from blackstart.model.survey import Survey
 from blackstart.secrets import resolve
 from blackstart.ui.output import new_file, put, write_new
+from blackstart.ui.terminal import echo
 
 STDOUT = "-"
 WHOAMI = "users/"
@@ -157,7 +159,8 @@ def discover(
         click.echo(text, nl=False)
         return
     write_new(text, file)
-    click.echo(f"{file}: written; next: {command_line('doctor', inventory=file)}", err=True)
+    echo(f"wrote {file}; {adopt_as_default(file)}", err=True)
+    echo(f"next: {command_line('doctor', inventory=file)}", err=True)
 
 
 def _written(

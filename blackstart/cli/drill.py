@@ -1,8 +1,10 @@
-"""``blackstart drill``: starts the rack, runs drills through pytest, renders the report."""
+"""``blackstart drill``: starts the rack if needed, runs drills through pytest, writes a report."""
 
 from __future__ import annotations
 
+import os
 import re
+import shlex
 import sys
 import time
 from collections.abc import Sequence
@@ -13,8 +15,10 @@ from typing import Literal
 import click
 
 from blackstart.cli.options import INVENTORY, prompt_before_pytest
+from blackstart.cli.site import announce_site, is_given
+from blackstart.directories import RACK_INVENTORY
 from blackstart.errors import BlackstartError, Refusal, UsageError
-from blackstart.invocation import module_command, program, pytest_command
+from blackstart.invocation import command_line, module_command, program, pytest_command
 from blackstart.loader.inventory import load
 from blackstart.locate import MAIN_RACK, location_of
 from blackstart.location import HERE, Location, give_to_caller
@@ -22,44 +26,51 @@ from blackstart.model.inventory import Inventory
 from blackstart.monitoring import notify as telling
 from blackstart.monitoring import publish as monitoring
 from blackstart.monitoring.notify import DRILLS as REAL_DRILLS
-from blackstart.monitoring.notify import drills_in
-from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN
+from blackstart.monitoring.notify import drills_in, journals_in
+from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN, WORLD_ALONE
 from blackstart.reports.findings.table import shortened
 from blackstart.reports.findings.update import kept
 from blackstart.safety.private import for_owner_only
 from blackstart.shipped import PACKAGE, argument, as_typed, module_of
+from blackstart.ui.console import Console
+from blackstart.ui.terminal import echo, print_line
 
 RESULTS = Path("reports/results")
 LOG = Path("reports/drill.log")
-QUIETLY = ("-qq", "--no-header", "--tb=line", "-oconsole_output_style=classic")
-PLANNED = ("--no-header", "-rN")
-"""For a plan, whose reasons stand in it already."""
+SIMULATED_HOME = Path(DRILLS).parent
+"""The directory of simulated drills, which are stored apart so that they never count as real."""
+SIMULATED_LOG = SIMULATED_HOME / "drill.log"
+QUIETLY = ("-qq", "--no-header", "--tb=line", "-rN", "-oconsole_output_style=classic")
+"""The pytest options that leave all output to blackstart's plugin."""
 FIRST_CONSENT = timedelta(days=30)
-NEXT = f"""\
-next: {program()} drill --each    every kind of fault once
-      {program()} discover --help    an inventory of your own site
-"""
+"""How long the consent lasts that is suggested for a new inventory."""
 MAIN_JOB = "scenarios/test_node_reboot.py"
-"""The short tour: a node rebooted gracefully, another by power cut (docs/adr/0006)."""
+"""The scenarios of the short tour: a graceful reboot and a power cut (docs/adr/0006)."""
 BOTH = "--shipped=all"
-"""An owner's scenarios, and those of blackstart beside them."""
+"""The pytest option that runs the shipped scenarios together with the user's."""
 Extent = Literal["each", "all"] | None
 
 
 @click.command(context_settings={"ignore_unknown_options": True})
 @INVENTORY
-@click.option("--arm", help="The site's name; the rack arms itself, an owner's site never.")
 @click.option(
-    "--each", "extent", flag_value="each", help="The long tour: one drill for each kind of fault."
+    "--arm",
+    metavar="SITE",
+    help="Allow real faults on the site with this name. Only the rack does not need it.",
 )
-@click.option("--all", "extent", flag_value="all", help="Every scenario on every willing target.")
-@click.option("--keep", is_flag=True, help="Leave the rack up afterwards.")
+@click.option("--each", "extent", flag_value="each", help="Run one drill for each kind of fault.")
+@click.option(
+    "--all", "extent", flag_value="all", help="Run every scenario on every target that consents."
+)
+@click.option("--keep", is_flag=True, help="Leave the rack running afterwards.")
 @click.option(
     "--simulated",
     is_flag=True,
-    help="In seconds, on a site in memory: nothing is broken or proven.",
+    help="Run the drills on an in-memory model of the site. No machine is contacted.",
 )
-@click.option("--world", metavar="FILE", help="With --simulated: what the site does wrong.")
+@click.option(
+    "--world", metavar="FILE", help="With --simulated: a YAML file of failures to simulate."
+)
 @click.argument("pytest_args", nargs=-1, type=click.UNPROCESSED)
 def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     inventory_file: str,
@@ -70,200 +81,216 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     world: str | None,
     pytest_args: tuple[str, ...],
 ) -> None:
-    """Break things on purpose and prove that they come back.
+    """Inject a fault and measure the recovery.
 
-    Without an inventory of your own this is the short tour on the rack: a node rebooted gracefully,
-    another by power cut. --each is the long one. Further arguments go to pytest, for instance -k
-    power_cut or --plan; if they select scenarios, the tour does not.
+    By default this runs two drills: it reboots one node gracefully, and cuts the power of another.
+    On your own site, drills cause a real outage and run only with --arm SITE.
 
-    --each, --all and -k choose among blackstart's scenarios and yours in scenarios/; name that
-    directory to have yours alone.
+    \b
+      blackstart drill --simulated       try it in seconds, without any machine
+      blackstart drill --plan            show the impact and run the guards only
+      blackstart drill --arm home        run the drills on the site "home"
+      blackstart drill --arm home -k dns run only the scenarios that match "dns"
 
-    --simulated takes seconds and needs neither rights nor consent. With --world FILE something goes
-    wrong on the simulated site, and drills fail: docs/simulated.md.
+    Other arguments are passed to pytest; -v shows pytest's full output. --each, --all and -k select
+    from both the shipped scenarios and yours in scenarios/. To run only yours, give that directory
+    as an argument.
+
+    --simulated needs neither root nor consent, and proves nothing about the real site. Use --world
+    FILE to see drills fail (docs/simulated.md).
+
+    Exit code 0: all drills passed; 1: one failed; 2: usage, inventory or scenario error; 3: a drill
+    was refused or is unproven, or none ran.
     """
+    announce_site(as_typed(inventory_file))
     inventory = load(Path(inventory_file))
     pytest_args = tuple(map(argument, pytest_args))
     if simulated:
-        sys.exit(_simulated(inventory_file, extent, pytest_args, world))
+        sys.exit(simulate(inventory_file, choice(extent, pytest_args), pytest_args, world))
     if world is not None:
-        from blackstart.plugin.simulated import WORLD_ALONE
-
         raise UsageError(WORLD_ALONE)
+    planned = "--plan" in pytest_args
+    if inventory.rack is None and arm is None and not planned and not is_given("inventory_file"):
+        raise _default_site_not_armed(inventory.site)
     prompt_before_pytest(inventory)
     location = location_of(inventory)
-    _simulated_before(location, inventory_file, extent, pytest_args)
-    words = [f"--inventory={inventory_file}", f"--alluredir={RESULTS}", "--clean-alluredir"]
+    _simulate_if_no_machines(location, inventory_file, extent, pytest_args)
+    words = [f"--inventory={inventory_file}"]
+    if not planned:
+        words += [f"--alluredir={RESULTS}", "--clean-alluredir"]
     if inventory.rack is not None:
         arm = arm or inventory.site
     if arm is not None:
         words.append(f"--arm={arm}")
     words = [*choice(extent, pytest_args), *words]
     if any(word.startswith(str(PACKAGE)) for word in (*words, *pytest_args)):
-        words.append(f"--rootdir={Path.cwd()}")  # reports are written here, not beside the package
+        words.append(f"--rootdir={Path.cwd()}")  # so that reports are not written to the package
     if MAIN_JOB in words and module_of(Path(MAIN_JOB).absolute()) is None:
-        click.echo(f"{MAIN_JOB} is yours and runs in place of blackstart's", err=True)
-    brief = not says_more(pytest_args)
-    if brief:
-        words += ["--drill-log", str(_fresh(LOG)), *QUIETLY]
-    planned = "--plan" in pytest_args
-    words += [*(PLANNED if planned else ()), *pytest_args]
+        echo(f"your {MAIN_JOB} runs instead of the shipped file of that name", err=True)
+    words += [*_output_options(LOG, pytest_args), *pytest_args]
     with telling.told(inventory, pytest_args):
-        if inventory.rack is None and not _own_choice(pytest_args) and not _by_name(pytest_args):
+        if (
+            inventory.rack is None
+            and not _names_files(pytest_args)
+            and not _selects_by_keyword(pytest_args)
+        ):
             require_consent(inventory, as_typed(inventory_file))
         code = location.run(pytest_command(*words), keep=keep)
     if code != UsageError.exit_code and not planned:
         options = f"--results={RESULTS}", "--open-hint", "--after-drill"
         HERE.run(module_command("blackstart", "report", *options))
         say_overdue(inventory, pytest_args)
-        monitoring.tell_declared(inventory, telling.drills_in(pytest_args))
-    if brief:
-        click.echo(f"full log: {LOG}")
+        monitoring.tell_declared(inventory, drills_in(pytest_args))
+    _print_log_path(LOG, pytest_args)
     if (code, inventory.rack, extent) == (0, MAIN_RACK, None) and not pytest_args:
-        click.echo(NEXT)
+        _print("next", f"{command_line('drill --each')}  # one drill for each kind of fault")
+        _print("", f"{command_line('discover --help')}  # describe your own site")
     sys.exit(code)
 
 
-def _simulated(
-    inventory_file: str, extent: Extent, pytest_args: Sequence[str], world: str | None = None
-) -> int:
+def _default_site_not_armed(site: str) -> Refusal:
+    """Return the error for a bare ``drill``, which must not contact a real default site."""
+    choices = (
+        (command_line("drill --simulated"), "no machine is contacted"),
+        (command_line("drill --plan"), "read-only"),
+        (command_line(f"drill --arm {shlex.quote(site)}"), "causes a real outage"),
+        (f"{program()} drill --inventory {RACK_INVENTORY}", "the practice cluster"),
+    )
+    listed = "".join(f"\n  {command}  # {effect}" for command, effect in choices)
+    return Refusal([f"the default site {site} is not armed, so no drill ran. Choose one:{listed}"])
 
-    return simulate(inventory_file, choice(extent, pytest_args), pytest_args, world)
+
+def _print(label: str, text: str) -> None:
+    print_line(Console(highlight=False), label, text, "bold")
 
 
-def _simulated_before(
+def _simulate_if_no_machines(
     location: Location, inventory_file: str, extent: Extent, pytest_args: Sequence[str]
 ) -> None:
-    """Show a simulated drill while there are no machines yet.
+    """Run a simulated drill first if the rack's machines have not been built yet.
 
-    Where none can run, simulated drills are all there is: the command ends with them, unproven.
+    If they cannot run on this computer at all, exit as unproven after the simulated drills.
     """
     if location.obstacle is not None:
-        click.echo(f"no machines can run here: {location.obstacle}\nwhat remains is simulated:")
-        _simulated(inventory_file, extent, pytest_args)
+        echo(f"the rack cannot run on this computer: {location.obstacle}")
+        echo("running simulated drills instead")
+        simulate(inventory_file, choice(extent, pytest_args), pytest_args)
         sys.exit(Refusal.exit_code)
     if not pytest_args and location.prepare():
-        click.echo("first a simulated drill, then machines are built for a real one")
-        _simulated(inventory_file, None, ())
+        echo("running a simulated drill first; then the rack is built for the real drill")
+        simulate(inventory_file, choice(None, ()))
 
 
 def say_overdue(inventory: Inventory, pytest_args: Sequence[str]) -> None:
-    """One line for each finding that should have been mended by now."""
-    late, trouble = kept(inventory, telling.drills_in(pytest_args))
+    """Print a line for each finding that is past its due date."""
+    late, trouble = kept(inventory, drills_in(pytest_args))
     for line in shortened(late):
-        click.echo(f"overdue: {line}")
+        echo(f"overdue: {line}")
     if trouble:
-        click.echo(trouble, err=True)
+        echo(trouble, err=True)
 
 
 def require_consent(inventory: Inventory, file: str) -> None:
-    """Raises ``Refusal`` with the first entry to write, where nothing on the site may be broken."""
+    """Raise ``Refusal``, with an entry to add, if no host of the site consents to any fault."""
     if any(inventory.may_break(name) for name in (*inventory.nodes, *inventory.guests)):
         return
-    open_to_us = [name for name in inventory.nodes if inventory.ssh_of(name) is not None]
-    if not open_to_us:
-        said = "blackstart has no login on any node (`ssh: none`), so none can be broken"
-        raise Refusal([f"{said}; give one a login in {file}"])
-    hosts = sorted(open_to_us, key=lambda name: inventory.nodes[name].role == "nas")
+    reachable = [name for name in inventory.nodes if inventory.ssh_of(name) is not None]
+    if not reachable:
+        problem = "drills need an ssh login, but every node has `ssh: none`"
+        raise Refusal([f"{problem}; add a login for a node in {file}"])
+    hosts = sorted(reachable, key=lambda name: inventory.nodes[name].role == "nas")
     until = (datetime.now(UTC) + FIRST_CONSENT).date()
     raise Refusal(
         [
-            f"nothing may be broken on {inventory.site} yet. To allow a reboot of {hosts[0]}, "
-            f"write this below `{hosts[0]}:` in {file}, and give the same command again:\n"
-            f"    may_break: {{reboot: {{until: {until}}}}}"
+            f"no host of {inventory.site} consents to a fault yet. To allow a reboot of "
+            f"{hosts[0]}, add this line below `{hosts[0]}:` in {file}, then run the command "
+            f"again:\n    may_break: {{reboot: {{until: {until}}}}}"
         ]
     )
 
 
-def says_more(pytest_args: Sequence[str]) -> bool:
-    """Whether the caller wants pytest's own output, or only a plan."""
-    return any(
-        word == "--plan" or re.match(r"-v+$|--verbose|--tb|-s$", word) for word in pytest_args
-    )
+def wants_pytest_output(pytest_args: Sequence[str]) -> bool:
+    """Return whether the arguments ask for pytest's own output instead of the short form."""
+    pattern = r"-v+$|--verbose|--tb|-s$|-r[a-zA-Z]+$|--co$|--collect-only|--fixtures|--setup-"
+    return any(re.match(pattern, word) for word in pytest_args)
 
 
-def _fresh(log: Path) -> Path:
-    """An empty log that belongs to the calling user."""
+def _output_options(log: Path, pytest_args: Sequence[str]) -> list[str]:
+    """Return the pytest options for the short output, and empty the log unless it is a plan."""
+    if wants_pytest_output(pytest_args):
+        return []
+    if "--plan" in pytest_args:
+        return [f"--drill-log={os.devnull}", *QUIETLY]
+    made = [folder for folder in log.parents if not folder.exists()]
     log.parent.mkdir(parents=True, exist_ok=True)
     log.write_text("", "utf-8")
-    give_to_caller(log.parent, log)
-    return log
+    give_to_caller(*made, log)
+    return [f"--drill-log={log}", *QUIETLY]
+
+
+def _print_log_path(log: Path, pytest_args: Sequence[str]) -> None:
+    """Print where the log is, if this run wrote anything to it."""
+    logged = not wants_pytest_output(pytest_args) and "--plan" not in pytest_args
+    if logged and log.is_file() and log.stat().st_size:
+        _print("log", str(log))
 
 
 def choice(extent: Extent, pytest_args: Sequence[str]) -> list[str]:
-    """The tests for pytest, with ``--tour`` where one drill for each kind of fault is enough."""
+    """Return the pytest arguments that select the scenarios to run."""
     tour = ["--tour"] if extent == "each" else []
-    if _own_choice(pytest_args):
+    if _names_files(pytest_args):
         return tour
-    if extent or _by_name(pytest_args):
+    if extent or _selects_by_keyword(pytest_args):
         return [argument("scenarios"), BOTH, *tour]
     return [argument(MAIN_JOB), "--tour"]
 
 
-def _by_name(pytest_args: Sequence[str]) -> bool:
-    """Whether scenarios are chosen with ``-k``; each of them names the consent that it lacks."""
+def _selects_by_keyword(pytest_args: Sequence[str]) -> bool:
     return any(word.startswith("-k") for word in pytest_args)
 
 
-def _own_choice(pytest_args: Sequence[str]) -> bool:
-    """Whether files with scenarios are named."""
+def _names_files(pytest_args: Sequence[str]) -> bool:
+    """Return whether the arguments name scenario files or directories."""
     return any(Path(word.split("::")[0]).exists() for word in pytest_args)
-
-
-# --- ``blackstart drill --simulated``: the same drills on a site in memory, and their report.
-#
-# It needs no rights, starts no machine and takes seconds.
-
-HOME = Path(DRILLS).parent
-"""Apart from real drills: nothing here is counted among them."""
-SIMULATED_LOG = HOME / "drill.log"
-TOUR = argument(MAIN_JOB)
-LATER = f"{program()} report --results {HOME}/results"
 
 
 def simulate(
     inventory_file: str,
-    chosen: Sequence[str] = (TOUR, "--tour"),
+    chosen: Sequence[str],
     pytest_args: Sequence[str] = (),
     world: str | None = None,
 ) -> int:
-    """Run drills and write their report; the exit code of the drills.
+    """Run drills on an in-memory site, write their report, and return their exit code.
 
-    ``chosen`` selects the scenarios, by default those of the short tour; ``world`` is a file with
-    what the site does wrong.
+    ``chosen`` selects the scenarios, and ``world`` is a file of failures to simulate.
     """
     own = ["--simulated", f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}"]
     command = pytest_command(*chosen, *own, "-pno:cacheprovider")
     if world is not None:
         command.append(f"--world={world}")
-    brief, planned = not says_more(pytest_args), "--plan" in pytest_args
-    if brief:
-        made = [folder for folder in (HOME.parent, HOME) if not folder.exists()]
-        HOME.mkdir(parents=True, exist_ok=True)
-        SIMULATED_LOG.write_text("", "utf-8")
-        give_to_caller(*made, SIMULATED_LOG)
-        command += [f"--drill-log={SIMULATED_LOG}", *QUIETLY]
-    began = time.time()
-    code = HERE.run([*command, *(PLANNED if planned else ()), *pytest_args])
-    if code != UsageError.exit_code and not planned:
-        drills = drills_in(pytest_args)
-        _report(Path(DRILLS) if drills == REAL_DRILLS else drills, began)
-    if brief:
-        click.echo(f"full log: {SIMULATED_LOG}")
-    if code != UsageError.exit_code:
-        click.echo(NOTHING_PROVEN)
+    given = drills_in(pytest_args)
+    drills = Path(DRILLS) if given == REAL_DRILLS else given
+    began, earlier = time.time(), journals_in(drills)
+    code = HERE.run([*command, *_output_options(SIMULATED_LOG, pytest_args), *pytest_args])
+    ran = journals_in(drills) != earlier
+    if code != UsageError.exit_code and "--plan" not in pytest_args and ran:
+        _write_simulated_report(drills, began)
+    _print_log_path(SIMULATED_LOG, pytest_args)
+    if code != UsageError.exit_code and not wants_pytest_output(pytest_args):
+        echo(NOTHING_PROVEN)
     return code
 
 
-def _report(drills: Path, since: float) -> None:
-    """The first page of the report; Allure's would take longer than the drills."""
+def _write_simulated_report(drills: Path, since: float) -> None:
+    """Write the report's summary page only; Allure would take longer than the drills did."""
     from blackstart.reports.drill.allure import render_at_once
 
+    with_allure = f"{program()} report --results {SIMULATED_HOME}/results"
     try:
         with for_owner_only():
-            page = render_at_once(drills, since, HOME / "html", LATER)
+            page = render_at_once(drills, since, SIMULATED_HOME / "html", with_allure)
         give_to_caller(page.parent)
     except (BlackstartError, OSError) as error:
-        click.echo(f"no report: {error}", err=True)
+        echo(f"the report could not be written: {error}", err=True)
     else:
-        click.echo(f"report: {page} (every step, with Allure: {LATER})")
+        _print("report", str(page))

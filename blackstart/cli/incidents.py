@@ -11,10 +11,10 @@ from itertools import chain
 from pathlib import Path
 
 import click
-from click.core import ParameterSource
 from rich.console import Console
 
 from blackstart.cli.options import JSON_PRINTED, inventory_option
+from blackstart.cli.site import Fallback, is_given
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import command_line
@@ -39,9 +39,7 @@ RESULTS = Path("reports/incidents")
 SCORE = "score"
 
 RACKS = ("inventory/rack.yaml", "inventory/rack-libvirt.yaml")
-_inventory = inventory_option(
-    "The rack; nothing else is ever changed.", unnamed="that of each incident"
-)
+_inventory = inventory_option("The inventory of a rack; other sites are refused.", Fallback.RACK)
 _results = click.option(
     "--results",
     type=click.Path(path_type=Path, file_okay=False),
@@ -123,8 +121,7 @@ def total(
 
 def _racks(inventory_file: str, results: Path) -> tuple[Replays, ...]:
     """The rack that was named, or each."""
-    source = click.get_current_context().get_parameter_source("inventory_file")
-    files = map(str, map(named, RACKS)) if source is ParameterSource.DEFAULT else [inventory_file]
+    files = [inventory_file] if is_given("inventory_file") else map(str, map(named, RACKS))
     return tuple(Replays.of(file, results) for file in files)
 
 

@@ -1,4 +1,4 @@
-"""``blackstart init``: writes a starting folder."""
+"""``blackstart init``: creates a starter project."""
 
 from __future__ import annotations
 
@@ -9,18 +9,21 @@ from pathlib import Path
 
 import click
 
+from blackstart.directories import SITE_SETTING, save_default_site
 from blackstart.errors import UsageError
 from blackstart.installation import portable_requirement
 from blackstart.invocation import command_line, program
 from blackstart.loader.schema import json_schema
 from blackstart.shipped import PACKAGE, named
+from blackstart.ui.console import Console
+from blackstart.ui.terminal import print_lines
 
 STARTER = PACKAGE / "starter"
 SITE = Path("inventory/site.yaml")
 SCHEMA = SITE.with_name("schema.json")
 NIGHTLY = Path(".github/workflows/checks.yaml")
 SOURCE = 'BLACKSTART: ""'
-"""Where the nightly job learns what to install."""
+"""The line of the nightly workflow that names the package to install."""
 OWN_TARGET = "  app1:\n"
 OWN_CONSENT = """\
     may_break:
@@ -34,15 +37,16 @@ OWN_CONSENT = """\
 @click.command()
 @click.argument("folder", type=click.Path(path_type=Path, file_okay=False), default=".")
 def init(folder: Path) -> None:
-    """Write a folder to begin with: an inventory, a scenario, a check and a fault of your own.
+    """Create a starter project with an example of each extension.
 
-    The inventory is that of the rack, the small cluster that comes with blackstart, so that
-    everything can be tried before it is used on real machines. Existing files are not changed.
+    Writes an inventory, a scenario, a check and a custom fault into FOLDER. The inventory describes
+    the rack, the built-in practice cluster, so you can try everything without real machines. It
+    becomes the default site of FOLDER, unless FOLDER has one. No existing file is changed.
     """
-    files = {path.relative_to(STARTER): path for path in _sources()}
+    files = {path.relative_to(STARTER): path for path in _starter_files()}
     taken = [str(path) for path in (*files, SITE, SCHEMA) if (folder / path).exists()]
     if taken:
-        raise UsageError(f"{folder} has {', '.join(taken)} already; name another folder")
+        raise UsageError(f"{folder} already has {', '.join(taken)}; choose another folder")
     for path, source in files.items():
         (folder / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(source, folder / path)
@@ -55,24 +59,34 @@ def init(folder: Path) -> None:
     (folder / SITE).parent.mkdir(parents=True, exist_ok=True)
     (folder / SCHEMA).write_text(json.dumps(json_schema(), indent=1) + "\n", "utf-8")
     editor = f"# yaml-language-server: $schema={SCHEMA.name}\n"
-    (folder / SITE).write_text(editor + _inventory(), "utf-8")
+    (folder / SITE).write_text(editor + _starter_inventory(), "utf-8")
+    is_default = not (folder / SITE_SETTING).exists()
+    if is_default:
+        save_default_site(SITE, folder)
     there = "" if folder == Path() else f"cd {shlex.quote(str(folder))} && "
-    click.echo(f"written: {', '.join(sorted(map(str, (*files, SITE, SCHEMA))))}")
-    click.echo(f"next:    {there}{command_line('rack up')}   (the cluster to practise on; minutes)")
     pytest = program("pytest")
-    click.echo(f"         {pytest} --plan   |   {pytest} --arm rack   |   {pytest} checks")
+    lines = [("written", ", ".join(sorted(map(str, (*files, SITE, SCHEMA)))))]
+    if is_default:
+        lines.append(("site", f"{SITE} is the folder's default site (saved in {SITE_SETTING})"))
     if origin is None:
-        click.echo(f"nightly: {NIGHTLY} has to be told where the runner gets blackstart from")
-    click.echo(f"yours:   {command_line('discover --help')}   writes an inventory of your own site")
+        lines.append(("nightly", f"set BLACKSTART in {NIGHTLY} to the package that pip installs"))
+    lines += [
+        ("next", f"{there}{command_line('rack up')}  # start the practice cluster (takes minutes)"),
+        ("", f"{pytest} --plan  # show what your scenarios would do"),
+        ("", f"{pytest} --arm rack  # run them on the rack"),
+        ("", f"{pytest} checks  # run the checks"),
+        ("", f"{command_line('discover --help')}  # describe your own site"),
+    ]
+    print_lines(Console(highlight=False), ((label, text, "bold") for label, text in lines))
 
 
-def _sources() -> list[Path]:
+def _starter_files() -> list[Path]:
     found = (path for path in STARTER.rglob("*") if path.is_file())
     return sorted(path for path in found if "__pycache__" not in path.parts)
 
 
-def _inventory() -> str:
-    """The rack's inventory, with one guest's consent to the starter's own fault."""
+def _starter_inventory() -> str:
+    """Return the rack's inventory, with one guest's consent to the starter's custom fault."""
     before, target, after = (
         named("inventory/rack.yaml", STARTER).read_text("utf-8").partition(OWN_TARGET)
     )

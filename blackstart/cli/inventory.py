@@ -1,8 +1,9 @@
-"""``blackstart inventory``: checks an inventory without contacting the site."""
+"""``blackstart inventory``: validates an inventory offline, and sets the default site."""
 
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Mapping
 from datetime import UTC, date, datetime
 from pathlib import Path
@@ -10,55 +11,92 @@ from pathlib import Path
 import click
 
 from blackstart.cli.options import JSON_PRINTED
-from blackstart.errors import InventoryError
+from blackstart.directories import (
+    RACK_INVENTORY,
+    SITE_SETTING,
+    SITE_VARIABLE,
+    default_site,
+    save_default_site,
+)
+from blackstart.errors import InventoryError, UsageError
 from blackstart.loader.inventory import load
 from blackstart.loader.schema import json_schema
 from blackstart.model.inventory import Inventory
+from blackstart.shipped import named
 
 Counts = dict[str, int]
 
 
 @click.group()
 def inventory() -> None:
-    """The file in which an owner declares a site."""
+    """Validate an inventory, or make it the default site.
 
-
-@inventory.command()
-@click.argument("file", type=click.Path(path_type=Path))
-@JSON_PRINTED
-def check(file: Path, as_json: bool) -> None:
-    """Read FILE and report every problem in it. Touches nothing else.
-
-    Exit code 0 without a problem, else 2.
+    An inventory is the YAML file that describes your site (docs/inventory.md).
     """
+
+
+@inventory.command(short_help="Report every problem in an inventory.")
+@click.argument("file", type=click.Path(path_type=Path), required=False)
+@click.option(
+    "--inventory", "option", type=click.Path(path_type=Path), help="Another way to give FILE."
+)
+@JSON_PRINTED
+def check(file: Path | None, option: Path | None, as_json: bool) -> None:
+    """Report every problem in the inventory FILE, without contacting the site.
+
+    Without FILE, this checks the default site's inventory, or else the rack's.
+
+    Exit code 0: the inventory is valid; 2: it has problems.
+    """
+    if file is not None and option is not None:
+        raise UsageError("give the inventory once: as FILE or with --inventory")
+    if (file := file or option) is None:
+        default = default_site()
+        file = Path(default.file if default else RACK_INVENTORY)
     try:
-        site = load(file)
+        site = load(named(file))
     except InventoryError as error:
         if as_json:
             click.echo(json.dumps({"ok": False, "file": str(file), "problems": error.problems}))
         for problem in error.problems:
             click.echo(problem, err=True)
         raise SystemExit(error.exit_code) from None
-    today = datetime.now(UTC).date()  # the same day as for the guard of consents
+    today = datetime.now(UTC).date()  # the consent guard uses the UTC date, too
     if as_json:
         document = {
             "ok": True,
             "file": str(file),
             "site": site.site,
             "counts": counts(site),
-            "may_break": _consents(site, today, ended=False),
-            "expired": _consents(site, today, ended=True),
+            "may_break": _consent_dates(site, today, ended=False),
+            "expired": _consent_dates(site, today, ended=True),
         }
         click.echo(json.dumps(document))
     else:
         click.echo(f"{file}: {summary(site, today)}")
 
 
+@inventory.command(short_help="Make an inventory the default site of this directory.")
+@click.argument("file", type=click.Path(path_type=Path))
+def use(file: Path) -> None:
+    """Make the inventory FILE the default site of this directory.
+
+    Commands that you run here then need no --inventory. Drills still need --arm. The path is saved
+    in the file .blackstart-inventory; delete that file to make the rack the default again. The
+    environment variable BLACKSTART_INVENTORY overrides the file.
+    """
+    site = load(named(file)).site
+    save_default_site(file)
+    click.echo(f"the default site in this directory is {site} ({file}, saved in {SITE_SETTING})")
+    if SITE_VARIABLE in os.environ:
+        click.echo(f"unset {SITE_VARIABLE}, which overrides this setting", err=True)
+
+
 @inventory.command()
 def schema() -> None:
-    """Print the JSON schema of an inventory, for editors.
+    """Print the JSON schema of inventories, for editors.
 
-    Keep it beside the inventory and name it in the inventory's first line:
+    Save the schema beside the inventory, and refer to it in the inventory's first line:
 
     \b
         blackstart inventory schema > inventory/schema.json
@@ -68,7 +106,7 @@ def schema() -> None:
 
 
 def counts(site: Inventory) -> Counts:
-    """The number of declared items of each kind."""
+    """Count the declared items of each kind."""
     return {
         "nodes": len(site.nodes),
         "guests": len(site.guests),
@@ -81,16 +119,18 @@ def counts(site: Inventory) -> Counts:
 
 
 def summary(site: Inventory, today: date) -> str:
-    """One line: the site, what is declared, what may be broken, and expired consents."""
-    declared = ", ".join(_counted(number, noun) for noun, number in counts(site).items() if number)
-    willing = _listed(_consents(site, today, ended=False), "until")
-    ended = _listed(_consents(site, today, ended=True), "on")
-    broken = f"may be broken: {willing}" if willing else "nothing may be broken"
-    expired = f"; expired: {ended}" if ended else ""
+    """Return one line with the site's name, its counts, and its valid and expired consents."""
+    declared = ", ".join(
+        _format_count(number, noun) for noun, number in counts(site).items() if number
+    )
+    willing = _format_consents(_consent_dates(site, today, ended=False), "until")
+    ended = _format_consents(_consent_dates(site, today, ended=True), "on")
+    broken = f"faults allowed on {willing}" if willing else "no faults are allowed"
+    expired = f"; consent expired for {ended}" if ended else ""
     return f"site {site.site}: {declared}; {broken}{expired}"
 
 
-def _listed(consents: Mapping[str, Mapping[str, str]], word: str) -> str:
+def _format_consents(consents: Mapping[str, Mapping[str, str]], word: str) -> str:
     return ", ".join(
         f"{name} ({', '.join(f'{fault} {word} {day}' for fault, day in given.items())})"
         for name, given in consents.items()
@@ -98,8 +138,8 @@ def _listed(consents: Mapping[str, Mapping[str, str]], word: str) -> str:
     )
 
 
-def _consents(site: Inventory, today: date, *, ended: bool) -> dict[str, dict[str, str]]:
-    """The last days of each target's consents: those in force, or those that have expired."""
+def _consent_dates(site: Inventory, today: date, *, ended: bool) -> dict[str, dict[str, str]]:
+    """Return the expiry dates of each host's valid consents, or with ``ended`` the expired ones."""
     return {
         name: {
             fault: consent.until.isoformat()
@@ -110,5 +150,5 @@ def _consents(site: Inventory, today: date, *, ended: bool) -> dict[str, dict[st
     }
 
 
-def _counted(number: int, plural: str) -> str:
+def _format_count(number: int, plural: str) -> str:
     return f"{number} {plural.removesuffix('s') if number == 1 else plural}"

@@ -1,174 +1,185 @@
-"""The command line ``blackstart``."""
+"""The entry point of the ``blackstart`` command."""
 
 from __future__ import annotations
 
 import gc
 import io
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from importlib import import_module
-from typing import Any
+from typing import Any, NoReturn
 
 import click
+from click.shell_completion import CompletionItem
 
 from blackstart.errors import BlackstartError, Unproven, UsageError, not_installed
-from blackstart.ui.streams import filter_streams
+from blackstart.ui.streams import ERASE_LINE, can_redraw, filter_streams, unfiltered
 
-COMMANDS: Mapping[str, tuple[str, str]] = {
-    "addresses": (
-        "blackstart.cli.addresses",
-        "Compare what is declared, reserved, leased, configured, seen, in DNS, in certificates.",
-    ),
-    "discover": (
-        "blackstart.cli.discover",
-        "Write an inventory of nodes, guests and addresses, as APIs and hosts show them.",
-    ),
-    "doctor": (
-        "blackstart.cli.doctor",
-        "Ask every host and API once whether we can log in and read what we need.",
-    ),
-    "drill": ("blackstart.cli.drill", "Break things on purpose and prove that they come back."),
-    "evidence": (
-        "blackstart.cli.evidence",
-        "Pack a drill into one file for a reviewer, or check such a file.",
-    ),
-    "explain": (
-        "blackstart.cli.verify",
-        "Show finding NUMBER of the last ``blackstart verify`` whole.",
-    ),
-    "findings": (
-        "blackstart.cli.findings",
-        "List findings, and assign owners and due dates.",
-    ),
-    "graph": (
-        "blackstart.cli.graph",
-        "What waits for what after a cold start: power, machines, mounts, guests, names.",
-    ),
-    "halt": (
-        "blackstart.cli.recover",
-        "Stop the running drill of a site (it reverts first), and refuse new ones.",
-    ),
-    "history": (
-        "blackstart.cli.history",
-        "Show past drills and write the status page.",
-    ),
-    "incidents": (
-        "blackstart.cli.incidents",
-        "Past outages, replayed on the rack: was each foreseen, and did it happen?",
-    ),
-    "init": (
-        "blackstart.cli.init",
-        "Write a folder to begin with: an inventory, a scenario, a check and a fault of your own.",
-    ),
-    "inventory": ("blackstart.cli.inventory", "The file in which an owner declares a site."),
-    "look": (
-        "blackstart.cli.look",
-        "Write what a host says of its next boot, for a bug report about a check that is wrong.",
-    ),
-    "power": (
-        "blackstart.cli.power",
-        "What a power failure does to a site with a UPS, whenever the mains return.",
-    ),
-    "rack": ("blackstart.rack.cli", "A small cluster of real virtual machines on this host."),
-    "recover": ("blackstart.cli.recover", "Put back whatever drills left broken, and prove it."),
-    "rehearse": (
-        "blackstart.cli.rehearse",
-        "Restore guests and files beside the running site, from their newest backups.",
-    ),
-    "report": (
-        "blackstart.cli.report",
-        "Write a report of past drills and checks: verdicts, recovery times, timelines, trends.",
-    ),
-    "resume": ("blackstart.cli.recover", "Let drills run again after ``halt``."),
-    "schedule": (
-        "blackstart.cli.schedule",
-        "Run drills by themselves, at times that suit the site.",
-    ),
-    "verify": (
-        "blackstart.cli.verify",
-        "Would it all come back? Decide before maintenance, for the act that you name.",
-    ),
+GROUPS: Mapping[str, Mapping[str, str]] = {
+    "Set up a site": {
+        "discover": "Generate an inventory from your hosts and APIs.",
+        "inventory": "Validate an inventory, or make it the default site.",
+        "doctor": "Test the connection and login to every host, API and switch.",
+        "init": "Create a starter project with an example of each extension.",
+    },
+    "Check without changing anything": {
+        "verify": "Check whether hosts would come back after a reboot.",
+        "explain": "Show one finding of the latest verify in full.",
+        "graph": "Show the boot dependencies of a site after a cold start.",
+        "power": "Predict what a power failure does to a site with a UPS.",
+        "addresses": "Compare declared addresses with DHCP, DNS and the hosts.",
+    },
+    "Run drills": {
+        "drill": "Inject a fault and measure the recovery.",
+        "rehearse": "Test backups by restoring them beside the running site.",
+        "halt": "Stop the running drill, and block new ones.",
+        "resume": "Allow drills again after a halt.",
+        "recover": "Revert the faults that interrupted drills left active.",
+    },
+    "Automate": {
+        "watch": "Run verify every night, and notify when the result changes.",
+        "schedule": "Run drills unattended on a systemd timer.",
+    },
+    "Review results": {
+        "history": "Show past drills and write the status page.",
+        "findings": "List findings, and assign owners and due dates.",
+        "report": "Write an HTML report of past drills and checks.",
+        "evidence": "Pack a drill into one file for an auditor, or check a pack.",
+    },
+    "Practise and report bugs": {
+        "rack": "Manage the built-in practice cluster of virtual machines.",
+        "incidents": "Replay past outages on the practice cluster.",
+        "look": "Record an anonymised snapshot of a host for a bug report.",
+    },
 }
-"""The module of each command, and its first sentence for ``blackstart --help``.
-
-A module is imported when its command runs: drivers and charts take seconds to import.
-"""
-YOUNG = 20_000
-"""New objects before Python looks for garbage. With its usual 700 a tenth of a command's time goes
-into looking at facts that are all in use."""
+"""The commands by task, with the summaries that ``blackstart --help`` shows."""
+_MODULES = {
+    "explain": "blackstart.cli.verify",
+    "halt": "blackstart.cli.recover",
+    "resume": "blackstart.cli.recover",
+    "rack": "blackstart.rack.cli",
+}
+COMMANDS: Mapping[str, tuple[str, str]] = {
+    name: (_MODULES.get(name, f"blackstart.cli.{name}"), summary)
+    for group in GROUPS.values()
+    for name, summary in group.items()
+}
+"""The module and summary of each command. A module is imported only when its command runs."""
+GC_THRESHOLD = 20_000
+"""Allocations between garbage collections. Python's default of 700 costs a tenth of a command's
+run time, although nearly all objects stay in use."""
 EPILOG = """
-Exit codes: 0 good, 1 fail, 2 usage or inventory, 3 unproven.
+\b
+Get started:
+  blackstart verify localhost     check this computer
+  blackstart drill --simulated    watch a drill without touching a machine
+  blackstart discover --help      describe your own site
 
-First steps:  blackstart rack up  |  blackstart drill  |  blackstart report
+Without --inventory, commands use the default site: $BLACKSTART_INVENTORY, or the inventory that
+discover or init last wrote in this directory. If neither is set, they use the rack, the built-in
+practice cluster.
 
-Your own site:  blackstart discover --help
+\b
+Shell completion (for zsh, replace bash with zsh):
+  eval "$(_BLACKSTART_COMPLETE=bash_source blackstart)"
+
+Exit codes: 0 passed, 1 failed, 2 usage or inventory error, 3 unproven.
 """
 
 
 class _Commands(click.Group):
-    """Imports a command when it is used, and reports an interrupted one as unproven."""
+    """A click group that imports each command only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 - click's
-        """All names, without an import."""
+        """Return the names of all commands, without importing them."""
         return sorted(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import a command; ``None`` for an unknown name."""
+        """Import and return a command, or return ``None`` for an unknown name."""
         if cmd_name not in COMMANDS:
             return super().get_command(ctx, cmd_name)
-        gc.disable()  # an import leaves no garbage, and looking for it takes a tenth of the time
+        gc.disable()  # imports create almost no garbage, so collecting would only cost time
         try:
-            command: click.Command = getattr(import_module(COMMANDS[cmd_name][0]), cmd_name)
+            with _loading_notice(cmd_name, shown=not ctx.resilient_parsing):
+                module = import_module(COMMANDS[cmd_name][0])
         finally:
             gc.freeze()
-            gc.set_threshold(YOUNG)
+            gc.set_threshold(GC_THRESHOLD)
             gc.enable()
+        command: click.Command = getattr(module, cmd_name)
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """click's list of commands, without importing them."""
-        names = self.list_commands(ctx)
-        limit = formatter.width - 6 - max(map(len, names))
-        told = {name: click.Command(name, help=COMMANDS[name][1]) for name in names}
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, told[name].get_short_help_str(limit)) for name in names])
+        """List the commands by task, without importing them."""
+        width = max(map(len, self.list_commands(ctx)))
+        for title, group in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), text) for name, text in group.items()])
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        """Complete command names and options, without importing any command."""
+        names = (name for name in self.list_commands(ctx) if name.startswith(incomplete))
+        commands = [CompletionItem(name, help=COMMANDS[name][1]) for name in names]
+        return commands + click.Command.shell_complete(self, ctx, incomplete)
 
     def invoke(self, ctx: click.Context) -> Any:
-        """An interrupted command has proven nothing; click would exit with 1, a no-go."""
+        """Run the command, and report Ctrl-C as unproven; click's exit code 1 would mean NO-GO."""
         try:
             return super().invoke(ctx)
         except KeyboardInterrupt as error:
             raise Unproven(f"interrupted ({str(error) or 'Ctrl-C'})") from None
 
 
+@contextmanager
+def _loading_notice(name: str, *, shown: bool) -> Iterator[None]:
+    """Show a temporary line on a terminal while a command is imported, which can take seconds."""
+    if not (shown and can_redraw(sys.stderr)):
+        yield
+        return
+    terminal = unfiltered(sys.stderr)
+    terminal.write(f"starting {name} ...")
+    terminal.flush()
+    try:
+        yield
+    finally:
+        terminal.write(ERASE_LINE)
+        terminal.flush()
+
+
 @click.group(cls=_Commands, epilog=EPILOG, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="blackstart")
 def blackstart() -> None:
-    """If it all went off, would it all come back: by itself, in time, at the same addresses?"""
+    """Test whether your servers come back after a reboot or a power cut: without help, in time,
+    and at the same addresses."""
 
 
 def main() -> None:
-    """Run a command, and exit with the code of its error."""
-    _escape_what_cannot_be_shown()
+    """Run the command line; on an error, print it and exit with its exit code."""
+    _escape_unencodable_output()
     filter_streams()
     try:
         blackstart()
     except BlackstartError as error:
-        click.echo(f"blackstart: {error}", err=True)
-        sys.exit(error.exit_code)
+        _exit_with_error(str(error), error.exit_code)
     except ModuleNotFoundError as error:
         remedy = not_installed(error)
         if remedy is None:
             raise
-        click.echo(f"blackstart: {remedy}", err=True)
-        sys.exit(remedy.exit_code)
-    except OSError as error:  # a full disk, a missing directory
+        _exit_with_error(str(remedy), remedy.exit_code)
+    except OSError as error:  # such as a full disk or a missing directory
         where = f"{error.filename}: " if error.filename else ""
-        click.echo(f"blackstart: {where}{error.strerror}", err=True)
-        sys.exit(UsageError.exit_code)
+        _exit_with_error(f"{where}{error.strerror}", UsageError.exit_code)
 
 
-def _escape_what_cannot_be_shown() -> None:
+def _exit_with_error(message: str, exit_code: int) -> NoReturn:
+    from blackstart.ui.terminal import echo
+
+    echo(f"blackstart: {message}", err=True)
+    sys.exit(exit_code)
+
+
+def _escape_unencodable_output() -> None:
     """Escape characters that the terminal's encoding lacks (``LANG=C``), instead of failing."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):

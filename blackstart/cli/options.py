@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from blackstart.cli.site import Fallback, choose_inventory
 from blackstart.invocation import DEFAULTS, started_with
 from blackstart.shipped import named
 
@@ -16,62 +18,75 @@ if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
 
 Command = TypeVar("Command", bound=Callable[..., Any])
+_SHOWN_DEFAULTS = {
+    Fallback.DEFAULT_SITE: "the default site, else the rack",
+    Fallback.LAST_RESULT: "the site of the latest verify",
+    Fallback.RACK_IF_NO_DEFAULT: "the rack; required if a default site is set",
+    Fallback.RACK: "the rack of each incident",
+}
 
 
-def _inventory(context: click.Context, _option: click.Parameter, value: str) -> str:
-    context.find_root().with_resource(started_with(inventory=value))
-    return str(named(value))
+def _resolve_inventory(
+    fallback: Fallback, context: click.Context, _option: click.Parameter, value: str | None
+) -> str:
+    if context.resilient_parsing:  # shell completion
+        return ""
+    file = choose_inventory(context, value, fallback)
+    context.find_root().with_resource(started_with(inventory=file))
+    return str(named(file))
 
 
-def _drills(context: click.Context, _option: click.Parameter, value: Path) -> Path:
+def _remember_drills(context: click.Context, _option: click.Parameter, value: Path) -> Path:
     context.find_root().with_resource(started_with(drills=value))
     return value
 
 
-def inventory_option(about: str, unnamed: str = "") -> Callable[[Command], Command]:
-    """The inventory file of a command, with its help text; ``unnamed``: what counts without it,
-    where that is not the rack's."""
+def inventory_option(
+    about: str, fallback: Fallback = Fallback.DEFAULT_SITE
+) -> Callable[[Command], Command]:
+    """Return the ``--inventory`` option; ``fallback`` selects the site if it is not given."""
     return click.option(
         "--inventory",
         "inventory_file",
-        default=DEFAULTS["inventory"],
-        show_default=unnamed or True,
-        callback=_inventory,
-        help=about,
+        metavar="FILE",
+        callback=partial(_resolve_inventory, fallback),
+        shell_complete=click.Path(dir_okay=False).shell_complete,
+        help=f"{about}  [default: {_SHOWN_DEFAULTS[fallback]}]",
     )
 
 
 def json_option(about: str) -> Callable[[Command], Command]:
-    """A file for the result as JSON, beside the output for people; the command's ``output``."""
+    """Return the ``--json FILE`` option, which the command receives as ``output``."""
     return click.option(
         "--json",
         "output",
         type=click.Path(path_type=Path, dir_okay=False),
-        help=f"{about.removesuffix('.')}; - is standard output.",
+        help=f"{about.removesuffix('.')}. Use - for standard output.",
     )
 
 
 def drills_option(about: str, *, checked: bool = True) -> Callable[[Command], Command]:
-    """The directory of drills, with its help text; ``checked``: a file there is wrong usage."""
+    """Return the ``--drills`` option. If ``checked``, a path that is a file is a usage error."""
     return click.option(
         "--drills",
         type=click.Path(path_type=Path, file_okay=not checked),
         default=DEFAULTS["drills"],
-        callback=_drills,
+        callback=_remember_drills,
         show_default=True,
         help=about,
     )
 
 
-INVENTORY = inventory_option("The site.")
-JSON_AS_WELL = json_option("Write it as one JSON object into this file as well.")
-JSON_PRINTED = click.option(
-    "--json", "as_json", is_flag=True, help="Print it as JSON on standard output."
-)
+INVENTORY_HELP = "The inventory file of the site."
+INVENTORY = inventory_option(INVENTORY_HELP)
+NAMED_INVENTORY = inventory_option(INVENTORY_HELP, Fallback.RACK_IF_NO_DEFAULT)
+"""``--inventory`` for a command that arms drills without ``--arm``."""
+JSON_AS_WELL = json_option("Also write the result to this file as JSON.")
+JSON_PRINTED = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 
 
 def prompt_before_pytest(inventory: Inventory) -> None:
-    """Prompt for sudo passwords now: the pytest process of a command has no terminal."""
+    """Prompt for sudo passwords now, because the pytest child process has no terminal."""
     if inventory.rack is None and os.isatty(0):
         from blackstart.access import ssh_runner
 

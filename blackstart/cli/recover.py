@@ -9,10 +9,11 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import click
-from click.core import ParameterSource
 
 from blackstart.cli.options import INVENTORY, drills_option
-from blackstart.drill.rollback import Recovered, Recovering
+from blackstart.cli.site import RACK_SITE, is_given
+from blackstart.directories import RACK_INVENTORY
+from blackstart.drill.recover import Recovered, Recovering
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
@@ -48,8 +49,7 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
     Without --inventory it puts back the rack, and names what is open on every other site.
     """
     inventory = load(Path(inventory_file), own_faults=False)
-    unnamed = click.get_current_context().get_parameter_source("inventory_file")
-    elsewhere = _elsewhere(inventory, drills) if unnamed is ParameterSource.DEFAULT else []
+    elsewhere = [] if is_given("inventory_file") else _elsewhere(inventory, drills)
     if elsewhere and not list_only and not location_of(inventory).is_up:
         raise Unproven("\n".join(elsewhere))
     location = location_of(inventory) if list_only else entered(inventory)
@@ -85,7 +85,8 @@ def _elsewhere(inventory: Inventory, drills: Path) -> list[str]:
     lines = []
     for site, found in of_other_sites(drills, inventory.site, lease_directory()).items():
         for fault in found.open:
-            again = command_line("recover", inventory=fault.inventory or f"INVENTORY-OF-{site}")
+            unknown = RACK_INVENTORY if site == RACK_SITE else f"INVENTORY-OF-{site}"
+            again = command_line("recover", inventory=fault.inventory or unknown)
             lines.append(f"{site}: {fault} is open; put it back with: {again}")
         lines += (f"{site}: {error}" for error in found.unread)
     return lines

@@ -1,4 +1,4 @@
-"""``blackstart verify`` and ``explain``: go or no-go before maintenance. Read-only."""
+"""``blackstart verify`` and ``explain``: a read-only GO or NO-GO decision before maintenance."""
 
 from __future__ import annotations
 
@@ -11,16 +11,21 @@ import tempfile
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
-from itertools import filterfalse
 from pathlib import Path
 from typing import Any
 
 import click
-from click.core import ParameterSource
-from rich.text import Text
 
-from blackstart.cli.options import INVENTORY, drills_option, json_option, prompt_before_pytest
+from blackstart.cli.options import (
+    INVENTORY,
+    INVENTORY_HELP,
+    drills_option,
+    inventory_option,
+    json_option,
+    prompt_before_pytest,
+)
 from blackstart.cli.progress import last_step, showing_progress
+from blackstart.cli.site import Fallback, adopt_as_default, is_given
 from blackstart.cli.verify_hosts import RECORDS, Named, read_named
 from blackstart.cli.verify_twin import TWIN_CHECKS, boot_twins, take_twin_options, twin_options
 from blackstart.directories import VERIFIED
@@ -45,30 +50,33 @@ from blackstart.model.subjects import hosts_with_login, times_as_long
 from blackstart.model.verdict import Verdict
 from blackstart.monitoring import publish as monitoring
 from blackstart.pace import paced
-from blackstart.reports import verify as told
+from blackstart.reports import verify as result
+from blackstart.reports.drill.terminal import label_style
 from blackstart.reports.findings.deficiency import run_of_verify
 from blackstart.reports.findings.update import kept
 from blackstart.safety.private import private_directory, write_private
-from blackstart.shipped import PACKAGE, as_typed
+from blackstart.shipped import PACKAGE, as_typed, is_source_copy
 from blackstart.signals import child_environment
 from blackstart.ui.console import Console
 from blackstart.ui.output import console, free_name, new_file, put, write_new
+from blackstart.ui.terminal import count, echo, print_line
 from blackstart.upgrades.report import CLAIMS, Upgrading
 from blackstart.upgrades.rollback import READINGS, HostReading
 
 CHECKS = (Path("checks"), PACKAGE / "checks")
-"""An owner's checks in the current directory, beside which those of this package run."""
+"""The directory of the user's checks, and that of the shipped checks, which run with them."""
 BOUND_S = paced(600.0)
-"""Longer than any snapshot: every question in it has its own bound."""
+"""The timeout for the whole run of checks. Each query in it has a shorter timeout of its own."""
+ONLY_OWN = "own"
+"""The subdirectory for results of ``--only-own``, which monitoring must not see."""
 BEFORE, AFTER = "before", "after"
-NOT_BY_WORKERS = "the workers of --engine do not read the state of hosts"
+NOT_BY_WORKERS = "the Dask workers of --engine cannot record the state of hosts"
 INCOMPLETE = (
-    "the checks said nothing, because pytest did not run all of them. If it deselected some, "
+    "there is no result, because pytest did not run all checks. If it deselected some, "
     "remove -k, -m and --deselect from PYTEST_ADDOPTS and from addopts. Its output ends with:"
 )
-NAMED = 2
-"""Copies that are named; the others are counted."""
-_KEPT_FROM_BEGINNING = re.compile(
+MOST_COPIES_NAMED = 2
+_SETUP_ERROR = re.compile(
     r"^_+ ERROR at setup of .* _+\n(.+(?:\n(?!_+ ERROR at |[_=]{3}).+)*)", re.MULTILINE
 )
 _NOT_COLLECTED = re.compile(
@@ -79,28 +87,48 @@ _NOT_COLLECTED = re.compile(
 @click.command()
 @click.argument("hosts", nargs=-1, metavar="[[USER@]HOST[:PORT]]...")
 @INVENTORY
-@click.option("--before", metavar="ACT", help=f"What you are about to do: {ACTS}.")
+@click.option("--before", metavar="OPERATION", help=f"The operation that you plan: {ACTS}.")
 @click.option(
     "--after",
     metavar=UPGRADE,
-    help="Also compare each host with its state at --before upgrade.",
+    help="Also compare each host with the state that --before upgrade recorded.",
 )
-@json_option("Write the decision and every finding into this file as JSON.")
-@click.option("--all", "everything", is_flag=True, help="Show every finding and every return.")
-@drills_option("Earlier drills: they know for how long what goes down.")
+@json_option("Write the decision and all findings to this file as JSON.")
+@click.option(
+    "--alluredir",
+    metavar="DIR",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Also write the findings as Allure results, for `blackstart report --results DIR`.",
+)
+@click.option("--all", "everything", is_flag=True, help="Show all findings and forecasts in full.")
+@drills_option("The directory of earlier drills, from which the downtime is estimated.")
 @click.option(
     "--engine",
     metavar="dask://HOST:PORT",
-    help="The workers of this Dask cluster read the site, not this machine.",
+    help="Read the site from the workers of this Dask cluster, not from this computer.",
 )
-@click.option("--save", metavar="FILE", help="Write the inventory of these hosts: a new file.")
-@click.option("--ssh-key", metavar="FILE", help="For these hosts; else the keys of the agent.")
-@click.option("--known-hosts", metavar="FILE", help="Their host keys: ~/.ssh/known_hosts.")
-@click.option("--sudo-password", metavar="REF", help="For sudo on them: env:NAME, file:/path.")
+@click.option(
+    "--save",
+    metavar="FILE",
+    help="Write an inventory of the named hosts to this new file, and make it the default site.",
+)
+@click.option(
+    "--ssh-key", metavar="FILE", help="The private key for the named hosts.  [default: ssh-agent]"
+)
+@click.option(
+    "--known-hosts",
+    metavar="FILE",
+    help="The host keys of the named hosts.  [default: ~/.ssh/known_hosts]",
+)
+@click.option(
+    "--sudo-password",
+    metavar="REF",
+    help="The sudo password for the named hosts, as env:NAME or file:/path.",
+)
 @click.option(
     "--only-own",
     is_flag=True,
-    help="Ask your own checks/ alone, without those of blackstart: never a go.",
+    help="Run only your own checks in checks/. The result can then never be a GO.",
 )
 @twin_options
 def verify(  # noqa: PLR0913 - an option each
@@ -110,17 +138,18 @@ def verify(  # noqa: PLR0913 - an option each
     before: str | None,
     after: str | None,
     output: Path | None,
+    alluredir: Path | None,
     everything: bool,
     drills: Path,
     engine: str | None,
     only_own: bool,
     **given: str | None,
 ) -> None:
-    """Would it all come back? Decide before maintenance, for the act that you name.
+    """Check whether hosts would come back after a reboot.
 
-    Reads hosts, or the whole site of an inventory, and changes nothing. Without --before the
-    decision is for a reboot of the hosts, or for any act on the site. Your own checks in checks/
-    are asked beside those of blackstart.
+    Reads the named hosts, or the whole site of an inventory, and changes nothing. --before names
+    the operation that you plan. Without it, the decision covers a reboot of the named hosts, or any
+    operation on the site. Your own checks in checks/ run together with the shipped ones.
 
     \b
       blackstart verify localhost
@@ -132,17 +161,17 @@ def verify(  # noqa: PLR0913 - an option each
       blackstart verify --inventory home.yaml --before upgrade
       blackstart verify --inventory home.yaml --after upgrade
 
-    Exit code 0: go; 1: no-go; 2: the inventory or the command line has an error; 3: something that
-    could forbid the act could not be read.
+    Exit code 0: GO; 1: NO-GO; 2: usage or inventory error; 3: unproven, because data for a critical
+    check could not be read.
     """
-    when = _around_an_upgrade(before, after, engine)
+    when = _upgrade_stage(before, after, engine)
     twin = take_twin_options(given)
     checks, own = _find_checks(only_own=only_own)
-    site = _site(hosts, inventory_file, engine, given)
+    site = _load_site(hosts, inventory_file, engine, given)
     inventory, named = site.inventory, site.named
-    act = _act(before or after or (named.act if named is not None else None), inventory)
+    act = _parse_operation(before or after or (named.act if named is not None else None), inventory)
     today = datetime.now(UTC).date()
-    read = _checked(checks, site, engine, when, act=act, drills=drills, only_own=only_own)
+    read = _run_checks(checks, site, engine, when, act=act, drills=drills, only_own=only_own)
     inventory = completed(inventory, read.census)
     asked, now = read.findings, datetime.now(UTC)
     upgrade = Upgrading(inventory, named, now, everything)
@@ -158,24 +187,24 @@ def verify(  # noqa: PLR0913 - an option each
     if only_own:
         decision = in_part(decision)
     upgrade.decided(decision.verdict)
-    findings = told.in_order(decision, found)
-    file = _kept(inventory.site, only_own=only_own) if named is None else named.record
-    new = _new(findings, _last(file))
-    lasting = (item for item in found if item.check not in CLAIMS)  # no plain run closes these
+    findings = result.in_order(decision, found)
+    file = _result_file(inventory.site, only_own=only_own) if named is None else named.record
+    new = _new_finding_keys(findings, _load_result(file))
+    lasting = (item for item in found if item.check not in CLAIMS)  # a later run never closes these
     run = run_of_verify(lasting, now, whole=not only_own)
-    # The book of a site knows only what its owner has declared.
+    # Findings are tracked only for a site that has an inventory.
     late, trouble = kept(inventory, drills, run) if named is None else ((), "")
-    whole = told.Report(
+    whole = result.Report(
         decision,
         findings,
         inventory.site,
         read.expected,
         new,
         own if only_own else None,
-        beside=_beside(asked) if own is not None and not only_own else "",
+        beside=_describe_own_checks(asked) if own is not None and not only_own else "",
         down=act.takes_down(inventory) if act else (),
         inventory=as_typed(site.file) if site.file else "",
-        possible=None if act or only_own else _possible(found, decision, inventory, today),
+        possible=None if act or only_own else _find_safe_reboot(found, decision, inventory, today),
         overdue=late,
         hosts=named.typed if named is not None else "",
         save=free_name("home.yaml"),
@@ -184,33 +213,54 @@ def verify(  # noqa: PLR0913 - an option each
         changed=read.changed,
         twins=twins.lines,
         twin_booted=twins.booted,
-        with_twin=_with_twin(upgrade, act, before, after) if not (twin or engine) else "",
+        with_twin=_twin_command(upgrade, act, before, after) if not (twin or engine) else "",
         then=f"after each upgrade: {upgrade.command('--after upgrade')}" if when == BEFORE else "",
     )
     taken_at = now.isoformat(timespec="seconds")
     document = {
-        **told.document(decision, findings, inventory.site, taken_at, whole.own_checks),
+        **result.document(decision, findings, inventory.site, taken_at, whole.own_checks),
         **({"outage": read.expected.model_dump(mode="json")} if read.expected else {}),
         "changed_services": read.changed,
         **twins.document,
     }
     if when:
         document |= {UPGRADE: upgrade.document, **({"due": read.due} if read.due else {})}
-    # Kept before it is shown: the reader of a pipe may leave after the first line.
+    # Save before printing, because the reader of a pipe may leave after the first line.
     try:
         if named is None:
-            _keep(file, output, document)
+            _save_result(file, output, {**document, "inventory": whole.inventory})
         else:
-            trouble = _keep_named(file, output, {**document, "hosts": named.typed})
+            trouble = _save_host_result(file, output, {**document, "hosts": named.typed})
     finally:
-        told.show(console(output), whole, everything=everything)
+        result.show(console(output), whole, everything=everything)
     if trouble:
-        click.echo(trouble, err=True)
+        echo(trouble, err=True)
+    if alluredir is not None:
+        _write_allure_results(alluredir, whole, now, twins.screenshots)
     if named is None:
-        if not only_own:
-            monitoring.log_verification(inventory, document)
-        monitoring.tell_declared(inventory, drills)
+        _update_monitoring(inventory, drills, None if only_own else document)
     sys.exit(decision.verdict.exit_code)
+
+
+def _update_monitoring(
+    inventory: Inventory, drills: Path, document: Mapping[str, Any] | None
+) -> None:
+    """Add the result, if any, to the site's history, and publish the site's status."""
+    if document is not None:
+        monitoring.log_verification(inventory, document)
+    monitoring.tell_declared(inventory, drills)
+
+
+def _write_allure_results(
+    directory: Path, report: result.Report, now: datetime, screenshots: Mapping[str, Path]
+) -> None:
+    """Write the findings for Allure. A failure is printed, and does not change the exit code."""
+    from blackstart.reports.findings.allure import write_findings
+
+    try:
+        write_findings(report.findings, report.site, now, directory, screenshots)
+    except OSError as error:
+        echo(f"cannot write the Allure results to {directory}: {error.strerror}", err=True)
 
 
 def _find_checks(*, only_own: bool) -> tuple[Path, str | None]:
@@ -218,7 +268,7 @@ def _find_checks(*, only_own: bool) -> tuple[Path, str | None]:
     checks = checks_directory(CHECKS)
     own = own_checks(checks)
     if only_own and own is None:
-        raise UsageError("--only-own: there is no checks/ of your own here; leave it out")
+        raise UsageError("--only-own needs your own checks, but there are none in checks/")
     return checks, own
 
 
@@ -231,12 +281,13 @@ def _with_declarations(
     whole: bool,
 ) -> list[Finding]:
     """Apply the inventory's exceptions, and adapt the findings to hosts without an inventory."""
-    judged = declared(findings, inventory, whole=whole)
-    found = [*filterfalse(_is_about_an_upgrade, judged), *expired(inventory, today)]
+    findings = tuple(findings)
+    judged = declared(findings, _without_idle_exceptions(inventory, findings), whole=whole)
+    found = [*judged, *expired(inventory, today)]
     return found if named is None else [*named.told(found)]
 
 
-def _with_twin(run: Upgrading, act: Act | None, before: str | None, after: str | None) -> str:
+def _twin_command(run: Upgrading, act: Act | None, before: str | None, after: str | None) -> str:
     """Return this command with ``--twin``, or nothing if no affected host can have a twin."""
     inventory, here = run.inventory, run.named.here if run.named else ()
     nodes = [act.node] if act is not None and act.node else inventory.nodes
@@ -248,49 +299,59 @@ def _with_twin(run: Upgrading, act: Act | None, before: str | None, after: str |
     return run.command(shlex.join([*operation, "--twin"]))
 
 
-def _around_an_upgrade(before: str | None, after: str | None, engine: str | None) -> str:
-    """``BEFORE``, ``AFTER``, or nothing for a run about anything else. Raises ``UsageError``."""
+def _upgrade_stage(before: str | None, after: str | None, engine: str | None) -> str:
+    """Return ``BEFORE`` or ``AFTER`` for an upgrade, else "". Raises ``UsageError``."""
     if after is None:
         return BEFORE if before == UPGRADE else ""
     if before is not None:
-        raise UsageError("give --before or --after, not both: --before upgrade comes first")
+        raise UsageError("give --before or --after, not both; run --before upgrade first")
     if after != UPGRADE:
-        raise UsageError(f"--after {after!r}: only an upgrade is compared; write --after upgrade")
+        raise UsageError(f"--after {after!r} is not supported; the only value is --after upgrade")
     if engine is not None:
         raise UsageError(f"--after upgrade: {NOT_BY_WORKERS}; leave out --engine")
     return AFTER
 
 
-def _is_about_an_upgrade(finding: Finding) -> bool:
-    """Whether it calls a declaration needless whose check only runs around an upgrade."""
-    return finding.check == "declaration_is_needed" and finding.problem.split()[0] in {
-        *CLAIMS,
-        *TWIN_CHECKS,
-    }
+def _without_idle_exceptions(inventory: Inventory, findings: Iterable[Finding]) -> Inventory:
+    """Remove the unused ``not_applicable`` entries of checks that need an upgrade or a twin.
+
+    Most runs leave these checks out, so their entries must not be reported as unnecessary.
+    """
+    occasional = {*CLAIMS, *TWIN_CHECKS}
+    wrong = {item.key for item in findings if item.verdict is not Verdict.PASS}
+    entries = tuple(
+        entry.model_copy(
+            update={"targets": tuple(it for it in entry.targets if (entry.check, it) in wrong)}
+        )
+        if entry.check in occasional
+        else entry
+        for entry in inventory.not_applicable
+    )
+    return inventory.model_copy(update={"not_applicable": entries})
 
 
 @dataclass(frozen=True, slots=True)
-class _Read:
-    """The result of the checks; around an upgrade also each host's state, and what is due there."""
+class _CheckResults:
+    """The findings of the checks and, for an upgrade, each host's state and pending packages."""
 
     findings: tuple[Finding, ...]
     hosts: Mapping[str, HostReading]
     due: Mapping[str, str]
     expected: Expectation | None
     census: Census
-    changed: told.ChangedServices
+    changed: result.ChangedServices
 
 
 @dataclass(frozen=True, slots=True)
 class _Site:
-    """What is verified. ``file`` is its inventory; hosts that are ``named`` may have none yet."""
+    """The site to verify: an inventory ``file``, or hosts ``named`` on the command line."""
 
     inventory: Inventory
     file: str = ""
     named: Named | None = None
 
-    def words(self, scratch: Path) -> Iterator[str]:
-        """The options that name it to pytest; ``scratch`` is a directory for the run."""
+    def pytest_options(self, scratch: Path) -> Iterator[str]:
+        """Yield the options that select the site; a temporary inventory goes into ``scratch``."""
         file = self.file
         if self.named is not None:
             file = str(scratch / "inventory.yaml")
@@ -299,65 +360,68 @@ class _Site:
         yield from ("--inventory", file)
 
 
-def _site(
+def _load_site(
     hosts: tuple[str, ...], inventory_file: str, engine: str | None, given: Mapping[str, str | None]
 ) -> _Site:
-    """The site of an inventory, or the hosts that are named. Raises ``UsageError``."""
+    """Load the inventory, or discover the hosts on the command line. Raises ``UsageError``."""
     if not hosts:
         alone = next((f"--{name.replace('_', '-')}" for name, it in given.items() if it), None)
         if alone is not None:
-            raise UsageError(f"{alone} belongs to hosts; name one: {program()} verify root@HOST")
+            raise UsageError(f"{alone} needs a host argument, as in: {program()} verify root@HOST")
         inventory = load(Path(inventory_file))
         prompt_before_pytest(inventory)
         return _Site(inventory, inventory_file)
-    if _is_given("inventory_file"):
+    if is_given("inventory_file"):
         what = f"give {' '.join(hosts)} or --inventory {inventory_file}, not both"
-        raise UsageError(f"{what}: --before reboot:NAME asks about one host of an inventory")
+        raise UsageError(f"{what}: to check one host of an inventory, use --before reboot:NAME")
     if engine is not None:
-        raise UsageError("--engine reads the site of an inventory; name that with --inventory")
+        raise UsageError("--engine needs --inventory FILE instead of host arguments")
     save = given["save"]
     saved = new_file(save) if save is not None else None
     named = read_named(hosts, given["ssh_key"], given["known_hosts"], given["sudo_password"])
     if saved is not None:
         write_new(named.text, saved)
-        away = "; use it on another computer: none can drill itself" if named.here else ""
-        click.echo(f"{saved}: written{away}", err=True)
+        echo(f"wrote {saved}; {adopt_as_default(saved)}", err=True)
+        if named.here:
+            echo("run real drills from another computer: a host cannot drill itself", err=True)
     return _Site(named.inventory, save or "", named)
 
 
 @click.command()
-@INVENTORY
+@inventory_option(INVENTORY_HELP, Fallback.LAST_RESULT)
 @click.argument("number", type=click.IntRange(min=1))
 def explain(inventory_file: str, number: int) -> None:
-    """Show finding NUMBER of the last ``blackstart verify`` whole.
+    """Show one finding of the latest verify in full.
 
-    Without --inventory that is the last one of named hosts, or of the rack.
+    NUMBER is the number after "#" in the output of verify. With --inventory, the latest verify of
+    that site is used; otherwise the latest one that ran in this directory.
     """
-    site = load(Path(inventory_file)).site
-    files = [_kept(site, only_own=alone) for alone in (False, True)]
-    if not _is_given("inventory_file"):
-        files += RECORDS.glob("*.json")
-    known = filter(None, map(_last, files))
-    document = max(known, key=lambda item: str(item["taken_at"]), default=None)
+    if is_given("inventory_file"):
+        site = load(Path(inventory_file)).site
+        files = [_result_file(site, only_own=alone) for alone in (False, True)]
+        missing = f"there is no result for {site} in {VERIFIED}"
+    else:
+        folders = (VERIFIED, VERIFIED / ONLY_OWN, RECORDS)
+        files = [file for folder in folders for file in folder.glob("*.json")]
+        missing = f"there is no result in {VERIFIED}"
+    stored = filter(None, map(_load_result, files))
+    document = max(stored, key=lambda item: str(item["taken_at"]), default=None)
     if document is None:
-        raise UsageError(f"nothing is on record for {site}; run {command_line('verify')} first")
+        raise UsageError(f"{missing}; run {command_line('verify')} first")
     findings = {item["number"]: item for item in document["findings"]}
     if number not in findings:
-        raise UsageError(f"there is no finding {number}; the last run has 1 to {len(findings)}")
+        last = f"the latest verify of {document.get('hosts') or document.get('site')}"
+        raise UsageError(f"there is no finding {number}; {last} has 1 to {len(findings)}")
     shown = Console(highlight=False)
-    for key, value in told.explained(findings[number], document["taken_at"]):
-        shown.print(Text(f"{key:<{told.LABEL_WIDTH}}{value}"), soft_wrap=True)
-    again = document.get("hosts") or f"--inventory {shlex.quote(as_typed(inventory_file))}"
-    shown.print(Text(f"{'next':<{told.LABEL_WIDTH}}{program()} verify {again}"), soft_wrap=True)
+    for label, text in result.explained(findings[number], document["taken_at"]):
+        print_line(shown, label, text, label_style(label))
+    print_line(shown, "site", document.get("hosts") or str(document.get("site")), "bold")
+    file = None if is_given("inventory_file") else document.get("inventory")
+    again = document.get("hosts") or f"--inventory {shlex.quote(file or as_typed(inventory_file))}"
+    print_line(shown, "next", f"{program()} verify {again}", "bold")
 
 
-def _is_given(option: str) -> bool:
-    """Whether the command line has an option, or its default counts."""
-    source = click.get_current_context().get_parameter_source(option)
-    return source is not ParameterSource.DEFAULT
-
-
-def _act(before: str | None, inventory: Inventory) -> Act | None:
+def _parse_operation(before: str | None, inventory: Inventory) -> Act | None:
     if before is None:
         return None
     try:
@@ -366,10 +430,10 @@ def _act(before: str | None, inventory: Inventory) -> Act | None:
         raise UsageError(f"--before {error}") from None
 
 
-def _possible(
+def _find_safe_reboot(
     found: Iterable[Finding], decision: Decision, inventory: Inventory, today: date
 ) -> str | None:
-    """A reboot that is a go, where only what is unread or harms a cold start is in the way."""
+    """Return a single reboot that is a GO, if the site is unproven or fails only a cold start."""
     if decision.verdict is not Verdict.UNPROVEN and not decision.forbids_only_a_cold_start:
         return None
     reboots = (f"reboot:{name}" for name in inventory.nodes)
@@ -383,21 +447,21 @@ def _possible(
     )
 
 
-def _beside(asked: Iterable[Finding]) -> str:
-    """How many findings are of the owner's checks, and which files have names of shipped ones."""
+def _describe_own_checks(asked: Iterable[Finding]) -> str:
+    """Say that the user's checks ran too, and name files that duplicate shipped checks."""
     found = tuple(asked)
     shipped = {item.check for item in found if item.own is None}
     yours = [item for item in found if item.own is not None]
-    text = f"those of blackstart, and yours in checks/ (findings: {len(yours)})"
+    text = f"ran the shipped checks and yours in checks/ ({count(len(yours), 'result')})"
     twice = [*dict.fromkeys(str(item.own) for item in yours if item.check in shipped)]
     if not twice:
         return text
-    more = f" and {len(twice) - NAMED} more" * (len(twice) > NAMED)
-    files = f"{', '.join(twice[:NAMED])}{more}"
-    return f"{text}; a claim of both counts once: delete what is a copy ({files})"
+    more = f" and {len(twice) - MOST_COPIES_NAMED} more" * (len(twice) > MOST_COPIES_NAMED)
+    files = f"{', '.join(twice[:MOST_COPIES_NAMED])}{more}"
+    return f"{text}; duplicates of shipped checks count once, and can be deleted ({files})"
 
 
-def _checked(  # noqa: PLR0913 - a keyword each
+def _run_checks(  # noqa: PLR0913 - a keyword each
     checks: Path,
     site: _Site,
     engine: str | None,
@@ -406,15 +470,15 @@ def _checked(  # noqa: PLR0913 - a keyword each
     act: Act | None,
     drills: Path,
     only_own: bool,
-) -> _Read:
-    """Run checks through pytest and read their findings, and the forecast of a coming act.
+) -> _CheckResults:
+    """Run the checks in a pytest child, and return their findings and the downtime forecast.
 
-    Raises ``UsageError`` when they could not run, ``Unproven`` without a finding.
+    Raises ``UsageError`` if they could not run, and ``Unproven`` if they gave no result.
     """
     with tempfile.TemporaryDirectory() as scratch:
         file, states, due = (Path(scratch, f"{it}.json") for it in ("findings", "states", "due"))
-        words = [str(checks), *site.words(Path(scratch)), "--findings", str(file)]
-        # A line for each: pytest's longer forms take time with the square of the findings.
+        words = [str(checks), *site.pytest_options(Path(scratch)), "--findings", str(file)]
+        # pytest's longer traceback styles take quadratic time in the number of findings.
         words += ["-q", "--no-header", "--tb=line", "--color=no", "--together"]
         # An empty cache keeps --lf and --ff valid, and without effect.
         words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
@@ -427,25 +491,25 @@ def _checked(  # noqa: PLR0913 - a keyword each
         words.append(f"--shipped={'none' if only_own else 'checks'}")
         listed = Path(scratch, "census.json")
         words += ["-p", "blackstart.plugin.census", f"--census-file={listed}"]
-        bound_s = BOUND_S
+        timeout_s = BOUND_S
         if when:
             from blackstart.upgrades.collect import LONGEST_S as DUE_S
             from blackstart.upgrades.collect_states import HOST_S, unread_host
         if when and engine is None:
             words += ["-p", "blackstart.plugin.states", f"--states={states}"]
-            bound_s += HOST_S
+            timeout_s += HOST_S
         if when == BEFORE:
             words += ["--due", f"--due-lines={due}"]
-            bound_s += DUE_S
+            timeout_s += DUE_S
         forecast = Path(scratch, "forecast.json")
         ahead = act if when != AFTER else None
         if ahead is not None:
             words += ["-p", "blackstart.plugin.forecast", f"--forecast-of={ahead}"]
             words += [f"--forecast={forecast}", *([f"--drills={drills}"] if site.named else [])]
-        bound_s *= times_as_long(site.inventory)
-        done = _run_pytest(words, Path(scratch, "progress"), bound_s)
+        timeout_s *= times_as_long(site.inventory)
+        done = _run_pytest(words, Path(scratch, "progress"), timeout_s)
         if done.returncode == UsageError.exit_code:
-            said = _broken(done.stdout) or _mistake(done.stdout)
+            said = _collection_errors(done.stdout) or _setup_errors(done.stdout)
             raise UsageError(said or done.stderr.strip() or done.stdout.strip())
         if not file.exists():
             raise Unproven(f"{INCOMPLETE}\n{(done.stdout + done.stderr)[-2000:].strip()}")
@@ -453,17 +517,19 @@ def _checked(  # noqa: PLR0913 - a keyword each
         if states.exists():
             hosts = READINGS.validate_json(states.read_bytes())
         elif when:
-            unread = unread_host(NOT_BY_WORKERS if engine else "no check has connected to the site")
+            unread = unread_host(NOT_BY_WORKERS if engine else "no check connected to the site")
             hosts = dict.fromkeys(hosts_with_login(site.inventory), unread)
         lines = json.loads(due.read_bytes()) if due.exists() else {}
-        expected = None if ahead is None else _expected(forecast)
+        expected = None if ahead is None else _read_forecast(forecast)
         census = Census.model_validate_json(listed.read_bytes() if listed.exists() else "{}")
         findings = FINDINGS.validate_json(file.read_bytes())
-        services = _changed(changed, act, completed(site.inventory, census))
-        return _Read(findings, hosts, lines, expected, census, services)
+        services = _read_changed_services(changed, act, completed(site.inventory, census))
+        return _CheckResults(findings, hosts, lines, expected, census, services)
 
 
-def _changed(file: Path, act: Act | None, inventory: Inventory) -> told.ChangedServices:
+def _read_changed_services(
+    file: Path, act: Act | None, inventory: Inventory
+) -> result.ChangedServices:
     """Read the changed services of the hosts that the operation affects."""
     hosts = json.loads(file.read_bytes()) if file.exists() else {}
     scope = act.touches(inventory) if act else None
@@ -489,69 +555,72 @@ def _run_pytest(
             )
     except subprocess.TimeoutExpired:
         step = last_step(progress)
-        raise Unproven(f"the checks did not end within {timeout_s:.0f} s, while {step}") from None
+        raise Unproven(f"the checks timed out after {timeout_s:.0f} s, while {step}") from None
 
 
-def _expected(file: Path) -> Expectation:
+def _read_forecast(file: Path) -> Expectation:
     try:
         return Expectation.model_validate_json(file.read_bytes())
     except (OSError, ValueError):
-        return Expectation(error="the checks wrote none")
+        return Expectation(error="the run of checks wrote no forecast")
 
 
-def _broken(said: str) -> str:
-    """Each file of checks that pytest cannot read, with the line and the reason."""
-    found = []
-    for file, text in _NOT_COLLECTED.findall(said):
+def _collection_errors(output: str) -> str:
+    """Extract from pytest's output each check file that failed to load, with line and reason."""
+    errors = []
+    for file, text in _NOT_COLLECTED.findall(output):
         places = re.findall(rf"^{re.escape(file)}:\d+|(?<=line )\d+$", text, re.MULTILINE) or [file]
         place = places[-1] if not places[-1].isdigit() else f"{file}:{places[-1]}"
-        reasons = re.findall(r"^E +(\w.*)$", text, re.MULTILINE) or ["it cannot be read"]
-        found.append(f"{place}: {reasons[-1]}; correct it, or take it out of checks/")
-    return "\n".join(found)
+        reasons = re.findall(r"^E +(\w.*)$", text, re.MULTILINE) or ["the file cannot be loaded"]
+        errors.append(f"{place}: {reasons[-1]}; correct the file, or remove it from checks/")
+    return "\n".join(errors)
 
 
-def _mistake(said: str) -> str:
-    """A usage error once: pytest repeats it for every check that it prevents."""
-    return "\n".join(dict.fromkeys(_KEPT_FROM_BEGINNING.findall(said)))
+def _setup_errors(output: str) -> str:
+    """Extract each setup error once from pytest's output, which repeats it for every check."""
+    return "\n".join(dict.fromkeys(_SETUP_ERROR.findall(output)))
 
 
 def checks_directory(candidates: Iterable[Path]) -> Path:
-    """The first existing one. Raises ``UsageError``."""
+    """Return the first existing directory that is no source checkout's copy of the shipped one.
+
+    Raises ``UsageError`` if there is none.
+    """
     for directory in candidates:
-        if directory.is_dir():
+        if directory.is_dir() and not is_source_copy(directory):
             return directory
-    raise UsageError("there is no checks/ here; run this where it lies")
+    raise UsageError("no checks/ directory was found; run verify in the directory that has it")
 
 
 def own_checks(directory: Path) -> str | None:
-    """The directory of an owner's checks; ``None`` for those of blackstart."""
+    """Return the absolute path of a directory of the user's checks; ``None`` if it is shipped."""
     shipped = {other.resolve() for other in CHECKS[1:]}
     return None if directory.resolve() in shipped else str(directory.resolve())
 
 
-def _kept(site: str, *, only_own: bool) -> Path:
-    """The last decision. One by the owner's checks alone says nothing to the site's monitoring."""
-    return VERIFIED / ("own" if only_own else "") / f"{site}.json"
+def _result_file(site: str, *, only_own: bool) -> Path:
+    """Return the file that stores the latest result for a site."""
+    return VERIFIED / (ONLY_OWN if only_own else "") / f"{site}.json"
 
 
-def _last(file: Path) -> dict[str, Any] | None:
+def _load_result(file: Path) -> dict[str, Any] | None:
     try:
         document: dict[str, Any] = json.loads(file.read_text("utf-8"))
     except (FileNotFoundError, NotADirectoryError):
         return None
     except ValueError as error:
-        raise UsageError(f"{file}: {error}; delete it") from None
+        raise UsageError(f"{file} is not valid JSON ({error}); delete it") from None
     if not isinstance(document, dict) or not isinstance(document.get("findings"), list):
-        raise UsageError(f"{file}: this is not a decision; delete it")
+        raise UsageError(f"{file} is not a result of verify; delete it")
     return document
 
 
-def _new(
+def _new_finding_keys(
     findings: tuple[Finding, ...], last: dict[str, Any] | None
 ) -> frozenset[tuple[str, str]] | None:
-    """Keys of findings that are new since the last run; ``None`` for a first run.
+    """Return the keys of findings that are new since the last run; ``None`` on a first run.
 
-    What could not be seen then and fails now is new: it was hidden.
+    A check that was unproven and now fails counts as new.
     """
     if last is None:
         return None
@@ -564,25 +633,28 @@ def _new(
     )
 
 
-def _keep_named(file: Path, output: Path | None, document: Mapping[str, Any]) -> str:
-    """Write both files for hosts without an inventory, and say why the one here is not kept.
+def _save_host_result(file: Path, output: Path | None, document: Mapping[str, Any]) -> str:
+    """Save the result for named hosts in ``file`` and ``output``; return a warning or "".
 
-    Raises ``OSError`` for the other one. Nobody needs a place to write for an answer.
+    Only ``output`` raises ``OSError``, so that hosts can be verified from a read-only directory.
     """
     text = json.dumps(document, indent=2) + "\n"
     try:
         private_directory(file.parent)
         write_private(file, text)
     except OSError as error:
-        return f"{file}: {error.strerror}, so blackstart explain has nothing; --all shows it all"
+        return (
+            f"cannot save {file} ({error.strerror}), so `explain` will not find this result; "
+            "use --all to see every finding"
+        )
     finally:
         if output is not None:
             put(text, output)
     return ""
 
 
-def _keep(file: Path, output: Path | None, document: Mapping[str, Any]) -> None:
-    """Write both files, even when one fails. Raises ``OSError``."""
+def _save_result(file: Path, output: Path | None, document: Mapping[str, Any]) -> None:
+    """Save the result in ``file`` and ``output``, even if one fails. Raises ``OSError``."""
     text = json.dumps(document, indent=2) + "\n"
     try:
         if output is not None:

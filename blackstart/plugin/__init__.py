@@ -12,8 +12,8 @@ from __future__ import annotations
 import gc
 import os
 import sys
-from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import ExitStack
 from datetime import UTC, datetime
 from inspect import isfunction
 from pathlib import Path
@@ -39,7 +39,7 @@ from blackstart.plugin.looking import (
     readiness,
     with_proxmox,
 )
-from blackstart.plugin.outcome import IN_WORDS, Outcomes
+from blackstart.plugin.outcome import Outcomes
 from blackstart.plugin.scenarios import (
     DRILL,
     Scenarios,
@@ -50,7 +50,6 @@ from blackstart.plugin.scenarios import (
 from blackstart.plugin.simulated import DRILLS as SIMULATED_DRILLS
 from blackstart.plugin.simulated import Simulated, add_options, check_options
 from blackstart.plugin.targets import (
-    LEFT_OUT,
     TARGETS,
     guests_checked,
     is_owners,
@@ -65,11 +64,8 @@ from blackstart.plugin.together import YOUNG, AllTargets, parameters
 from blackstart.ui.streams import filter_streams
 
 if TYPE_CHECKING:
-    from _pytest.terminal import TerminalReporter
-
     from blackstart.drill import Drill
-    from blackstart.drill.observers import Together
-    from blackstart.drivers.base import Clock, Site
+    from blackstart.drivers.base import Site
     from blackstart.model.inventory import Inventory
 
 __all__ = [
@@ -275,6 +271,15 @@ def pytest_configure(config: pytest.Config) -> None:
     if config.getoption("together"):
         config.pluginmanager.register(AllTargets(), "blackstart-together")
     config.pluginmanager.register(Signals(), "blackstart-signals")
+    if inventory is not None and not file:
+        from blackstart.plugin.display import DISPLAY, Display
+        from blackstart.plugin.tally import Tally
+
+        display = config.stash[DISPLAY] = Display(config)
+        config.pluginmanager.register(display, "blackstart-display")
+        site_to_arm = None if inventory.rack is not None else inventory.site
+        tally = Tally(config, display, site_to_arm, offline=planned is not None)
+        config.pluginmanager.register(tally, "blackstart-tally")
 
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:
@@ -311,28 +316,6 @@ def _inventory_of(config: pytest.Config) -> Inventory:
 
 def _checked_inventory(config: pytest.Config) -> Inventory:
     return checked_inventory(config, _inventory_of(config))
-
-
-def pytest_report_teststatus(
-    report: pytest.TestReport, config: pytest.Config
-) -> tuple[str, str, str] | None:
-    """No dot for a drill whose end was just reported in words, and its reason only once."""
-    if config.getoption("drill_log") and getattr(report, IN_WORDS, False):
-        return IN_WORDS, "", report.outcome.upper()
-    if config.getoption("drill_log") and report.when == "call" and not report.skipped:
-        return report.outcome, "", report.outcome.upper()
-    return None
-
-
-def pytest_terminal_summary(terminalreporter: TerminalReporter) -> None:
-    """Why drills were refused or left out before they began, each reason once."""
-    reports = terminalreporter.stats.get(IN_WORDS, ())
-    for reason in dict.fromkeys(it.longreprtext for it in reports if it.when == "setup"):
-        terminalreporter.write_line(reason)
-    skipped = (it.longrepr for it in terminalreporter.stats.get("skipped", ()))
-    for reason in dict.fromkeys(it[2].removeprefix("Skipped: ") for it in skipped):
-        if reason.startswith(LEFT_OUT):
-            terminalreporter.write_line(reason)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -426,6 +409,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
     from blackstart.drill import Drill
     from blackstart.locate import location_of
     from blackstart.model.quantities import parse_duration
+    from blackstart.plugin.display import drill_observers
     from blackstart.plugin.drill_forecast import DrillForecaster
     from blackstart.safety.lease import lease_directory
     from blackstart.safety.terms import Terms, fresh
@@ -457,55 +441,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         test=request.node.nodeid,
         environment=location_of(site.inventory).describe() if simulated is None else {},
     )
-    observers, forecaster = _observers(config, site.clock), DrillForecaster.of(config, site)
+    observers = drill_observers(config, site.clock, simulated=simulated is not None)
+    forecaster = DrillForecaster.of(config, site)
     made = request.node.stash[DRILL] = Drill(site, terms, observers, _forecaster=forecaster)
     return made
-
-
-def _observers(config: pytest.Config, clock: Clock) -> Together:
-    """Live terminal output, files, Allure, and the summary, in this order."""
-    from blackstart.drill.observers import Progress, Together, Uncaptured
-    from blackstart.plugin.unblocked import Unblocked
-    from blackstart.reports.drill.allure_live import AllureObserver
-    from blackstart.reports.drill.files import EvidenceFiles
-    from blackstart.reports.drill.terminal import Headlines, TerminalSummary
-    from blackstart.ui.console import Console
-
-    reporter = config.pluginmanager.getplugin("terminalreporter")
-    capture = config.pluginmanager.getplugin("capturemanager")
-
-    def show(line: str) -> None:
-        with capture.global_and_fixture_disabled():
-            reporter.ensure_newline()
-            reporter.write_line(printable(line))
-            reporter.flush()  # so that a log shows it immediately, too
-
-    write = Unblocked(show)
-
-    @contextmanager
-    def uncaptured() -> Iterator[None]:
-        write.finish()
-        with capture.global_and_fixture_disabled():
-            yield
-
-    # A simulated drill takes less time than its pictures: `blackstart report` draws them.
-    full = SIMULATED not in config.stash or bool(config.getoption("allure_report_dir", None))
-    files = (EvidenceFiles(), AllureObserver()) if full else (EvidenceFiles(pictures=False),)
-    log = config.getoption("drill_log")
-    if log:
-        headlines = Headlines(clock.monotonic, write, write.finish)
-        logged = Progress(clock, appending(Path(log)))
-        # Pictures take seconds, so print the verdict first; without them, reuse summary.json.
-        return Together((logged, headlines, *files) if full else (logged, *files, headlines))
-    summary = Uncaptured(TerminalSummary(Console()), uncaptured)
-    return Together((Progress(clock, write), *files, summary))
-
-
-def appending(file: Path) -> Callable[[str], None]:
-    """A function that appends lines to a file."""
-
-    def write(line: str) -> None:
-        with file.open("a", encoding="utf-8") as log:
-            log.write(f"{line}\n")
-
-    return write

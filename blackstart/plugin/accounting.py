@@ -20,7 +20,7 @@ from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity
 from blackstart.model.verdict import Verdict
 from blackstart.plugin.own import PREFIX, added_directories
-from blackstart.plugin.targets import NOT_APPLICABLE
+from blackstart.plugin.targets import NothingDeclared
 from blackstart.plugin.together import EXPECTED_TARGETS, Ending, arguments, call_check, endings
 from blackstart.shipped import PACKAGE, module_of
 
@@ -31,7 +31,6 @@ SUPPRESSED = Cause(
     "look in conftest.py, pytest's ini file, PYTEST_ADDOPTS and installed plugins, and limit "
     "what skips or removes tests to your own checks",
 )
-_NO_TARGET = NOT_APPLICABLE.partition("{")[0]
 
 
 def is_shipped(item: pytest.Item) -> bool:
@@ -111,7 +110,7 @@ def _is_our_skip(item: pytest.Item, skip: BaseException) -> bool:
     if callers and callers[-1].startswith(f"{PACKAGE.name}."):
         return True
     marks = item.callspec.marks if hasattr(item, "callspec") else ()
-    return any(str(mark.kwargs.get("reason")).startswith(_NO_TARGET) for mark in marks)
+    return any(isinstance(mark.kwargs.get("reason"), NothingDeclared) for mark in marks)
 
 
 def _suppressed(how: str) -> Unproven:

@@ -1,4 +1,4 @@
-"""Turns pytest's outcomes into the product's exit codes."""
+"""Converts the outcomes of pytest into blackstart's exit codes."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from blackstart.errors import BlackstartError, Refusal, Unproven, UsageError
 from blackstart.model.printable import printable
 from blackstart.redaction import redact
 
-IN_WORDS = "in_words"
-"""The attribute of a failed report whose reason blackstart prints itself."""
+EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "blackstart_refused"
+"""Attributes of a failed report: the exit code of its error, the reasons that the drill's own
+result has not shown, and whether the drill was refused."""
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 
@@ -57,8 +58,11 @@ class Outcomes:
                 shown = printable(COLOUR.sub("", shown))  # pytest may have highlighted it
             if shown != report.longreprtext:  # people need the reason, not the trace
                 report.longrepr = shown
-            setattr(report, IN_WORDS, _is_printed(report, error))
-            self._count(error.exit_code if isinstance(error, BlackstartError) else 1)
+            exit_code = error.exit_code if isinstance(error, BlackstartError) else 1
+            setattr(report, EXIT_CODE, exit_code)
+            setattr(report, REASONS, _unshown_reasons(report, error))
+            setattr(report, REFUSED, isinstance(error, Refusal))
+            self._count(exit_code)
         if report.when == "call" or (report.when == "setup" and report.failed):
             item.user_properties += _properties(item, report, error)
         return report
@@ -104,11 +108,13 @@ def _properties(
     return found
 
 
-def _is_printed(report: pytest.TestReport, error: BaseException | None) -> bool:
-    """Whether the error is a drill's verdict, or the refusal of one that has no target."""
-    if report.when == "setup":
-        return isinstance(error, Refusal)
-    return getattr(error, "in_summary", False)
+def _unshown_reasons(report: pytest.TestReport, error: BaseException | None) -> list[str]:
+    """Return the reasons for a failure, unless the drill's result has already listed them."""
+    if getattr(error, "in_summary", False):
+        return []
+    if isinstance(error, Refusal):
+        return [redact(reason) for reason in error.reasons]
+    return [redact(str(getattr(report.longrepr, "reprcrash", None) or report.longreprtext))]
 
 
 def _failed_drill(error: BaseException | None) -> bool:

@@ -10,7 +10,7 @@ from types import ModuleType
 import pytest
 
 from blackstart.plugin.targets import spare_testinfra
-from blackstart.shipped import PACKAGE, TESTS, beside, module_of
+from blackstart.shipped import PACKAGE, TESTS, beside, is_source_copy, module_of
 
 WITH: Mapping[str, tuple[str, ...]] = {"none": (), "checks": ("checks",), "all": TESTS}
 """The values of ``--shipped``: beside which of an owner's directories blackstart's own run."""
@@ -68,6 +68,11 @@ class Own:
                     nodeid = f"{PACKAGE.name}/{ours.name}/{file.name}"
                     report.result.append(Shipped.from_parent(collector, path=file, nodeid=nodeid))
         return report
+
+    def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
+        """Leave out a source checkout's copy of a shipped file if the shipped one is added."""
+        added = any(ours.name == collection_path.parent.name for ours in self._added)
+        return True if added and is_source_copy(collection_path) else None
 
     def pytest_pycollect_makemodule(
         self, module_path: Path, parent: pytest.Collector

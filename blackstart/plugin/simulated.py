@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import UsageError
-from blackstart.plugin.outcome import IN_WORDS
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import Site
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
 
 DRILLS = "reports/simulated/drills"
 """Where simulated drills keep their files, unless told otherwise: apart from real ones."""
-NOTHING_PROVEN = "SIMULATED: nothing real was asked or broken, and nothing real was proven"
+NOTHING_PROVEN = "SIMULATED: no real machine was contacted, so this proves nothing about them"
 EXCLUDED = {
     "unattended": "a drill runs by itself to prove something, and this proves nothing",
     "engine": "workers read real sites",
@@ -99,14 +98,16 @@ class Simulated:
             if item.get_closest_marker("check") is not None:
                 item.add_marker(pytest.mark.skip(reason=NO_CHECK))
 
-    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_terminal_summary(self, config: pytest.Config) -> None:
         """List what the simulation assumed beyond the inventory, if a drill ran."""
+        from blackstart.plugin.display import DISPLAY
         from blackstart.simulation.assumptions import assumptions
 
-        outcomes = ("passed", "failed", IN_WORDS)
-        if any(terminalreporter.stats.get(outcome) for outcome in outcomes):
+        display = config.stash.get(DISPLAY, None)
+        if display is not None and display.has_drilled:
             for text in assumptions(self.world):
-                terminalreporter.write_line(f"{'assumed':<9} {text}")
+                display.print("assumed", text)
 
     @pytest.hookimpl(trylast=True)
     def pytest_unconfigure(self, config: pytest.Config) -> None:

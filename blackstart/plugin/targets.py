@@ -15,14 +15,39 @@ if TYPE_CHECKING:
     from blackstart.drivers.testinfra_host import NamedHost
     from blackstart.model.inventory import Inventory
 
-NOT_APPLICABLE = "the inventory declares nothing that serves {serving}"
+NO_POSSIBLE_TARGET = "the inventory declares no host on which {fault} could be injected"
+NO_POWER_CONTROL = {
+    "out-of-band": "{fault} needs a BMC, and no node declares one (`out_of_band:`, `ipmi:`)",
+    "power-control": (
+        "{fault} needs a BMC or a power switch, and no node declares one (`out_of_band:`, `ipmi:`, "
+        "`power_switch:`; see docs/power-control.md). The fault hard-reset needs neither"
+    ),
+}
+"""The reason to skip a drill, by the kind of power control that its fault needs."""
 
-NOBODY_COULD = "as the inventory declares it, {fault} can be done to nothing on this site"
-LEFT_OUT = "left out: "
-"""Begins the reason for which an optional drill is skipped; the terminal shows it."""
-NO_CONTROLLER = (
-    "{fault} needs a management controller, and no node declares one (`out_of_band:`, `ipmi:`)"
-)
+
+class NothingDeclared(str):
+    """The reason for a skip because the inventory declares no target of the required kind."""
+
+    __slots__ = ()
+
+
+def _not_applicable(subject: str) -> NothingDeclared:
+    return NothingDeclared(f"the inventory declares no {_SUBJECTS.get(subject, subject)}")
+
+
+_SUBJECTS = {
+    "dns": "guest that is a DNS server",
+    "dhcp": "guest that is a DHCP server",
+    "maas": "guest that runs MAAS",
+    "compose": "Docker Compose project",
+    "mounts": "network mount",
+    "corosync": "Proxmox VE cluster",
+    "libvirt": "hypervisor outside a Proxmox VE cluster",
+    "ups": "UPS",
+    "practice-ups": "emulated UPS, which only the rack has",
+}
+"""What each value of ``serving=`` requires of the inventory, in words."""
 
 
 def _guests(inventory: Inventory) -> list[str]:
@@ -170,13 +195,19 @@ def _willing(inventory: Inventory, target: str, fault: str | None, *, whole: boo
     return all(fault in inventory.may_break(member) for member in members)
 
 
-def _lacks_controllers(inventory: Inventory, fault: str) -> bool:
-    """Whether no node could ever opt in to a fault that needs a management controller."""
+def _missing_power_control(inventory: Inventory, fault: str) -> str | None:
+    """Return the reason to skip a fault that needs power control if no node has it."""
     from blackstart.model.fault_table import faults
 
     row = faults().get(fault)
-    needed = row is not None and row.needs == "out-of-band"
-    return needed and not any(node.controllers for node in inventory.nodes.values())
+    if row is None or row.needs is None or row.needs not in NO_POWER_CONTROL:
+        return None
+    switch_counts = row.needs == "power-control"
+    if any(
+        it.controllers or (switch_counts and it.power_switch) for it in inventory.nodes.values()
+    ):
+        return None
+    return NO_POWER_CONTROL[row.needs].format(fault=fault)
 
 
 def parametrize(
@@ -218,18 +249,18 @@ def _targets(
             raise pytest.UsageError(f"serving={serving!r}: write one of {', '.join(SERVING)}")
         found = [name for name in found if name in SERVING[serving](site)]
         if not found:
-            return NOT_APPLICABLE.format(serving=serving)
-    if fault is not None and _lacks_controllers(site, fault):
-        return NO_CONTROLLER.format(fault=fault)
+            return _not_applicable(serving)
+    if fault is not None and (missing := _missing_power_control(site, fault)):
+        return missing
     if _is_replaced(metafunc, fault):
         return f"{fault} is a fault of your own, so its consent does not cover ours"
     whole = fixture == "whole_site"
     targets = [name for name in found if _willing(site, name, fault, whole=whole)]
     if consent_assumed and fault is not None and not targets:
         able = _able(site, fault, found, whole=whole, serving=serving)
-        return able or NOBODY_COULD.format(fault=fault)
+        return able or NO_POSSIBLE_TARGET.format(fault=fault)
     if not targets and marker.kwargs.get("optional"):
-        return LEFT_OUT + _without_consent(fixture, str(fault))
+        return _without_consent(fixture, str(fault))
     return targets
 
 
@@ -272,15 +303,15 @@ def planned(item: pytest.Item, inventory: Inventory) -> str:
 
 
 CHECKED: Mapping[str, tuple[Callable[[Inventory], list[str]], str]] = {
-    "k3s_server": (_k3s_servers, "k3s"),
-    "host": (_hosts, "ssh"),
-    "machine": (_nodes, "as a node"),
-    "name_server": (_dns_servers, "dns"),
-    "dhcp_server": (_dhcp, "dhcp"),
-    "hypervisor": (_cluster_members, "as a Proxmox VE node"),
-    "libvirt_host": (_libvirt_hosts, "as a libvirt host (`api: libvirt`)"),
-    "incus_host": (_incus_hosts, "as an Incus host (`api: incus`)"),
-    "redundancy_group": (_redundant, "as one of several"),
+    "k3s_server": (_k3s_servers, "k3s server"),
+    "host": (_hosts, "host with an ssh login"),
+    "machine": (_nodes, "node"),
+    "name_server": (_dns_servers, "DNS server"),
+    "dhcp_server": (_dhcp, "DHCP server"),
+    "hypervisor": (_cluster_members, "Proxmox VE node"),
+    "libvirt_host": (_libvirt_hosts, "libvirt host (`api: libvirt`)"),
+    "incus_host": (_incus_hosts, "Incus host (`api: incus`)"),
+    "redundancy_group": (_redundant, "group of redundant servers"),
 }
 """Fixtures of checks, other than the guest: one check for each of these."""
 TARGETS = frozenset({"guest", *CHECKED})
@@ -297,7 +328,7 @@ def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inven
         if is_owners(metafunc, fixture):
             continue
         declared, serving = CHECKED[fixture]
-        skip = pytest.mark.skip(reason=NOT_APPLICABLE.format(serving=serving))
+        skip = pytest.mark.skip(reason=_not_applicable(serving))
         servers = declared(inventory())
         if fixture == "host" and own:
             hosts = [pytest.param(_asked(metafunc.config, name), id=name) for name in servers]
@@ -345,12 +376,13 @@ def is_owners(metafunc: pytest.Metafunc, fixture: str) -> bool:
 
 
 def tour(items: list[pytest.Item]) -> tuple[list[pytest.Item], list[pytest.Item]]:
-    """The tests of the tour, one drill for each kind of fault, and the others.
+    """Split the tests into those of the tour (one drill for each kind of fault) and the rest.
 
-    It takes the first scenario of each fault. Different faults get different targets, so that a
-    tour covers the whole site.
+    The tour takes the first scenario of each fault, and varies the targets to cover the site. If
+    every scenario of a fault is skipped, the first one stays, so that its reason is reported.
     """
     kinds: dict[str, list[pytest.Item]] = {}
+    skipped: dict[str, pytest.Item] = {}
     chosen: list[pytest.Item] = []
     for item in items:
         marker = item.get_closest_marker("drill")
@@ -358,6 +390,9 @@ def tour(items: list[pytest.Item]) -> tuple[list[pytest.Item], list[pytest.Item]
             chosen.append(item)
         elif item.get_closest_marker("skip") is None:
             kinds.setdefault(str(marker.kwargs.get("fault")), []).append(item)
+        else:
+            skipped.setdefault(str(marker.kwargs.get("fault")), item)
+    chosen += (item for fault, item in skipped.items() if fault not in kinds)
     for turn, drills in enumerate(kinds.values()):
         first = [item for item in drills if _function(item) == _function(drills[0])]
         chosen.append(first[turn % len(first)])

@@ -1,8 +1,8 @@
-"""Go or no-go, for the terminal and as JSON.
+"""The result of ``verify``, for the terminal and as JSON.
 
-The decision first, then at most five blockers, each with its fix, what goes down, what could not be
-read and what would show it, what is new, the next command. All of it fits on one screen. One line
-for each finding or cause, for ``grep``; legible without colour.
+The terminal output fits on one screen: the decision, up to five blockers with their fixes, the
+expected downtime, what could not be read, what is new, and the next command. Each finding or cause
+has one labelled line, so the output can be searched with ``grep`` and read without colour.
 """
 
 from __future__ import annotations
@@ -15,83 +15,88 @@ from typing import Any
 
 from rich.cells import cell_len
 from rich.console import Console
-from rich.text import Text
 
 from blackstart.forecast import report as forecast
 from blackstart.forecast.expectation import Expectation
 from blackstart.invocation import command_line, program
+from blackstart.model.act import COLD_START, UPGRADE
 from blackstart.model.applicability import DECLARED
 from blackstart.model.cause import Cause
 from blackstart.model.finding import Decision, Finding
 from blackstart.model.printable import printable
 from blackstart.model.verdict import Verdict
-from blackstart.ui.terminal import LABEL_WIDTH, Line
-
-# --- Findings with one cause are told as one: a host that is away, a store that is not mounted.
+from blackstart.ui.terminal import LABEL_WIDTH, Line, count, count_rows, print_lines
 
 
 @dataclass(frozen=True, slots=True)
 class Behind:
-    """A cause, and the findings behind it."""
+    """A group of findings with one cause, such as an unreachable host, shown as one line."""
 
     cause: Cause
     findings: tuple[Finding, ...]
 
     def __str__(self) -> str:
-        failing = sum(item.verdict is Verdict.FAIL for item in self.findings)
-        unseen = len(self.findings) - failing
-        if not failing:
-            claims = "1 claim" if unseen == 1 else f"{unseen} claims"
-            return f"{self.cause.problem}: {claims} unseen"
-        claims = "1 claim fails" if failing == 1 else f"{failing} claims fail"
-        return f"{self.cause.problem}: {claims}{f', {unseen} unseen' * bool(unseen)}"
+        failed = sum(item.verdict is Verdict.FAIL for item in self.findings)
+        unproven = len(self.findings) - failed
+        if not failed:
+            return f"{self.cause.problem}: {count(unproven, 'check')} unproven"
+        rest = f", {unproven} unproven" * bool(unproven)
+        return f"{self.cause.problem}: {count(failed, 'check')} failed{rest}"
 
 
 FindingOrGroup = Finding | Behind
 
 
 def causes(findings: Iterable[Finding]) -> Mapping[str, Behind]:
-    """By name, each cause that hides a claim, or that makes several fail.
+    """Group findings by cause, for each cause that leaves a check unproven or fails several.
 
-    Where it was told in several ways, what the host itself hides decides, then the most.
+    If findings describe a cause differently, the description from the host's own unproven findings
+    wins, and otherwise the most frequent one.
     """
     members: dict[str, list[Finding]] = {}
     for item in findings:
         if item.because is not None:
             members.setdefault(item.because.name, []).append(item)
-    found = {}
-    for name, behind in members.items():
-        if len(behind) > 1 or behind[0].verdict is Verdict.UNPROVEN:
-            own = [it for it in behind if (it.target, it.verdict) == (name, Verdict.UNPROVEN)]
-            told = Counter(item.because for item in own or behind if item.because is not None)
-            found[name] = Behind(told.most_common(1)[0][0], tuple(behind))
-    return found
+    groups = {}
+    for name, group in members.items():
+        if len(group) > 1 or group[0].verdict is Verdict.UNPROVEN:
+            own = [it for it in group if (it.target, it.verdict) == (name, Verdict.UNPROVEN)]
+            wordings = Counter(item.because for item in own or group if item.because is not None)
+            groups[name] = Behind(wordings.most_common(1)[0][0], tuple(group))
+    return groups
 
 
 def together(
     sections: Iterable[Iterable[Finding]],
 ) -> tuple[tuple[FindingOrGroup, ...], ...]:
-    """The sections, the most urgent first, with each cause once: where its first finding is."""
-    whole = [list(section) for section in sections]
-    known = causes(item for section in whole for item in section)
-    told: set[str] = set()
-    found = []
-    for section in whole:
+    """Replace the findings of each cause with one group, at the position of its first finding."""
+    listed = [list(section) for section in sections]
+    groups = causes(item for section in listed for item in section)
+    placed: set[str] = set()
+    result = []
+    for section in listed:
         entries: list[FindingOrGroup] = []
         for item in section:
             name = item.because.name if item.because is not None else ""
-            if name not in known:
+            if name not in groups:
                 entries.append(item)
-            elif name not in told:
-                told.add(name)
-                entries.append(known[name])
-        found.append(tuple(entries))
-    return tuple(found)
+            elif name not in placed:
+                placed.add(name)
+                entries.append(groups[name])
+        result.append(tuple(entries))
+    return tuple(result)
 
-
-# --- Go or no-go, for the terminal and as JSON.
 
 _STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
+_IMPACTS = {
+    "boot": "something would not start",
+    "delay": "startup would be delayed",
+    "data": "data would be at risk",
+    "address": "an address could change",
+    "redundancy": "redundancy would be lost",
+    "visibility": "a problem could go unnoticed",
+}
+"""What a failed check means for the site, by the value of ``breaks``."""
 ChangedServices = Mapping[str, Sequence[Mapping[str, Any]] | None]
 """By host, the ``unit`` and ``files`` of each running service that changed after it started;
 ``None`` where that could not be read."""
@@ -104,7 +109,7 @@ def document(
     taken_at: str,
     own_checks: str | None = None,
 ) -> Mapping[str, Any]:
-    """All of it as plain data, each finding with its number for ``blackstart explain``."""
+    """Return the result as JSON data, with each finding numbered for ``blackstart explain``."""
     accepted = {item.finding.key: item for item in decision.accepted}
     return {
         "site": site,
@@ -113,7 +118,7 @@ def document(
         "decision": decision.word,
         "own_checks": own_checks,
         "findings": [
-            _plain(number, item)
+            _finding_to_json(number, item)
             | (
                 {"accepted": {"reason": kept.reason, "until": kept.until.isoformat()}}
                 if (kept := accepted.get(item.key)) and item.verdict is not Verdict.PASS
@@ -125,8 +130,8 @@ def document(
 
 
 def in_order(decision: Decision, found: Sequence[Finding]) -> tuple[Finding, ...]:
-    """Findings in the order of their numbers: blockers, unread ones that could be some, warnings,
-    other unread ones, accepted ones, those of other parts, then passes."""
+    """Sort findings for numbering: blockers, unproven critical checks, warnings, other unproven
+    checks, accepted findings, findings unrelated to the operation, and passes."""
     wrong = [*decision.blockers, *decision.unseen, *decision.warnings, *decision.unread]
     wrong += [item.finding for item in decision.accepted]
     wrong += decision.elsewhere
@@ -134,29 +139,28 @@ def in_order(decision: Decision, found: Sequence[Finding]) -> tuple[Finding, ...
 
 
 def explained(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple[str, str]]:
-    """All fields of one finding of a document, one line each."""
+    """Yield a label and a text for each field of a stored finding."""
     yield finding["verdict"].upper(), f"{finding['check']} [{finding['target']}], {taken_at}"
-    yield "claim", finding["claim"]
+    yield "check", finding["claim"]
     for key in ("problem", "fix", "incident", "not_applicable"):
         if finding.get(key):
             yield key.replace("not_applicable", "n/a"), finding[key]
     if "own" in finding:
-        yield "yours", finding["own"]
+        yield "file", finding["own"]
     if "because" in finding:
         cause = finding["because"]
-        yield "because", cause["problem"]
+        yield "cause", cause["problem"]
         if cause["fix"] and not finding.get("fix"):
             yield "fix", cause["fix"]
     for item in finding["evidence"]:
         yield "evidence", item
-    cost = "something would not start" if finding["blocks_boot"] else finding["breaks"]
-    yield "breaks", f"{cost} ({finding['severity']})"
+    yield "impact", f"{_IMPACTS.get(finding['breaks'], finding['breaks'])} ({finding['severity']})"
     if "accepted" in finding:
         kept = finding["accepted"]
         yield "accepted", f"until {kept['until']}: {kept['reason']}"
 
 
-def _plain(number: int, finding: Finding) -> dict[str, Any]:
+def _finding_to_json(number: int, finding: Finding) -> dict[str, Any]:
     return {
         "number": number,
         **finding.model_dump(mode="json", exclude_none=True),
@@ -167,16 +171,18 @@ def _plain(number: int, finding: Finding) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The content of the report: the decision, numbered findings, and the act's forecast.
+    """Everything that the terminal output of ``verify`` shows.
 
-    ``new`` has the keys that were not wrong last time, ``None`` the first time. ``own_checks`` is
-    the directory of the owner's checks where no others ran, ``beside`` says whose checks ran
-    together. ``down`` names what the act takes down. For the next command: ``inventory`` is the
-    file, ``hosts`` the words that name hosts without one, ``save`` a file for theirs, ``possible``
-    an act that is a go where the decision for any act is not. ``overdue`` are findings past their
-    date, in words. Around an upgrade, ``upgrade`` has further lines with their labels, ``after``
-    says that it is done, and ``then`` is the next command where nothing is in the way.
-    ``twins`` has a line for each twin, and ``with_twin`` is the command that would boot them.
+    ``new`` has the keys of findings that the last run did not have; it is ``None`` on a first run.
+    ``own_checks`` is the user's checks directory if only those checks ran; ``beside`` describes
+    them if they ran with the shipped ones. ``down`` names what the operation takes down.
+    ``overdue`` describes the findings that are past their due date. ``upgrade`` has labelled lines
+    about an upgrade, and ``after`` is true once it is done. ``twins`` has a line for each twin.
+
+    The other fields build the next command. ``inventory`` is the inventory file, ``hosts`` the host
+    arguments of a run without one, and ``save`` a free file name for their inventory. ``possible``
+    is a single reboot that would be a GO, ``then`` the command to run after a GO, and ``with_twin``
+    the command that boots twins.
     """
 
     decision: Decision
@@ -203,7 +209,7 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class LineLimits:
-    """How much is told: entries of a kind, and rows of the screen for a text; ``None``: all."""
+    """The most entries to show of each kind, and the most rows per entry; ``None`` means all."""
 
     blockers: int | None = None
     unseen: int | None = None
@@ -212,7 +218,11 @@ class LineLimits:
 
 
 WIDTH, HEIGHT = 80, 23
-"""Of the smallest usual terminal, with its last row left to the prompt."""
+"""The size of the smallest common terminal, less one row for the prompt."""
+NOT_BLOCKING = "(non-blocking) "
+"""Marks an unproven check that would only be a warning if it failed."""
+_RESERVED_COLUMNS = 55
+"""The columns that a list of names leaves for the words around it."""
 ROOMS = (
     LineLimits(5, 5, 5, 8),
     LineLimits(5, 3, 3, 4),
@@ -225,31 +235,29 @@ ROOMS = (
     LineLimits(5, 1, 0, 1),
     LineLimits(4, 1, 0, 1),
 )
-"""From generous to narrow: the first with which all fits is used."""
+"""The limits to try, in order; the first with which the output fits on one screen is used."""
 
 
-def show(console: Console, told: Report, *, everything: bool) -> None:
-    """Print it: one screen, or with ``everything`` every finding whole."""
-    for label, text, style in lines(told, everything=everything):
-        begin = Text(f"{label:<{LABEL_WIDTH}}", style=style)
-        console.print(Text.assemble(begin, text), soft_wrap=True)
+def show(console: Console, report: Report, *, everything: bool) -> None:
+    """Print the report on one screen, or with ``everything`` print every finding in full."""
+    print_lines(console, lines(report, everything=everything))
 
 
-def lines(told: Report, *, everything: bool = False) -> tuple[Line, ...]:
-    """The lines to print, in order. Those about an upgrade come on top of the one screen."""
-    fitted = _fitted(told, everything=everything)
+def lines(report: Report, *, everything: bool = False) -> tuple[Line, ...]:
+    """Return the lines of the report. Lines about an upgrade may exceed the one screen."""
+    fitted = _fit_to_screen(report, everything=everything)
     end = [label for label, _, _ in fitted].index("next")
-    return (*fitted[:end], *((label, text, "") for label, text in told.upgrade), *fitted[end:])
+    return (*fitted[:end], *((label, text, "") for label, text in report.upgrade), *fitted[end:])
 
 
-def _fitted(told: Report, *, everything: bool) -> tuple[Line, ...]:
-    """Details of the forecast get the rows that findings leave."""
-    blocks = forecast.details(told.expected, everything=everything) if told.expected else []
+def _fit_to_screen(report: Report, *, everything: bool) -> tuple[Line, ...]:
+    """Return as many lines as fit; details of the forecast get the rows that findings leave."""
+    blocks = forecast.details(report.expected, everything=everything) if report.expected else []
     if everything:
-        return tuple(_lines(told, LineLimits(), [line for block in blocks for line in block]))
+        return tuple(_build_lines(report, LineLimits(), [it for block in blocks for it in block]))
     left = 0
-    for room in ROOMS:
-        left = HEIGHT - sum(rows(text) for _, text, _ in _lines(told, room, ()))
+    for limits in ROOMS:
+        left = HEIGHT - sum(rows(text) for _, text, _ in _build_lines(report, limits, ()))
         if left >= 0:
             break
     details: list[forecast.Line] = []
@@ -257,222 +265,243 @@ def _fitted(told: Report, *, everything: bool) -> tuple[Line, ...]:
         if (needed := sum(rows(text) for _, text in block)) <= left:
             details += block
             left -= needed
-    return tuple(_lines(told, room, details))
+    return tuple(_build_lines(report, limits, details))
 
 
 def rows(text: str) -> int:
-    """Rows of the screen that a line with this text takes."""
-    return -(-(LABEL_WIDTH + cell_len(text)) // WIDTH)
+    """Return how many rows a labelled line with this text takes on a terminal of 80 columns."""
+    return count_rows(text, WIDTH)
 
 
-def _lines(told: Report, room: LineLimits, details: Sequence[forecast.Line]) -> Iterator[Line]:
-    decision = told.decision
-    headline = _cut(_headline(decision, "" if told.hosts else told.site, after=told.after), room)
-    yield decision.word.upper(), headline + _meaning_of_go(told), _STYLES[decision.verdict]
-    yield from _changed(told, room)
-    yield from (("twin", _cut(text, room), "") for text in told.twins)
-    if told.own_checks is not None:
-        text = (
-            f"those of {told.own_checks} alone, and none of blackstart's own, so this is never a go"
-        )
-        yield "checks", _cut(text, room), _STYLES[Verdict.UNPROVEN]
-    elif told.beside:
-        yield "checks", _cut(told.beside, room), ""
+def _build_lines(
+    report: Report, limits: LineLimits, details: Sequence[forecast.Line]
+) -> Iterator[Line]:
+    decision = report.decision
+    headline = _headline(decision, "" if report.hosts else report.site, after=report.after)
+    yield decision.word.upper(), headline + _meaning_of_go(report), _STYLES[decision.verdict]
+    yield from _changed_service_lines(report, limits)
+    yield from (("twin", _truncate(text, limits), "") for text in report.twins)
+    if report.own_checks is not None:
+        text = f"only your checks in {report.own_checks} ran, so the result cannot be a GO"
+        yield "checks", _truncate(text, limits), _STYLES[Verdict.UNPROVEN]
+    elif report.beside:
+        yield "checks", _truncate(report.beside, limits), ""
     wrong = (decision.blockers, decision.unseen, decision.warnings, decision.unread)
-    blockers, unseen, warnings, unread = wrong if room.rows is None else together(wrong)
-    listed = _Listed(told, room)
-    yield from listed.of("blocks", blockers, room.blockers, Verdict.FAIL)
-    yield from _down(told, room, details)
-    yield from listed.of("unseen", unseen, room.unseen, Verdict.UNPROVEN)
-    yield from listed.of("warning", warnings, room.others, Verdict.UNPROVEN)
-    yield from listed.of("unread", unread, room.others, Verdict.UNPROVEN)
-    kept = [
-        f"{_named(item.finding)} (until {item.until}: {item.reason})" for item in decision.accepted
+    blockers, unproven, warnings, minor = wrong if limits.rows is None else together(wrong)
+    listed = _FindingLines(report, limits)
+    yield from listed.section("blocker", blockers, limits.blockers, Verdict.FAIL)
+    yield from _downtime_lines(report, limits, details)
+    yield from listed.section("unproven", unproven, limits.unseen, Verdict.UNPROVEN)
+    yield from listed.section("warning", warnings, limits.others, Verdict.UNPROVEN)
+    yield from listed.section("unproven", minor, limits.others, Verdict.UNPROVEN, NOT_BLOCKING)
+    accepted = [
+        f"{_title(item.finding)} (until {item.until}: {item.reason})" for item in decision.accepted
     ]
-    yield from _plainly("accepted", kept, room)
-    if decision.elsewhere and not told.hosts:
-        yield "elsewhere", f"{len(decision.elsewhere)} more that this act does not touch", ""
-    if room.rows is None:
-        yield from listed.of("elsewhere", decision.elsewhere, None, Verdict.UNPROVEN)
-    # Declarations of the owner are always shown, detected ones only with --all.
+    yield from _text_lines("accepted", accepted, limits)
+    if decision.elsewhere and not report.hosts:
+        others = count(len(decision.elsewhere), "other finding")
+        yield "unrelated", f"{others} with no effect on this operation", ""
+    if limits.rows is None:
+        yield from listed.section("unrelated", decision.elsewhere, None, Verdict.UNPROVEN)
+    # What the inventory declares not applicable is always shown; what was detected needs --all.
     absent = [
-        f"{_named(item)}: {item.not_applicable}"
+        f"{_title(item)}: {item.not_applicable}"
         for item in decision.not_applicable
-        if room.rows is None or DECLARED in item.evidence
+        if limits.rows is None or DECLARED in item.evidence
     ]
-    yield from _plainly("n/a", absent, room)
-    yield from _plainly("overdue", told.overdue, room)
-    yield "new", _cut(_new(told, room), room), ""
-    yield "next", _next(told), ""
-    if decision.verdict is Verdict.PASS and told.with_twin:
-        yield "", f"or test the boot on a copy: {told.with_twin}", ""
+    yield from _text_lines("n/a", absent, limits)
+    yield from _text_lines("overdue", report.overdue, limits)
+    yield "history", _truncate(_describe_new_findings(report, limits), limits), ""
+    yield "next", _next_command(report), "bold"
+    if decision.verdict is Verdict.PASS and report.with_twin:
+        yield "", f"or test the boot on a copy: {report.with_twin}", ""
 
 
-def _meaning_of_go(told: Report) -> str:
+def _meaning_of_go(report: Report) -> str:
     """Return the end of a GO line, which limits the verdict to what was done."""
-    if told.decision.verdict is not Verdict.PASS:
+    if report.decision.verdict is not Verdict.PASS:
         return ""
-    besides = " besides the accepted findings" * bool(told.decision.accepted)
+    besides = " besides the accepted findings" * bool(report.decision.accepted)
     booted = (
-        "a twin was booted (hardware is not tested)" if told.twin_booted else "nothing was booted"
+        "a twin was booted (hardware is not tested)" if report.twin_booted else "nothing was booted"
     )
     return f"; no known cause of failure was found{besides}, and {booted}"
 
 
-def _changed(told: Report, room: LineLimits) -> Iterator[Line]:
-    """List below a GO the services that have never started in their present form."""
-    if told.decision.verdict is not Verdict.PASS:
+def _changed_service_lines(report: Report, limits: LineLimits) -> Iterator[Line]:
+    """Yield, for a GO, the running services whose files changed after they were started."""
+    if report.decision.verdict is not Verdict.PASS:
         return
     services = {
         f"{service['unit']} [{host}]": service["files"]
-        for host, changed in told.changed.items()
+        for host, changed in report.changed.items()
         for service in changed or ()
     }
     if services:
-        text = f"running, but never started in their present form: {_some([*services], room)}"
-        yield "changed", printable(text), _STYLES[Verdict.UNPROVEN]
-    if room.rows is None:
+        text = f"changed since they last started, so untested: {_join_to_fit([*services], limits)}"
+        yield "services", printable(text), _STYLES[Verdict.UNPROVEN]
+    if limits.rows is None:
         yield from (("", f"  {name}: {', '.join(files)}", "") for name, files in services.items())
-        if unknown := [host for host, changed in told.changed.items() if changed is None]:
-            yield "changed", f"not known for {', '.join(unknown)}", ""
+        if unknown := [host for host, changed in report.changed.items() if changed is None]:
+            yield "services", f"could not check for changed services on {', '.join(unknown)}", ""
 
 
-def _cut(text: str, room: LineLimits) -> str:
+def _truncate(text: str, limits: LineLimits) -> str:
     """Return the text as one line that fits its rows; an ellipsis replaces the rest."""
     text = printable(text).replace("\r\n", " ").replace("\n", " ")
-    if room.rows is None or rows(text) <= room.rows:
+    if limits.rows is None or rows(text) <= limits.rows:
         return text
-    width = room.rows * WIDTH - LABEL_WIDTH - 1
-    while cell_len(text) > width:
-        text = text[: min(len(text) - 1, width)]
-    words = text.rpartition(" ")[0]
-    # A name may be longer than a row.
-    return f"{words if len(words) > width // 2 else text}…"
+    text = text[: limits.rows * WIDTH]
+    while rows(f"{text}…") > limits.rows:
+        words = text.rpartition(" ")[0]
+        # A single name may be longer than a row.
+        text = words if words and len(text) - len(words) < WIDTH // 2 else text[:-1]
+    return f"{text}…"
 
 
 @dataclass(frozen=True, slots=True)
-class _Listed:
-    """Writes findings and causes, each with its number for ``blackstart explain``."""
+class _FindingLines:
+    """Formats findings and causes, each with its number for ``blackstart explain``."""
 
-    told: Report
-    room: LineLimits
+    report: Report
+    limits: LineLimits
 
-    def of(
-        self, label: str, found: Sequence[Finding | Behind], most: int | None, verdict: Verdict
+    def section(
+        self,
+        label: str,
+        entries: Sequence[FindingOrGroup],
+        most: int | None,
+        verdict: Verdict,
+        remark: str = "",
     ) -> Iterator[Line]:
-        """At most so many of them, with their fixes, and how many more there are."""
-        # An owner's check may have the name of another one, and find something else.
+        """Yield up to ``most`` entries with their fixes, and then a count of the others."""
+        # A user's check may have the name of a shipped one, and report a different problem.
         numbers = {
             (item.key, item.problem): number
-            for number, item in reversed([*enumerate(self.told.findings, 1)])
+            for number, item in reversed([*enumerate(self.report.findings, 1)])
         }
-        for item in found[:most]:
+        for item in entries[:most]:
             if isinstance(item, Behind):
                 number = min(numbers.get((each.key, each.problem), 0) for each in item.findings)
                 text, fix = f"{item} (such as #{number})", item.cause.fix
             else:
                 number = numbers.get((item.key, item.problem), 0)
-                text, fix = f"#{number} {_named(item)}: {item.problem}", item.fix
-            yield label, _cut(text, self.room), _STYLES[verdict]
+                text, fix = f"#{number} {_title(item)}: {item.problem}", item.fix
+            yield label, _truncate(remark + text, self.limits), _STYLES[verdict]
             if fix:
-                yield "", self._fix(fix, number), ""
-        rest = len(found) - len(found[:most])
-        if rest:
-            yield (label, f"{rest} more: --all", "") if not most else _more(rest)
+                yield "", self._fix_line(fix, number), ""
+        yield from _omitted_line(label, len(entries), most, remark)
 
-    def _fix(self, fix: str, number: int) -> str:
-        """Never cut: half a command may be another one."""
+    def _fix_line(self, fix: str, number: int) -> str:
+        """Return the whole fix or a pointer to it; half a command could do something else."""
         text = f"  fix: {fix}"
-        if self.room.rows is None or rows(text) <= self.room.rows:
+        if self.limits.rows is None or rows(text) <= self.limits.rows:
             return text
-        return f"  fix: see {command_line(f'explain {number}')}"
+        words = f"explain {number}"
+        command = f"{program()} {words}" if self.report.hosts else command_line(words)
+        return f"  fix: see {command}"
 
 
-def _more(rest: int) -> Line:
-    return "more", f"{rest} more of these: --all", ""
+def _omitted_line(label: str, total: int, most: int | None, remark: str = "") -> Iterator[Line]:
+    """Yield a line that counts the entries beyond ``most``, if there are any."""
+    if most is None or total <= most:
+        return
+    if most:
+        yield "", f"... and {total - most} more (--all shows them)", ""
+    else:
+        yield label, f"{remark}{total} not shown (--all shows them)", ""
 
 
-def _plainly(label: str, texts: Sequence[str], room: LineLimits) -> Iterator[Line]:
-    for text in texts[: room.others]:
-        yield label, _cut(text, room), ""
-    rest = len(texts) - len(texts[: room.others])
-    if rest:
-        yield (label, f"{rest} more: --all", "") if not room.others else _more(rest)
+def _text_lines(label: str, texts: Sequence[str], limits: LineLimits) -> Iterator[Line]:
+    for text in texts[: limits.others]:
+        yield label, _truncate(text, limits), ""
+    yield from _omitted_line(label, len(texts), limits.others)
 
 
 def _headline(decision: Decision, site: str, *, after: bool = False) -> str:
-    act = "after the upgrade" if after else decision.act or "any act"
-    what = "a cold start" if decision.act is None and decision.forbids_only_a_cold_start else "it"
-    what = "going on" if after else what
+    """Return the operation, and how many checks had each result."""
+    cold_start = decision.act is None and decision.forbids_only_a_cold_start
+    blockers = count(len(decision.blockers), "blocker") + " (cold start only)" * cold_start
+    unproven = f"{len(decision.unseen) + len(decision.unread)} unproven"
+    if decision.unread:
+        unproven += f" ({len(decision.unread) if decision.unseen else 'all'} non-blocking)"
     counted = [
-        f"{len(decision.blockers)} forbid {what}" * bool(decision.blockers),
-        f"{len(decision.unseen)} not seen" * bool(decision.unseen),
-        f"{len(decision.warnings)} warnings" * bool(decision.warnings),
-        f"{len(decision.unread)} warnings unread" * bool(decision.unread),
-        f"{decision.good} claims hold",
-        f"{len(decision.not_applicable)} do not apply" * bool(decision.not_applicable),
+        blockers * bool(decision.blockers),
+        count(len(decision.warnings), "warning") * bool(decision.warnings),
+        unproven * bool(decision.unseen or decision.unread),
+        f"{count(decision.good, 'check')} passed",
+        f"{len(decision.not_applicable)} not applicable" * bool(decision.not_applicable),
     ]
-    return f"{act}{f' on {site}' * bool(site)}: {', '.join(filter(None, counted))}"
+    operation = "after the upgrade" if after else _describe_operation(decision.act)
+    return f"{operation}{f' on {site}' * bool(site)}: {', '.join(filter(None, counted))}"
 
 
-def _named(finding: Finding) -> str:
+def _describe_operation(act: str | None) -> str:
+    if act is None:
+        return "any reboot or cold start"
+    return {COLD_START: "cold start", UPGRADE: "upgrade"}.get(act) or act.replace(":", " of ", 1)
+
+
+def _title(finding: Finding) -> str:
     return f"{finding.check} [{finding.target}]"
 
 
-def _some(names: Sequence[str], room: LineLimits) -> str:
-    """Names in one line: as many as fit into its rows."""
+def _join_to_fit(names: Sequence[str], limits: LineLimits) -> str:
+    """Join as many names as fit into the rows of one entry, and count the others."""
     text = ", ".join(names)
-    if room.rows is None:
+    if limits.rows is None:
         return text
-    width = room.rows * WIDTH - LABEL_WIDTH - 40
-    told = list(names)
-    while len(told) > 1 and cell_len(", ".join(told)) > width:
-        told.pop()
-    rest = len(names) - len(told)
-    return f"{', '.join(told)} and {rest} more" if rest else text
+    width = limits.rows * (WIDTH - LABEL_WIDTH) - _RESERVED_COLUMNS
+    shown = list(names)
+    while len(shown) > 1 and cell_len(", ".join(shown)) > width:
+        shown.pop()
+    rest = len(names) - len(shown)
+    return f"{', '.join(shown)} and {rest} more" if rest else text
 
 
-def _down(told: Report, room: LineLimits, details: Sequence[forecast.Line]) -> Iterator[Line]:
-    if told.expected is None:
+def _downtime_lines(
+    report: Report, limits: LineLimits, details: Sequence[forecast.Line]
+) -> Iterator[Line]:
+    if report.expected is None:
         return
-    timed = forecast.is_timed(told.expected)
-    if told.hosts and not timed and not details and len(told.down) < 2:
-        return  # it is what was asked about
-    yield "down", _cut(forecast.headline(told.expected), room), ""
-    if told.down and not timed:
-        yield "", f"  with it: {_some(told.down, room)}", ""
+    timed = forecast.is_timed(report.expected)
+    if report.hosts and not timed and not details and len(report.down) < 2:
+        return  # only the named host goes down, which the user knows
+    yield "downtime", _truncate(forecast.headline(report.expected), limits), ""
+    if report.down and not timed:
+        yield "", f"  will go down: {_join_to_fit(report.down, limits)}", ""
     yield from ((label, text, "") for label, text in details)
 
 
-def _new(told: Report, room: LineLimits) -> str:
-    """What was not wrong last time; a cause is one word, whatever it hides."""
-    if told.new is None:
-        return "first time here: nothing to compare with"
-    decision = told.decision
+def _describe_new_findings(report: Report, limits: LineLimits) -> str:
+    """Name the findings that the last run did not have; a cause stands for all of its findings."""
+    if report.new is None:
+        return "first run: no earlier result to compare with"
+    decision = report.decision
     wrong = [*decision.blockers, *decision.unseen, *decision.warnings, *decision.unread]
     wrong += decision.elsewhere
-    known = causes(wrong)
-    fresh = dict.fromkeys(
-        item.because.name if item.because and item.because.name in known else _named(item)
+    groups = causes(wrong)
+    new = dict.fromkeys(
+        item.because.name if item.because and item.because.name in groups else _title(item)
         for item in wrong
-        if item.key in told.new
+        if item.key in report.new
     )
-    if not fresh:
-        return "nothing since last time"
-    return f"since last time: {_some(tuple(fresh), room)}"
+    if not new:
+        return "no new findings since the last run"
+    return f"new findings since the last run: {_join_to_fit(tuple(new), limits)}"
 
 
-def _next(told: Report) -> str:
-    decision, file = told.decision, shlex.quote(told.inventory)
-    site = told.hosts or f"--inventory {file}"
-    if told.possible is not None:
-        return f"{program()} verify {site} --before {told.possible}"
+def _next_command(report: Report) -> str:
+    decision, file = report.decision, shlex.quote(report.inventory)
+    site = report.hosts or f"--inventory {file}"
+    if report.possible is not None:
+        return f"{program()} verify {site} --before {report.possible}"
     if decision.blockers or decision.unseen:
-        return f"{program()} explain 1" if told.hosts else f"{program()} explain {site} 1"
-    if told.own_checks is not None:
+        return f"{program()} explain 1" if report.hosts else f"{program()} explain {site} 1"
+    if report.own_checks is not None:
         return f"{program()} verify {site}"
-    if told.then:
-        return told.then
-    if not told.inventory:
-        return f"{program()} verify {site} --save {told.save}"
+    if report.then:
+        return report.then
+    if not report.inventory:
+        return f"{program()} verify {site} --save {report.save}"
     return f"{program()} drill --inventory {file} --plan"

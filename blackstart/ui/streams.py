@@ -6,11 +6,14 @@ Every command and every pytest run on a site writes through ``FilteredStream``. 
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Callable, Iterable
-from typing import Any, TextIO, cast
+from typing import IO, Any, TextIO, cast
 
 from blackstart.model.printable import NOTHING, printable
+
+ERASE_LINE = "\r\x1b[K"
 
 
 class FilteredStream:
@@ -39,6 +42,11 @@ class FilteredStream:
 def unfiltered(stream: Any) -> TextIO:
     """Return the stream behind a ``FilteredStream``, or any other stream itself."""
     return stream.unfiltered if isinstance(stream, FilteredStream) else cast("TextIO", stream)
+
+
+def can_redraw(stream: IO[str] | None) -> bool:
+    """Return whether the stream is a terminal that can erase and redraw a line."""
+    return stream is not None and stream.isatty() and os.environ.get("TERM", "dumb") != "dumb"
 
 
 def filter_streams(allowed: str = NOTHING) -> Callable[[], None]:

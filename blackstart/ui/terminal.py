@@ -5,10 +5,14 @@ A file or pipe gets one unwrapped line for each entry, so that ``grep`` finds al
 
 from __future__ import annotations
 
+import os
 import re
+import sys
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from contextlib import suppress
+from typing import IO, TYPE_CHECKING
 
+import click
 from rich.cells import cell_len
 from rich.text import Text
 
@@ -20,6 +24,7 @@ if TYPE_CHECKING:
 MOST = 5
 """How many items of one kind are printed without ``--all``."""
 LABEL_WIDTH = 10
+DEFAULT_WIDTH = 80
 NARROWEST = 20
 """The fewest columns beside a label in which text is still wrapped."""
 Line = tuple[str, str, str]
@@ -28,7 +33,9 @@ Line = tuple[str, str, str]
 _WORD = re.compile(r" *[^ ]+")
 _SHELL_WORD = re.compile(r""" *(?:\w's\b|s'(?= )|'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^ ])+""")
 """A word with the spaces before it; quoted text is one word, and an apostrophe is no quote."""
-_COMMAND = re.compile(r"\b(?:fix|by hand): |\b(?:blackstart|pytest|sudo|ssh) [a-z]+ .*-|`| --\w")
+_COMMAND = re.compile(
+    r"\b(?:fix|by hand): |\b(?:blackstart|pytest|sudo|ssh) [a-z]+ .*-|`| --\w|  # "
+)
 _COMMAND_LABELS = frozenset({"next", "fix"})
 
 
@@ -71,10 +78,17 @@ def count_rows(text: str, width: int, indent: int = LABEL_WIDTH) -> int:
     return sum(max(-(-cell_len(line) // width), 1) for line in wrapped.split("\n"))
 
 
+def format_line(label: str, text: str) -> str:
+    """Return a label and its text as one plain line."""
+    return f"{label:<{LABEL_WIDTH - 1}} {text}"
+
+
 def print_line(console: Console, label: str, text: str, style: str = "") -> None:
     """Print a label in ``style`` and its text, word-wrapped if the console is a terminal."""
-    head = f"{label:<{LABEL_WIDTH - 1}} "
+    head = format_line(label, "")
     text = printable(text)
+    if not console.encoding.lower().startswith("utf"):
+        text = text.replace("≤", "<=").replace("…", "...")
     if console.is_terminal:
         command = True if label in _COMMAND_LABELS else None
         text = wrap(text, console.width, cell_len(head), command=command)
@@ -93,6 +107,21 @@ def print_text(console: Console, text: str, style: str = "") -> None:
     if console.is_terminal:
         text = wrap(text, console.width)
     console.print(Text(text, style), soft_wrap=True)
+
+
+def echo(text: str, *, err: bool = False) -> None:
+    """Print text to standard output or standard error, word-wrapped on a terminal."""
+    stream = sys.stderr if err else sys.stdout
+    if stream is not None and stream.isatty():
+        text = wrap(printable(text), terminal_width(stream))
+    click.echo(text, err=err)
+
+
+def terminal_width(stream: IO[str]) -> int:
+    """Return the number of columns of the terminal behind a stream."""
+    with suppress(OSError, ValueError):
+        return os.get_terminal_size(stream.fileno()).columns or DEFAULT_WIDTH
+    return DEFAULT_WIDTH
 
 
 def count(number: int, singular: str, plural: str = "") -> str:

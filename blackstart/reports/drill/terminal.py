@@ -1,20 +1,18 @@
-"""The result of a drill in ten lines, the verdict first.
+"""Terminal output of a drill: its progress, its plan, and its result with the verdict first.
 
-Each subject has one line that begins with its own label, for ``grep``; legible without colour
-(no-color.org); lines are wrapped only on a terminal.
+Each line begins with a label, so that the output can be searched with ``grep`` and read without
+colour (no-color.org). Lines are wrapped only on a terminal.
 """
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from textwrap import shorten
 
 from rich.console import Console
-from rich.text import Text
 
 from blackstart.errors import BlackstartError
 from blackstart.forecast import report as forecast
@@ -26,335 +24,411 @@ from blackstart.model.verdict import Verdict
 from blackstart.reports.drill.directory import NO_PICTURES
 from blackstart.reports.drill.recovery_times import GuestRecovery
 from blackstart.reports.drill.summary import Summary, stored_summary
+from blackstart.safety.terms import Note, NoteKind
+from blackstart.ui.terminal import count, format_line, print_line
 
 MOST_BLOCKERS = 5
 MOST_NAMES = 12
-LABEL_WIDTH = 10
 COLOURS = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
+_LABEL_STYLES = {
+    **dict.fromkeys(("pass", "ready"), COLOURS[Verdict.PASS]),
+    **dict.fromkeys(("fail", "failed", "open", "error"), COLOURS[Verdict.FAIL]),
+    **dict.fromkeys(("unproven", "refused", "skipped", "warning"), COLOURS[Verdict.UNPROVEN]),
+}
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One line: its label, and the rest."""
+    """One labelled line of a drill's result.
+
+    ``brief`` lines also appear in the short output of ``blackstart drill``. ``cause`` is set if the
+    line gives a reason that several drills of a run may share.
+    """
 
     label: str
     text: str
-    style: str = ""
+    brief: bool = False
+    cause: str = ""
+
+
+def label_style(label: str) -> str:
+    """Return the rich style of a label: the colour of a verdict, or bold."""
+    return _LABEL_STYLES.get(label.lower(), "bold")
 
 
 def lines(summary: Summary, directory: Path) -> Iterator[Line]:
-    """The lines to print, in order."""
-    verdict = summary.verdict
+    """Yield all lines of a drill's result, in order."""
     took = format_duration(summary.duration_s)
-    headline = f"{summary.scenario} on {summary.site} in {took}: {_decision(summary)}"
-    if summary.simulated:
-        headline = f"SIMULATED, nothing real is proven: {headline}"
-    yield Line(verdict.upper(), headline, COLOURS[verdict])
-    done = "" if summary.marks.injected_at is not None else ", not carried out"
-    yield Line("did", f"{summary.fault} {', '.join(summary.targets)}, begun {summary.begun}{done}")
-    if summary.marks.injected_at is not None:
-        bitten = "yes" if summary.marks.active_at is not None else "not proven"
-        yield Line("bit", f"{bitten}: {summary.proof or 'no proof was recorded'}")
+    headline = f"{summary.scenario} on {summary.site} in {took}: {_describe_outcome(summary)}"
+    simulated = "SIMULATED " * summary.simulated
+    yield Line(summary.verdict.upper(), simulated + headline, brief=True)
+    injected = summary.marks.injected_at is not None
+    fault = f"{summary.fault} {', '.join(summary.targets)}"
+    yield Line("fault", f"{fault}{', not injected' * (not injected)}; started {summary.begun}")
+    if injected:
+        effect = "confirmed" if summary.marks.active_at is not None else "not confirmed"
+        yield Line("effect", f"{effect}: {summary.proof or 'no evidence was recorded'}")
     if summary.stop_s is not None:
-        off = f"{summary.targets[0]} was off {format_duration(summary.stop_s)}"
-        yield Line("stop time", f"{off} after its shutdown command")
-    yield from _blockers(summary)
-    yield from _held(summary)
-    if summary.marks.injected_at is not None:
-        yield Line("guests", _guests(summary))
-        yield Line("outages", _outages(summary))
-        yield Line("changed", _changed(summary))
+        off = f"{summary.targets[0]} powered off {format_duration(summary.stop_s)}"
+        yield Line("shutdown", f"{off} after its shutdown command", brief=True)
+    yield from (replace(line, brief=True) for line in _problem_lines(summary))
+    yield from _passed_lines(summary)
+    if injected:
+        yield Line("guests", _describe_guests(summary), brief=bool(summary.guests))
+        yield Line("outages", _describe_outages(summary))
+        yield Line("changes", _describe_changes(summary))
     if summary.score is not None and summary.score.returns:
-        yield Line("forecast", forecast.result(summary.score))
+        predicted = forecast.is_timed(Expectation(forecast=summary.forecast))
+        yield Line("forecast", forecast.result(summary.score), brief=predicted)
     elif summary.plan_only and summary.forecast is not None:
         yield Line("forecast", forecast.headline(Expectation(forecast=summary.forecast)))
     if summary.parts.stand_in:
         yield Line("stand-ins", ", ".join(summary.parts.stand_in))
-    folder = "reports/simulated" if summary.simulated else "reports"
-    yield Line("evidence", f"{directory} (report: {folder}/html/index.html)")
+    if not summary.plan_only:
+        here = Path.cwd()
+        shown = directory.relative_to(here) if directory.is_relative_to(here) else directory
+        yield Line("evidence", str(shown), brief=summary.verdict is not Verdict.PASS)
     if (directory / NO_PICTURES).exists():
-        yield Line("pictures", f"none: {(directory / NO_PICTURES).read_text('utf-8').strip()}")
-    yield Line("next", _next(summary))
+        why = (directory / NO_PICTURES).read_text("utf-8").strip()
+        yield Line("pictures", f"not drawn: {why}")
+    yield Line("next", _next_step(summary))
 
 
-def _decision(summary: Summary) -> str:
+def _describe_outcome(summary: Summary) -> str:
+    total = count(len(summary.invariants), "invariant")
     if summary.verdict is Verdict.PASS:
-        return f"all {len(summary.invariants)} judgements hold"
+        return f"{total} passed"
     if summary.refused:
-        return "refused, nothing was touched"
+        return "the drill was refused, and nothing was changed"
     if not summary.complete or not summary.invariants:
         return summary.reason
     failed = len(summary.of_verdict(Verdict.FAIL))
     unproven = len(summary.of_verdict(Verdict.UNPROVEN))
     parts = [f"{failed} failed"] * bool(failed) + [f"{unproven} unproven"] * bool(unproven)
-    return f"{', '.join(parts) or 'nothing proven'} of {len(summary.invariants)} judgements"
+    return f"{', '.join(parts) or 'none proven'} of {total}"
 
 
-def _blockers(summary: Summary) -> Iterator[Line]:
+def _problem_lines(summary: Summary) -> Iterator[Line]:
+    """Yield the refusals, the invariants that did not pass, and the faults that are still open."""
     for reason in summary.refused[:MOST_BLOCKERS]:
-        yield Line("refused", reason, COLOURS[Verdict.UNPROVEN])
-    if len(summary.refused) > MOST_BLOCKERS:
-        more = len(summary.refused) - MOST_BLOCKERS
-        yield Line("more", f"{more} guards refuse as well: summary.json")
+        yield Line("refused", reason, cause=reason)
+    if (more := len(summary.refused) - MOST_BLOCKERS) > 0:
+        yield Line("", f"... and {count(more, 'more refusal')}; see summary.json")
     wrong = [*summary.of_verdict(Verdict.FAIL), *summary.of_verdict(Verdict.UNPROVEN)]
     by_reason: dict[tuple[Verdict, str], list[str]] = {}
     for item in wrong[:MOST_BLOCKERS]:
         by_reason.setdefault((item.verdict, item.reason), []).append(f"{item.name} [{item.target}]")
     for (verdict, reason), names in by_reason.items():
-        yield Line(verdict.value, f"{', '.join(names)}: {reason}", COLOURS[verdict])
-    if len(wrong) > MOST_BLOCKERS:
-        yield Line("more", f"{len(wrong) - MOST_BLOCKERS} judgements did not pass: summary.json")
-    would = f"blocks the next drill; put it back with: {command_line('recover')}"
+        yield Line(verdict.value, f"{', '.join(names)}: {reason}")
+    if (more := len(wrong) - MOST_BLOCKERS) > 0:
+        yield Line("", f"... and {count(more, 'more invariant')} did not pass; see summary.json")
+    blocks = f"This blocks further drills. Revert it with: {command_line('recover')}"
     if summary.simulated:
-        would = "would block the next one"
+        blocks = "On a real site, this would block further drills."
     for fault in summary.open_faults:
-        yield Line("open", f"{fault}: not proven reverted, {would}", "bold red")
+        yield Line("open", f"{fault}: the fault may still be active. {blocks}")
     for reason in summary.not_permitted:
-        yield Line("for real", f"refused by {reason}")
+        yield Line("warning", f"a real drill would be refused by the guard {reason}", cause=reason)
 
 
-def _held(summary: Summary) -> Iterator[Line]:
+def _passed_lines(summary: Summary) -> Iterator[Line]:
+    """Yield a line with the invariants that passed for all of their targets, if there are any."""
     wrong = {item.name for item in summary.invariants if item.verdict is not Verdict.PASS}
     counts: dict[str, int] = {}
     for item in summary.of_verdict(Verdict.PASS):
         if item.name not in wrong:
             counts[item.name] = counts.get(item.name, 0) + 1
     if counts:
-        yield Line("holds", ", ".join(f"{name} ({count})" for name, count in counts.items()))
+        yield Line("passed", ", ".join(f"{name} ({number})" for name, number in counts.items()))
 
 
-def _guests(summary: Summary) -> str:
+def _describe_guests(summary: Summary) -> str:
     if not summary.guests:
-        return "none is declared, so none was timed"
-    fell = [guest for guest in summary.guests if guest.recovery_s is not None]
-    unknown = [guest for guest in summary.guests if guest.within is None and guest not in fell]
-    stayed = len(summary.guests) - len(fell) - len(unknown)
-    fine = sum(1 for guest in fell if guest.within)
-    text = (
-        f"{fine} of {len(fell)} that fell are back in budget" if fell else "none was seen to fall"
-    )
+        return "the inventory declares no guests, so none was timed"
+    affected = [guest for guest in summary.guests if guest.recovery_s is not None]
+    unknown = [guest for guest in summary.guests if guest.within is None and guest not in affected]
+    stayed = len(summary.guests) - len(affected) - len(unknown)
+    in_time = sum(1 for guest in affected if guest.within)
+    text = f"{in_time} of {count(len(affected), 'affected guest')} recovered in time"
+    text = text if affected else "no guest was seen to go down"
     text += f", {stayed} stayed up" if stayed else ""
     text += f", {len(unknown)} not measured" if unknown else ""
-    return _listed(text, [f"{guest.guest} {_recovery(guest)}" for guest in fell])
+    return _with_details(text, [f"{guest.guest} {_format_recovery(guest)}" for guest in affected])
 
 
-def _listed(text: str, parts: list[str]) -> str:
+def _with_details(text: str, parts: list[str]) -> str:
     more = len(parts) - MOST_NAMES
     shown = parts[:MOST_NAMES] + ([f"and {more} more"] if more > 0 else [])
     return f"{text}: {', '.join(shown)}" if shown else text
 
 
-def _recovery(guest: GuestRecovery) -> str:
-    budget = format_duration(guest.budget_s)
+def _format_recovery(guest: GuestRecovery) -> str:
+    budget = f"budget {format_duration(guest.budget_s)}"
     if guest.recovery_s is None or guest.recovery_s.upper_s is None:
-        return f"not back (budget {budget})"
-    mark = "" if guest.within else f" ({guest.note})"
-    return f"≤{format_duration(guest.recovery_s.upper_s)} of {budget}{mark}"
+        return f"did not recover ({budget})"
+    late = "" if guest.within else f"; {guest.note}"
+    return f"≤{format_duration(guest.recovery_s.upper_s)} ({budget}{late})"
 
 
-def _outages(summary: Summary) -> str:
-    fell = [item for item in summary.probes if item.outage is not None]
+def _describe_outages(summary: Summary) -> str:
+    if not summary.probes:
+        return "no probe samples were saved"
+    down = [item for item in summary.probes if item.outage is not None]
     distrusted = [item for item in summary.probes if item.distrusted is not None]
     parts = [
-        f"{item.probe} not back"
+        f"{item.probe} did not recover"
         if item.outage is None or item.outage.upper_s is None
         else f"{item.probe} ≤{format_duration(item.outage.upper_s)}"
-        for item in fell
+        for item in down
     ]
     parts += [f"{item.probe} unproven ({item.distrusted})" for item in distrusted]
-    if not summary.probes:
-        return "no samples were saved"
-    return _listed(f"{len(fell)} of {len(summary.probes)} probes", parts)
+    probes = count(len(summary.probes), "probe")
+    return _with_details(f"{len(down)} of {probes} saw an outage", parts)
 
 
-def _changed(summary: Summary) -> str:
+def _describe_changes(summary: Summary) -> str:
     if not summary.compared:
-        return "not looked at: the drill did not get that far"
+        return "not compared: the drill ended before the site's state was read again"
     undeclared = [
         item for item in summary.differences if item.klass != "expected" and item.tolerated is None
     ]
     if not undeclared:
-        return f"nothing undeclared ({len(summary.differences)} expected or tolerated)"
+        return f"no unexpected changes ({len(summary.differences)} expected or tolerated)"
     shown = "; ".join(
         f"{item.path}: {item.before} -> {item.after}" for item in undeclared[:MOST_BLOCKERS]
     )
-    return f"{len(undeclared)} undeclared: {shown}"
+    return f"{len(undeclared)} unexpected: {shown}"
 
 
-def _next(summary: Summary) -> str:
+def _next_step(summary: Summary) -> str:
     if summary.simulated:
-        return "the same command without --simulated, on the real site"
+        return "to drill the real site, run the same command without --simulated"
     if summary.rescue and (summary.open_faults or summary.verdict is Verdict.FAIL):
         return summary.rescue[0]
-    # The rack describes its machines, and is the site of a command without an inventory.
+    # Only the rack records more about its environment than the kernels of the hosts.
     on_rack = any(not key.startswith("kernel of ") for key in summary.environment)
     if summary.refused:
-        return "remove the reason, then the same command again"
+        return "resolve the refusal, then run the same command again"
     if summary.plan_only:
-        armed = "without" if on_rack else f"with --arm {summary.site} in place of"
-        return f"the same command {armed} --plan"
+        return step_after_plan(None if on_rack else summary.site)
     site = "" if on_rack else f" --arm {summary.site}"
     if summary.verdict is Verdict.PASS:
         return command_line("drill --all") + site
-    # Where the package is installed, the scenario's file is in no folder of its user.
+    # A shipped scenario has no file in the user's directory, so it is selected by name.
     here = Path(summary.test.partition("::")[0]).is_file()
     again = shlex.join([summary.test] if here else ["-k", summary.scenario])
     return command_line(f"drill {again}") + site
 
 
+def step_after_plan(site_to_arm: str | None) -> str:
+    """Return the instruction for running planned drills; the rack needs no ``--arm``."""
+    armed = f"with --arm {site_to_arm} instead of" if site_to_arm else "without"
+    return f"to inject the faults, run the same command {armed} --plan"
+
+
 def show(console: Console, summary: Summary, directory: Path) -> None:
-    """Print it. Wrapped beside its label on a terminal, one line each elsewhere."""
-    plain = not console.encoding.lower().startswith("utf")
+    """Print the full result of a drill."""
     for line in lines(summary, directory):
-        body = line.text.replace("≤", "<=") if plain else line.text
-        text = Text(f"{line.label:<{LABEL_WIDTH}}", style=line.style or "bold")
-        if not console.is_terminal:
-            console.print(Text.assemble(text, body), soft_wrap=True)
-            continue
-        room = max(console.width - LABEL_WIDTH, 20)
-        for number, part in enumerate(Text(body).wrap(console, room)):
-            part.rstrip()
-            label = text if number == 0 else Text(" " * LABEL_WIDTH)
-            console.print(Text.assemble(label, part), soft_wrap=True)
+        print_line(console, line.label, line.text, label_style(line.label))
+
+
+def ending(summary: Summary, directory: Path, reported: set[str] | None = None) -> Iterator[str]:
+    """Yield the short result of a drill, without the causes that are already ``reported``."""
+    known = frozenset(reported or ())
+    headline, *others = (
+        format_line(line.label, line.text)
+        for line in lines(summary, directory)
+        if line.brief and line.cause not in known
+    )
+    yield from (headline, *_repeated_refusals(summary, known), *others)
+
+
+def _repeated_refusals(summary: Summary, reported: frozenset[str]) -> Iterator[str]:
+    if repeated := len(reported.intersection(summary.refused)):
+        yield format_line("refused", f"for {count(repeated, 'reason')} already given above")
 
 
 @dataclass(frozen=True)
 class TerminalSummary:
-    """Observer of drills that prints the ten lines at the end of each."""
+    """A drill observer that prints the full result at the end of each drill."""
 
     console: Console
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        """Ignored: only the end is printed."""
+        """Ignore the start of a phase."""
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """Ignored: only the end is printed."""
+        """Ignore the end of a phase."""
 
     def note(self, text: str) -> None:
-        """Ignored: only the end is printed."""
+        """Ignore a progress message."""
 
     def drill_end(self, directory: Path) -> None:
-        """Print the result; an unreadable journal is reported, never raised."""
+        """Print the result. An unreadable journal is reported and raises no error."""
         try:
             show(self.console, stored_summary(directory), directory)
         except BlackstartError as error:
-            self.console.print(f"no summary: {error}", style="bold red", soft_wrap=True)
+            print_line(self.console, "error", _no_summary(error), label_style("error"))
 
 
-# --- A drill on one screen: one line for each phase, and two or three for the result.
-#
-# The log and the drill's directory have everything else.
+def _no_summary(error: BlackstartError) -> str:
+    return f"the result of the drill cannot be shown: {error}"
 
-SAID = {
-    "guard": "asks every guard first",
-    "baseline": "waits for steady state",
-    "inject": "breaks it",
-    "follow": "breaks what follows",
-    "hold": "leaves it broken",
-    "revert": "puts it back",
-    "recover": "waits until everything answers again",
-    "judge": "compares with before",
+
+PHASES = {
+    "guard": "running the safety guards for {}",
+    "baseline": "waiting for a steady state",
+    "inject": "injecting the fault: {}",
+    "follow": "injecting the follow-up fault: {}",
+    "hold": "keeping the fault active: {}",
+    "revert": "reverting the fault",
+    "recover": "waiting for recovery",
+    "judge": "checking the invariants",
 }
-"""What a phase does, for readers who do not know the phases."""
-BESIDE = SAID | {
-    "inject": "restores beside the site",
-    "hold": "asks what was restored",
-    "revert": "removes it again",
+"""The progress line of each phase; ``{}`` stands for the phase's detail."""
+REBOOT_PHASES = PHASES | {"revert": "waiting for the node to boot"}
+RESTORE_PHASES = PHASES | {
+    "inject": "restoring beside the running site: {}",
+    "hold": "testing the restored copies: {}",
+    "revert": "removing the restored copies",
 }
-"""The same where nothing is broken."""
-PROGRESS = re.compile(r"\d+ of \d+ answer")
-RADIUS = "blast radius: "
-NOT_YET = "not proven yet: "
-"""Begins what a rollback says while it waits on: the host may need a person."""
-WHY_SO_LONG = ("console of ", "still waits for ", "copy of ")
-"""Begin what a drill says, at its own pace, of a long wait."""
 EVERY_S = 30.0
 """Seconds between progress lines within a phase."""
 LONGEST_PROGRESS = 120
-END = (
-    *("PASS", "FAIL", "UNPROVEN", "refused", "fail", "unproven", "more", "open", "for real"),
-    *("stop time", "guests", "forecast"),
-)
-"""The lines of the summary that are shown at the end."""
 
 
 @dataclass
 class Headlines:
-    """Observer of drills; ``now`` gives seconds that only move forward.
+    """A drill observer that writes one line for each phase, and a short result.
 
-    ``finish`` is called at the end of each drill and returns once all output is shown.
+    ``now`` is a monotonic clock. ``finish`` is called after each drill and waits until all output
+    is shown. ``status`` receives the text for a live progress line. ``reported`` holds the causes
+    that earlier drills of the run have printed.
     """
 
     now: Callable[[], float]
     write: Callable[[str], None]
     finish: Callable[[], None] = lambda: None
+    status: Callable[[str], None] = lambda _: None
+    reported: set[str] = field(default_factory=set)
     _began: float | None = None
-    _said_at: float = field(default=0.0)
-    _words: Mapping[str, str] = field(default_factory=lambda: SAID)
-    _faults: list[str] = field(default_factory=list)
+    _written_at: float = 0.0
+    _phases: Mapping[str, str] = field(default_factory=lambda: PHASES)
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        """Describe the phase."""
+        """Write what the phase does."""
         if phase == "guard":
-            self._words = BESIDE if kind_of(detail.partition(" ")[0]).beside else SAID
-            self._faults = detail.removesuffix("?").split(", ")
-        if phase in SAID:
-            own = f": {detail}" if phase in ("guard", "inject", "follow", "hold") else ""
-            self._say(f"{self._words[phase]}{own.removesuffix(' with the fault active')}")
+            kind = kind_of(detail.partition(" ")[0])
+            only_reboots = kind.reboots and "," not in detail
+            self._phases = (
+                RESTORE_PHASES if kind.beside else REBOOT_PHASES if only_reboots else PHASES
+            )
+        if phase in self._phases:
+            text = self._phases[phase].format(detail)
+            self.status(text)
+            self._write_timed(text)
 
     def phase_end(self, phase: str, detail: str) -> None:
-        """Show only an interruption."""
-        if detail != "done":
-            self._say(f"{phase}: {detail}")
+        """Write a line if a phase was interrupted; the result explains a refusal by the guards."""
+        if detail != "done" and phase != "guard":
+            self._write_timed(f"the {phase} phase was {detail}")
 
     def note(self, text: str) -> None:
-        """Show the blast radius, what is not reverted yet, and now and then the progress."""
-        progress = PROGRESS.match(text)
-        if text.startswith(RADIUS):
-            fault = self._faults.pop(0) if self._faults else ""  # one note for each, in order
-            self._say(_impact(fault, text.removeprefix(RADIUS)))
-        elif text.startswith(NOT_YET):
-            self._say(f"waits on, {text}")
-        elif text.startswith(WHY_SO_LONG) or _is_a_forecast(text):
-            self._say(text)
-        elif progress is not None and self.now() - self._said_at >= EVERY_S:
-            self._say(shorten(text, LONGEST_PROGRESS, placeholder=" ..."))
+        """Write the notes that matter while waiting; the log has all others."""
+        note = Note.of(text)
+        if note.kind is NoteKind.BLAST_RADIUS:
+            self._write_timed(_describe_impact(note))
+        elif note.kind in (NoteKind.WAITING, NoteKind.REVERT_PENDING, NoteKind.SCENARIO):
+            self._write_timed(text)
+        elif note.kind is NoteKind.FORECAST and note.data.get("timed"):
+            self._write_timed(text)
+        elif note.kind is NoteKind.PROGRESS:
+            self.status(text)
+            if self.now() - self._written_at >= EVERY_S:
+                self._write_timed(shorten(text, LONGEST_PROGRESS, placeholder=" ..."))
 
     def drill_end(self, directory: Path) -> None:
-        """Show the result; an unreadable journal is reported, never raised."""
+        """Write the result. An unreadable journal is reported and raises no error."""
         try:
-            for line in ending(stored_summary(directory), directory):
+            summary = stored_summary(directory)
+            for line in ending(summary, directory, self.reported):
                 self.write(line)
+            self.reported.update(summary.refused[:MOST_BLOCKERS], summary.not_permitted)
         except BlackstartError as error:
-            self.write(f"no summary: {error}")
+            self.write(format_line("error", _no_summary(error)))
         self._began = None
+        self.status("writing the evidence files")
         self.finish()
 
-    def _say(self, text: str) -> None:
-        self._said_at = self.now()
-        self._began = self._said_at if self._began is None else self._began
-        self.write(f"  {format_duration(self._said_at - self._began):>6}  {text}")
+    def _write_timed(self, text: str) -> None:
+        self._written_at = self.now()
+        self._began = self._written_at if self._began is None else self._began
+        self.write(format_line(f"{format_duration(self._written_at - self._began):>8}", text))
 
 
-def _impact(fault: str, radius: str) -> str:
-    """Describe the blast radius of ``fault`` ("NAME TARGET"); most faults stop no machine."""
-    name, _, target = fault.partition(" ")
+@dataclass
+class PlanLines:
+    """A drill observer for ``--plan``: writes the fault, its impact, and what guards object to."""
+
+    write: Callable[[str], None]
+    finish: Callable[[], None] = lambda: None
+    reported: set[str] = field(default_factory=set)
+    _guards_passed: int = 0
+
+    def phase_begin(self, phase: str, detail: str) -> None:
+        """Write the faults that are planned."""
+        if phase == "guard":
+            self._guards_passed = 0
+            self.write(format_line("fault", detail))
+
+    def phase_end(self, phase: str, detail: str) -> None:  # noqa: ARG002 - the protocol's
+        """Write how many guards have no objection."""
+        if phase == "guard" and self._guards_passed:
+            text = f"{self._guards_passed} passed (-v shows each answer)"
+            self.write(format_line("guards", text))
+
+    def note(self, text: str) -> None:
+        """Write a detail of the plan, and count the guards that pass."""
+        note = Note.of(text)
+        if note.kind is NoteKind.GUARD_PASSED:
+            self._guards_passed += 1
+        elif note.kind is NoteKind.BLAST_RADIUS:
+            self.write(format_line("impact", _describe_impact(note)))
+        elif note.kind not in (NoteKind.GUARD_REFUSED, NoteKind.FORECAST_DETAIL, NoteKind.FORECAST):
+            self.write(format_line("", text))
+
+    def drill_end(self, directory: Path) -> None:
+        """Write the forecast, and each refusal that has not been reported yet."""
+        try:
+            summary = stored_summary(directory)
+        except BlackstartError as error:
+            self.write(format_line("error", _no_summary(error)))
+        else:
+            for line in self._result_lines(summary):
+                self.write(line)
+            self.reported.update(summary.refused)
+        self.finish()
+
+    def _result_lines(self, summary: Summary) -> Iterator[str]:
+        if summary.forecast is not None:
+            expected = Expectation(forecast=summary.forecast)
+            timed = forecast.is_timed(expected)
+            yield format_line("downtime", forecast.headline(expected))
+            for block in forecast.details(expected, everything=timed):
+                yield from (format_line(label, text) for label, text in block)
+        for reason in summary.refused:
+            if reason not in self.reported:
+                yield format_line("refused", reason)
+        yield from _repeated_refusals(summary, frozenset(self.reported))
+
+
+def _describe_impact(note: Note) -> str:
+    """Describe the blast radius in a note; most faults take no machine down."""
+    name, target, radius = (note.data[key] for key in ("fault", "target", "radius"))
     kind = kind_of(name)
     if kind.reboots or kind.stops_guest:
-        return f"goes down: {radius}"
-    if kind.beside or kind is not SHIPPED.get(name):  # a user's own fault may do anything
+        return f"will go down: {radius}"
+    if kind.beside or kind is not SHIPPED.get(name):  # a custom fault may do anything
         return f"affects: {radius}"
     killed = ", but processes or guests on it may be killed" * kind.kills
     return f"affects: {radius} ({target} stays up{killed})"
-
-
-def _is_a_forecast(note: str) -> bool:
-    return note.startswith(forecast.NOTE) and forecast.NOT_KNOWN not in note
-
-
-def ending(summary: Summary, directory: Path) -> Iterator[str]:
-    """The lines of the drill's summary to show at the end."""
-    shown = [line for line in lines(summary, directory) if line.label in END]
-    yield from (f"{line.label:<9} {line.text}" for line in shown)
-    if summary.verdict.value != "pass":
-        yield f"{'evidence':<9} {directory}"

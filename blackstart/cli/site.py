@@ -1,0 +1,138 @@
+"""Selects the site of a command, tells the user which one it is, and sets the default site."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import sys
+from contextlib import suppress
+from enum import Enum, auto
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from blackstart.directories import (
+    RACK_INVENTORY,
+    SITE_SETTING,
+    SITE_VARIABLE,
+    DefaultSite,
+    default_site,
+    save_default_site,
+)
+from blackstart.errors import UsageError
+from blackstart.invocation import program
+from blackstart.location import is_restarted
+from blackstart.shipped import named
+
+RACK_SITE = "rack"
+"""The site name in the inventory of the built-in rack."""
+_SITE_NAME = re.compile(r"""^site: *["']?([\w.-]+)""", re.MULTILINE)
+_LARGEST_BYTES = 1 << 18
+_ANNOUNCED = "blackstart.site_announced"
+
+
+class Fallback(Enum):
+    """Which site a command uses if ``--inventory`` is not given."""
+
+    DEFAULT_SITE = auto()
+    RACK = auto()
+    RACK_IF_NO_DEFAULT = auto()
+    """The rack, but a default site other than a rack makes the option required."""
+    LAST_RESULT = auto()
+    """The command finds the site in its stored results, and names it itself."""
+
+
+def is_given(option: str) -> bool:
+    """Return whether an option of the current command was given on the command line."""
+    source = click.get_current_context().get_parameter_source(option)
+    return source not in (None, ParameterSource.DEFAULT)
+
+
+def choose_inventory(context: click.Context, given: str | None, fallback: Fallback) -> str:
+    """Return the inventory that a command uses, and name it on standard error.
+
+    A pipe gets that line only if the default site was used. Raises ``UsageError``.
+    """
+    if given is None and (fallback is Fallback.RACK or context.params.get("hosts")):
+        return RACK_INVENTORY
+    default = _usable_default(context, fallback) if given is None else None
+    file = given if given is not None else default.file if default else RACK_INVENTORY
+    if fallback is not Fallback.LAST_RESULT and (default or sys.stderr.isatty()):
+        announce_site(file, default)
+    return file
+
+
+def _usable_default(context: click.Context, fallback: Fallback) -> DefaultSite | None:
+    """Return the default site, unless the command line means the rack. Raises ``UsageError``."""
+    default = default_site()
+    if default is None:
+        return None
+    if context.params.get("arm") == RACK_SITE and not _is_rack(default.file):
+        return None  # even a real site that is named "rack" is armed only with --inventory
+    if not named(default.file).exists() and fallback is not Fallback.LAST_RESULT:
+        raise UsageError(
+            f"the default inventory {default.file} (set in {default.source}) does not exist; "
+            f"correct or remove {default.source}, or give --inventory FILE"
+        )
+    if fallback is Fallback.RACK_IF_NO_DEFAULT and not _is_rack(default.file):
+        raise UsageError(
+            "this command arms drills, so it does not use the default site; add "
+            f"--inventory {shlex.quote(default.file)}, or --inventory {RACK_INVENTORY} for the rack"
+        )
+    return default
+
+
+def _is_rack(file: str) -> bool:
+    from blackstart.loader.inventory import load
+
+    with suppress(UsageError):
+        return load(named(file), own_faults=False).rack is not None
+    return False
+
+
+def announce_site(file: str, default: DefaultSite | None = None) -> None:
+    """Print the name and inventory of the site on standard error, once per command."""
+    meta = click.get_current_context().meta
+    if meta.get(_ANNOUNCED) or is_restarted():
+        return
+    meta[_ANNOUNCED] = True
+    from blackstart.ui.console import Console
+    from blackstart.ui.terminal import print_line
+
+    if default is not None:
+        origin = f"{file}, set in {default.source}"
+    else:
+        origin = "the built-in practice cluster" if file == RACK_INVENTORY else file
+    name = _peek_site_name(named(file))
+    text = f"{name} ({origin})" if name else origin
+    print_line(Console(stderr=True, highlight=False), "site", text, "bold")
+
+
+def _peek_site_name(file: Path) -> str:
+    """Find the site's name without validating the inventory, which can take seconds."""
+    with suppress(OSError):
+        if file.is_file():  # reading a pipe would use it up
+            with file.open(encoding="utf-8-sig", errors="replace") as opened:
+                found = _SITE_NAME.search(opened.read(_LARGEST_BYTES))
+            return found[1] if found else ""
+    return ""
+
+
+def adopt_as_default(file: Path) -> str:
+    """Make a new inventory the default site if it is below the working directory.
+
+    Returns a sentence for the user that says whether it is the default now.
+    """
+    whole, here = file.resolve(), Path.cwd().resolve()
+    if SITE_VARIABLE in os.environ:
+        return f"the default site is unchanged, because {SITE_VARIABLE} is set"
+    if not whole.is_relative_to(here):
+        use = f"{program()} inventory use {shlex.quote(str(file))}"
+        return f"to make it the default site of this directory, run: {use}"
+    try:
+        save_default_site(whole.relative_to(here))
+    except OSError as error:
+        return f"it is not the default site: cannot write {SITE_SETTING} ({error.strerror})"
+    return f"it is now the default site in this directory (saved in {SITE_SETTING})"

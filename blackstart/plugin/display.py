@@ -1,0 +1,187 @@
+"""The terminal output of drills in a pytest run: labelled lines, and a live progress line."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Generator, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from functools import cached_property
+from pathlib import Path
+from typing import IO, TYPE_CHECKING
+
+import pytest
+
+from blackstart.model.printable import printable
+from blackstart.ui.streams import can_redraw
+
+if TYPE_CHECKING:
+    from blackstart.drill.observers import Together
+    from blackstart.drivers.base import Clock
+    from blackstart.ui.console import Console
+    from blackstart.ui.status import StatusLine
+
+DISPLAY: pytest.StashKey[Display] = pytest.StashKey()
+
+
+class Display:
+    """A pytest plugin that prints labelled lines, with colour and wrapping on a terminal.
+
+    ``reported`` holds the causes that were printed, so that each is printed once per run.
+    """
+
+    def __init__(self, config: pytest.Config) -> None:
+        self._config = config
+        self.reported: set[str] = set()
+        self.has_drilled = False
+        self._terminal: IO[str] | None = None
+        self._status: StatusLine | None = None
+        self._started = 0
+        self._total = 0
+        if config.getoption("drill_log") and sys.stdout is not None and sys.stdout.isatty():
+            # pytest redirects descriptor 1 during a test, so keep a copy of the terminal's.
+            copy = os.dup(sys.stdout.fileno())
+            self._terminal = os.fdopen(
+                copy, "w", encoding=sys.stdout.encoding, errors="backslashreplace"
+            )
+        if self._terminal is not None and can_redraw(self._terminal) and is_quiet(config):
+            from blackstart.ui.status import StatusLine
+
+            self._status = StatusLine(self._terminal)
+
+    @cached_property
+    def _console(self) -> Console:
+        from blackstart.ui.console import Console
+
+        return Console(file=self._terminal, highlight=False)
+
+    def print(self, label: str, text: str, style: str = "") -> None:
+        """Print a labelled line; without a ``style``, the label selects its colour."""
+        from blackstart.reports.drill.terminal import label_style
+        from blackstart.ui.terminal import format_line, print_line
+
+        if self._terminal is None:
+            self.write_plain(format_line(label, text).rstrip())
+            return
+        is_time = label[:1].isspace()
+        with self._status.hidden() if self._status else nullcontext():
+            print_line(
+                self._console, label, text, style or ("dim" if is_time else label_style(label))
+            )
+
+    def print_formatted(self, line: str) -> None:
+        """Print a line that ``format_line`` has made."""
+        from blackstart.ui.terminal import LABEL_WIDTH
+
+        self.print(line[:LABEL_WIDTH].rstrip(), line[LABEL_WIDTH:])
+
+    def write_plain(self, line: str) -> None:
+        """Print a line through pytest's reporter, even while pytest captures output."""
+        reporter = self._config.pluginmanager.getplugin("terminalreporter")
+        with self.uncaptured():
+            reporter.ensure_newline()
+            reporter.write_line(printable(line))
+            reporter.flush()  # so that a log file gets it immediately, too
+
+    def uncaptured(self) -> AbstractContextManager[None]:
+        """Return a context in which pytest does not capture output."""
+        capture = self._config.pluginmanager.getplugin("capturemanager")
+        return capture.global_and_fixture_disabled() if capture else nullcontext()
+
+    def set_status(self, text: str) -> None:
+        """Replace the text of the live progress line, if there is one."""
+        if self._status is not None:
+            self._status.update(f"drill {self._started} of {self._total}: {text}")
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_collection(self) -> Generator[None, object, object]:
+        """Show progress while the scenarios are imported."""
+        with self._showing("loading scenarios"):
+            return (yield)
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collection_finish(self, session: pytest.Session) -> None:
+        """Erase the progress line before pytest reports the collection, and count the drills."""
+        self._total = sum(it.get_closest_marker("skip") is None for it in session.items)
+        if self._status is not None:
+            self._status.stop()
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
+        """Print the name of each drill, and show its progress while it runs."""
+        if not is_quiet(self._config) or item.get_closest_marker("skip") is not None:
+            return (yield)
+        self._started += 1
+        position = f" ({self._started} of {self._total})" * (self._total > 1)
+        if self._started > 1:
+            self.print("", "")
+        self.print("plan" if self._config.getoption("plan") else "drill", item.name + position)
+        with self._showing("connecting to the site"):
+            return (yield)
+
+    @contextmanager
+    def _showing(self, text: str) -> Iterator[None]:
+        if self._status is None:
+            yield
+            return
+        self._status.start(text)
+        try:
+            yield
+        finally:
+            self._status.stop()
+
+    def pytest_unconfigure(self) -> None:
+        """Close the copy of the terminal's descriptor."""
+        if self._terminal is not None:
+            with suppress(OSError):
+                self._terminal.close()
+
+
+def is_quiet(config: pytest.Config) -> bool:
+    """Return whether blackstart prints all output itself, as in ``blackstart drill``."""
+    return bool(config.getoption("drill_log")) and config.get_verbosity() < -1
+
+
+def drill_observers(config: pytest.Config, clock: Clock, *, simulated: bool) -> Together:
+    """Return the observers of one drill: terminal output, evidence files, and Allure."""
+    from blackstart.drill.observers import Progress, Together, Uncaptured
+    from blackstart.plugin.unblocked import Unblocked
+    from blackstart.reports.drill.allure_live import AllureObserver
+    from blackstart.reports.drill.files import EvidenceFiles
+    from blackstart.reports.drill.terminal import Headlines, PlanLines, TerminalSummary
+    from blackstart.ui.console import Console
+
+    if DISPLAY not in config.stash:
+        config.stash[DISPLAY] = Display(config)
+    display, log = config.stash[DISPLAY], config.getoption("drill_log")
+    display.has_drilled = True
+    write = Unblocked(display.print_formatted if log else display.write_plain)
+
+    @contextmanager
+    def uncaptured() -> Iterator[None]:
+        write.finish()
+        with display.uncaptured():
+            yield
+
+    # Drawing takes longer than a simulated drill does, so it is left to `blackstart report`.
+    full = not simulated or bool(config.getoption("allure_report_dir", None))
+    files = (EvidenceFiles(), AllureObserver()) if full else (EvidenceFiles(pictures=False),)
+    if not log:
+        summary = Uncaptured(TerminalSummary(Console()), uncaptured)
+        return Together((Progress(clock, write), *files, summary))
+    logged = Progress(clock, _line_appender(Path(log)))
+    if config.getoption("plan"):
+        return Together((logged, PlanLines(write, write.finish, display.reported)))
+    brief = Headlines(clock.monotonic, write, write.finish, display.set_status, display.reported)
+    # Pictures take seconds, so print the verdict first; without them, reuse summary.json.
+    return Together((logged, brief, *files) if full else (logged, *files, brief))
+
+
+def _line_appender(file: Path) -> Callable[[str], None]:
+    """Return a function that appends a line to ``file``."""
+
+    def append(line: str) -> None:
+        with file.open("a", encoding="utf-8") as log:
+            log.write(f"{line}\n")
+
+    return append

@@ -1,0 +1,124 @@
+"""The end of a run of drills: each reason for a skip or an error once, and a count of results."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+import pytest
+
+from blackstart.errors import BlackstartError, UsageError
+from blackstart.plugin.display import Display, is_quiet
+from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED
+
+RESULTS = ("passed", "ready", "skipped", "refused", "unproven", "error", "failed")
+"""The possible results of a test, from best to worst. ``ready`` is a plan without objections."""
+MOST_NAMES = 6
+_HIDDEN = "shown by blackstart"
+"""The category of pytest's statistics for failures that pytest need not print."""
+
+
+@dataclass
+class _Test:
+    """The worst result of a test's phases, and the reasons for it."""
+
+    name: str
+    result: str = RESULTS[0]
+    reasons: list[str] = field(default_factory=list)
+
+
+class Tally:
+    """A pytest plugin that summarises a run of drills.
+
+    ``site_to_arm`` is ``None`` for the rack. ``offline`` means that only the inventory is planned,
+    so every drill is skipped.
+    """
+
+    def __init__(
+        self, config: pytest.Config, display: Display, site_to_arm: str | None, *, offline: bool
+    ) -> None:
+        self._config = config
+        self._display = display
+        self._site_to_arm = site_to_arm
+        self._offline = offline
+        self._tests: dict[str, _Test] = {}
+
+    def pytest_report_teststatus(self, report: pytest.TestReport) -> tuple[str, str, str] | None:
+        """Suppress pytest's progress letters and failure lines, which the summary replaces."""
+        if not is_quiet(self._config) or (report.passed and report.when != "call"):
+            return None
+        return _HIDDEN if report.failed else report.outcome, "", report.outcome.upper()
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        """Record the result of one phase of a test."""
+        if "drill" not in report.keywords and not is_quiet(self._config):
+            return
+        if report.passed and report.when != "call":
+            return
+        name = report.nodeid.rpartition("::")[2].removesuffix("[None]")
+        test = self._tests.setdefault(report.nodeid, _Test(name))
+        test.result = max(test.result, self._result_of(report), key=RESULTS.index)
+        if report.skipped and isinstance(report.longrepr, tuple):
+            test.reasons.append(report.longrepr[2].removeprefix("Skipped: "))
+        test.reasons += getattr(report, REASONS, ())
+
+    def _result_of(self, report: pytest.TestReport) -> str:
+        if not report.failed:
+            return "ready" if report.passed and self._config.getoption("plan") else report.outcome
+        if getattr(report, REFUSED, False):
+            return "refused"
+        exit_code = getattr(report, EXIT_CODE, BlackstartError.exit_code)
+        by_code = {BlackstartError.exit_code: "failed", UsageError.exit_code: "error"}
+        return by_code.get(exit_code, "unproven")
+
+    def pytest_terminal_summary(self, exitstatus: int) -> None:
+        """Print the reasons, and in ``blackstart drill`` also the count and the next step."""
+        quiet = is_quiet(self._config)
+        shown = [it for it in RESULTS if quiet or it == "skipped"]
+        for result in shown:
+            if not (self._offline and result == "skipped"):
+                self._print_reasons(result)
+        if quiet and exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
+            self._display.print("result", "no scenario matches the selection, so no drill ran")
+        elif quiet and self._tests and not self._offline:
+            self._print_count()
+
+    def _print_reasons(self, result: str) -> None:
+        """Print each reason for a result once, with the tests that it applies to."""
+        names: dict[str, list[str]] = {}
+        for test in self._tests.values():
+            for reason in test.reasons if test.result == result else ():
+                if reason not in self._display.reported:
+                    names.setdefault(reason, []).append(test.name)
+        for reason, tests in names.items():
+            self._display.print(result, f"{_join_names(tests)}: {reason}")
+
+    def _print_count(self) -> None:
+        from blackstart.reports.drill.terminal import label_style, step_after_plan
+        from blackstart.ui.terminal import count
+
+        counts = Counter(test.result for test in self._tests.values())
+        planned = self._config.getoption("plan")
+        if len(self._tests) == 1 and not planned and "skipped" not in counts:
+            return
+        order = [it for it in (*RESULTS[:2], *reversed(RESULTS[2:])) if it in counts]
+        parts = []
+        for result in order:
+            number = count(counts[result], result) if result == "error" else ""
+            named = [it.name for it in self._tests.values() if it.result == result]
+            which = f" ({_join_names(named)})" * (result in RESULTS[3:] and len(counts) > 1)
+            parts.append((number or f"{counts[result]} {result}") + which)
+        ran = [it for it in counts if it != "skipped"] or ["skipped"]
+        worst = max(ran, key=RESULTS.index).replace("passed", "pass")
+        unchanged = "; this is only a plan, and nothing was changed" * bool(planned)
+        text = ", ".join(parts) + unchanged
+        self._display.print("result", text, label_style(worst))
+        if worst == "ready" and not self._config.getoption("simulated"):
+            self._display.print("next", step_after_plan(self._site_to_arm))
+
+
+def _join_names(names: Iterable[str]) -> str:
+    unique = [*dict.fromkeys(names)]
+    more = len(unique) - MOST_NAMES
+    return ", ".join(unique[:MOST_NAMES]) + f" and {more} more" * (more > 0)
