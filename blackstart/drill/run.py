@@ -32,6 +32,7 @@ from blackstart.drill.steady_state import RecoveryWait, lost_guests
 from blackstart.drivers.base import Site
 from blackstart.drivers.time import wait_for
 from blackstart.faults.base import PLAN, Healing, Lasting, Plan, Proof, Reversibility, Stop
+from blackstart.faults.power_loss import PowerLoss
 from blackstart.invariants.base import Evidence, Invariant
 from blackstart.invocation import command_line
 from blackstart.model.facts import SiteFacts
@@ -74,6 +75,7 @@ class Run:
         self._began_wall = 0.0
         self._ended_at = 0.0
         self._withheld_s: float | None = None
+        self._off_s = admitted.plan.off_s
         self._planned = False
         self._injecting = False
         self._errors: list[BaseException] = []
@@ -105,7 +107,13 @@ class Run:
             step = "fault.active" if proof.holds else "fault.inactive"
             self._log.write(step, **named, proof=proof.detail)
             self._log.note(proof.detail)
-            if not proof.holds:
+            if isinstance(proof, PowerLoss):
+                self._off_s = proof.off_s
+            if isinstance(proof, PowerLoss) and proof.reason is not None:
+                is_failure = proof.reason.verdict == Verdict.FAIL
+                record = self._log.failed if is_failure else self._log.unproven
+                record(proof.reason, plan.target, proof.detail)
+            elif not proof.holds:
                 reason = f"the fault had no effect: {proof.detail}"
                 self._log.unproven(Reason.NO_EFFECT, self._fault.target, reason)
             elif isinstance(proof, Stop) and proof.stop_s is None:
@@ -250,7 +258,7 @@ class Run:
         """Return the seconds of deliberate downtime, which budgets do not count."""
         if plan.reversibility is Reversibility.REVERSIBLE and self._injecting:
             return self._clock.monotonic() - self._began_at
-        return plan.off_s
+        return self._off_s
 
     def wait(self, over: Callable[[], object], seconds: float) -> None:
         """Keep the fault active until ``over()`` is true, for at most ``seconds``.

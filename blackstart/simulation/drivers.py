@@ -13,6 +13,7 @@ from pathlib import Path
 
 from blackstart.drivers.absent import WHY, NoClusterView
 from blackstart.drivers.base import BackOn, CommandResult, PowerState, Site
+from blackstart.drivers.power import PreferredPower
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.circumstances import Vitals
 from blackstart.model.deadman import DeadMan
@@ -34,6 +35,7 @@ from blackstart.simulation.snapshot import (
     snapshot,
     unseen,
 )
+from blackstart.simulation.switches import SimulatedSwitch
 from blackstart.simulation.ups import SimulatedUps
 from blackstart.simulation.world import TICK_S, ArmedUndo, SimulatedClock, World
 
@@ -372,11 +374,13 @@ def simulated_site(world: World, *, blind: frozenset[str] = frozenset()) -> Site
     """Build a ``Site`` with simulated drivers; the subjects in ``blind`` get no probe."""
     inventory = world.inventory
     world.run = Shell(world).run
+    switches = [SimulatedSwitch(world, n) for n, it in inventory.nodes.items() if it.power_switch]
+    bmcs = SimulatedPower(world)
     return Site(
         inventory=inventory,
         clock=world.clock,
         runner=SimulatedRunner(world),
-        power=SimulatedPower(world),
+        power=PreferredPower([bmcs], switches) if switches else bmcs,
         guests=SimulatedGuests(world),
         cluster=SimulatedCluster(world) if cluster_members(inventory) else NoClusterView(),
         names=NoNames(),

@@ -126,6 +126,10 @@ class Lies(BaseModel):
     """How each node is switched on after a power cut: by its BMC's `timer`, by a `command`, or by
     `nothing`.
     """
+    switch_feeds: dict[Node, tuple[Node, ...]] = {}
+    """Nodes whose power switch is miswired, and the nodes that it really feeds, if any."""
+    unreachable_switches: frozenset[Node] = frozenset()
+    """Nodes whose power switch does not respond."""
     stops_in: dict[Node, Seconds] = {}
     """Nodes that take this many seconds to shut down, instead of 20."""
     ignores_alarm: frozenset[Node] = frozenset()

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
 from blackstart.faults.clock import KEEPERS
+from blackstart.faults.hard_reset import FIND_OBSTACLE, FIND_UNCLEAN_STOP, reset_command
 from blackstart.faults.lease_renewal import DHCP_CLIENT, FOR_EVER
 from blackstart.faults.lease_renewal import LOOK as LEASE
 from blackstart.faults.memory import GUESTS, KILLERS, KILLS, MEMORY, SSHD
@@ -59,6 +60,7 @@ ASKED = {
     BOOTED: "_print_boot_finished",
     "systemctl reboot --no-block": "_reboot",
     "true": "_succeed_silently",
+    FIND_UNCLEAN_STOP: "_succeed_silently",
     MEMORY: "_print_meminfo",
     SSHD: "_print_sshd_oom_score",
     KILLS: "_print_oom_kills",
@@ -124,6 +126,10 @@ class Shell:
         if line in ASKED:
             answer: CommandResult = getattr(self, ASKED[line])(host)
             return answer
+        if line == FIND_OBSTACLE:
+            return CommandResult(0, "none\n", "")
+        if host in self.world.nodes and line == reset_command(self.world.nodes[host].boot_id):
+            return self._reboot(host)
         if line.startswith(f"{LEASE} && "):
             held, done = self._print_lease(host), self.run(host, line.removeprefix(f"{LEASE} && "))
             return held if done.ok else done

@@ -151,6 +151,8 @@ class World:
         """The latest outage that the simulated UPS was told to play."""
         self.commands: list[tuple[str, str]] = []
         self.deadmen: dict[str, ArmedUndo] = {}
+        self.outlet_on_at: dict[str, float] = {}
+        """When the power switch of each node is on again, in the clock's seconds."""
         self.bitten: list[str] = []
         """The changes that faults have actually made, in order."""
         self.fired: dict[str, float] = {}

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from blackstart.faults.outlets import uses_switches
 from blackstart.model.fault_table import kind_of
 from blackstart.safety.guards.base import AsksOwner, Pass, Request, Said
+from blackstart.safety.guards.switches import require_timer_or_person
 
 
 class Witnessed:
@@ -18,6 +20,8 @@ class Witnessed:
         the machine could be switched on.
         """
         plan = request.plan
+        if uses_switches(plan):
+            return require_timer_or_person(request)
         if kind_of(plan.fault).stays_off:
             return self._require_attendance(request)
         if not kind_of(plan.fault).takes_all_down:
