@@ -14,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from blackstart.directories import SITE_VARIABLE
 from blackstart.location import caller_environment, caller_prefix, give_to_caller
 from blackstart.rack.command import SYSTEM_PATH, stream
 from blackstart.rack.errors import HostError, RackError
@@ -140,7 +141,9 @@ def require_root() -> None:
     sys.stdout.flush()
     sys.stderr.flush()
     # What Python needs to find this package again, without writing root's files into it.
-    kept = [f"{key}={os.environ[key]}" for key in ("PYTHONPATH",) if key in os.environ]
+    kept = [
+        f"{key}={os.environ[key]}" for key in ("PYTHONPATH", SITE_VARIABLE) if key in os.environ
+    ]
     kept += ["PYTHONDONTWRITEBYTECODE=1", f"{ENVIRONMENT_FILE}={name}"]
     words = [sudo, "--", "env", *kept, sys.executable]
     # The arguments as given to the interpreter, "-m" included.
