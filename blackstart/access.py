@@ -29,28 +29,29 @@ SWITCH = "BLACKSTART_SUDO"
 """The environment variable that turns sudo off for every host when it is ``no``."""
 LOCAL = "localhost"
 SUDO_S = paced(25.0)
-"""For a login and a test of sudo. PAM delays the answer to a wrong password."""
+"""The timeout for a login and a test of sudo. PAM delays its response to a wrong password."""
 
 
 def ssh_target(
     access: SshAccess, address: str, names: tuple[str, ...] = (), secrets: Path | None = None
 ) -> SshTarget:
-    """Resolve the references of one login; ``secrets`` is the rack's directory.
+    """Build the ssh target for one login, resolving its references to keys and passwords.
 
-    Raises ``UsageError`` for a reference that cannot be resolved.
+    ``secrets`` is the rack's directory of secrets. Raises ``UsageError`` if a reference cannot be
+    resolved.
     """
     jump: SshTarget | None = None
     for hop in access.jump:
-        jump = replace(_target(hop, hop.address, secrets), jump=jump)
-    target = replace(_target(access, address, secrets), names=names, jump=jump)
+        jump = replace(_build_target(hop, hop.address, secrets), jump=jump)
+    target = replace(_build_target(access, address, secrets), names=names, jump=jump)
     if access.user == "root":
         return target
-    return replace(target, sudo=_sudo(access, _login_key(target), secrets))
+    return replace(target, sudo=_sudo_settings(access, _login_key(target), secrets))
 
 
 def local_sudo(access: SshAccess) -> Sudo | None:
-    """Return the sudo state for this machine, unless this process is root."""
-    return None if os.geteuid() == 0 else _sudo(access, LOCAL, None)
+    """Return the sudo settings for this computer, or ``None`` if this process is root."""
+    return None if os.geteuid() == 0 else _sudo_settings(access, LOCAL, None)
 
 
 def ssh_targets(
@@ -95,7 +96,7 @@ def ssh_runner(
 
 
 def tunnels_of(inventory: Inventory, runner: SshRunner) -> Mapping[str, Tunnel]:
-    """Return the way to connect to each address that is behind a jump host."""
+    """Return, for each address behind a jump host, a function that opens a tunnel to it."""
 
     def connect(host: str, address: str, port: int, timeout_s: float) -> socket.socket:
         return runner.tunnel(host, address, port, timeout_s)
@@ -123,7 +124,7 @@ class SudoLogin:
 
 
 def sudo_login(runner: SshRunner, host: str, target: SshTarget) -> SudoLogin:
-    """Describe the login of a target that has ``sudo``."""
+    """Return the ``SudoLogin`` of an ssh target that uses sudo."""
     assert target.sudo is not None
     privilege = partial(runner.privilege, host)
     return SudoLogin(_login_key(target), target.user, host, target.sudo, privilege)
@@ -134,18 +135,18 @@ def prompt_for_passwords(logins: Collection[SudoLogin]) -> frozenset[str]:
 
     Does nothing without a terminal. Returns the hosts on which a typed password works.
     """
-    new = [it for it in logins if it.sudo.password is None and it.key not in _typed()]
+    new = [it for it in logins if it.sudo.password is None and it.key not in _typed_passwords()]
     waiting = having(Privilege.NEEDS_PASSWORD, new) if new and os.isatty(0) else []
     accepted: set[str] = set()
     for user in dict.fromkeys(it.user for it in waiting):
         group = [it for it in waiting if it.user == user]
-        for login in _prompt(group, ""):
-            _prompt([login], f"sudo on {login.host} rejected that password.\n")
-        accepted |= {it.host for it in group if _typed()[it.key]}
+        for login in _prompt_for_password(group, ""):
+            _prompt_for_password([login], f"sudo on {login.host} rejected that password.\n")
+        accepted |= {it.host for it in group if _typed_passwords()[it.key]}
     return frozenset(accepted)
 
 
-def _prompt(group: list[SudoLogin], note: str) -> list[SudoLogin]:
+def _prompt_for_password(group: list[SudoLogin], note: str) -> list[SudoLogin]:
     """Prompt for one password for logins of the same user, and return those that reject it."""
     hosts = ", ".join(it.host for it in group)
     try:
@@ -161,7 +162,7 @@ def _prompt(group: list[SudoLogin], note: str) -> list[SudoLogin]:
             login.sudo.use_password(password)
         rejecting = having(Privilege.WRONG_PASSWORD, group)
     kept = {it.key: "" if it in rejecting else password for it in group}
-    os.environ[PASSWORDS] = json.dumps(_typed() | kept)
+    os.environ[PASSWORDS] = json.dumps(_typed_passwords() | kept)
     return rejecting
 
 
@@ -172,24 +173,24 @@ def having(privilege: Privilege, logins: list[SudoLogin]) -> list[SudoLogin]:
     return [it for it in logins if answers[it.host] is privilege]
 
 
-def _typed() -> dict[str, str]:
+def _typed_passwords() -> dict[str, str]:
     """Return the passwords typed for this command; an empty one was skipped or rejected."""
     typed: dict[str, str] = json.loads(os.environ.get(PASSWORDS, "{}"))
     return typed
 
 
-def _sudo(access: SshAccess, key: str, secrets: Path | None) -> Sudo | None:
+def _sudo_settings(access: SshAccess, key: str, secrets: Path | None) -> Sudo | None:
     if not access.sudo or os.environ.get(SWITCH) == "no":
         return None
     if access.sudo_password is not None:
         return Sudo(resolve(access.sudo_password, secrets).get_secret_value())
-    password = _typed().get(key)
+    password = _typed_passwords().get(key)
     if password:
         remember(password)
     return Sudo(password or None)
 
 
-def _target(login: SshLogin, address: str, secrets: Path | None) -> SshTarget:
+def _build_target(login: SshLogin, address: str, secrets: Path | None) -> SshTarget:
     def key(reference: str) -> Path:
         # A public key selects a key in the agent.
         return resolve_path(reference, secrets, private=not reference.endswith(".pub"))
@@ -200,7 +201,7 @@ def _target(login: SshLogin, address: str, secrets: Path | None) -> SshTarget:
         port=login.port,
         user=login.user,
         key=key(login.key) if login.key else None,
-        known_hosts=_known_hosts(login.known_hosts, secrets),
+        known_hosts=_resolve_known_hosts(login.known_hosts, secrets),
         alias=login.host_key_alias,
         more_keys=tuple(map(key, login.more_keys)),
         any_key=login.agent_keys,
@@ -208,7 +209,7 @@ def _target(login: SshLogin, address: str, secrets: Path | None) -> SshTarget:
     )
 
 
-def _known_hosts(reference: str, secrets: Path | None) -> Path:
+def _resolve_known_hosts(reference: str, secrets: Path | None) -> Path:
     """Resolve a file of host keys. It may be missing: each login then says how to add its key."""
     with suppress(RuntimeError, OSError):
         path = Path(reference.removeprefix("file:")).expanduser()

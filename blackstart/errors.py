@@ -1,23 +1,23 @@
-"""Every error blackstart raises on purpose.
+"""The exceptions that blackstart raises, with the exit code of each.
 
 BlackstartError
- +- UsageError              exit 2: the command line or the environment is not right
- |   +- DocumentError       exit 2: a file has problems: names file, line and remedy
+ +- UsageError              exit 2: the command line or the environment is wrong
+ |   +- DocumentError       exit 2: a file is invalid; gives the file, line and fix
  |       +- InventoryError
  |       +- IncidentError
- |       +- ScenarioError    a ValueError, too
- +- Refusal                 exit 3: a guard or a lock refused; nothing was touched
- +- Unproven                exit 3: nothing can be concluded, which is never a pass
- +- Found                   exit 1: a check found something wrong
- +- DriverError             exit 3: a real system did not answer as expected
- |   +- Unreachable         no connection, or it broke
- |   |   +- Untrusted       its certificate is not the expected one; nothing was sent
- |   +- TimedOut            no answer within the bound
- |   +- Rejected            it answered and refused
- |   |   +- NotOffered      it has no such command or value; nothing was done
- |   +- Malformed           one of its files cannot be parsed: names the line
- +- ProbeBroken             exit 3: a probe cannot ask, which tells nothing about its target
- +- JournalError            exit 3: the journal cannot be read or written
+ |       +- ScenarioError    also a ValueError
+ +- Refusal                 exit 3: a guard or a lock refused a drill; nothing was changed
+ +- Unproven                exit 3: data is missing; this never counts as a pass
+ +- Found                   exit 1: a check failed
+ +- DriverError             exit 3: a real system did not respond as expected
+ |   +- Unreachable         the connection failed or was lost
+ |   |   +- Untrusted       the certificate is not the expected one; nothing was sent
+ |   +- TimedOut            no response within the timeout
+ |   +- Rejected            the system denied the request
+ |   |   +- NotOffered      the system does not support the request; nothing was done
+ |   +- Malformed           a file on the system cannot be parsed; gives the line
+ +- ProbeBroken             exit 3: a probe cannot run, which says nothing about its target
+ +- JournalError            exit 3: a journal cannot be read or written
 """
 
 from __future__ import annotations
@@ -30,10 +30,11 @@ from blackstart.redaction import mask, redact
 
 
 class BlackstartError(Exception):
-    """Root of the tree. ``exit_code`` is that of the command.
+    """The base class of blackstart's errors.
 
-    Secrets are removed from its text, because a server's message may repeat what it was sent.
-    ``because`` names what is behind it, where one cause has many consequences.
+    ``exit_code`` is the exit code of the command. Secrets are removed from the text, because a
+    server's message may echo what it was sent. ``because`` names a root cause that many errors
+    share.
     """
 
     exit_code = 1
@@ -47,13 +48,13 @@ class BlackstartError(Exception):
 
 
 class UsageError(BlackstartError):
-    """The caller asked for something impossible; the message gives the reason and the remedy."""
+    """The command line or the environment is wrong; the message gives the reason and the fix."""
 
     exit_code = 2
 
 
 class DocumentError(UsageError):
-    """A file has problems. ``problems`` holds ``FILE:LINE: what; remedy`` lines."""
+    """A file is invalid. ``problems`` holds one ``FILE:LINE: problem; fix`` line for each error."""
 
     def __init__(self, problems: list[str]) -> None:
         self.problems = problems
@@ -61,24 +62,24 @@ class DocumentError(UsageError):
 
 
 class InventoryError(DocumentError):
-    """The inventory has problems."""
+    """An inventory file is invalid."""
 
 
 class IncidentError(DocumentError):
-    """An incident has problems."""
+    """An incident file is invalid."""
 
 
 class ScenarioError(DocumentError, ValueError):
-    """A scenario is wrong as it is written."""
+    """A scenario's code is wrong, whatever the state of the site."""
 
 
 def scenario_error(problem: str, *, at: str = "") -> ScenarioError:
-    """The error for one problem: ``what; remedy``. Without ``at``, at the line that called us."""
+    """Return a ``ScenarioError`` for one problem, located ``at`` or else at the scenario's line."""
     return ScenarioError([f"{at or calling_line()}: {problem}"])
 
 
 class Refusal(BlackstartError):
-    """A guard refused; nothing was touched. ``reasons`` are for people."""
+    """A guard or lock refused a drill before anything was changed; ``reasons`` says why."""
 
     exit_code = 3
 
@@ -88,21 +89,26 @@ class Refusal(BlackstartError):
 
 
 class Unproven(BlackstartError):
-    """Data is missing, so nothing can be concluded; never a pass."""
+    """Data is missing, so nothing can be concluded.
+
+    This never counts as a pass. The text is ``problem``, followed by ``fix`` if there is one.
+    """
 
     exit_code = 3
 
-    def __init__(self, message: str, *, because: Cause | None = None) -> None:
+    def __init__(self, message: str, *, because: Cause | None = None, fix: str = "") -> None:
         self.because = because
-        super().__init__(message)
+        self.problem, self.fix = redact(message), redact(fix)
+        super().__init__(f"{message}; {fix}" if fix else message)
 
 
 class Found(BlackstartError):
-    """A check's claim does not hold: ``problem``, its evidence, and its fix.
+    """A check failed.
 
-    ``touches`` names what else it is about: the finding concerns an act on any of them. ``harms``
-    names the acts that it harms, where that depends on the site; ``None`` leaves it to the claim.
-    Problem and evidence quote what hosts say, so nothing that looks like a secret stays in them.
+    It has the ``problem``, the ``evidence`` for it, and a ``fix``. ``touches`` names other hosts or
+    services that the finding concerns. ``harms`` names the operations that it endangers if that
+    depends on the site; ``None`` uses the check's marker. The problem and evidence quote hosts, so
+    anything that looks like a secret is removed.
     """
 
     def __init__(  # noqa: PLR0913 - a keyword each
@@ -126,13 +132,13 @@ class Found(BlackstartError):
 
 
 class DriverError(BlackstartError):
-    """A real system did not answer as expected; its state is unknown."""
+    """A real system did not respond as expected, so its state is unknown."""
 
     exit_code = 3
 
 
 class Unreachable(DriverError):
-    """No connection could be made, or it broke."""
+    """A connection could not be established, or was lost."""
 
 
 class Untrusted(Unreachable):
@@ -140,7 +146,7 @@ class Untrusted(Unreachable):
 
 
 class TimedOut(DriverError):
-    """There was no answer within the bound. ``stdout`` and ``stderr`` hold the partial output."""
+    """A request timed out. ``stdout`` and ``stderr`` hold the partial output."""
 
     def __init__(self, message: str, *, stdout: str = "", stderr: str = "") -> None:
         self.stdout = stdout
@@ -149,20 +155,20 @@ class TimedOut(DriverError):
 
 
 class Rejected(DriverError):
-    """The system answered and refused; the message is its own."""
+    """The system responded and denied the request; the message is the system's own."""
 
 
 class NotOffered(Rejected):
-    """The system has no such command or does not show this value; nothing was done.
+    """The system does not support this command or value, so nothing was done.
 
-    Another way to the same machine may have it.
+    Another interface of the same machine may support it.
     """
 
 
 class Malformed(DriverError):
-    """A file of the system cannot be parsed; ``line`` counts from 1.
+    """A file on a host cannot be parsed.
 
-    ``path`` names a file that another one includes.
+    ``line`` counts from 1. ``path`` is set if the error is in an included file.
     """
 
     def __init__(self, line: int, message: str, *, path: str = "") -> None:
@@ -173,19 +179,19 @@ class Malformed(DriverError):
 
 
 class ProbeBroken(BlackstartError):
-    """A probe itself cannot ask (no permission, no route, no free file handle)."""
+    """A probe cannot run on this computer (no permission, route or free file descriptor)."""
 
     exit_code = 3
 
 
 class JournalError(BlackstartError):
-    """A journal cannot be read or written, so that it may hide an open fault."""
+    """A drill's journal cannot be read or written, so an open fault may go unnoticed."""
 
     exit_code = 3
 
 
 def calling_line() -> str:
-    """``FILE:LINE`` of the innermost caller that is no part of blackstart, but a scenario."""
+    """Return ``FILE:LINE`` of the innermost caller that is a scenario or outside blackstart."""
     frame = sys._getframe(1)
     while frame.f_back is not None:
         module = str(frame.f_globals.get("__name__", ""))
@@ -196,21 +202,22 @@ def calling_line() -> str:
 
 
 def shown_line(file: str, line: int) -> str:
-    """``FILE:LINE``, relative to the current directory where the file is in it."""
+    """Format ``FILE:LINE``, with a relative path for a file below the current directory."""
     path, here = Path(file), Path.cwd()
     return f"{path.relative_to(here) if path.is_relative_to(here) else path}:{line}"
 
 
 def described(error: BaseException) -> str:
-    """An error in one line: the message of ours; any other also with its type."""
+    """Format an error as one line, with its type unless it is a ``BlackstartError``."""
     return str(error) if isinstance(error, BlackstartError) else f"{type(error).__name__}: {error}"
 
 
 def not_installed(error: ModuleNotFoundError) -> UsageError | None:
-    """The remedy for a missing package that is optional; ``None`` for any other."""
+    """Return an error with the install command if the missing module is an optional dependency."""
     from blackstart.installation import REQUIREMENTS, install_command  # noqa: PLC0415 - slow, and rare
 
     package = (error.name or "").partition(".")[0]
     if package not in REQUIREMENTS:
         return None
-    return UsageError(f"this needs {package}; run: {install_command(REQUIREMENTS[package])}")
+    install = install_command(REQUIREMENTS[package])
+    return UsageError(f"the optional package {package} is not installed; run: {install}")

@@ -1,7 +1,6 @@
-"""Finds where the commands of a site run.
+"""Selects the ``Location`` of a site: this computer, or the rack's network.
 
-The rack is an application of the product. It is imported here alone, and only for an inventory that
-names it.
+This is the only library module that imports the rack, and it does so only for a rack's inventory.
 """
 
 from __future__ import annotations
@@ -16,11 +15,11 @@ if TYPE_CHECKING:
     from blackstart.model.inventory import Inventory
 
 MAIN_RACK = "pve"
-"""The rack that is meant where none is named."""
+"""The topology of the default rack."""
 
 
 def location_of(inventory: Inventory) -> Location:
-    """Where the commands of this site run."""
+    """Return the location from which the inventory's site is reached."""
     if inventory.rack is None:
         return HERE
     from blackstart.rack.location import RackLocation
@@ -29,7 +28,7 @@ def location_of(inventory: Inventory) -> Location:
 
 
 def entered(inventory: Inventory) -> Location:
-    """The same, once the present ``blackstart`` command runs there."""
+    """Return the site's location, after restarting the current command there if necessary."""
     found = location_of(inventory)
     found.enter(module_command("blackstart", *sys.argv[1:]))
     return found

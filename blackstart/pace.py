@@ -1,9 +1,8 @@
-"""How much longer this process waits for hosts than for ones of usual speed.
+"""Scales timeouts for the rack's emulated machines on a slow computer.
 
-The rack runs on emulated processors, and some computers emulate three times slower than others.
-``blackstart rack up`` measures the factor and passes it in the environment to every command in the
-rack's network, so that bounds have it from the first import on. Elsewhere it is 1, and an owner's
-site keeps its bounds.
+``blackstart rack up`` measures a slowness factor and passes it in the environment to every command
+in the rack's network, so that module-level timeouts can use it at import. Everywhere else the
+factor is 1, so a user's site keeps the normal timeouts.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ MOST = 20.0
 
 
 def slowness(text: str | None) -> float:
-    """The factor in a text, from 1 to 20; 1 without one or for an invalid number."""
+    """Parse a slowness factor and clamp it to 1..20; return 1 if it is missing or invalid."""
     try:
         factor = float(text or "1")
     except ValueError:
@@ -28,10 +27,10 @@ SLOWNESS = slowness(os.environ.get(VARIABLE))
 
 
 def paced(seconds: float) -> float:
-    """A bound (seconds), adapted to this computer."""
+    """Scale a timeout in seconds by this computer's slowness factor."""
     return seconds * SLOWNESS
 
 
 def paced_seconds(seconds: float) -> int:
-    """The same in whole seconds, for timeout(1) and systemd."""
+    """Scale a timeout like ``paced``, rounded up to whole seconds for timeout(1) and systemd."""
     return math.ceil(paced(seconds))

@@ -1,8 +1,8 @@
 """Removes secrets from everything that is shown or stored.
 
-``blackstart.secrets`` registers each secret that it resolves. A server may repeat what it was sent
-(a proxy's debug page, MAAS' answer to a wrong signature), so every error text goes through
-``redact``. Secrets in what hosts report are recognised only by their form: evidence goes through
+``blackstart.secrets`` registers each secret that it resolves. A server may echo what it was sent (a
+proxy's debug page, or MAAS rejecting a signature), so every error text goes through ``redact``.
+Secrets in the output of hosts can be recognised only by their form, so evidence goes through
 ``without_secrets``.
 """
 
@@ -16,17 +16,17 @@ from typing import Any
 from urllib.parse import quote
 
 SHORTEST = 4
-"""Characters. Removing shorter secrets would reveal them by the gaps."""
+"""The minimum length of a secret. Removing shorter ones from text would reveal them."""
 REDACTED = "<secret>"
 
 _known: set[str] = set()
 
 
 def remember(secret: str) -> None:
-    """Have ``redact`` remove a secret from now on, also its single lines and encoded forms.
+    """Register a secret for ``redact``, including its individual lines and its encoded forms.
 
-    In ``USER@REALM!ID=UUID`` the part after the first ``=`` is secret, and drivers pass it on
-    alone. A secret shorter than ``SHORTEST`` is not removed.
+    In ``USER@REALM!ID=UUID``, the part after the first ``=`` is registered too, because drivers
+    send it alone. A secret shorter than ``SHORTEST`` is ignored.
     """
     tail = secret.partition("=")[2]
     for part in (secret, *secret.splitlines(), *([tail] if len(tail) >= 2 * SHORTEST else [])):
@@ -35,13 +35,13 @@ def remember(secret: str) -> None:
 
 
 def redact(text: str) -> str:
-    """``text`` with every private secret resolved so far replaced by ``<secret>``."""
+    """Replace every registered secret in ``text`` with ``<secret>``."""
     for secret in sorted(_known, key=len, reverse=True):
         text = text.replace(secret, REDACTED)
     return text
 
 
-# "pass" is a key, and a word: "it does not pass: VLAN 5".
+# "pass" can be a key, but it is also a verb, as in "it does not pass: VLAN 5".
 _NAMED = (
     r"(?:pass(?:word|wd|phrase|code)|(?<!not )pass|pwd|secret|token|psk|credentials?"
     r"|(?:api|access|private|preshared|secret|auth)[_-]?key)"
@@ -69,15 +69,16 @@ _PRIVATE_NAME = rf"{_NAMED}\d*$"
 
 
 def mask(text: str) -> str:
-    """``text`` without anything that looks like a secret, and without the known ones."""
-    return _without_shapes(redact(text))
+    """Replace the registered secrets in ``text``, and anything that looks like a secret."""
+    return _mask_secret_patterns(redact(text))
 
 
 @lru_cache(maxsize=2048)
-def _without_shapes(text: str) -> str:
-    """Cached, as evidence repeats its texts.
+def _mask_secret_patterns(text: str) -> str:
+    """Replace everything that matches a pattern of secrets.
 
-    ``re`` compiles a pattern at its first use: every run of pytest imports this module.
+    The result is cached, because evidence repeats its texts. The patterns are compiled on first
+    use, because every pytest run imports this module.
     """
     for shape, left in _SHAPES:
         text = re.sub(shape, left.replace("{}", REDACTED) or REDACTED, text, flags=re.IGNORECASE)
@@ -85,21 +86,21 @@ def _without_shapes(text: str) -> str:
 
 
 @lru_cache(maxsize=2048)
-def _names_a_secret(key: str) -> bool:
+def _is_secret_key(key: str) -> bool:
     return re.search(_PRIVATE_NAME, key, re.IGNORECASE) is not None
 
 
 def without_secrets(value: Any) -> Any:
-    """``mask`` for all texts in JSON-like data.
+    """Apply ``mask`` to every string in JSON-like data.
 
-    A text is removed completely where its key names a secret.
+    A string whose key names a secret is replaced completely.
     """
     if isinstance(value, str):
         return mask(value)
     if isinstance(value, Mapping):
         return {
             key: REDACTED
-            if isinstance(item, str) and _names_a_secret(str(key))
+            if isinstance(item, str) and _is_secret_key(str(key))
             else without_secrets(item)
             for key, item in value.items()
         }
@@ -108,7 +109,7 @@ def without_secrets(value: Any) -> Any:
     return value
 
 
-# --- Configuration files.
+# Redaction of configuration files.
 
 LEFT_OUT = "<left out>"
 _PRIVATE = re.compile(
@@ -116,12 +117,12 @@ _PRIVATE = re.compile(
     r"|\w*[_-]?keys?\d*|lxc\.environment\S*)(?=[\s:=\"'])|^env(?=:)"
 )
 _WORDS_WITH_KEY = re.compile(r"(?i)\w*(secret|token|passw|private|api_?key)\w*(?==)")
-# Also parts of a libvirt domain: notes of people, and QEMU's own arguments (formatdomain).
+# PEM blocks, and the free-text and QEMU command line elements of a libvirt domain.
 _XML = r"(description|metadata|qemu:commandline)\b"
 _BLOCK_BEGIN = re.compile(rf"-----BEGIN |<{_XML}(?!\s*/>)")
 _BLOCK_END = re.compile(rf"-----END |</{_XML}")
 _HELD_BELOW = re.compile(r"[\s:=\"']*[|>]?[+-]?\d?\s*")
-"""The rest of a line whose value follows on the next lines (YAML)."""
+"""Matches the rest of a YAML line whose value follows on the next lines."""
 
 # interfaces(5), qm.conf(5), pct.conf(5), lxc.container.conf(5)
 _COMMAND = re.compile(
@@ -136,30 +137,29 @@ _SWITCH = re.compile(r"echo\s+\d\s*>+\s*/(proc|sys)/\S+")
 
 
 def without_private(lines: Iterable[str]) -> list[str]:
-    """Lines without comments, PEM blocks and notes, and without the values of private keys.
-
-    A line continued with a backslash is joined first.
+    """Return the lines of a configuration file without comments, PEM blocks, descriptions and
+    secret values. Lines that are continued with a backslash are joined first.
     """
     kept: list[str] = []
     within = False
     below: int | None = None
-    for line in _joined(lines):
-        if below is not None and line.strip() and _indented(line) > below:
+    for line in _join_continued_lines(lines):
+        if below is not None and line.strip() and _indent_width(line) > below:
             continue
         below = None
         if _BLOCK_BEGIN.search(line):
             within = True
         if not within and not line.lstrip().startswith(("#", ";")):
-            shown, rest = _masked(line)
+            shown, rest = _strip_secret_value(line)
             kept.append(shown)
             if rest is not None and _HELD_BELOW.fullmatch(rest):
-                below = _indented(line)
+                below = _indent_width(line)
         if _BLOCK_END.search(line):
             within = False
     return kept
 
 
-def _joined(lines: Iterable[str]) -> Iterator[str]:
+def _join_continued_lines(lines: Iterable[str]) -> Iterator[str]:
     begun = ""
     for line in lines:
         begun += line
@@ -172,17 +172,17 @@ def _joined(lines: Iterable[str]) -> Iterator[str]:
         yield begun
 
 
-def _indented(line: str) -> int:
+def _indent_width(line: str) -> int:
     return len(line) - len(line.lstrip())
 
 
-def _masked(line: str) -> tuple[str, str | None]:
-    """The line to show, and the private value removed from it, if any.
+def _strip_secret_value(line: str) -> tuple[str, str | None]:
+    """Return a line without its secret value, and the text that was removed, if any.
 
-    Everything after the key is removed: the end of a value cannot be determined reliably.
+    Everything after the key is removed, because the end of a value cannot be determined reliably.
     """
     command = _COMMAND.match(line)
-    if command and not _sets_up_a_network(line[command.end() :]):
+    if command and not _is_network_command(line[command.end() :]):
         return f"{line[: command.end()].rstrip()} {LEFT_OUT}", None
     found = [match for match in (_PRIVATE.search(line), _WORDS_WITH_KEY.search(line)) if match]
     if not found:
@@ -191,8 +191,8 @@ def _masked(line: str) -> tuple[str, str | None]:
     return f"{mask(line[:end])} {LEFT_OUT}", line[end:]
 
 
-def _sets_up_a_network(line: str) -> bool:
-    """Whether a command line has only commands that configure a network, without a key."""
+def _is_network_command(line: str) -> bool:
+    """Return whether a shell line only runs network configuration commands that take no secret."""
     if _HOLDS_KEYS.search(line):
         return False
     parts = [part.strip() for part in re.split(r"[;&|]+", line)]

@@ -1,8 +1,8 @@
-"""Secrets: references that are resolved when used, into text that never shows itself.
+"""Resolves references to secrets, into strings that hide their value when printed.
 
-``env:NAME`` is an environment variable, ``file:/path`` a file that others cannot read,
-``rack:NAME`` a file among the secrets of the embedded rack. Each resolved private secret is
-registered with ``blackstart.redaction``, which removes it from output.
+``env:NAME`` is an environment variable, ``file:/path`` is a file that other users cannot read, and
+``rack:NAME`` is a secret of the built-in rack. Each resolved secret is registered with
+``blackstart.redaction``, which removes it from output.
 """
 
 from __future__ import annotations
@@ -35,91 +35,101 @@ class SecretText(SecretStr):
         return format(REDACTED, spec)
 
     def __reduce__(self) -> str:
-        raise TypeError("a secret is not pickled or copied to another process")
+        raise TypeError("a secret cannot be pickled or copied to another process")
 
 
 def resolve(reference: str, rack_secrets: Path | None, *, private: bool = True) -> SecretText:
-    """The text behind a reference, without the newline at its end.
+    """Return the value of a reference, without its trailing newline.
 
-    ``rack_secrets`` is the directory for ``rack:``; ``None`` without a rack. ``private=False`` is
-    for CA certificates and host keys, which may be readable by all users. Raises ``UsageError``,
-    which names the reference and never the value, when it is missing, empty, not text, larger than
-    64 KiB, or private and readable by others.
+    ``rack_secrets`` is the directory for ``rack:`` references, or ``None`` without a rack. Use
+    ``private=False`` for CA certificates and host keys, which may be world-readable. Raises
+    ``UsageError`` if the value is missing, empty, not text, larger than 64 KiB, or private but
+    world-readable. The error never contains the value.
     """
-    scheme, name = _split(reference)
+    scheme, name = _split_reference(reference)
     if scheme == "env":
         if name not in os.environ:
-            raise UsageError(f"{reference} is not set; export {name} before you start")
+            raise UsageError(f"{reference} is not set; export the environment variable {name}")
         text = os.environ[name]
     else:
-        text = _content(resolve_path(reference, rack_secrets, private=private), reference)
+        text = _read_secret_file(resolve_path(reference, rack_secrets, private=private), reference)
     text = text.rstrip("\r\n")
     if not text.strip():
-        raise UsageError(f"{reference} is empty; put the secret there")
+        raise UsageError(f"{reference} is empty; store the secret there")
     if stray := STRAY.search(text[0] + text[-1]):
-        raise UsageError(f"{reference} begins or ends with {stray_name(stray[0])}; remove that")
+        raise UsageError(
+            f"{reference} begins or ends with {stray_name(stray[0])}; remove that character"
+        )
     if "\n" in text and (fence := next(fences(text), None)):
         raise UsageError(f"{reference}: line {fence[0]}: {fence[1]}")
     if "\0" in text:
-        raise UsageError(f"{reference} has null characters, as UTF-16 does; save it as UTF-8")
+        raise UsageError(
+            f"{reference} contains null characters, so it may be UTF-16; save it as UTF-8"
+        )
     if private:
         if len(text) < SHORTEST:
-            raise UsageError(f"{reference} is shorter than {SHORTEST} characters; set a longer one")
+            raise UsageError(
+                f"{reference} is shorter than {SHORTEST} characters; use a longer secret"
+            )
         remember(text)
     return SecretText(text)
 
 
 def resolve_path(reference: str, rack_secrets: Path | None, *, private: bool = True) -> Path:
-    """The path behind ``file:`` or ``rack:``, for programs that read the file themselves.
+    """Return the path of a ``file:`` or ``rack:`` reference, for programs that read it themselves.
 
-    Raises ``UsageError`` when it is missing, no regular file, or private and readable by others;
-    and for ``env:``, which is not a file.
+    Raises ``UsageError`` for ``env:``, and if the file is missing, not a regular file, or private
+    but world-readable.
     """
-    scheme, name = _split(reference)
+    scheme, name = _split_reference(reference)
     if scheme == "env":
-        raise UsageError(f"{reference} is not a file, and a file is needed; write file:/path")
+        raise UsageError(
+            f"{reference} is an environment variable, but a file is needed here; use file:/path"
+        )
     if scheme == "rack":
         if rack_secrets is None:
             raise UsageError(
-                f"{reference} needs the rack, which is not up: {command_line('rack up')}"
+                f"{reference} needs the rack, which is not up; run: {command_line('rack up')}"
             )
         path = rack_secrets / name
     else:
         try:
             path = Path(name).expanduser()
         except RuntimeError as error:
-            raise UsageError(f"{reference}: {error}; write the whole path") from error
+            raise UsageError(f"{reference}: {error}; use an absolute path") from error
     try:
         found = path.stat()
     except OSError as error:
-        raise UsageError(f"{reference}: {error.strerror}: {path}; put the file there") from error
+        raise UsageError(
+            f"{reference}: {error.strerror}: {path}; create the file, or correct the path"
+        ) from error
     if not stat.S_ISREG(found.st_mode):
-        raise UsageError(f"{reference}: {path} is not a regular file; name a file")
+        raise UsageError(f"{reference}: {path} is not a regular file; correct the path")
     if private and found.st_mode & _WORLD:
         mode = stat.S_IMODE(found.st_mode)
         raise UsageError(
-            f"{reference}: {path} is open to every user (mode {mode:04o}); chmod o= {path}"
+            f"{reference}: every user can access {path} (mode {mode:04o}); run: chmod o= {path}"
         )
     return path
 
 
-def _split(reference: str) -> tuple[str, str]:
+def _split_reference(reference: str) -> tuple[str, str]:
     scheme, colon, name = reference.partition(":")
     if scheme not in {"env", "file", "rack"} or not colon or not name:
-        # Not quoted: an invalid reference may be the secret itself.
-        raise UsageError("this is not a reference; write env:NAME, file:/path or rack:NAME")
+        # The value is not shown, because an invalid reference may be the secret itself.
+        raise UsageError("a secret must be given as a reference: env:NAME, file:/path or rack:NAME")
     return scheme, name
 
 
-def _content(path: Path, reference: str) -> str:
+def _read_secret_file(path: Path, reference: str) -> str:
     try:
         with path.open("rb") as file:
             content = file.read(MAX_BYTES + 1)
     except OSError as error:
-        raise UsageError(f"{reference}: {error.strerror}: {path}; check permissions") from error
+        raise UsageError(f"{reference}: {error.strerror}: {path}; check its permissions") from error
     if len(content) > MAX_BYTES:
-        raise UsageError(f"{reference}: {path} is larger than {MAX_BYTES} bytes; name another")
+        raise UsageError(f"{reference}: {path} is larger than {MAX_BYTES} bytes; check the path")
     try:
         return decode(content)
     except UnicodeDecodeError:
-        raise UsageError(f"{reference}: {path} is not UTF-8 text; name another") from None
+        raise UsageError(f"{reference}: {path} is not UTF-8 text; check the path") from None

@@ -1,11 +1,9 @@
-"""Turns signals that would end the process into Ctrl-C, so that a drill rolls back first.
+"""Converts termination signals into ``KeyboardInterrupt``, so that a drill rolls back first.
 
-A closed laptop lid ends a terminal with SIGHUP, systemd a service with SIGTERM; neither may leave a
-fault behind.
-
-One request to end often arrives as several signals: a terminal sends Ctrl-C to a command and to its
-children, systemd sends SIGTERM to each process of a service, and a command passes on the signals
-that it receives.
+A closed terminal sends SIGHUP, and systemd sends SIGTERM; neither may leave a fault active. One
+request to stop often arrives as several signals: a terminal sends Ctrl-C to a command and its
+children, systemd signals every process of a service, and commands forward the signals that they
+receive.
 """
 
 from __future__ import annotations
@@ -22,7 +20,7 @@ from types import FrameType
 
 ENDS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 ONE_WISH_S = 2.0
-"""Seconds in which further signals count as part of the first one."""
+"""Signals within this many seconds of the first one count as the same request to stop."""
 PARENT = "BLACKSTART_PARENT"
 """Environment variable with the id of the process that a child must not outlive."""
 PARENT_POLL_S = 0.25
@@ -30,29 +28,31 @@ Handler = Callable[[int, FrameType | None], None]
 
 
 @dataclass
-class _Hearing:
-    """Whether signals are deferred, those deferred so far, and when the last one arrived."""
+class _SignalState:
+    """The state of signal handling: whether signals are deferred, the deferred ones, and when the
+    last one arrived.
+    """
 
-    later: bool = False
-    heard_at: float | None = None
-    kept: list[int] = field(default_factory=list)
+    deferring: bool = False
+    received_at: float | None = None
+    deferred: list[int] = field(default_factory=list)
 
 
-_HEARING = _Hearing()
+_STATE = _SignalState()
 
 
-def _interrupt(number: int, _: FrameType | None) -> None:
-    now, before = time.monotonic(), _HEARING.heard_at
+def _raise_interrupt(number: int, _: FrameType | None) -> None:
+    now, before = time.monotonic(), _STATE.received_at
     if before is not None and now - before < ONE_WISH_S:
         return
-    _HEARING.heard_at = now
-    if _HEARING.later:
-        _HEARING.kept.append(number)
+    _STATE.received_at = now
+    if _STATE.deferring:
+        _STATE.deferred.append(number)
         return
-    raise _received(number)
+    raise _interrupt_for(number)
 
 
-def _received(number: int) -> KeyboardInterrupt:
+def _interrupt_for(number: int) -> KeyboardInterrupt:
     return KeyboardInterrupt(f"received {signal.Signals(number).name}")
 
 
@@ -65,28 +65,30 @@ def undisturbed() -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield
         return
-    _HEARING.kept, _HEARING.later = [], True
+    _STATE.deferred, _STATE.deferring = [], True
     try:
         yield
     finally:
-        _HEARING.later = False
-        kept, _HEARING.kept = _HEARING.kept, []
+        _STATE.deferring = False
+        kept, _STATE.deferred = _STATE.deferred, []
         if kept:
-            raise _received(kept[0])
+            raise _interrupt_for(kept[0])
 
 
 @contextmanager
 def interrupting() -> Iterator[None]:
-    """Raise ``KeyboardInterrupt`` for each signal while the block runs."""
-    _HEARING.heard_at = None
-    with _handled_by(_interrupt):
+    """Raise ``KeyboardInterrupt`` on SIGINT, SIGTERM and SIGHUP during the block."""
+    _STATE.received_at = None
+    with _handling_signals(_raise_interrupt):
         yield
 
 
 @contextmanager
-def _handled_by(handler: Handler) -> Iterator[None]:
-    """An ignored SIGHUP stays ignored: the process was started with nohup(1). An ignored SIGINT is
-    handled within the block: a shell sets that for every background process.
+def _handling_signals(handler: Handler) -> Iterator[None]:
+    """Install a handler for the termination signals during the block.
+
+    An ignored SIGHUP stays ignored, because that means nohup(1). An ignored SIGINT is handled,
+    because a shell ignores it for every background process.
     """
     before: dict[signal.Signals, object] = {}
     for number in ENDS:
@@ -106,22 +108,22 @@ def run_to_its_end(words: Sequence[str], environment: Mapping[str, str] | None =
     Signals are forwarded to it; ``KeyboardInterrupt`` is raised once it has rolled back and ended.
     If this process is killed, a blackstart or pytest child rolls back and ends, too.
     """
-    heard: list[int] = []
+    received: list[int] = []
     child: subprocess.Popen[bytes] | None = None
 
-    def pass_on(number: int, _: FrameType | None) -> None:
-        heard.append(number)
-        _HEARING.heard_at = time.monotonic()
+    def forward(number: int, _: FrameType | None) -> None:
+        received.append(number)
+        _STATE.received_at = time.monotonic()
         if child is not None:
             child.send_signal(number)
 
-    with _handled_by(pass_on):
+    with _handling_signals(forward):
         child = subprocess.Popen(words, env=child_environment(environment))
-        for number in tuple(heard):  # signals from before the child existed
+        for number in tuple(received):  # signals from before the child existed
             child.send_signal(number)
         code = child.wait()
-    if heard:
-        raise _received(heard[0])
+    if received:
+        raise _interrupt_for(received[0])
     return code
 
 
@@ -138,22 +140,24 @@ def end_with_parent() -> None:
     """
     named = os.environ.get(PARENT, "")
     if named.isdecimal():
-        threading.Thread(target=_watch, args=(int(named),), name="parent", daemon=True).start()
+        threading.Thread(
+            target=_watch_parent, args=(int(named),), name="parent", daemon=True
+        ).start()
 
 
-def _watch(parent: int) -> None:
+def _watch_parent(parent: int) -> None:
     direct = os.getppid() == parent
     # A killed process exists until it is reaped, but its children are adopted at once.
-    while os.getppid() == parent if direct else _exists(parent):
+    while os.getppid() == parent if direct else _process_exists(parent):
         time.sleep(PARENT_POLL_S)
-    if _HEARING.heard_at is not None:
+    if _STATE.received_at is not None:
         return  # it is rolling back already, and a second signal would abandon that
     main = threading.main_thread().ident
     assert main is not None
     signal.pthread_kill(main, signal.SIGTERM)
 
 
-def _exists(pid: int) -> bool:
+def _process_exists(pid: int) -> bool:
     try:
         os.kill(pid, 0)
     except OSError as error:

@@ -1,4 +1,4 @@
-"""``blackstart addresses``: what each source says of every guest's address. Read-only."""
+"""``blackstart addresses``: compares each guest's address across all sources. Read-only."""
 
 from __future__ import annotations
 
@@ -22,10 +22,13 @@ from blackstart.wiring import connect
 @INVENTORY
 @JSON_AS_WELL
 def addresses(inventory_file: str, output: Path | None) -> None:
-    """Compare what is declared, reserved, leased, configured, seen, in DNS, in certificates.
+    """Compare declared addresses with DHCP, DNS and the hosts.
 
-    Changes nothing. Exit code 0: all agree and no guest would move at the next start of the DHCP
-    server; 1: something is wrong; 2: the inventory has problems; 3: something could not be read.
+    For each guest, shows the address in the inventory, in DHCP reservations and leases, in its
+    configuration, on its NIC, in DNS and in certificates. Changes nothing.
+
+    Exit code 0: all sources agree, and no guest would get another address after a restart of the
+    DHCP server; 1: a problem was found; 2: inventory error; 3: something could not be read.
     """
     inventory = load(Path(inventory_file))
     with connect(inventory, rack_secrets=entered(inventory).secrets) as site:

@@ -1,4 +1,4 @@
-"""``blackstart discover``: writes a first inventory from APIs and hosts. Read-only."""
+"""``blackstart discover``: generates an inventory from APIs and hosts, which it only reads."""
 
 from __future__ import annotations
 
@@ -51,15 +51,15 @@ from blackstart.model.saved_text import encoding_of
 from blackstart.model.survey import Survey
 from blackstart.secrets import resolve
 from blackstart.ui.output import new_file, put, write_new
-from blackstart.ui.terminal import echo
+from blackstart.ui.terminal import count, echo
 
 STDOUT = "-"
 WHOAMI = "users/"
 
 
 @dataclass(frozen=True, slots=True)
-class _Server:
-    """An API from the command line: its URL, the reference to its secret, its certificate."""
+class _ApiOptions:
+    """The options of one API: its URL, the reference to its secret, and its certificate."""
 
     url: str
     secret: str
@@ -68,29 +68,72 @@ class _Server:
 
     @property
     def authority(self) -> str | None:
-        """The CA file as the inventory's reference."""
+        """Return the CA file as a ``file:`` reference for the inventory."""
         return f"file:{self.ca}" if self.ca is not None else None
 
 
 @click.command()
-@click.option("--proxmox", metavar="URL", help="Any node: https://192.0.2.11:8006.")
-@click.option("--token", metavar="REF", help="Its API token: env:NAME, file:/path.")
-@click.option("--ca", metavar="FILE", help="The CA of its certificate.")
-@click.option("--fingerprint", metavar="SHA256", help="The one certificate that is accepted.")
-@click.option("--maas", metavar="URL", help="MAAS: https://192.0.2.53:5443/MAAS.")
-@click.option("--key", metavar="REF", help="Its API key: env:NAME, file:/path.")
-@click.option("--maas-ca", metavar="FILE", help="The CA of MAAS' certificate.")
-@click.option("--maas-fingerprint", metavar="SHA256", help="The one that is accepted of MAAS.")
-@click.option("--host", "hosts", multiple=True, metavar="[USER@]HOST[:PORT]", help="Read over ssh.")
-@click.option("--libvirt", multiple=True, metavar="URL", help="qemu+ssh://root@192.0.2.21/system")
-@click.option("--ansible", multiple=True, metavar="FILE", help="The hosts of an Ansible inventory.")
-@click.option("--ssh-user", metavar="NAME", help="For hosts that name no user.")
-@click.option("--ssh-key", metavar="FILE", help="For hosts without a key; else those of the agent.")
-@click.option("--known-hosts", metavar="FILE", help="Their keys: ~/.ssh/known_hosts.")
-@click.option("--sudo-password", metavar="REF", help="For sudo on hosts: env:NAME, file:/path.")
-@click.option("--compare", metavar="FILE", help="Show what this inventory lacks; write nothing.")
-@click.option("--merge", metavar="FILE", help="Show what this inventory lacks, and add it there.")
-@click.option("-o", "output", default=STDOUT, metavar="FILE", help="Write into this new file.")
+@click.option(
+    "--proxmox",
+    metavar="URL",
+    help="The API of any Proxmox VE node, such as https://192.0.2.11:8006.",
+)
+@click.option("--token", metavar="REF", help="The Proxmox VE API token: env:NAME or file:/path.")
+@click.option("--ca", metavar="FILE", help="The CA that signed the Proxmox VE certificate.")
+@click.option(
+    "--fingerprint",
+    metavar="SHA256",
+    help="Accept only the Proxmox VE certificate with this fingerprint.",
+)
+@click.option("--maas", metavar="URL", help="The MAAS API, such as https://192.0.2.53:5443/MAAS.")
+@click.option("--key", metavar="REF", help="The MAAS API key: env:NAME or file:/path.")
+@click.option("--maas-ca", metavar="FILE", help="The CA that signed the MAAS certificate.")
+@click.option(
+    "--maas-fingerprint",
+    metavar="SHA256",
+    help="Accept only the MAAS certificate with this fingerprint.",
+)
+@click.option(
+    "--host",
+    "hosts",
+    multiple=True,
+    metavar="[USER@]HOST[:PORT]",
+    help="A host to read over ssh; can be repeated.",
+)
+@click.option(
+    "--libvirt",
+    multiple=True,
+    metavar="URL",
+    help="A libvirt host, such as qemu+ssh://root@192.0.2.21/system; can be repeated.",
+)
+@click.option(
+    "--ansible", multiple=True, metavar="FILE", help="Read the hosts of this Ansible inventory."
+)
+@click.option("--ssh-user", metavar="NAME", help="The ssh user for hosts that specify none.")
+@click.option(
+    "--ssh-key",
+    metavar="FILE",
+    help="The private key for hosts that specify none.  [default: ssh-agent]",
+)
+@click.option(
+    "--known-hosts",
+    metavar="FILE",
+    help="The file of trusted host keys.  [default: ~/.ssh/known_hosts]",
+)
+@click.option(
+    "--sudo-password", metavar="REF", help="The sudo password of the hosts: env:NAME or file:/path."
+)
+@click.option(
+    "--compare", metavar="FILE", help="Show what is missing from this inventory; write nothing."
+)
+@click.option("--merge", metavar="FILE", help="Add what is missing to this inventory.")
+@click.option(
+    "-o",
+    "output",
+    default=STDOUT,
+    metavar="FILE",
+    help="Write the inventory to this new file, and make it the default site.",
+)
 def discover(
     output: str,
     hosts: tuple[str, ...],
@@ -98,17 +141,19 @@ def discover(
     ansible: tuple[str, ...],
     **given: str | None,
 ) -> None:
-    """Write an inventory of nodes, guests and addresses, as APIs and hosts show them.
+    """Generate an inventory from your hosts and APIs.
 
-    Nothing in it may be broken, and comments mark what a person must decide. A guest without a
-    known address is left out, with the reason. No file is overwritten. Give at least one of
-    --proxmox, --libvirt, --maas, --host and --ansible; one machine that several show is written
-    once. From MAAS without Proxmox VE, its machines become the nodes.
+    Give at least one of --host, --ansible, --libvirt, --proxmox and --maas. They are only read. A
+    machine that appears in several sources is written once. With --maas but without Proxmox VE, the
+    machines in MAAS become the nodes.
 
-    A host is read by one short script over ssh, with the settings of your ssh config, which are
-    written into the inventory. Its host key must be known already. A user other than root
-    uses sudo. On Proxmox VE, --host finds the cluster and its guests with pvesh, without a token;
-    --proxmox also tries ssh on each node.
+    The new inventory allows no faults, and comments mark what you must decide. A guest with no
+    known address is left out, with the reason. No file is overwritten.
+
+    Each host is read over ssh with the settings from your ssh config, which are copied into the
+    inventory. Its host key must already be in known_hosts. A user other than root uses sudo. On
+    Proxmox VE, --host finds the cluster and its guests with pvesh and needs no token; --proxmox
+    also tries ssh on each node.
 
     \b
       export PVE_TOKEN='blackstart@pve!look=...'
@@ -118,16 +163,16 @@ def discover(
       blackstart discover --libvirt qemu+ssh://root@192.0.2.21/system -o inventory/home.yaml
       blackstart discover --ansible hosts.ini --merge inventory/home.yaml
 
-    Exit code 0: it is written; 1: an API or a host refuses, with the command that helps; 2: the
-    command line or a file has an error, or the file exists already; 3: nothing answers.
+    Exit code 0: the inventory was generated; 1: an API or a host denied access (the fix is
+    printed); 2: usage error, invalid file, or the output file exists; 3: nothing responded.
     """
     compare, merge = given["compare"], given["merge"]
     if sum((compare is not None, merge is not None, output != STDOUT)) > 1:
-        raise UsageError("--compare, --merge and -o exclude each other; give one of them")
+        raise UsageError("give only one of --compare, --merge and -o")
     other = compare or merge
     declared = load(Path(other)) if other is not None else None
     file = new_file(output) if output != STDOUT else None
-    maas = _server(given, "maas", "key", "maas-") if given["maas"] or given["key"] else None
+    maas = _api_options(given, "maas", "key", "maas-") if given["maas"] or given["key"] else None
     by_api = any(given[name] for name in ("proxmox", "token", "ca", "fingerprint"))
     plain_login = plain_access(
         given["ssh_user"], given["ssh_key"], given["known_hosts"], given["sudo_password"]
@@ -135,17 +180,17 @@ def discover(
     wanted, left_out = asked(hosts, ansible, libvirt, plain_login)
     if maas is None and not by_api and not wanted and not left_out:
         sources = "--host, --ansible, --libvirt, --proxmox with --token, or --maas with --key"
-        raise UsageError(f"nothing to ask; give {sources}")
-    proxmox = _server(given, "proxmox", "token", "") if by_api else None
+        raise UsageError(f"no source to discover from; give {sources}")
+    proxmox = _api_options(given, "proxmox", "token", "") if by_api else None
     entrance = proxmox_entrance(proxmox.url) if proxmox is not None else None
     try:
         alone = proxmox is None and maas is None
         read = NO_HOSTS
         if wanted or left_out:
             read = read_hosts(wanted, left_out, alone=alone, pvesh=proxmox is None)
-        text = _written(proxmox, entrance, maas, read, plain_login)
+        text = _generate_inventory(proxmox, entrance, maas, read, plain_login)
     except Rejected as error:
-        # Elsewhere a refusal is only unproven; here it prevents the result.
+        # A denied request is normally unproven (exit code 3); for discover it is a failure.
         raise BlackstartError(str(error)) from None
     found = as_declared(text)
     for why in read.left_out:
@@ -153,7 +198,7 @@ def discover(
     if other is not None and declared is not None:
         click.echo("\n".join(compared(found, declared, other)))
         if merge is not None:
-            _merge(Path(merge), lacks(found, declared))
+            _merge_into_file(Path(merge), lacks(found, declared))
         return
     if file is None:
         click.echo(text, nl=False)
@@ -163,56 +208,61 @@ def discover(
     echo(f"next: {command_line('doctor', inventory=file)}", err=True)
 
 
-def _written(
-    proxmox: _Server | None,
+def _generate_inventory(
+    proxmox: _ApiOptions | None,
     entrance: Entrance | None,
-    maas: _Server | None,
+    maas: _ApiOptions | None,
     hosts: Hosts,
     login: SshAccess,
 ) -> str:
-    """The inventory from APIs and hosts. Raises ``DriverError``."""
+    """Query the APIs, and return the text of the inventory. Raises ``DriverError``."""
     taken_at = datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC")
     if proxmox is not None and entrance is not None:
-        seen = _survey(proxmox, entrance)
-        hosts = _with_nodes(hosts, seen, entrance, login)
+        seen = _survey_proxmox(proxmox, entrance)
+        hosts = _add_cluster_nodes(hosts, seen, entrance, login)
         access = Access(entrance, proxmox.secret, proxmox.authority, proxmox.fingerprint)
-        return inventory_text(seen, access, _maas(maas) if maas else None, taken_at, hosts)
+        return inventory_text(seen, access, _survey_maas(maas) if maas else None, taken_at, hosts)
     if maas is not None:
-        found = _maas(maas, alone=not hosts)
+        found = _survey_maas(maas, alone=not hosts)
         return cluster_text(hosts, found, taken_at) or machines_text(found, taken_at, hosts)
     return hosts_text(hosts, taken_at)
 
 
-def _with_nodes(hosts: Hosts, cluster: Survey, entrance: Entrance, login: SshAccess) -> Hosts:
-    """Add the cluster's nodes that were not named, where ssh works; say where it does not."""
+def _add_cluster_nodes(
+    hosts: Hosts, cluster: Survey, entrance: Entrance, login: SshAccess
+) -> Hosts:
+    """Add the cluster's other nodes to the hosts if ssh works there, and warn where it does not."""
     named = {it for host in hosts.found for it in (host.name, *host.addresses)}
     others = (it for it in cluster.nodes if it.online and named.isdisjoint({it.name, it.address}))
     places = filter(None, (entrance.host if it.local else it.address for it in others))
     found, refusals = try_logins(places, login)
     for why in refusals:
-        click.echo(f"no ssh login, so `ssh: none` is written and no drill can run: {why}", err=True)
+        echo(
+            f"the ssh login failed, so this node gets `ssh: none` and cannot be drilled: {why}",
+            err=True,
+        )
     return replace(hosts, found=(*hosts.found, *found))
 
 
-def _server(given: dict[str, str | None], url: str, secret: str, prefix: str) -> _Server:
-    """One API's options. Raises ``UsageError`` for an incomplete pair."""
+def _api_options(given: dict[str, str | None], url: str, secret: str, prefix: str) -> _ApiOptions:
+    """Validate and return the options of one API. Raises ``UsageError``."""
     where, reference = given[url], given[secret]
     if where is None or reference is None:
-        raise UsageError(f"--{url} and --{secret} belong together; give both or neither")
+        raise UsageError(f"--{url} and --{secret} must be given together")
     option = f"{prefix}fingerprint"
     ca, pinned = given[f"{prefix}ca".replace("-", "_")], given[option.replace("-", "_")]
     if ca is not None and pinned is not None:
-        raise UsageError(f"--{prefix}ca and --{option}: give one of the two, or neither")
+        raise UsageError(f"give --{prefix}ca or --{option}, not both")
     authority = Path(ca).expanduser().absolute() if ca is not None else None
     if authority is not None and not authority.is_file():
-        raise UsageError(f"--{prefix}ca: there is no file {authority}")
+        raise UsageError(f"--{prefix}ca: the file {authority} does not exist")
     try:
-        return _Server(where, reference, authority, plain(pinned) if pinned else None)
+        return _ApiOptions(where, reference, authority, plain(pinned) if pinned else None)
     except ValueError as error:
         raise UsageError(f"--{option}: {error}") from None
 
 
-def _survey(server: _Server, entrance: Entrance) -> Survey:
+def _survey_proxmox(server: _ApiOptions, entrance: Entrance) -> Survey:
     token = parse_token(resolve(server.secret, None).get_secret_value())
     pins = {entrance.host: server.fingerprint} if server.fingerprint else {}
     api = ProxmoxApi(
@@ -224,17 +274,17 @@ def _survey(server: _Server, entrance: Entrance) -> Survey:
     )
     api.declared({entrance.host: "--{}"})
     try:
-        with _answering(entrance.host, entrance.port, api.who):
+        with _explaining_api_errors(entrance.host, entrance.port, api.who):
             return survey(api)
     finally:
         api.close()
 
 
 @contextmanager
-def _answering(host: str, port: int, who: str = "") -> Iterator[None]:
-    """Adds the remedy to errors of an API.
+def _explaining_api_errors(host: str, port: int, who: str = "") -> Iterator[None]:
+    """Add a suggested fix to API errors in the block.
 
-    Raises ``Unproven`` when it does not answer and ``Rejected`` when it refuses.
+    Raises ``Unproven`` if the API does not respond, and ``Rejected`` if it denies the request.
     """
     try:
         yield
@@ -246,20 +296,21 @@ def _answering(host: str, port: int, who: str = "") -> Iterator[None]:
         raise Unproven(f"{error}; {fix}" if fix else str(error)) from error
 
 
-def _maas(server: _Server, *, alone: bool = False) -> MaasFound:
-    """The part of the inventory from MAAS. Raises as ``_answering``.
+def _survey_maas(server: _ApiOptions, *, alone: bool = False) -> MaasFound:
+    """Query MAAS for its part of the inventory.
 
-    With ``alone``, also when MAAS does not show its machines.
+    Raises ``Unproven`` or ``Rejected`` if that fails; if MAAS is the only source (``alone``), also
+    if it does not list its machines.
     """
     url = maas_url(server.url)
     parts = urlsplit(url)
     if parts.scheme == "http" and (server.ca or server.fingerprint):
-        raise UsageError("--maas: an http:// URL has no certificate; write https://")
+        raise UsageError("--maas: a CA or fingerprint needs an https:// URL")
     key = parse_key(resolve(server.secret, None).get_secret_value())
     host, port = str(parts.hostname), parts.port or 443
     api = MaasApi(url, key=key, ca=server.ca, fingerprint=server.fingerprint, declared="--maas-{}")
     try:
-        with _answering(host, port):
+        with _explaining_api_errors(host, port):
             api.get(WHOAMI, op="whoami")
         facts = Maas(api).observe()
     finally:
@@ -267,27 +318,31 @@ def _maas(server: _Server, *, alone: bool = False) -> MaasFound:
     section = {"url": url, "key": server.secret}
     section |= {"ca": server.authority} if server.authority else {}
     section |= {"fingerprint": server.fingerprint} if server.fingerprint else {}
-    remarks = ["over http:// every host on the network can read the key"] * (parts.scheme == "http")
+    remarks = ["http:// exposes the API key to the whole network"] * (parts.scheme == "http")
     nodes = facts.nodes
     if alone and nodes.value is None:
         kind = Rejected if facts.administrator.value is False else Unproven
-        raise kind(f"the machines of MAAS are not known: {nodes.error}")
+        raise kind(f"the machines in MAAS could not be listed: {nodes.error}")
     held = facts.reservations
     if held.value is None:
-        remarks.append(f"what MAAS reserves is not known: {held.error}")
+        remarks.append(f"the reserved addresses in MAAS could not be read: {held.error}")
     version = facts.version.value.text if facts.version.value else "of an unknown version"
     reserved = reserved_by_mac(held.value or ())
     return MaasFound(section, host, reserved, tuple(remarks), version, nodes.value or ())
 
 
-def _merge(file: Path, new: Mapping[tuple[str, ...], Entries]) -> None:
-    """Add new entries to an inventory, completely or not at all. Raises ``UsageError``."""
+def _merge_into_file(file: Path, new: Mapping[tuple[str, ...], Entries]) -> None:
+    """Add new entries to an inventory file atomically. Raises ``UsageError``."""
     if not new:
         return
     text = merged(file.read_text(encoding_of(file.read_bytes())).removeprefix("\ufeff"), new)
     try:
-        parse(text, f"{file} with them")
+        parse(text, f"{file} (merged)")
     except InventoryError as error:
-        raise UsageError(f"{file} is unchanged, as it would have problems:\n{error}") from error
+        raise UsageError(
+            f"{file} was not changed, because the merged inventory would be invalid:\n{error}"
+        ) from error
     put(text, file)
-    click.echo(f"{file}: {sum(map(len, new.values()))} entries added", err=True)
+    click.echo(
+        f"added {count(sum(map(len, new.values())), 'entry', 'entries')} to {file}", err=True
+    )

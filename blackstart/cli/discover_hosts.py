@@ -1,4 +1,4 @@
-"""The hosts of ``blackstart discover``: from the command line or an Ansible inventory, over ssh."""
+"""Reads over ssh the hosts that ``discover`` and ``verify`` are given, directly or by Ansible."""
 
 from __future__ import annotations
 
@@ -60,21 +60,35 @@ from blackstart.pace import paced
 
 WORKERS = 64
 HOST_S = paced(40.0)
-"""For one host, login included."""
+"""The timeout for reading one host, including the login."""
 ALL_S = paced(60.0)
 RESOLVING_S = paced(10.0)
 NAMES_S = paced(20.0)
 MOST_NAMES = 50
 Guests = tuple[Domains, Observed[Survey] | None]
-"""What a host shows of guests: ``domains`` and ``cluster`` of ``HostFound``."""
+"""The guests that a host reports: the ``domains`` and ``cluster`` fields of ``HostFound``."""
+
+
+class LeftOut(str):
+    """The message "HOST: REASON" about a host that could not be read, and its two parts."""
+
+    __slots__ = ("host", "reason")
+    host: str
+    reason: str
+
+    def __new__(cls, host: str, reason: str) -> LeftOut:
+        message = super().__new__(cls, f"{host}: {reason}")
+        message.host, message.reason = host, reason
+        return message
 
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """A host to read. ``host`` is its address or name, ``called`` what the owner calls it.
+    """A host to read.
 
-    ``libvirt``: its owner says that libvirt runs its guests, also where no socket shows it now.
-    ``own``: if it is this machine, it is read without ssh. The rest is as in ``Login``.
+    ``host`` is its address or DNS name, and ``called`` is the user's name for it. ``libvirt`` means
+    that it was given as a libvirt host, even if libvirt is not running. ``own`` allows reading it
+    without ssh if it is this computer. The other fields are those of ``Login``.
     """
 
     called: str
@@ -94,10 +108,11 @@ def asked(
     *,
     own: bool = False,
 ) -> tuple[tuple[Asked, ...], tuple[str, ...]]:
-    """Each host once, and why others cannot be asked. Raises ``UsageError``.
+    """Return the hosts to read without duplicates, and the reasons why others are left out.
 
-    ``hypervisors`` are URLs of libvirt; ``plain`` is for hosts that say nothing else. ``own``:
-    this machine is read without ssh, where no other login is named.
+    ``inventories`` are Ansible files, ``hypervisors`` are libvirt URLs, and ``plain`` has the
+    default ssh settings. With ``own``, this computer is read without ssh unless another login is
+    given. Raises ``UsageError``.
     """
     found: dict[object, Asked] = {}
     left_out: list[str] = []
@@ -130,29 +145,29 @@ def asked(
         login["known_hosts"] = to.known_hosts and file_reference(to.known_hosts)
         add(to.host, to.host, login, libvirt=True)
     if len(found) > MOST_HOSTS:
-        raise UsageError(f"{len(found)} hosts are too many at once; name at most {MOST_HOSTS}")
+        raise UsageError(f"too many hosts ({len(found)}); give at most {MOST_HOSTS} at a time")
     return tuple(found.values()), tuple(left_out)
 
 
 def as_declared(text: str) -> Inventory:
-    """What was found; it must pass ``blackstart inventory check``. Raises ``Unproven``."""
+    """Parse a generated inventory. Raises ``Unproven`` if it is not valid."""
     try:
-        return parse(text, "what was found")
+        return parse(text, "the discovered inventory")
     except InventoryError as error:
-        raise Unproven(f"what was found makes no inventory: {error}") from error
+        raise Unproven(f"the discovered inventory is not valid: {error}") from error
 
 
 def read_hosts(
     wanted: Iterable[Asked], left_out: Iterable[str] = (), *, alone: bool = True, pvesh: bool = True
 ) -> Hosts:
-    """Read every host over ssh, all at the same time.
+    """Read all hosts over ssh in parallel.
 
-    One that does not answer is left out, with the reason. Raises ``BlackstartError`` with every
-    refusal (an unknown host key, a login), each with its remedy, and ``Unproven`` when no host
-    answers and they are ``alone``: no API is asked. With ``pvesh``, a Proxmox VE node is also
-    asked for its cluster.
+    A host that does not respond is left out, with the reason. With ``pvesh``, a Proxmox VE node is
+    also queried for its cluster. Raises ``BlackstartError`` with every rejected login or unknown
+    host key and its fix. Raises ``Unproven`` if no host responds and they are the only source
+    (``alone``).
     """
-    addresses = _resolved(wanted)
+    addresses = _resolve_addresses(wanted)
     targets: dict[str, SshTarget] = {}
     items: dict[str, Asked] = {}
     here: set[str] = set()
@@ -160,28 +175,28 @@ def read_hosts(
     for item in wanted:
         address = addresses[item]
         if isinstance(address, LoginRefused):
-            address = item.host  # the same refusal follows below, with its remedy
+            address = item.host  # the login fails again below, where the error gets its fix
         if isinstance(address, DriverError):
-            gone.append(f"{item.called}: {address}{_note(item)}")
+            gone.append(LeftOut(item.called, f"{address}{_format_note(item)}"))
             continue
-        # Two hosts may have one name in two sources: the key tells them apart.
+        # Two sources may use the same name for different hosts, so make the key unique.
         key = (
             item.called
             if item.called not in items
             else f"{item.called} ({address}:{item.access.port})"
         )
         items[key] = item
-        outside = _seen_from_outside(address) if item.own else None
+        outside = _external_address_if_local(address) if item.own else None
         here |= {key} if outside else set()
-        targets[key] = _target(outside or address, item)
-    answers, guests = _surveyed(items, targets, here, pvesh=pvesh)
+        targets[key] = _build_ssh_target(outside or address, item)
+    answers, guests = _survey_hosts(items, targets, here, pvesh=pvesh)
     again = {
         key: replace(item, access=item.access.model_copy(update={"user": item.other_user}))
         for key, item in items.items()
         if item.other_user and isinstance(answers[key], KeyRefused)
     }
-    second = {key: _target(targets[key].address, item) for key, item in again.items()}
-    other_answers, other_guests = _surveyed(again, second, set(), pvesh=pvesh)
+    second = {key: _build_ssh_target(targets[key].address, item) for key, item in again.items()}
+    other_answers, other_guests = _survey_hosts(again, second, set(), pvesh=pvesh)
     for key, answer in other_answers.items():
         if not isinstance(answer, KeyRefused):
             items[key], targets[key], answers[key] = again[key], second[key], answer
@@ -192,25 +207,25 @@ def read_hosts(
     for key, answer in answers.items():
         item, target = items[key], targets[key]
         if isinstance(answer, LoginRefused):
-            refused.append(f"{answer}{_remedy(item, target)}{_note(item)}")
+            refused.append(f"{answer}{_unknown_host_key_hint(item, target)}{_format_note(item)}")
         elif isinstance(answer, DriverError):
-            why = str(answer) if str(answer).startswith(key) else f"{key}: {answer}"
-            gone.append(f"{why}{_note(item)}")
+            reason = str(answer).removeprefix(f"{key}: ")
+            gone.append(LeftOut(key, f"{reason}{_format_note(item)}"))
             if isinstance(answer, Rejected):
                 files_only[target.address] = item.called
         else:
             host = HostFound(item.called, target.address, item.access, answer)
             domains, cluster = guests[key]
             host = replace(host, domains=domains, cluster=cluster, here=key in here)
-            found.append(host if host.here else _with_alias(host, target))
+            found.append(host if host.here else _with_host_key_alias(host, target))
     if refused:
         raise BlackstartError("\n".join(refused))
     if not found and alone:
-        raise Unproven(f"no host answers, so there is nothing to write: {'; '.join(gone)}")
-    return _with_names(Hosts(tuple(found), tuple(gone), files_only))
+        raise Unproven(f"no host responded, so no inventory was written: {'; '.join(gone)}")
+    return _with_dns_answers(Hosts(tuple(found), tuple(gone), files_only))
 
 
-def _surveyed(
+def _survey_hosts(
     items: Mapping[str, Asked], targets: Mapping[str, SshTarget], here: set[str], *, pvesh: bool
 ) -> tuple[dict[str, HostSurvey | DriverError], Mapping[str, Guests]]:
     """Read hosts and their guests. A host is read again if a sudo password is typed for it."""
@@ -239,26 +254,29 @@ def _surveyed(
             key: _with_libvirt(it) if items[key].libvirt and isinstance(it, HostSurvey) else it
             for key, it in answers.items()
         }
-        domains, cluster = _domains(runner, answers), _cluster(runner, answers) if pvesh else {}
+        domains, cluster = (
+            _list_guests(runner, answers),
+            _read_proxmox_cluster(runner, answers) if pvesh else {},
+        )
         return answers, {it: (domains.get(it, NOT_ASKED), cluster.get(it)) for it in answers}
     finally:
         over_ssh.close()
 
 
-def _note(item: Asked) -> str:
+def _format_note(item: Asked) -> str:
     return f" ({item.note})" if item.note else ""
 
 
 def _with_libvirt(seen: HostSurvey) -> HostSurvey:
-    """The same for a host with libvirt: virsh then says why it shows no guests."""
+    """Add libvirt to a host's hypervisors, so that virsh is run and reports why it fails."""
     kinds = tuple(dict.fromkeys([*(seen.kinds.value or ()), "libvirt"]))
     return seen.model_copy(update={"kinds": Observed(source="--libvirt", value=kinds)})
 
 
-def _domains(
+def _list_guests(
     runner: CommandRunner, answers: Mapping[str, HostSurvey | DriverError]
 ) -> Mapping[str, Domains]:
-    """The guests of every host whose hypervisor is asked over ssh."""
+    """List the guests of every host whose hypervisor is queried over ssh."""
     drivers = {
         key: OVER_SSH[rows[0].api]
         for key, answer in answers.items()
@@ -275,7 +293,7 @@ def _domains(
     }
 
 
-def _cluster(
+def _read_proxmox_cluster(
     runner: CommandRunner, answers: Mapping[str, HostSurvey | DriverError]
 ) -> Mapping[str, Observed[Survey]]:
     """Read the cluster with pvesh on the first Proxmox VE node: each node shows all of it."""
@@ -288,17 +306,20 @@ def _cluster(
 
 
 def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound, ...], list[str]]:
-    """Read hosts that were not named. Return those that accept the login, and the errors.
+    """Try to read cluster nodes that the user did not name.
 
-    A host whose key is not known is not even contacted.
+    Return the hosts that accept the login, and the errors of the others. A host with an unknown
+    host key is not contacted.
     """
 
     def attempt(item: Asked) -> Hosts | str:
-        address = _resolved([item])[item]
-        unknown = isinstance(address, str) and _remedy(item, _target(address, item))
+        address = _resolve_addresses([item])[item]
+        unknown = isinstance(address, str) and _unknown_host_key_hint(
+            item, _build_ssh_target(address, item)
+        )
         try:
             if unknown:
-                return f"{item.called}: its host key is not known{unknown}"
+                return f"{item.called}: its host key is not in known_hosts{unknown}"
             return read_hosts([item], alone=False, pvesh=False)
         except BlackstartError as error:
             return str(error)
@@ -308,12 +329,12 @@ def try_logins(hosts: Iterable[str], plain: SshAccess) -> tuple[tuple[HostFound,
     return found, [why for it in results for why in ([it] if isinstance(it, str) else it.left_out)]
 
 
-def _resolved(wanted: Iterable[Asked]) -> Mapping[Asked, str | DriverError]:
+def _resolve_addresses(wanted: Iterable[Asked]) -> Mapping[Asked, str | DriverError]:
     """Return the address of each host, which an inventory needs; IPv4 is preferred."""
     calls = {
         item: partial(_address_behind_jump, item)
         if item.access.jump
-        else partial(_address, item.host)
+        else partial(_resolve_address, item.host)
         for item in wanted
     }
     behind_jump = any(item.access.jump for item in calls)
@@ -321,12 +342,14 @@ def _resolved(wanted: Iterable[Asked]) -> Mapping[Asked, str | DriverError]:
 
 
 def _address_behind_jump(item: Asked) -> str:
-    """Have the host report its own address: its name may be known to the jump host alone."""
+    """Ask a host for its own address, because only the jump host may be able to resolve it."""
     if family(item.host) is not None or item.host == "localhost":
-        return _address(item.host)
-    refusal: DriverError = Unreachable(f"{item.host} does not report its address")
+        return _resolve_address(item.host)
+    refusal: DriverError = Unreachable(f"{item.host} did not report its own address")
     for user in filter(None, (item.access.user, item.other_user)):
-        runner = SshRunner({item.called: replace(_target(item.host, item), user=user, sudo=None)})
+        runner = SshRunner(
+            {item.called: replace(_build_ssh_target(item.host, item), user=user, sudo=None)}
+        )
         try:
             said = runner.run(
                 item.called, 'echo "$SSH_CONNECTION"', timeout_s=HOST_S
@@ -337,11 +360,11 @@ def _address_behind_jump(item: Asked) -> str:
         finally:
             runner.close()
         if len(said) >= 4 and family(said[-2]) is not None:
-            return _address(said[-2])
+            return _resolve_address(said[-2])
     raise refusal
 
 
-def _address(host: str) -> str:
+def _resolve_address(host: str) -> str:
     if family(host) is not None:
         found = [host]
     else:
@@ -349,18 +372,18 @@ def _address(host: str) -> str:
             told = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:
             words = getattr(error, "strerror", None) or str(error)
-            raise Unreachable(f"the name {host} has no address ({words})") from None
+            raise Unreachable(f"the name {host} could not be resolved ({words})") from None
         found = sorted((str(it[4][0]) for it in told), key=lambda it: family(it) or 0)
     lasting = Entrance(found[0], 0).lasting
     if lasting is None:
-        raise Unreachable(f"{found[0]} holds on one link only; name another address")
+        raise Unreachable(f"{found[0]} is a link-local address; give another address of the host")
     return lasting
 
 
-def _seen_from_outside(address: str) -> str | None:
-    """The address of this machine that others use, if ``address`` is one of its own.
+def _external_address_if_local(address: str) -> str | None:
+    """Return this computer's externally reachable address if ``address`` is local, else ``None``.
 
-    That is the one in the network of its default gateway, if it has one.
+    For a loopback address, the address in the default gateway's network is preferred.
     """
     seen = look_here().value
     own = seen.addresses if seen is not None else ()
@@ -374,12 +397,12 @@ def _seen_from_outside(address: str) -> str | None:
     return str(next(best, next(iter(own), wanted)))
 
 
-def _target(address: str, item: Asked) -> SshTarget:
+def _build_ssh_target(address: str, item: Asked) -> SshTarget:
     return ssh_target(item.access, address, (item.host,))
 
 
-def _with_alias(host: HostFound, target: SshTarget) -> HostFound:
-    """The host; with the name of its key in known_hosts, where the inventory has no other hint."""
+def _with_host_key_alias(host: HostFound, target: SshTarget) -> HostFound:
+    """Set ``host_key_alias`` if known_hosts lists the host's key only under another name."""
     known = known_hosts.read(target.known_hosts)
     if replace(target, names=(host.name,)).keys_in(known):
         return host
@@ -387,17 +410,17 @@ def _with_alias(host: HostFound, target: SshTarget) -> HostFound:
     return replace(host, access=access)
 
 
-def _remedy(item: Asked, target: SshTarget) -> str:
+def _unknown_host_key_hint(item: Asked, target: SshTarget) -> str:
     """Return the command that shows the fingerprint of an unknown host key, and adds the key."""
     if _has_host_key(target):
         return ""
     shown = item.access.model_copy(update={"key": None, "more_keys": ()})
     login = ssh_command(shown, target.address, "ssh")
-    return f"\n  shows its fingerprint, and adds the key once you have said yes: {login} true"
+    return f"\n  to see its fingerprint and accept the key, run: {login} true"
 
 
 def _has_host_key(target: SshTarget) -> bool:
-    """Whether known_hosts has a key for the host and for each of its jump hosts."""
+    """Return whether known_hosts has a key for the host and for each of its jump hosts."""
     try:
         known = target.keys_in(known_hosts.read(target.known_hosts))
     except OSError:
@@ -405,8 +428,8 @@ def _has_host_key(target: SshTarget) -> bool:
     return bool(known) and (target.jump is None or _has_host_key(target.jump))
 
 
-def _with_names(hosts: Hosts) -> Hosts:
-    """The same, with what their DNS servers answer for the names of all of them."""
+def _with_dns_answers(hosts: Hosts) -> Hosts:
+    """Add to each host that is a DNS server its answers for the names of all hosts."""
     domain, lookup = hosts.domain.value, DnsLookup()
     servers = [host for host in hosts.found if host.listens(DNS_PORT)]
     if domain is None or not servers:
@@ -414,7 +437,7 @@ def _with_names(hosts: Hosts) -> Hosts:
     names = {f"{host.name}.{domain}": family(host.address) for host in hosts.found}
     some = dict([it for it in names.items() if is_dns_name(it[0])][:MOST_NAMES])
     told = gather(
-        {host.address: partial(_known_names, lookup, host.address, some) for host in servers},
+        {host.address: partial(_look_up_names, lookup, host.address, some) for host in servers},
         workers=WORKERS,
         timeout_s=NAMES_S,
     )
@@ -426,10 +449,10 @@ def _with_names(hosts: Hosts) -> Hosts:
     return replace(hosts, found=tuple(found))
 
 
-def _known_names(
+def _look_up_names(
     lookup: DnsLookup, server: str, names: Mapping[str, int | None]
 ) -> dict[str, tuple[str, ...]]:
-    """What a server answers. Raises ``Unreachable`` when it does not."""
+    """Look up names on one DNS server. Raises ``Unreachable`` if it does not respond."""
     found: dict[str, tuple[str, ...]] = {}
     for name, version in names.items():
         answer = lookup.ask(server, name, "AAAA" if version == 6 else "A")

@@ -1,4 +1,4 @@
-"""``blackstart evidence``: a drill as one file for a reviewer, and the check of such a file."""
+"""``blackstart evidence``: packs a drill into one file for an auditor, and checks such packs."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ KEY = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 
 class _OrDrill(click.Group):
-    """``blackstart evidence DRILL`` without the word ``make``."""
+    """A click group that treats ``blackstart evidence DRILL`` as ``evidence make DRILL``."""
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -39,7 +39,7 @@ class _OrDrill(click.Group):
 
 @click.group(cls=_OrDrill)
 def evidence() -> None:
-    """Pack a drill into one file for a reviewer, or check such a file.
+    """Pack a drill into one file for an auditor, or check a pack.
 
     \b
       blackstart evidence reports/drills/20261220-071413-test_node_reboot-pve1 -o pack.zip \\
@@ -50,18 +50,28 @@ def evidence() -> None:
 
 @evidence.command()
 @click.argument("drill")
-@drills_option("Where drills keep their evidence.")
-@click.option("-o", "output", type=click.Path(path_type=Path, dir_okay=False), required=True)
-@click.option("--key", type=KEY, help="Sign it with this ssh key.")
+@drills_option("The directory of stored drills.")
+@click.option(
+    "-o",
+    "output",
+    type=click.Path(path_type=Path, dir_okay=False),
+    required=True,
+    help="The zip file to write.",
+)
+@click.option("--key", type=KEY, help="Sign the pack with this ssh private key.")
 def make(drill: str, drills: Path, output: Path, key: Path | None) -> None:
-    """Pack DRILL, a directory or its name: journal, facts, samples, a report that prints.
+    """Pack a drill into a zip file.
 
-    The pack has the place of the drill in the chain of all drills of its site, so that a failed one
-    cannot be left out unseen. Without a key it shows damage, and not who made it.
+    DRILL is the drill's directory or its name. The pack holds the journal, the facts, the probe
+    samples and a printable report. It also records the drill's position in the hash chain of all
+    drills of the site, so a failed drill cannot be omitted unnoticed. Without --key, the pack
+    reveals corruption but does not prove who made it.
     """
     directory = next((it for it in (drills / drill, Path(drill)) if it.is_dir()), None)
     if directory is None:
-        raise UsageError(f"there is no drill {drill} in {drills}; see: ls {drills}")
+        raise UsageError(
+            f"there is no drill {drill} in {drills}; to list the drills, run: ls {drills}"
+        )
     now = datetime.now(UTC).isoformat(timespec="seconds")
     directory = directory.absolute()
     found = current(directory.parent, read_directory(directory).begin.data["site"]).findings
@@ -69,45 +79,51 @@ def make(drill: str, drills: Path, output: Path, key: Path | None) -> None:
     if key is not None:
         files[SIGNATURE] = sign(files[MANIFEST], key)
     write_private(output, as_zip(files))
-    click.echo(f"{output}: {len(files)} files{'' if key else '; NOT SIGNED: add --key'}")
+    unsigned = "" if key else "; NOT SIGNED (add --key to sign it)"
+    click.echo(f"wrote {output} with {len(files)} files{unsigned}")
 
 
 @evidence.command()
 @click.argument("pack_file", metavar="PACK", type=click.Path(path_type=Path))
 @click.option(
-    "--signers", type=KEY, help="Whose signature counts: ALLOWED SIGNERS of ssh-keygen(1)."
+    "--signers", type=KEY, help="The trusted signers, in ssh-keygen's allowed_signers format."
 )
 def verify(pack_file: Path, signers: Path | None) -> None:
-    """Check that nothing in PACK was changed since it was made, and who signed it.
+    """Check the integrity and signature of a pack.
 
-    Exit code 0: it is whole; 3: it was changed, or a wanted signature is missing or not valid.
+    Exit code 0: the pack is intact; 3: it was modified, or --signers was given and the signature is
+    missing or invalid.
     """
     files = unzip(pack_file)
     manifest = check(files)
     if signers is not None:
         if SIGNATURE not in files:
-            raise Unproven(f"{pack_file}: not signed")
+            raise Unproven(f"{pack_file} is not signed")
         _show_signer(files[MANIFEST], files[SIGNATURE], signers, manifest.made_at)
     elif SIGNATURE in files:
-        click.echo("signed; give --signers FILE to check by whom")
+        click.echo("the pack is signed; add --signers FILE to check the signature")
     else:
-        click.echo("NOT SIGNED: it is whole, and anybody may have made it")
+        click.echo("NOT SIGNED: the pack is intact, but anyone could have made it")
     failed = sum(place.verdict != "pass" for place in manifest.chain)
     click.echo(
         f"{manifest.drill} on {manifest.site}, packed {manifest.made_at} by {manifest.made_by}"
     )
-    click.echo(f"chain: {len(manifest.chain)} drills without a gap, {failed} of them not passed")
+    click.echo(
+        f"chain: {len(manifest.chain)} drills of the site, none missing; {failed} of them did not pass"
+    )
 
 
 def _show_signer(manifest: bytes, signature: bytes, signers: Path, made_at: str) -> None:
-    """Check the signature as of the pack's date, so that a pack outlasts its key."""
+    """Verify the signature as of the pack's date, so that it stays valid after the key expires."""
     try:
         made = min(datetime.fromisoformat(made_at).astimezone(UTC), datetime.now(UTC))
     except (ValueError, OverflowError):
         raise Unproven(f"{MANIFEST}: made_at is not a valid time") from None
     click.echo(f"signed by {signer(manifest, signature, signers, made)}")
-    click.echo(f"the key was checked as of {made.isoformat(timespec='seconds')}")
+    click.echo(f"the key's validity was checked as of {made.isoformat(timespec='seconds')}")
     try:
         signer(manifest, signature, signers)
     except Unproven:
-        click.echo("THE KEY HAS EXPIRED since; that the pack is older is its signer's own word")
+        click.echo(
+            "THE KEY HAS EXPIRED since then; the date of the pack is only the signer's claim"
+        )

@@ -73,7 +73,7 @@ def assign(
     """
     if not owner.strip() or not owner.isprintable():
         raise UsageError("OWNER must be a name on one line")
-    _update(
+    _update_findings(
         inventory_file, drills, ids, owner=owner.strip(), **({"due": due.date()} if due else {})
     )
 
@@ -85,15 +85,15 @@ def assign(
 @DRILLS
 def set_due(day: datetime, ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
     """Set the due date of findings. After DAY (such as 2027-01-31) they are overdue."""
-    _update(inventory_file, drills, ids, due=day.date())
+    _update_findings(inventory_file, drills, ids, due=day.date())
 
 
-def _update(inventory_file: str, drills: Path, ids: Sequence[str], **changes: Any) -> None:
+def _update_findings(inventory_file: str, drills: Path, ids: Sequence[str], **changes: Any) -> None:
     site = load(Path(inventory_file)).site
 
     def updated(before: Book) -> Book:
         book = counted(before, drills)
-        chosen = {_chosen(book, given) for given in ids}
+        chosen = {_resolve_finding_id(book, given) for given in ids}
         kept = (
             item.model_copy(update=changes) if item.id in chosen else item for item in book.findings
         )
@@ -106,7 +106,7 @@ def _update(inventory_file: str, drills: Path, ids: Sequence[str], **changes: An
             click.echo(f"{item.id} {item.name}: {item.owner or 'no owner'}, {due}")
 
 
-def _chosen(book: Book, given: str) -> str:
+def _resolve_finding_id(book: Book, given: str) -> str:
     """Return the id of the only open finding with this prefix. Raises ``UsageError``."""
     found = [item.id for item in book.open if given and item.id.startswith(given)]
     if len(found) != 1:

@@ -1,4 +1,4 @@
-"""``blackstart graph``: what waits for what after a cold start. Read-only."""
+"""``blackstart graph``: shows a site's boot dependencies after a cold start. Read-only."""
 
 from __future__ import annotations
 
@@ -28,24 +28,27 @@ from blackstart.wiring import connect
 @click.command()
 @INVENTORY
 @click.option(
-    "--svg", type=click.Path(path_type=Path, dir_okay=False), help="Draw it into this file."
+    "--svg",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Draw the graph in this SVG file.",
 )
-@json_option("Write all of it into this file as JSON.")
-@click.option("--all", "everything", is_flag=True, help="Show all, not the first five of a kind.")
-@drills_option("Earlier drills: they know how long everything takes.")
+@json_option("Write the graph and the prediction to this file as JSON.")
+@click.option("--all", "everything", is_flag=True, help="Show every line, not five of each kind.")
+@drills_option("The directory of earlier drills, which provide measured start times.")
 def graph(
     inventory_file: str, svg: Path | None, output: Path | None, everything: bool, drills: Path
 ) -> None:
-    """What waits for what after a cold start: power, machines, mounts, guests, names.
+    """Show the boot dependencies of a site after a cold start.
 
-    Shows cycles that never start, the start order, when each part is back, what would shorten that,
-    and the points of failure. Changes nothing.
+    The graph covers power, machines, mounts, guests and DNS names. The output lists dependency
+    cycles that would never start, the start order, when each component is up, how to shorten that
+    time, and single points of failure. Changes nothing.
 
     \b
       blackstart graph --svg boot.svg
 
-    Exit code 0: everything starts; 1: something would not; 2: the inventory has problems; 3:
-    something could not be read.
+    Exit code 0: everything starts; 1: something would not start; 2: inventory error; 3: something
+    could not be read.
     """
     inventory = load(Path(inventory_file))
     occasion = Occasion(fault=COLD_START)

@@ -1,4 +1,4 @@
-"""``blackstart incidents``: replays past outages on the rack, and rates their prediction."""
+"""``blackstart incidents``: replays past outages on the rack, and scores their detection."""
 
 from __future__ import annotations
 
@@ -45,13 +45,13 @@ _results = click.option(
     type=click.Path(path_type=Path, file_okay=False),
     default=RESULTS,
     show_default=True,
-    help="Where records lie, one file a drift.",
+    help="The directory of replay results, with one file for each drift.",
 )
 
 
 @dataclass(frozen=True)
 class Replays:
-    """The context of these commands and their tests: the drifts, their records, and the rack."""
+    """One rack, the drifts that can be replayed on it, and their stored results."""
 
     file: Path
     inventory: Inventory
@@ -60,13 +60,13 @@ class Replays:
 
     @classmethod
     def of(cls, inventory_file: str, results: Path) -> Replays:
-        """Load all of it. Raises ``UsageError`` for a site that is not a rack."""
+        """Load a rack's inventory and incidents. Raises ``UsageError`` for any other site."""
         file = Path(inventory_file).resolve()
         inventory = load(file)
         if inventory.rack is None:
             raise UsageError(
                 f"{inventory_file}: {inventory.site} is not a rack; incidents change files and "
-                "stop guests, and are replayed on the embedded rack alone (inventory/rack.yaml)"
+                "stop guests, so they are replayed only on the built-in rack (inventory/rack.yaml)"
             )
         known = Known.of(PACKAGE / "checks", PACKAGE / "scenarios", inventory)
         code = digest(file, *CODE)
@@ -76,17 +76,20 @@ class Replays:
 
     @contextmanager
     def replaying(self) -> Iterator[Replay]:
-        """A rack in its saved state and without findings, on which drifts can be replayed.
+        """Reset the rack to its saved, healthy state, and yield a ``Replay`` for it.
 
-        Only one process at a time replays. A signal becomes Ctrl-C: the drill rolls back, then the
-        drift is fixed and the rack reset. Raises ``Refusal`` while others replay, a drill runs or
-        an earlier drift is applied, ``Unproven`` as ``Replay.begin``.
+        Only one process can replay at a time. A signal acts like Ctrl-C: the drill rolls back, the
+        drift is fixed, and the rack is reset. Raises ``Refusal`` if another replay or a drill is
+        running or an earlier drift is still applied, and ``Unproven`` as ``Replay.begin`` does.
         """
         site, clock, drills = self.inventory.site, SystemClock(), lease_directory()
         log = self.records.directory / "log.txt"
         bench = RackBench(self.file, self.inventory, PACKAGE.parent, log)
         replay = Replay(bench, self.records, click.echo)
-        why, stop = "replaying incidents", "Ctrl-C or SIGTERM, which mends and resets first"
+        why, stop = (
+            "replaying incidents",
+            "Ctrl-C or SIGTERM, which first fixes the drift and resets the rack",
+        )
         only_one = hold(site, why, clock, drills / "incidents", stop=stop)
         with location_of(self.inventory).changing(), interrupting(), only_one:
             with hold(site, f"{why}: a reset", clock, drills):
@@ -94,7 +97,7 @@ class Replays:
             yield replay
 
     def outcomes(self, wanted: tuple[Case, ...]) -> tuple[tuple[Outcome, ...], tuple[str, ...]]:
-        """The outcomes of drifts with a record of the present code, and the ids of the others."""
+        """Return the outcomes of drifts replayed with the current code, and the ids of the rest."""
         healthy = self.records.healthy()
         found = {case.id: self.records.of(case) for case in wanted}
         judged = tuple(
@@ -105,45 +108,46 @@ class Replays:
         return judged, tuple(name for name, record in found.items() if record is None)
 
     def score(self, wanted: tuple[Case, ...]) -> Score:
-        """The total of these outcomes, also written beside the records."""
+        """Compute the score of these drifts, and save it beside their results."""
         return total([self.outcomes(wanted)], self.records)
 
 
 def total(
     outcomes: Iterable[tuple[tuple[Outcome, ...], tuple[str, ...]]], beside: Records
 ) -> Score:
-    """The total of what was judged on each rack, and of what was not replayed; also written."""
+    """Combine the outcomes from all racks into one score, and save it."""
     judged, missing = zip(*outcomes, strict=True)
     added = score(chain(*judged), chain(*missing))
     beside.write(beside.path(SCORE), added.model_dump_json(indent=1))
     return added
 
 
-def _racks(inventory_file: str, results: Path) -> tuple[Replays, ...]:
-    """The rack that was named, or each."""
+def _load_racks(inventory_file: str, results: Path) -> tuple[Replays, ...]:
+    """Load the rack that ``--inventory`` names, or else all shipped racks."""
     files = [inventory_file] if is_given("inventory_file") else map(str, map(named, RACKS))
     return tuple(Replays.of(file, results) for file in files)
 
 
 def _console() -> Console:
-    """Wraps lines on a terminal, but not in a pipe."""
+    """Return a console that wraps lines on a terminal, but not in a pipe."""
     return Console(highlight=False, width=None if sys.stdout.isatty() else WIDE)
 
 
 @click.group()
 def incidents() -> None:
-    """Past outages, replayed on the rack: was each foreseen, and did it happen?
+    """Replay past outages on the practice cluster.
 
     \b
       blackstart incidents list
       blackstart incidents run 2025-12-07-missing-efi-disk efi-file-gone
       blackstart incidents score
 
-    Each drift is applied, decided by `verify`, proven by a drill where one can show it, mended
-    and verified again; then the rack is reset. docs/incidents.md says how one is written.
+    An incident consists of drifts: misconfigurations that once caused an outage. A replay applies a
+    drift to the rack, tests whether `verify` detects it, and runs a drill if one can show the
+    outage. It then applies the fix, verifies again, and resets the rack. See docs/incidents.md.
 
-    Exit code 0: as expected; 1: not as expected; 2: usage, or an incident that is not right;
-    3: something is not known.
+    Exit code 0: every result is as expected; 1: one is not; 2: usage error or invalid incident
+    file; 3: a result is unknown.
     """
 
 
@@ -151,8 +155,8 @@ def incidents() -> None:
 @_inventory
 @JSON_PRINTED
 def show_list(inventory_file: str, as_json: bool) -> None:
-    """Which incidents and drifts there are. Changes nothing."""
-    found = tuple(case for rack in _racks(inventory_file, RESULTS) for case in rack.cases)
+    """List the incidents and their drifts."""
+    found = tuple(case for rack in _load_racks(inventory_file, RESULTS) for case in rack.cases)
     if as_json:
         click.echo(json.dumps(told.listed(found), indent=1))
     else:
@@ -167,14 +171,14 @@ def show_list(inventory_file: str, as_json: bool) -> None:
 def run(inventory_file: str, results: Path, name: str, drift: str | None) -> None:
     """Replay the incident NAME, or one DRIFT of it, on the rack.
 
-    The rack must be up; it is reset before the first and after each drift. Ctrl-C and SIGTERM end
-    the drill, which puts back first, then mend and reset. A process that is killed leaves its drift
-    applied, and the next one refuses until:
+    The rack must be running. It is reset before the first drift and after each one. On Ctrl-C or
+    SIGTERM, the drill reverts its fault, the drift is fixed, and the rack is reset. If the process
+    is killed, the drift stays applied, and further replays are refused until you run:
 
     \b
       blackstart rack reset
     """
-    racks = _racks(inventory_file, results)
+    racks = _load_racks(inventory_file, results)
     wanted = chosen(tuple(case for rack in racks for case in rack.cases), name, drift)
     (replays,) = (rack for rack in racks if wanted[0] in rack.cases)
     try:
@@ -195,12 +199,12 @@ def run(inventory_file: str, results: Path, name: str, drift: str | None) -> Non
 @_inventory
 @_results
 def show_score(inventory_file: str, results: Path) -> None:
-    """Judge the records of all drifts, and add them up. Changes nothing on the rack.
+    """Score the stored results of all replays.
 
-    What a drift expects may be written anew without a new replay; what it does, or the code,
-    makes its record count no longer.
+    The rack is not changed. You can edit a drift's expected results without replaying it. A change
+    to the drift's steps or to blackstart's code invalidates its stored result.
     """
-    racks = _racks(inventory_file, results)
+    racks = _load_racks(inventory_file, results)
     found = total([rack.outcomes(rack.cases) for rack in racks], racks[0].records)
     told.show(_console(), found)
     sys.exit(found.verdict.exit_code)

@@ -22,8 +22,8 @@ from blackstart.secrets import resolve, resolve_path
 
 DEFAULT_KNOWN = SshLogin().known_hosts
 OTHER_KNOWN_HOSTS = ("~/.ssh/known_hosts2", "/etc/ssh/ssh_known_hosts")
-"""Where OpenSSH also looks for host keys."""
-NO_PROXY_COMMAND = "blackstart does not run the ProxyCommand of the ssh config; use ProxyJump"
+"""Other files in which OpenSSH looks for host keys."""
+NO_PROXY_COMMAND = "blackstart does not support ProxyCommand in the ssh config; use ProxyJump"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ class Login:
 def plain_access(
     user: str | None, key: str | None, known: str | None, sudo_password: str | None = None
 ) -> SshAccess:
-    """Return the settings that options give for all hosts. Raises ``UsageError``."""
+    """Return the ssh settings that the command line gives for all hosts. Raises ``UsageError``."""
     given = {
         "user": user,
         "key": key and key_reference(key, "--ssh-key"),
@@ -62,7 +62,11 @@ def plain_access(
 
 
 def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> Login:
-    """Resolve a host. Its ``own`` settings come first, then ``plain``, then the ssh config."""
+    """Return the login for a host.
+
+    Its ``own`` settings override ``plain``, the settings for all hosts, which override the ssh
+    config.
+    """
     given = plain.model_dump(exclude_unset=True) | {key: it for key, it in own.items() if it}
     try:
         found = config.resolve(host, given.get("user", ""), given.get("port"))
@@ -72,10 +76,10 @@ def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> Login:
         )
     if found is None:
         return Login(host, SshAccess.model_validate(given))
-    settings = _settings(found)
+    settings = _ssh_settings(found)
     if "key" in given:
         settings |= {"more_keys": (), "agent_keys": False}
-    jumps = [_jump_host(hop, first=not number) for number, hop in enumerate(found.jumps)]
+    jumps = [_jump_host_settings(hop, first=not number) for number, hop in enumerate(found.jumps)]
     access = SshAccess.model_validate(settings | given | {"jump": jumps})
     redirected = found.hostname.lower() != host.lower() or bool(jumps)
     other_user = None
@@ -88,7 +92,7 @@ def login_for(host: str, plain: SshAccess, own: Mapping[str, Any]) -> Login:
 
 
 def local_user() -> str | None:
-    """Return the user of this process; in a container a user id may have no name."""
+    """Return the name of the current user, or ``None`` if the user id has no name."""
     try:
         return getpass.getuser()
     except (KeyError, OSError):
@@ -96,7 +100,7 @@ def local_user() -> str | None:
 
 
 def file_reference(path: str) -> str:
-    """Return a path as an inventory refers to it."""
+    """Convert a path to a ``file:`` reference for the inventory."""
     return f"file:{path if path.startswith('~/') else Path(path).absolute()}"
 
 
@@ -110,11 +114,11 @@ def key_reference(path: str, option: str) -> str:
     return reference
 
 
-def _settings(found: HostConfig) -> dict[str, Any]:
+def _ssh_settings(found: HostConfig) -> dict[str, Any]:
     keys = []
     for path in found.identity_files:
         with suppress(UsageError):  # ssh, too, skips a key that is missing or world-readable
-            keys.append(key_reference(_short(path), "IdentityFile"))
+            keys.append(key_reference(_abbreviate_home(path), "IdentityFile"))
     has_agent = found.agent is not None or "SSH_AUTH_SOCK" in os.environ
     return {
         "user": found.user,
@@ -122,14 +126,14 @@ def _settings(found: HostConfig) -> dict[str, Any]:
         "key": next(iter(keys), None),
         "more_keys": keys[1:],
         "agent_keys": bool(keys) and has_agent and not found.identities_only,
-        "agent_socket": found.agent and file_reference(_short(found.agent)),
-        "known_hosts": file_reference(_short(_file_with_host_key(found))),
+        "agent_socket": found.agent and file_reference(_abbreviate_home(found.agent)),
+        "known_hosts": file_reference(_abbreviate_home(_file_with_host_key(found))),
         "host_key_alias": found.host_key_alias,
     }
 
 
 def _file_with_host_key(found: HostConfig) -> Path:
-    """Return the first of ssh's known_hosts files that has the host, else the first of them."""
+    """Return the first known_hosts file that has the host's key, or else the first such file."""
     default = Path(DEFAULT_KNOWN.removeprefix("file:")).expanduser()
     own = [it for it in found.known_hosts if str(it) != os.devnull] or [default]
     target = SshTarget(found.hostname, found.port, "", None, own[0], alias=found.host_key_alias)
@@ -140,12 +144,14 @@ def _file_with_host_key(found: HostConfig) -> Path:
     return own[0]
 
 
-def _jump_host(found: HostConfig, *, first: bool) -> JumpHost:
-    """Describe a jump host, by its address if a name server of the site would be needed for it.
+def _jump_host_settings(found: HostConfig, *, first: bool) -> JumpHost:
+    """Return the settings of a jump host.
 
-    A public name is kept, as its address may change. Later hops are resolved by the one before.
+    A name with a private address is replaced by the address, so that the login does not depend on
+    the site's DNS. A public name is kept, because its address may change. Later hops are resolved
+    by the hop before them.
     """
-    settings = _settings(found) | {"address": found.hostname}
+    settings = _ssh_settings(found) | {"address": found.hostname}
     if first and family(found.hostname) is None:
         with suppress(OSError, UnicodeError):
             answers = socket.getaddrinfo(found.hostname, None, type=socket.SOCK_STREAM)
@@ -156,5 +162,5 @@ def _jump_host(found: HostConfig, *, first: bool) -> JumpHost:
     return JumpHost.model_validate(settings)
 
 
-def _short(path: Path) -> str:
+def _abbreviate_home(path: Path) -> str:
     return f"~/{path.relative_to(Path.home())}" if path.is_relative_to(Path.home()) else str(path)

@@ -1,4 +1,4 @@
-"""``blackstart look``: what a host says, as a file for a bug report."""
+"""``blackstart look``: records an anonymised snapshot of a host for a bug report."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ TIMEOUT_S = paced(45.0)
 UNNAMED = "CHECK"
 DUES = "host_dues"
 RECORDED = {"host_boots", DUES, "host", "machine", "inventory"}
-"""The fixtures of a check for which the file of any host has everything."""
+"""The fixtures that can be rebuilt from the snapshot of a single host."""
 HEAD = """\
-what: say here what is misread, and why the answer below is right
+what: describe what the check gets wrong, and why the verdict below is correct
 check: {check}
 right: {right}
 """
@@ -37,28 +37,32 @@ right: {right}
 @click.command()
 @click.argument("host")
 @INVENTORY
-@click.option("--check", default=UNNAMED, help="The check that is wrong, as a finding names it.")
+@click.option("--check", default=UNNAMED, help="The name of the check that gives a wrong result.")
 @click.option(
-    "--right", type=click.Choice(["pass", "fail", "unproven"]), default="pass", help="What is true."
+    "--right",
+    type=click.Choice(["pass", "fail", "unproven"]),
+    default="pass",
+    help="The verdict that the check should give.",
 )
-@click.option("-o", "file", type=click.Path(path_type=Path), help="Write into this new file.")
+@click.option("-o", "file", type=click.Path(path_type=Path), help="Write to this new file.")
 def look(host: str, inventory_file: str, check: str, right: str, file: Path | None) -> None:
-    """Write what a host says of its next boot, for a bug report about a check that is wrong.
+    """Record an anonymised snapshot of a host for a bug report.
 
-    Only reads. Secrets are removed; names, addresses, MAC addresses and serial numbers are
-    replaced. Nothing is sent anywhere: read the file before you attach it to a report. What is
-    due is read only for a --check of `verify --before upgrade`.
+    Use this if a check gives a wrong result for HOST. The host is only read. Secrets are removed,
+    and names, IP and MAC addresses and serial numbers are replaced. Nothing is sent anywhere;
+    review the file before you attach it to a report. Pending upgrades are included only if --check
+    names a check of `verify --before upgrade`.
     """
     inventory = load(Path(inventory_file))
     known = hosts_asked(inventory)
     if host not in known:
         raise UsageError(f"{host} is not a host with an ssh login; {did_you_mean(host, known)}")
     if file is not None and file.exists():
-        raise UsageError(f"{file} is there already; name another file")
+        raise UsageError(f"{file} already exists; choose another file name")
     driver = ssh_driver_of(inventory, host)
     check = check.removeprefix("test_").partition("[")[0].strip()
     api = driver.api if driver else None
-    fixtures = _recorded(check, host, api) if check != UNNAMED else set()
+    fixtures = _fixtures_of_check(check, host, api) if check != UNNAMED else set()
     with connect(inventory, rack_secrets=entered(inventory).secrets) as site:
         answers = dict(run(site.runner, host, SECTIONS, timeout_s=TIMEOUT_S))
         if DUES in fixtures:
@@ -73,16 +77,16 @@ def look(host: str, inventory_file: str, check: str, right: str, file: Path | No
         click.echo(text, nl=False)
         return
     file.write_text(text, "utf-8")
-    click.echo(f"written: {file}; read it before you attach it to a report")
+    click.echo(f"wrote {file}; review it before you attach it to a bug report")
 
 
-def _recorded(check: str, host: str, api: str | None) -> set[str]:
-    """The fixtures of a check. Raises ``UsageError`` if the file would not be enough for it."""
+def _fixtures_of_check(check: str, host: str, api: str | None) -> set[str]:
+    """Return a check's fixtures. Raises ``UsageError`` if a snapshot cannot reproduce the check."""
     fixtures = {
         node.name.removeprefix("test_"): {it.arg for it in node.args.args}
         for directory in (Path("checks"), PACKAGE / "checks")
         for file in directory.glob("test_*.py")
-        for node in _statements(file)
+        for node in _parse_statements(file)
         if isinstance(node, ast.FunctionDef) and node.name.startswith("test_")
     }
     if check not in fixtures:
@@ -90,17 +94,17 @@ def _recorded(check: str, host: str, api: str | None) -> set[str]:
     about = next((it for it in OVER_SSH if f"{it}_host" in fixtures[check]), None)
     if about is not None:
         if about != api:
-            raise UsageError(f"{check} is about nodes with `api: {about}`, and {host} is none")
+            raise UsageError(f"{check} applies to nodes with `api: {about}`, but {host} is not one")
     elif not (fixtures[check] <= RECORDED and fixtures[check] & {"host_boots", DUES}):
         raise UsageError(
-            f"{check} rests on more than one host's own answers, which is all that look records; "
-            "report its finding with the evidence that it names"
+            f"{check} needs more than the data of one host, which is all that `look` records; "
+            "put the output of `explain` for its finding in the bug report instead"
         )
     return fixtures[check]
 
 
-def _statements(file: Path) -> list[ast.stmt]:
-    """Without running it; a file that cannot be read has no checks."""
+def _parse_statements(file: Path) -> list[ast.stmt]:
+    """Parse a Python file without running it; return no statements if that fails."""
     try:
         return ast.parse(file.read_bytes()).body
     except (OSError, SyntaxError, ValueError):

@@ -1,4 +1,4 @@
-"""``blackstart power``: what a power failure does, whenever the mains return. Read-only."""
+"""``blackstart power``: predicts the effect of a power failure of any duration. Read-only."""
 
 from __future__ import annotations
 
@@ -24,39 +24,42 @@ from blackstart.power.forecast import NO_UPS, Forecast, site_forecast
 from blackstart.power.picture import svg_file
 from blackstart.reports.drill.earlier import measured_stops
 from blackstart.ui.output import console, put
+from blackstart.ui.terminal import print_text
 from blackstart.wiring import connect
 
 
 @click.command()
 @INVENTORY
 @click.option(
-    "--svg", type=click.Path(path_type=Path, dir_okay=False), help="Draw it into this file."
+    "--svg",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Draw the timeline in this SVG file.",
 )
-@json_option("Write all of it into this file as JSON.")
-@click.option("--all", "everything", is_flag=True, help="Show every number, with its source.")
-@drills_option("Earlier drills: they know how long machines take to stop.")
+@json_option("Write the full prediction to this file as JSON.")
+@click.option("--all", "everything", is_flag=True, help="Show every value, with its source.")
+@drills_option("The directory of earlier drills, which measured how long machines take to stop.")
 def power(
     inventory_file: str, svg: Path | None, output: Path | None, everything: bool, drills: Path
 ) -> None:
-    """What a power failure does to a site with a UPS, whenever the mains return.
+    """Predict what a power failure does to a site with a UPS.
 
-    Shows the windows in which returning mains leave machines off, whether the battery outlasts the
-    shutdown, the shortest history that leaves something off, and where each number comes from.
-    Changes nothing, and gives no order to a UPS.
+    Shows which outage durations would leave machines off after mains power returns, whether the
+    battery outlasts the shutdown, and the simplest sequence of outages that leaves something off.
+    Changes nothing, and sends no command to the UPS.
 
     \b
       blackstart power --inventory home.yaml --svg power.svg
 
-    Exit code 0: everything comes back; 1: something stays off or loses power while it runs; 2: the
-    inventory has problems; 3: something is not known, or there is no UPS.
+    Exit code 0: everything comes back; 1: something stays off or loses power while it runs; 2:
+    inventory error; 3: a needed value is unknown, or the site has no UPS.
     """
     inventory = load(Path(inventory_file))
-    forecast = _forecast(inventory, drills) if inventory.supplies else None
+    forecast = _predict_power_failure(inventory, drills) if inventory.supplies else None
     trouble = page.save(drills, inventory.site, forecast)
     stamp = {"taken_at": datetime.now(UTC).timestamp()}
     if forecast is None:
-        line = f"{inventory.site}: {NO_UPS}; for a plain power cut, see {command_line('graph')}"
-        console(output).print(line, markup=False, soft_wrap=True)
+        line = f"{inventory.site}: {NO_UPS}; for a plain power cut, run: {command_line('graph')}"
+        print_text(console(output), line)
         if output is not None:
             nothing = {"site": inventory.site, "decision": "unproven", "supplies": []}
             put(json.dumps(stamp | nothing, indent=2) + "\n", output)
@@ -71,8 +74,8 @@ def power(
     sys.exit(forecast.verdict.exit_code)
 
 
-def _forecast(inventory: Inventory, drills: Path) -> Forecast:
-    """Read the site. Raises ``Unproven`` without any answer."""
+def _predict_power_failure(inventory: Inventory, drills: Path) -> Forecast:
+    """Read the site, and predict a power failure. Raises ``Unproven`` if nothing responds."""
     with connect(inventory, rack_secrets=entered(inventory).secrets) as site:
         looks = require_all(site, only=(HOSTS, READINESS))
         hosts = reread_timed_out(site, looks[HOSTS])

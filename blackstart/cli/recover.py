@@ -1,4 +1,4 @@
-"""``blackstart recover``, ``halt`` and ``resume``: roll back open faults, stop drills."""
+"""``blackstart recover``, ``halt`` and ``resume``: revert open faults, and stop drills."""
 
 from __future__ import annotations
 
@@ -26,10 +26,11 @@ from blackstart.safety.halt import resume as resume_site
 from blackstart.safety.lease import lease_directory
 from blackstart.safety.open_faults import of_other_sites, survey
 from blackstart.ui.output import BackgroundPrinter
+from blackstart.ui.terminal import count
 from blackstart.wiring import connect
 
 DRILLS = drills_option(
-    "Where drills keep their journals; those on this machine's list are found without it.",
+    "The directory of drill journals. Drills that ran on this computer are found without it.",
     checked=False,
 )
 
@@ -37,19 +38,19 @@ DRILLS = drills_option(
 @click.command()
 @INVENTORY
 @DRILLS
-@click.option("--list", "list_only", is_flag=True, help="Show what is open; touch nothing.")
+@click.option("--list", "list_only", is_flag=True, help="List the open faults; change nothing.")
 def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
-    """Put back whatever drills left broken, and prove it.
+    """Revert the faults that interrupted drills left active.
 
-    Reads every journal of the site below --drills and on this machine's list of open drills,
-    reverts open faults, newest first, proves that, and looks for dead-men that are no longer
-    needed. Exit code 0: nothing is open and nothing is left; 3: a fault could not be rolled back,
-    with the commands to do it by hand, or a journal cannot be read or written.
+    Reads the site's journals in --drills and on this computer's list of open drills. Reverts each
+    open fault, newest first, confirms the revert, and looks for leftover dead-man timers. Without
+    --inventory, it also lists the open faults of other sites.
 
-    Without --inventory it puts back the rack, and names what is open on every other site.
+    Exit code 0: no fault is open and nothing is left over; 3: a fault could not be reverted (the
+    commands to do it manually are printed), or a journal could not be read or written.
     """
     inventory = load(Path(inventory_file), own_faults=False)
-    elsewhere = [] if is_given("inventory_file") else _elsewhere(inventory, drills)
+    elsewhere = [] if is_given("inventory_file") else _describe_other_sites(inventory, drills)
     if elsewhere and not list_only and not location_of(inventory).is_up:
         raise Unproven("\n".join(elsewhere))
     location = location_of(inventory) if list_only else entered(inventory)
@@ -59,47 +60,47 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
         for line in elsewhere:
             aside.say(line)
         if found.open:
-            aside.say(f"{inventory.site}: {len(found.open)} open")
+            aside.say(f"{inventory.site}: {count(len(found.open), 'open fault')}")
         elif good:
-            nowhere = "" if drills.is_dir() else f": there is no {drills}"
-            aside.say(f"nothing is open{nowhere}")
+            nowhere = "" if drills.is_dir() else f" ({drills} does not exist)"
+            aside.say(f"{inventory.site} has no open faults{nowhere}")
         for fault in found.open:
             aside.say(f"  {fault}")
         for error in found.unread:
-            aside.say(f"CANNOT BE READ, so it may hide what is open: {error}", err=True)
+            aside.say(f"UNREADABLE JOURNAL, which may hide an open fault: {error}", err=True)
         if list_only:
             good &= not found.open
         else:
-            good &= _roll_back(
+            good &= _revert_open_faults(
                 inventory, location, Path(inventory_file).stat().st_uid, drills, aside
             )
     if aside.lost:
         with suppress(OSError):
-            click.echo(f"blackstart: not all of this could be printed: {aside.lost}", err=True)
+            click.echo(f"blackstart: some output could not be printed: {aside.lost}", err=True)
     if not good or aside.lost:
         sys.exit(Unproven.exit_code)
 
 
-def _elsewhere(inventory: Inventory, drills: Path) -> list[str]:
-    """What is open on other sites, each with the command that puts it back."""
+def _describe_other_sites(inventory: Inventory, drills: Path) -> list[str]:
+    """Describe the open faults of other sites, each with the command that reverts it."""
     lines = []
     for site, found in of_other_sites(drills, inventory.site, lease_directory()).items():
         for fault in found.open:
             unknown = RACK_INVENTORY if site == RACK_SITE else f"INVENTORY-OF-{site}"
             again = command_line("recover", inventory=fault.inventory or unknown)
-            lines.append(f"{site}: {fault} is open; put it back with: {again}")
+            lines.append(f"{site}: {fault} is open; revert it with: {again}")
         lines += (f"{site}: {error}" for error in found.unread)
     return lines
 
 
-def _roll_back(
+def _revert_open_faults(
     inventory: Inventory, location: Location, owner: int, drills: Path, aside: BackgroundPrinter
 ) -> bool:
-    """Revert, prove, and look for leftovers; true when nothing is open and all is on disk."""
+    """Revert all open faults; return whether that is confirmed and recorded, with no leftovers."""
     # A drill may have stopped a guest through a hypervisor that only its census had found.
     lacks_api = any(inventory.nodes[it.node].api is None for it in inventory.guests.values())
     with (
-        _without_terminal(),
+        _ignoring_hangup(),
         connect(
             inventory,
             rack_secrets=location.secrets,
@@ -113,38 +114,38 @@ def _roll_back(
         done = recovering.run()
         strays = recovering.strays()
     for item in done:
-        _tell(item, aside)
+        _print_if_not_reverted(item, aside)
     for host, left in strays.items():
-        aside.say(f"LEFT on {host}: {', '.join(left)}", err=True)
+        aside.say(f"LEFTOVER on {host}: {', '.join(left)}", err=True)
     unwritten = [
-        f"{item.fault.journal.parent}: {why}" for item in done if (why := _unwritten(item))
+        f"{item.fault.journal.parent}: {why}" for item in done if (why := _rewrite_summary(item))
     ]
     for line in unwritten:
-        aside.say(f"NOT WRITTEN DOWN, so run this again once that is mended: {line}", err=True)
+        aside.say(f"NOT RECORDED (fix this, then run recover again): {line}", err=True)
     return not strays and not unwritten and all(item.proof.holds for item in done)
 
 
-def _tell(item: Recovered, aside: BackgroundPrinter) -> None:
+def _print_if_not_reverted(item: Recovered, aside: BackgroundPrinter) -> None:
     if item.proof.holds:
         return
-    aside.say(f"NOT PUT BACK: {item.fault}: {item.proof.detail}", err=True)
+    aside.say(f"NOT REVERTED: {item.fault}: {item.proof.detail}", err=True)
     for command in item.fault.plan.rescue:
-        aside.say(f"  by hand: {command}", err=True)
+        aside.say(f"  to revert it manually: {command}", err=True)
 
 
-def _unwritten(item: Recovered) -> str:
-    """Update the drill's summary; returns why that, or the journal, could not be written."""
+def _rewrite_summary(item: Recovered) -> str:
+    """Rewrite a drill's summary; return the error from writing it or its journal, or ""."""
     directory = item.fault.journal.parent
     try:
         write_summary(directory)
     except (BlackstartError, OSError, ValueError) as error:
-        return item.unwritten or f"no summary: {error}"
+        return item.unwritten or f"the summary could not be written: {error}"
     return item.unwritten
 
 
 @contextmanager
-def _without_terminal() -> Iterator[None]:
-    """Within the block a closing terminal does not interrupt; Ctrl-C does."""
+def _ignoring_hangup() -> Iterator[None]:
+    """Ignore SIGHUP during the block, so that a closed terminal does not interrupt a revert."""
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
     try:
         yield
@@ -154,18 +155,23 @@ def _without_terminal() -> Iterator[None]:
 
 @click.command()
 @INVENTORY
-@click.option("--why", default="stopped by hand", show_default=True, help="Kept with it.")
+@click.option("--why", default="stopped by hand", show_default=True, help="The reason to record.")
 def halt(inventory_file: str, why: str) -> None:
-    """Stop the running drill of a site (it reverts first), and refuse new ones."""
+    """Stop the running drill, and block new ones.
+
+    The running drill reverts its fault before it ends. Drills stay blocked until you run
+    `blackstart resume`.
+    """
     site = load(Path(inventory_file), own_faults=False).site
     halt_site(lease_directory(), site, why)
-    click.echo(f"{site}: a running drill reverts and ends; go on with: {command_line('resume')}")
+    click.echo(f"{site} is halted: a running drill will revert its fault and end")
+    click.echo(f"to allow drills again, run: {command_line('resume')}")
 
 
 @click.command()
 @INVENTORY
 def resume(inventory_file: str) -> None:
-    """Let drills run again after ``halt``."""
+    """Allow drills again after a halt."""
     site = load(Path(inventory_file), own_faults=False).site
     was = resume_site(lease_directory(), site)
-    click.echo(f"{site}: drills may run again" if was else f"{site}: was not halted")
+    click.echo(f"{site}: drills may run again" if was else f"{site} was not halted")

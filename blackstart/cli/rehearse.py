@@ -1,4 +1,4 @@
-"""``blackstart rehearse``: restores guests beside the running site, or says what would be done."""
+"""``blackstart rehearse``: plans and runs restores of backups beside the running site."""
 
 from __future__ import annotations
 
@@ -76,12 +76,16 @@ OWN = "scenarios/test_own_restore.py::test_own_restore[{}]"
 @click.command()
 @click.argument("names", metavar="[GUEST|RESTORE]...", nargs=-1)
 @INVENTORY
-@click.option("--all", "everything", is_flag=True, help="Every guest and restore of the inventory.")
-@click.option("--lost", metavar="HOST", help="As if it were gone: its guests, on the others.")
-@click.option("--upgrade", is_flag=True, help="Upgrade and reboot each copy, and ask it again.")
-@click.option("--plan", "only_plan", is_flag=True, help="Show it; change nothing.")
-@click.option("--arm", metavar="SITE", help="The site's name: restore, ask, and destroy.")
-@json_option("Write the plan into this file as JSON; with --arm, the verdict too.")
+@click.option("--all", "everything", is_flag=True, help="Rehearse all guests and all `restores:`.")
+@click.option(
+    "--lost",
+    metavar="HOST",
+    help="Assume that HOST is lost: restore its guests on the other hosts.",
+)
+@click.option("--upgrade", is_flag=True, help="Also upgrade, reboot and retest each restored copy.")
+@click.option("--plan", "only_plan", is_flag=True, help="Show the plan; change nothing.")
+@click.option("--arm", metavar="SITE", help="Run the rehearsal on the site with this name.")
+@json_option("Write the plan, and with --arm the verdict, to this file as JSON.")
 def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     names: tuple[str, ...],
     inventory_file: str,
@@ -92,22 +96,22 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     arm: str | None,
     output: Path | None,
 ) -> None:
-    """Restore guests and files beside the running site, from their newest backups.
+    """Test backups by restoring them beside the running site.
 
-    Says which backup each guest is restored from and how old it is, in which order and under which
-    ids, on which host, and what that takes there. With --arm the copies are then restored on a
-    network without a way out, started, asked for what the inventory promises of their guests, and
-    destroyed; each turn is a drill. `rehearse:` in the inventory limits what copies may take.
+    The plan shows each guest's newest backup and its age, the restore order, and the host, id,
+    memory and storage for each copy. With --arm, the copies are restored on an isolated network,
+    started, tested against the services in the inventory, and destroyed. Each batch of copies runs
+    as one drill. `rehearse:` in the inventory limits the resources that copies may use.
 
-    A guest that the named ones need, such as their DHCP server, comes along.
+    Guests that the named ones depend on, such as their DHCP server, are restored too.
 
-    What `restores:` of the inventory names is restored by its own command, asked, and removed.
+    An entry of `restores:` in the inventory is restored by its own command, tested, and removed.
 
-    With --lost, guests are those of that host, and neither its room nor backups that only it can
-    read are used.
+    --lost restores the guests of that host, without using its resources or any backup that only it
+    can read.
 
-    With --upgrade, each copy gets the packages and container images that are due on its guest, is
-    rebooted, and is asked again. A guest with nothing due is not restored.
+    --upgrade installs the guest's pending packages and container images on each copy, reboots it,
+    and tests it again. A guest with no pending upgrade is not restored.
 
     \b
       blackstart rehearse --all --plan --inventory inventory/home.yaml
@@ -115,9 +119,9 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
       blackstart rehearse web --upgrade --arm home --inventory inventory/home.yaml
       blackstart rehearse --lost pve1 --plan --inventory inventory/home.yaml
 
-    Exit code 0: every guest has a backup, and room, and its copy is well; 1: one has not; 2: the
-    inventory has problems; 3: something could not be read. With --plan, 0 means only that the
-    rehearsal can be run: no backup is restored, so a damaged one is not noticed.
+    Exit code 0: every guest has a backup and enough resources, and its copy is healthy; 1: one does
+    not; 2: inventory error; 3: something could not be read. With --plan, 0 means only that the
+    rehearsal can run: no backup is restored, so a damaged one goes unnoticed.
     """
     if only_plan == (arm is not None):
         raise UsageError("give --plan to see what would be restored, or --arm SITE to do it")
@@ -125,16 +129,16 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     prompt_before_pytest(inventory)
     if upgrade:
         if lost is not None:
-            raise UsageError("--upgrade and --lost ask different questions; give one of them")
-        chosen = _chosen(inventory, names, everything, None)
-        sys.exit(_upgrade(inventory, chosen, inventory_file, arm, output))
+            raise UsageError("give --upgrade or --lost, not both")
+        chosen = _select_guests(inventory, names, everything, None)
+        sys.exit(_rehearse_upgrades(inventory, chosen, inventory_file, arm, output))
     own = tuple(name for name in inventory.restores if everything or name in names)
     guests = tuple(name for name in names if name in inventory.guests or name not in own)
     told: dict[str, Any] = {}
     whole = None
     if guests or lost or not own or (everything and inventory.guests):
-        chosen = _chosen(inventory, guests, everything, lost)
-        made = _planned(inventory, chosen, lost)
+        chosen = _select_guests(inventory, guests, everything, lost)
+        made = _plan_rehearsal(inventory, chosen, lost)
         whole = made.plan
         show(console(output), whole, inventory, made.taken_at, made.expected)
         told |= document(whole, inventory, made.taken_at, made.expected)
@@ -145,33 +149,33 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     done = 0
     if arm is not None and (own or (whole is not None and whole.turns)):
         with _to_standard_error() if console(output).stderr else nullcontext():
-            done = _run(whole, own, inventory_file, arm)
+            done = _run_as_drills(whole, own, inventory_file, arm)
     if output is not None:
         told |= {**restores_document(inventory, own), "plan_only": only_plan}
         if arm is not None:
-            told["verdict"] = _verdict_of(_worst(done, planned)).value
+            told["verdict"] = _verdict_of(_worst_exit_code(done, planned)).value
         put(json.dumps(told, indent=2) + "\n", output)
-    sys.exit(_worst(done, planned))
+    sys.exit(_worst_exit_code(done, planned))
 
 
 def _verdict_of(exit_code: int) -> Verdict:
     return {0: Verdict.PASS, 1: Verdict.FAIL}.get(exit_code, Verdict.UNPROVEN)
 
 
-def _worst(*exit_codes: int) -> int:
-    """A fail outranks what is unproven."""
+def _worst_exit_code(*exit_codes: int) -> int:
+    """Combine exit codes; a failure (1) outranks unproven (3)."""
     return min(filter(None, exit_codes), default=0)
 
 
-def _upgrade(
+def _rehearse_upgrades(
     inventory: Inventory,
     chosen: frozenset[str],
     inventory_file: str,
     arm: str | None,
     output: Path | None,
 ) -> int:
-    """Plan the upgrades of these guests, and with ``arm`` try them; the exit code."""
-    made = _planned(inventory, chosen, None, upgrade=True)
+    """Plan the upgrades of these guests, run them on copies if armed, and return the exit code."""
+    made = _plan_rehearsal(inventory, chosen, None, upgrade=True)
     whole, upgrades = made.plan, made.upgrades
     verdict = Verdict.PASS
     if whole.turns or whole.refused:
@@ -184,20 +188,20 @@ def _upgrade(
     elif whole.turns:
         earlier = journals_in(DRILLS)
         with _to_standard_error() if console(output).stderr else nullcontext():
-            done = _run(whole, (), inventory_file, arm)
-        ended = outcomes(upgrades, _drills(journals_in(DRILLS) - earlier, inventory.site))
+            done = _run_as_drills(whole, (), inventory_file, arm)
+        ended = outcomes(upgrades, _read_site_drills(journals_in(DRILLS) - earlier, inventory.site))
         show_outcomes(console(output), ended)
         verdict = worst([verdict, _verdict_of(done), *(it.verdict for it in ended.values())])
     if output is not None:
         plain = document(whole, inventory, made.taken_at, made.expected)
         told = {**plain, **upgrades_document(upgrades, ended), "plan_only": arm is None}
         put(json.dumps(told | {"verdict": verdict.value}, indent=2) + "\n", output)
-    return _worst(done, verdict.exit_code)
+    return _worst_exit_code(done, verdict.exit_code)
 
 
 @contextmanager
 def _to_standard_error() -> Iterator[None]:
-    """Keep the output of drills, which are processes of their own, out of the JSON."""
+    """Redirect standard output, even that of child processes, so that it holds only the JSON."""
     sys.stdout.flush()
     kept = os.dup(1)
     os.dup2(2, 1)
@@ -209,8 +213,8 @@ def _to_standard_error() -> Iterator[None]:
         os.close(kept)
 
 
-def _drills(journals: Iterable[Path], site: str) -> Iterator[Recorded]:
-    """Those of this site that can be read."""
+def _read_site_drills(journals: Iterable[Path], site: str) -> Iterator[Recorded]:
+    """Yield the readable drills of this site among the journals."""
     for journal in sorted(journals):
         with suppress(JournalError):
             recorded = read_directory(journal.parent)
@@ -220,7 +224,7 @@ def _drills(journals: Iterable[Path], site: str) -> Iterator[Recorded]:
 
 @dataclass(frozen=True, slots=True)
 class _Planned:
-    """A plan, when the site was read, what is due on each guest, and each turn's forecast."""
+    """A rehearsal plan, the time of its data, the pending upgrades, and each batch's forecast."""
 
     plan: RehearsalPlan
     taken_at: float
@@ -228,26 +232,26 @@ class _Planned:
     expected: tuple[Expectation, ...]
 
 
-def _planned(
+def _plan_rehearsal(
     inventory: Inventory, chosen: frozenset[str], lost: str | None, *, upgrade: bool = False
 ) -> _Planned:
-    """How guests are restored, and with ``upgrade`` what is due on each. Raises ``Unproven``."""
+    """Read the site and plan the restores, and optionally the upgrades. Raises ``Unproven``."""
     if inventory.proxmox is None:
         raise UsageError(
-            f"{inventory.site} has no Proxmox VE, and only its guests can be restored; "
-            "declare what your own commands restore in `restores:`, and name that"
+            f"{inventory.site} has no Proxmox VE, and only Proxmox VE guests can be restored; "
+            "for other backups, declare a restore command in `restores:` and give its name"
         )
     secrets = entered(inventory).secrets
     if sys.stderr.isatty():
-        click.echo("reading the site, its stores and its backups ...", err=True)
+        click.echo("reading the site, its storage and its backups ...", err=True)
     with connect(inventory, rack_secrets=secrets) as site:
         given, readiness = boot_inputs_and_readiness(site)
         proxmox, archives = readiness.proxmox, site.archives
         if proxmox is None or archives is None or proxmox.guests.value is None:
-            why = proxmox.guests.error if proxmox is not None else "it was not asked"
+            why = proxmox.guests.error if proxmox is not None else "the API was not queried"
             raise Unproven(f"the guests of Proxmox VE could not be read: {why}")
         graph = boot_graph(given)
-        upgrades, unread = _due(site, chosen) if upgrade else ({}, [])
+        upgrades, unread = _read_pending_upgrades(site, chosen) if upgrade else ({}, [])
         if upgrade:
             chosen = frozenset(name for name, it in upgrades.items() if not it.is_empty)
         spare = may_need(graph, chosen)
@@ -255,7 +259,7 @@ def _planned(
         points, refused = points_to_restore(inventory, proxmox, archives, ordered)
     if lost is not None:
         points, gone = without_host(points, lost)
-        refused += [*gone, *_without_quorum(lost, proxmox, given.facts)]
+        refused += [*gone, *_quorum_refusals(lost, proxmox, given.facts)]
     refused = [item for item in refused if item.guest not in spare]
     ids = free_ids(proxmox, inventory.rehearse.ids_from)
     free = [
@@ -268,11 +272,11 @@ def _planned(
     if upgrade:
         turns = tuple(_with_upgrades(turns, {name: upgrades[name] for name in chosen}, graph))
     whole = RehearsalPlan(turns=turns, refused=(*unread, *refused, *made.refused))
-    return _Planned(whole, proxmox.taken_at, upgrades, tuple(_expected(given, turns)))
+    return _Planned(whole, proxmox.taken_at, upgrades, tuple(_forecast_batches(given, turns)))
 
 
-def _expected(given: BootInputs, turns: Iterable[Turn]) -> Iterator[Expectation]:
-    """When the copies of each turn will serve."""
+def _forecast_batches(given: BootInputs, turns: Iterable[Turn]) -> Iterator[Expectation]:
+    """Forecast, for each batch, when its restored copies will be serving."""
     earlier = cache(lambda: past_drills(given.inventory.site, DRILLS))
     for turn in turns:
         copies = tuple(copy.point.guest for copy in turn.copies)
@@ -280,35 +284,36 @@ def _expected(given: BootInputs, turns: Iterable[Turn]) -> Iterator[Expectation]
         yield expect(given, occasion, earlier, {}, advise=False)
 
 
-def _due(site: Site, guests: frozenset[str]) -> tuple[dict[str, Upgrade], list[Refused]]:
-    """What each guest would get, and those of which that could not be read."""
+def _read_pending_upgrades(
+    site: Site, guests: frozenset[str]
+) -> tuple[dict[str, Upgrade], list[Refused]]:
+    """Return each guest's pending upgrade, and a refusal for each guest that could not be read."""
     upgrades, unread = {}, []
     for guest in sorted(guests):
         try:
-            upgrades[guest] = _credible(upgrade_of(site, guest))
+            upgrades[guest] = _reject_stale_lists(upgrade_of(site, guest))
         except (Unproven, DriverError) as error:
-            why, _, remedy = str(error).removeprefix(f"{guest}: ").rpartition("; ")
-            if not why:
-                why, remedy = remedy, f"see whether it can be read: {command_line('doctor')}"
+            why, remedy = str(error), f"test the connection: {command_line('doctor')}"
+            if isinstance(error, Unproven) and error.fix:
+                why, remedy = error.problem, error.fix
+            why = why.removeprefix(f"{guest}: ")
             unread.append(Refused(guest=guest, why=why, remedy=remedy, known=False))
     return upgrades, unread
 
 
-def _credible(upgrade: Upgrade) -> Upgrade:
-    """The same. Raises ``Unproven`` where nothing is due only by old package lists."""
+def _reject_stale_lists(upgrade: Upgrade) -> Upgrade:
+    """Return the upgrade. Raises ``Unproven`` if it is empty and the package lists are old."""
     days = int(upgrade.lists_age_s or 0) // DAY_S
     if upgrade.is_empty and days > OLDEST_DAYS:
-        raise Unproven(
-            f"its package lists are {days} days old, so what is due is not known; "
-            f"run `apt-get update` on {upgrade.guest}"
-        )
+        problem = f"its package lists are {days} days old, so its pending upgrades are unknown"
+        raise Unproven(problem, fix=f"run `apt-get update` on {upgrade.guest}")
     return upgrade
 
 
 def _with_upgrades(
     turns: Iterable[Turn], upgrades: Mapping[str, Upgrade], graph: BootGraph
 ) -> Iterator[Turn]:
-    """Each guest gets its upgrade once: in later turns it is only there for others."""
+    """Assign each guest's upgrade to its first copy; later copies only serve as dependencies."""
     left = dict(upgrades)
     for turn in turns:
         guests = [copy.point.guest for copy in turn.copies]
@@ -322,9 +327,11 @@ def _with_upgrades(
         yield turn.model_copy(update={"copies": tuple(copies)})
 
 
-def _run(whole: RehearsalPlan | None, own: tuple[str, ...], inventory_file: str, arm: str) -> int:
-    """Every turn and every own restore as a drill; the exit code of the drills."""
-    # Another rehearsal that begins in this directory must not put its plan in the place of ours.
+def _run_as_drills(
+    whole: RehearsalPlan | None, own: tuple[str, ...], inventory_file: str, arm: str
+) -> int:
+    """Run each batch and each custom restore as a drill, and return the exit code."""
+    # The process id keeps another rehearsal in this directory from overwriting the plan.
     planned = REPORTS / f"rehearsal-{os.getpid()}.json"
     words = [shipped_argument(OWN.format(name)) for name in own]
     if whole is not None and whole.turns:
@@ -350,35 +357,35 @@ def _run(whole: RehearsalPlan | None, own: tuple[str, ...], inventory_file: str,
     return 0
 
 
-def _without_quorum(lost: str, proxmox: ProxmoxFacts, facts: SiteFacts) -> Iterator[Refused]:
-    """Proxmox VE restores nothing on nodes without quorum (pvecm(1))."""
-    remedy = "pvecm expected 1 on a node that is left, once the lost one is off for good"
+def _quorum_refusals(lost: str, proxmox: ProxmoxFacts, facts: SiteFacts) -> Iterator[Refused]:
+    """Yield a refusal if losing the host costs quorum, without which nothing can be restored."""
+    remedy = "once the lost node is permanently off, run `pvecm expected 1` on a remaining node"
     try:
         if lost not in known(proxmox.votes).nodes:
             return
         left, needed, _ = votes_without(lost, proxmox, facts)
     except Unproven as error:
-        why = f"whether the others have quorum without it is not known: {error}"
+        why = f"could not determine whether the other nodes have quorum without {lost}: {error}"
         yield Refused(guest=lost, why=why, remedy=remedy, known=False)
         return
     if left < needed:
         why = (
-            f"without it {left} votes are left and {needed} are needed, so the others cannot "
-            "restore anything"
+            f"without {lost}, the cluster has {left} of the {needed} votes that quorum needs, so "
+            "the other nodes cannot restore anything"
         )
         yield Refused(guest=lost, why=why, remedy=remedy)
 
 
-def _chosen(
+def _select_guests(
     inventory: Inventory, guests: tuple[str, ...], everything: bool, lost: str | None
 ) -> frozenset[str]:
-    """The guests asked for. Raises ``UsageError`` for none, and for one that is not declared."""
+    """Return the guests to rehearse. Raises ``UsageError`` for none, or for an undeclared one."""
     on_it = {name for name, guest in inventory.guests.items() if guest.node == lost}
     if lost is not None and not on_it:
         hosts = sorted({guest.node for guest in inventory.guests.values()})
         raise UsageError(f"no guest is declared on {lost}; {did_you_mean(lost, hosts)}")
     if everything == bool(guests or on_it):
-        raise UsageError("name guests to rehearse, or give --all")
+        raise UsageError("either name the guests to rehearse, or give --all")
     for name in guests:
         if name not in inventory.guests:
             known = [*inventory.guests, *inventory.restores]

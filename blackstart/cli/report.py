@@ -19,20 +19,22 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
     type=FOLDER,
     default="reports/results",
     show_default=True,
-    help="What pytest's --alluredir wrote.",
+    help="The directory of Allure results, as written by --alluredir.",
 )
 @click.option(
     "--drills",
     type=FOLDER,
-    help="Directories of drills; those without a result get one.  [default: drills, next to it]",
+    help="The directory of stored drills to include.  [default: drills, beside --results]",
 )
-@click.option("--out", type=FOLDER, help="Where the report goes.  [default: html, next to it]")
+@click.option(
+    "--out", type=FOLDER, help="The directory for the report.  [default: html, beside --results]"
+)
 @click.option(
     "--folder",
     is_flag=True,
-    help="Allure's page with its data in files, for a web server, in place of one file.",
+    help="Write the Allure report as a folder for a web server, not as a single file.",
 )
-@click.option("--open-hint", is_flag=True, help="Say how to look at it.")
+@click.option("--open-hint", is_flag=True, help="Print how to open the report.")
 @click.option("--after-drill", is_flag=True, hidden=True)
 def report(  # noqa: PLR0913, PLR0917 - an option each
     results: Path,
@@ -42,12 +44,13 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
     open_hint: bool,
     after_drill: bool,
 ) -> None:
-    """Write a report of past drills and checks: verdicts, recovery times, timelines, trends.
+    """Write an HTML report of past drills and checks.
 
-    Its first page needs nothing else. Allure's page beside it has every step, attachment and trend,
-    and needs Node.js 20 or later and, once, npm's registry; a line says what is missing, with its
-    remedy. The exit code is 0 for every report that is written, whatever its verdicts are, and 1
-    when there is nothing to show.
+    The summary page shows verdicts, recovery times and timelines, and needs no other software. The
+    Allure report beside it has every step, attachment and trend. It needs Node.js 20 or later and,
+    the first time, access to the npm registry; the command says what is missing.
+
+    Exit code 0: the report was written, whatever its verdicts; 1: there is nothing to report.
     """
     with for_owner_only():
         index = render(
@@ -56,6 +59,6 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
     if open_hint and folder:
         served = "python3 -m http.server --bind 127.0.0.1 8000 --directory "
         served += shlex.quote(str(index.parent))
-        click.echo(f"look at it: {served}, then http://127.0.0.1:8000/")
+        click.echo(f"to view the report at http://127.0.0.1:8000/, run: {served}")
     elif open_hint:
-        click.echo(f"look at it: open {index.as_uri()} in a browser")
+        click.echo(f"to view the report, open {index.as_uri()} in a browser")

@@ -284,7 +284,7 @@ def _with_declarations(
     findings = tuple(findings)
     judged = declared(findings, _without_idle_exceptions(inventory, findings), whole=whole)
     found = [*judged, *expired(inventory, today)]
-    return found if named is None else [*named.told(found)]
+    return found if named is None else [*named.adapt_findings(found)]
 
 
 def _twin_command(run: Upgrading, act: Act | None, before: str | None, after: str | None) -> str:

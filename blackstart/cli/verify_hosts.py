@@ -1,4 +1,4 @@
-"""``blackstart verify HOST``: hosts that no inventory declares, read as ``discover`` reads them."""
+"""``blackstart verify HOST``: builds a temporary inventory for hosts on the command line."""
 
 from __future__ import annotations
 
@@ -23,22 +23,23 @@ from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict
 
 RECORDS = VERIFIED / "hosts"
-"""The last decisions about named hosts."""
+"""The directory of the latest results for hosts without an inventory."""
 FILES = (".yaml", ".yml", ".json", ".ini")
 DOCTOR = re.compile(r"doctor --inventory (?:'[^']*'|\S+)")
-"""In a remedy it names the temporary inventory of these hosts, which is gone when one reads it."""
-OR_SUDO = "or let the user run sudo; --sudo-password env:NAME gives its password"
+"""Matches a ``doctor`` command for the temporary inventory, which is deleted after the run."""
+OR_SUDO = "or allow the user to run sudo, and pass its password with --sudo-password env:NAME"
 SUDO_FINDS = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-"""Where sudo looks for a program, whatever the user's own PATH (sudoers(5), secure_path)."""
+"""The PATH that sudo uses instead of the user's (secure_path in sudoers(5))."""
 
 
 @dataclass(frozen=True, slots=True)
 class Named:
-    """Hosts as the command line names them: ``typed`` are the words, with the options for ssh.
+    """The hosts that were named on the command line, and their temporary inventory.
 
-    ``text`` is the inventory that ``discover`` would write, ``here`` those of it that are this
-    machine, ``act`` what the decision is for, ``unseen`` what nobody can say without a declaration,
-    ``as_root`` the command that reads a host as root.
+    ``typed`` repeats the host arguments and ssh options. ``text`` is the inventory as YAML, and
+    ``here`` names the hosts that are this computer. ``act`` is the default operation to decide on.
+    ``unseen`` has the unproven findings from discovery. ``as_root`` has, for each host, the command
+    that verifies it as root.
     """
 
     typed: str
@@ -51,12 +52,12 @@ class Named:
 
     @property
     def record(self) -> Path:
-        """The file for the last decision about these hosts; that of a declared site is another."""
+        """Return the file that stores the latest result for these hosts."""
         names = "+".join(sorted(self.inventory.nodes))
         return RECORDS / f"{names[:200]}.json"
 
-    def told(self, found: Iterable[Finding]) -> Iterator[Finding]:
-        """The findings, with the remedy that fits a host without an inventory."""
+    def adapt_findings(self, found: Iterable[Finding]) -> Iterator[Finding]:
+        """Yield the findings, including those of discovery, with fixes that need no inventory."""
         remedies = {only_root(name).name: fix for name, fix in self.as_root.items()}
         for item in (*found, *self.unseen):
             if item.because is None:
@@ -70,22 +71,23 @@ class Named:
 def read_named(
     hosts: Sequence[str], key: str | None, known: str | None, sudo_password: str | None = None
 ) -> Named:
-    """Read hosts, this machine without ssh.
+    """Discover the hosts on the command line; this computer is read without ssh.
 
-    Raises ``UsageError`` for what is no host, ``Unproven`` with every refusal or when none answers.
+    Raises ``UsageError`` for an invalid host, and ``Unproven`` if a login is rejected or no host
+    responds.
     """
-    from blackstart.cli.discover_hosts import as_declared, asked, read_hosts
+    from blackstart.cli.discover_hosts import LeftOut, as_declared, asked, read_hosts
     from blackstart.cli.logins import plain_access
     from blackstart.discover.document import hosts_text
 
     for text in hosts:
         if "/" in text or text.endswith(FILES):
-            what = f"{text} is a file and not a host"
-            raise UsageError(f"{what}; write --inventory {shlex.quote(text)}")
+            what = f"{text} looks like a file, not a host"
+            raise UsageError(f"{what}; to verify an inventory, use --inventory {shlex.quote(text)}")
     wanted, _ = asked(hosts, (), (), plain_access(None, key, known, sudo_password), own=True)
     try:
         read = read_hosts(wanted, alone=False)
-    except BlackstartError as error:  # a refusal says nothing about the next boot
+    except BlackstartError as error:  # a rejected login says nothing about the next boot
         raise Unproven(str(error)) from None
     if not read:
         raise Unproven("\n".join(read.left_out))
@@ -102,29 +104,35 @@ def read_named(
         here=tuple(name for name, host in found.items() if host.here),
         act=f"{REBOOT}:{next(iter(found))}" if len(wanted) == len(found) == 1 else UPGRADE,
         unseen=(
-            *map(_unread, read.left_out),
-            *(item for name, host in found.items() for item in _undeclared(name, host)),
+            *(
+                _unreachable_finding(it.host, it.reason)
+                for it in read.left_out
+                if isinstance(it, LeftOut)
+            ),
+            *(item for name, host in found.items() for item in _container_findings(name, host)),
         ),
-        as_root={name: _as_root(host, given) for name, host in found.items()},
+        as_root={name: _verify_as_root_command(host, given) for name, host in found.items()},
     )
 
 
-def _unread(why: str) -> Finding:
-    """A host that gave no answer."""
-    name, _, reason = why.partition(": ")
-    cause = Cause(name, f"{name} is not read: {reason}", f"see whether {name} is on and reachable")
-    return _unproven("host_is_read", "Every host that was named is read.", name, cause)
+def _unreachable_finding(name: str, reason: str) -> Finding:
+    """Return the finding for a host that did not respond."""
+    fix = f"check that {name} is powered on and reachable"
+    cause = Cause(name, f"{name} could not be read: {reason}", fix)
+    return _unproven_finding("host_is_read", "Every named host can be read.", name, cause)
 
 
-def _undeclared(name: str, host: HostFound) -> Iterator[Finding]:
-    """Yield the finding that only a container's host shows whether it starts."""
+def _container_findings(name: str, host: HostFound) -> Iterator[Finding]:
+    """Yield an unproven finding for a container, because only its host shows whether it starts."""
     kind = host.seen.container.value
     if kind:
         claim = "A container is started by its host."
-        yield _unproven("container_starts_with_its_host", claim, name, not_booted(name, kind))
+        yield _unproven_finding(
+            "container_starts_with_its_host", claim, name, not_booted(name, kind)
+        )
 
 
-def _unproven(check: str, claim: str, target: str, cause: Cause) -> Finding:
+def _unproven_finding(check: str, claim: str, target: str, cause: Cause) -> Finding:
     return Finding(
         check=check,
         target=target,
@@ -137,8 +145,8 @@ def _unproven(check: str, claim: str, target: str, cause: Cause) -> Finding:
     )
 
 
-def _as_root(host: HostFound, options: Sequence[str]) -> str:
-    """The command that reads a host as root."""
+def _verify_as_root_command(host: HostFound, options: Sequence[str]) -> str:
+    """Return the command that verifies a host as root."""
     if not host.here:
         port = "" if host.access.port == 22 else f":{host.access.port}"
         place = f"root@{in_url(host.called) if port else host.called}{port}"

@@ -1,10 +1,9 @@
-"""The pytest plugin: options, fixtures, exit codes. Installed with the package.
+"""blackstart's pytest plugin: options, fixtures and exit codes.
 
-Exit codes: 0 good, 1 fail (fail outranks unproven), 2 usage or inventory, 3 unproven.
-An unproven drill is a failure in pytest and ``broken`` in Allure.
-
-Every run of pytest loads this, even in projects without a site. Slow imports are therefore made
-where they are used, here and in the modules that this one imports.
+It is installed with the package. Exit codes: 0 passed, 1 failed (which outranks unproven), 2 usage
+or inventory error, 3 unproven. An unproven drill is a failure in pytest, and ``broken`` in Allure.
+Every pytest run loads this module, even in unrelated projects. It and the modules that it imports
+therefore make slow imports only inside functions.
 """
 
 from __future__ import annotations
@@ -85,116 +84,120 @@ __all__ = [
 ]
 NO_GUEST = Cause(
     "guests",
-    "the inventory declares no guest that is meant to run",
-    "declare them below `guests:`; blackstart discover writes those whose address it sees",
+    "the inventory declares no guest that should be running",
+    "declare the guests under `guests:`; blackstart discover lists those with a known address",
 )
 INVENTORY = pytest.StashKey["Inventory"]()
 WAIVED = pytest.StashKey[Mapping[str, str]]()
 UNASKED = pytest.StashKey[bool]()
 SIMULATED = pytest.StashKey[Simulated]()
-"""Only of a run with ``--simulated``."""
+"""The stash key of the simulated site; it is set only with ``--simulated``."""
 DRILLS = "reports/drills"
 PYTEST_SEQUENCES = r"^(\x1b\[[\d;]*m)*\r|\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\"
-"""What pytest itself sends to a terminal: a redrawn line, colours, and a tab's progress."""
+"""Matches the control sequences that pytest itself sends: redraws, colours and tab progress."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The options of drills and checks."""
-    group = parser.getgroup("blackstart", "drills on a cluster")
-    group.addoption("--inventory", metavar="FILE", help="the site: what it is and what may break")
-    group.addoption("--arm", metavar="SITE", help="the site's name: leave to break things there")
+    """Add the command line options for drills and checks."""
+    group = parser.getgroup("blackstart", "blackstart drills and checks")
+    group.addoption("--inventory", metavar="FILE", help="the inventory file of the site")
+    group.addoption("--arm", metavar="SITE", help="allow real faults on the site with this name")
     group.addoption(
-        "--plan", action="store_true", help="show targets, blast radius and guards; touch nothing"
+        "--plan",
+        action="store_true",
+        help="show the targets and their impact, and run the guards; change nothing",
     )
     group.addoption(
-        "--tour", action="store_true", help="one drill for each kind of fault, not every target"
+        "--tour",
+        action="store_true",
+        help="run one drill for each kind of fault, not one for every target",
     )
     group.addoption(
         "--waive",
         action="append",
         default=[],
         metavar="GUARD=REASON",
-        help="overrule one guard in this run, with the reason that goes into the journal",
+        help="override one guard in this run; the reason is recorded in the journal",
     )
     group.addoption(
         "--attended",
         action="store_true",
-        help="a person stands beside the machines and can switch them on",
+        help="confirm that a person is at the machines and can power them on",
     )
     group.addoption(
         "--unattended",
         action="store_true",
-        help="nobody watches: only what has passed three times with a person watching is done",
+        help="nobody is watching: run only drills that passed three times under supervision",
     )
     group.addoption(
         "--findings",
         metavar="FILE",
-        help="write what the checks found into this file, as JSON; not if -k or -m left some out",
+        help="write the findings of the checks to this JSON file, unless -k or -m deselects some",
     )
     group.addoption(
         "--together",
         action="store_true",
-        help="with --findings: one item for all targets of a shipped check, which is faster",
+        help="with --findings: save time by running all targets of a shipped check as one test",
     )
     group.addoption(
         "--keep-forecast",
         action="store_true",
-        help="checks: keep the power forecast for the report, as --alluredir does",
+        help="for checks: save the power forecast for the report, as --alluredir does",
     )
     group.addoption(
         "--due",
         action="store_true",
-        help="checks: also read the packages that are due, and judge the upgrade",
+        help="for checks: also read the pending upgrades, and check whether they are safe",
     )
     group.addoption(
         "--due-lines",
         metavar="FILE",
-        help="with --due: write a line for each host of what is due into this file, as JSON",
+        help="with --due: write a summary of each host's pending upgrades to this JSON file",
     )
     group.addoption(
         "--engine",
         metavar="dask://HOST:PORT",
-        help="checks: the workers of this Dask cluster read the site, not this machine",
+        help="for checks: read the site from the workers of this Dask cluster",
     )
     group.addoption(
         "--here",
         action="append",
         default=[],
         metavar="HOST",
-        help="checks: this host of the inventory is this machine, and is read without ssh",
+        help="for checks: this host of the inventory is the local computer; read it without ssh",
     )
     group.addoption(
         "--shipped",
         choices=("none", "checks", "all"),
         default="checks",
-        help="what of blackstart runs beside your own, where you name a directory checks/ or "
-        "scenarios/: its checks (default), its scenarios as well, or none",
+        help="which shipped tests to add when you run your checks/ or scenarios/ directory: "
+        "checks (the default), all (checks and scenarios), or none",
     )
     group.addoption(
         "--drill-log",
         metavar="FILE",
-        help="write all that drills say into this file, and show a line a phase",
+        help="write the full output of drills to this file, and print one line for each phase",
     )
     group.addoption(
         "--rehearsal",
         metavar="FILE",
-        help="the turns to restore, as `blackstart rehearse` has planned them",
+        help="the plan of restores that `blackstart rehearse` has written",
     )
     group.addoption(
         "--drills",
         metavar="DIR",
         default=DRILLS,
-        help="where drills keep their evidence (default: %(default)s)",
+        help="the directory in which drills store their evidence (default: %(default)s)",
     )
     add_options(group)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None]:
-    """Load the inventory, and enter the rack's network when it is the rack's.
+    """Load the inventory and, for the rack, restart pytest inside the rack's network.
 
-    Before pytest captures output: the process is replaced by one inside the network. Files written
-    from here on, by Allure as well, are readable only by their owner.
+    This must happen before pytest captures output. Files that are written from here on, including
+    Allure's, are readable only by their owner.
     """
     given = early_config.known_args_namespace
     if given.together:
@@ -204,10 +207,10 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
         styled = forced or sys.stdout.isatty()
         early_config.add_cleanup(filter_streams(PYTEST_SEQUENCES) if styled else filter_streams())
     try:
-        early_config.stash[WAIVED] = _waived(given.waive)
+        early_config.stash[WAIVED] = _parse_waivers(given.waive)
         check_options(given)
         if given.inventory is not None:
-            # At module level pytest would take it for a hook.
+            # Imported here, because pytest would treat this name as a hook at module level.
             from blackstart.invocation import pytest_command
             from blackstart.loader.inventory import load
             from blackstart.locate import location_of
@@ -237,17 +240,19 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Markers, and the collector of outcomes."""
+    """Register blackstart's markers and the plugin objects that this run needs."""
     config.addinivalue_line(
-        "markers", "drill(fault, budget): breaks things; budget from injection to held recovery"
+        "markers", "drill(fault, budget): injects a fault; budget is the time allowed for recovery"
     )
-    config.addinivalue_line("markers", "check: a read-only claim that predicts what a reboot does")
+    config.addinivalue_line(
+        "markers", "check: a read-only test that predicts the result of a reboot"
+    )
     config.addinivalue_line(
         "markers",
-        "claim(severity, breaks, incident, harms): what it costs when a check does not hold, and "
-        "which acts (cold-start, reboot, upgrade) suffer from it; without harms, all",
+        "claim(severity, breaks, incident, harms): the impact if a check fails, and the "
+        "operations (cold-start, reboot, upgrade) that it endangers; without harms, all of them",
     )
-    config.addinivalue_line("markers", "rack: needs the rack's real machines")
+    config.addinivalue_line("markers", "rack: needs the rack's virtual machines")
     if SIMULATED in config.stash:
         config.pluginmanager.register(config.stash[SIMULATED], "blackstart-simulated")
         if config.option.drills == DRILLS:
@@ -283,20 +288,20 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:
-    """A plan that can be made of the inventory alone, while the rack is not up."""
+    """Print a plan from the inventory alone if the rack is not running."""
     if not config.stash.get(UNASKED, False):
         return []
     from blackstart.plugin.targets import planned
 
     told = [planned(item, _inventory_of(config)) for item in items]
     return [
-        "no rack is up, so this is what the inventory says, and no guard was asked; "
-        f"for their answers: {command_line('rack up')}",
+        "the rack is not running, so this plan comes from the inventory and no guard was run; "
+        f"to include the guards, first run: {command_line('rack up')}",
         *filter(None, told),
     ]
 
 
-def _waived(given: list[str]) -> dict[str, str]:
+def _parse_waivers(given: list[str]) -> dict[str, str]:
     if not given:
         return {}
     from blackstart.safety.guard import check_waivers
@@ -310,7 +315,9 @@ def _waived(given: list[str]) -> dict[str, str]:
 def _inventory_of(config: pytest.Config) -> Inventory:
     inventory = config.stash.get(INVENTORY, None)
     if inventory is None:
-        raise pytest.UsageError("this needs a site: add --inventory FILE (inventory/rack.yaml)")
+        raise pytest.UsageError(
+            "no site is selected; add --inventory FILE (for the rack: inventory/rack.yaml)"
+        )
     return inventory
 
 
@@ -322,7 +329,7 @@ def _checked_inventory(config: pytest.Config) -> Inventory:
 def pytest_pycollect_makeitem(
     collector: pytest.Module | pytest.Class, name: str, obj: object
 ) -> list[pytest.Item] | None:
-    """Without ``--due`` there are no checks of what is due: none is skipped, and none unproven."""
+    """Do not collect the checks of pending upgrades unless ``--due`` is given."""
     if not isfunction(obj) or not collector.funcnamefilter(name):
         return None
     needs_due = "host_dues" in obj.__code__.co_varnames[: obj.__code__.co_argcount]
@@ -330,7 +337,7 @@ def pytest_pycollect_makeitem(
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """One drill for each target that opted in to its fault; one check for each guest or server."""
+    """Generate a drill for each consenting target, and a check for each guest or server."""
     check, stash = metafunc.definition.get_closest_marker("check"), metafunc.config.stash
     if check and INVENTORY in stash and SIMULATED not in stash and not stash.get(UNASKED, False):
         prepare_checks(metafunc, stash[INVENTORY])
@@ -346,17 +353,18 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Select the tour's tests, and adapt settings for drills and checks.
-
-    A drill has its own bounds: pytest-timeout would interrupt it during a fault. Warnings of
-    libraries are no verdict on the site, even where the project makes them errors.
+    """Select the tour's tests, and adapt pytest's settings for drills and checks. pytest-timeout is
+    disabled for drills, because it could interrupt one during a fault. Warnings from libraries
+    never fail a drill or check, even if the project turns them into errors.
     """
     if config.getoption("tour"):
         items[:], left_out = tour(items)
         config.hook.pytest_deselected(items=left_out)
     if config.stash.get(UNASKED, False):
         for item in items:
-            item.add_marker(pytest.mark.skip(reason="planned from the inventory; no rack is up"))
+            item.add_marker(
+                pytest.mark.skip(reason="planned from the inventory only; the rack is not running")
+            )
     bounded = config.pluginmanager.hasplugin("timeout")
     for item in items:
         drills = item.get_closest_marker("drill") is not None
@@ -368,26 +376,26 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.fixture
 def guest(request: pytest.FixtureRequest) -> str:
-    """The name of a guest: one check for each that is meant to run."""
+    """Return the name of a guest; the check runs once for each guest that should be running."""
     if request.param is None:
         site = _checked_inventory(request.config)
         if not site.guests and site.proxmox is None:
-            pytest.skip("the inventory declares neither a guest nor a Proxmox VE")
-        _nothing_runs(request, site)
+            pytest.skip("the inventory declares no guests and no Proxmox VE API")
+        _skip_or_raise_without_guests(request, site)
     return str(request.param)
 
 
-def _nothing_runs(request: pytest.FixtureRequest, site: Inventory) -> None:
-    """Skip a check where the cluster has no guest either. Raises ``Unproven`` otherwise."""
+def _skip_or_raise_without_guests(request: pytest.FixtureRequest, site: Inventory) -> None:
+    """Skip the check if the cluster reports no running guest; otherwise raise ``Unproven``."""
     rows = request.getfixturevalue("proxmox").guests if site.proxmox is not None else None
     if rows and rows.known and not any(it.running for it in rows.value if it.node in site.nodes):
-        pytest.skip(f"no guest runs ({rows.source})")
+        pytest.skip(f"no guest is running ({rows.source})")
     raise Unproven(NO_GUEST.problem, because=NO_GUEST)
 
 
 @pytest.fixture(scope="session")
 def inventory(pytestconfig: pytest.Config) -> Inventory:
-    """The site's inventory: ``inventory.nodes``, ``inventory.guests`` ..."""
+    """Return the site's inventory, with ``inventory.nodes``, ``inventory.guests`` and so on."""
     return _checked_inventory(pytestconfig)
 
 
@@ -395,7 +403,7 @@ def inventory(pytestconfig: pytest.Config) -> Inventory:
 def site(
     request: pytest.FixtureRequest, inventory: Inventory, pytestconfig: pytest.Config
 ) -> Iterator[Site]:
-    """The site's drivers, connected once for the whole session."""
+    """Return the site's drivers, which are connected once for the whole session."""
     if SIMULATED in pytestconfig.stash:
         yield pytestconfig.stash[SIMULATED].site
         return
@@ -405,7 +413,7 @@ def site(
 
 @pytest.fixture
 def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
-    """A drill of this scenario on this site."""
+    """Return the ``Drill`` with which a scenario injects its fault and states its invariants."""
     from blackstart.drill import Drill
     from blackstart.locate import location_of
     from blackstart.model.quantities import parse_duration
@@ -419,7 +427,7 @@ def drill(request: pytest.FixtureRequest, site: Site) -> Drill:
         raise UsageError(f"{request.node.nodeid}: add @pytest.mark.drill(fault=..., budget='5m')")
     config = request.config
     if config.getoption("attended") and config.getoption("unattended"):
-        raise UsageError("--attended and --unattended exclude each other; give one of them")
+        raise UsageError("give --attended or --unattended, not both")
     drills = config.rootpath / str(config.getoption("drills"))
     plan_only = bool(config.getoption("plan"))
     stamp = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")

@@ -28,8 +28,8 @@ SHIPPED = PACKAGE / "checks"
 SUPPRESSED = Cause(
     "pytest",
     "a pytest setting, hook or plugin kept shipped checks from running",
-    "look in conftest.py, pytest's ini file, PYTEST_ADDOPTS and installed plugins, and limit "
-    "what skips or removes tests to your own checks",
+    "find what skips or removes tests (in conftest.py, pytest's ini file, PYTEST_ADDOPTS or a "
+    "plugin), and restrict it to your own checks",
 )
 
 
@@ -54,7 +54,7 @@ class Accounting:
 
     def missing(self, found: Iterable[Finding], site: str) -> Iterator[Finding]:
         """Yield an unproven finding for each expected check and target that has no finding."""
-        if not self._expects_all():
+        if not self._expects_all_checks():
             return
         reported: dict[str, set[str]] = {}
         for finding in found:
@@ -69,9 +69,9 @@ class Accounting:
             seen = reported.get(check, set())
             for target in targets.get(function.__name__) or ([] if seen else [site]):
                 if target not in seen:
-                    yield _not_run(check, target, site)
+                    yield _not_run_finding(check, target, site)
 
-    def _expects_all(self) -> bool:
+    def _expects_all_checks(self) -> bool:
         """Return whether the command line asks for all shipped checks.
 
         ``known_args_namespace`` has the options as they were before any conftest.py was loaded.
@@ -95,15 +95,18 @@ def shipped_checks() -> Iterator[Callable[..., Any]]:
 
 def verified_endings(item: pytest.Item, error: BaseException | None) -> Iterator[Ending]:
     """Yield the result for each target of a shipped check; unproven where it was suppressed."""
-    for target, raised in endings(item, error or _suppressed("it was not called")):
+    for target, raised in endings(item, error or _suppressed_error("this check was not called")):
         skipped = isinstance(raised, pytest.skip.Exception | pytest.xfail.Exception)
-        if skipped and raised is not None and not _is_our_skip(item, raised):
-            yield target, _suppressed(f"it was skipped ({str(raised) or 'no reason given'})")
+        if skipped and raised is not None and not _is_skipped_by_blackstart(item, raised):
+            yield (
+                target,
+                _suppressed_error(f"this check was skipped ({str(raised) or 'no reason given'})"),
+            )
         else:
             yield target, raised
 
 
-def _is_our_skip(item: pytest.Item, skip: BaseException) -> bool:
+def _is_skipped_by_blackstart(item: pytest.Item, skip: BaseException) -> bool:
     """Return whether blackstart skipped the item: in its code, or for lack of a target."""
     modules = (frame.f_globals.get("__name__", "") for frame, _ in walk_tb(skip.__traceback__))
     callers = [name for name in modules if name != "_pytest.outcomes"]
@@ -113,11 +116,11 @@ def _is_our_skip(item: pytest.Item, skip: BaseException) -> bool:
     return any(isinstance(mark.kwargs.get("reason"), NothingDeclared) for mark in marks)
 
 
-def _suppressed(how: str) -> Unproven:
+def _suppressed_error(how: str) -> Unproven:
     return Unproven(f"{SUPPRESSED.problem}: {how}", because=SUPPRESSED)
 
 
-def _not_run(check: str, target: str, site: str) -> Finding:
+def _not_run_finding(check: str, target: str, site: str) -> Finding:
     return Finding(
         check=check,
         target=target,
@@ -125,7 +128,7 @@ def _not_run(check: str, target: str, site: str) -> Finding:
         severity=Severity.CRITICAL,
         breaks=Breaks.BOOT,
         claim=f"{check.replace('_', ' ').capitalize()}.",
-        problem=str(_suppressed("it was not collected, or was removed")),
+        problem=str(_suppressed_error("this check was not collected, or was removed")),
         touches=(site,),
         because=SUPPRESSED,
     )

@@ -1,8 +1,8 @@
-"""Connects to the site while checks are collected, so that they cover what the inventory omits.
+"""Takes the census during pytest's collection, so that checks cover undeclared guests too.
 
-Which guests and hypervisors there are decides the parameters of checks, so the census cannot wait
-for a fixture. Its connections are then used by the checks. ``verify`` also loads this module
-with ``-p``, for ``--census-file``. It has no assertion: PYTEST_DONT_REWRITE.
+The census lists the guests and hypervisors that really exist. They become the parameters of checks,
+so it cannot wait for a fixture. The checks then reuse its connections. ``verify`` also loads this
+module with ``-p``, for ``--census-file``. It has no assertion: PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations
@@ -25,12 +25,15 @@ if TYPE_CHECKING:
     from blackstart.wiring import Purpose
 
 SOURCES = ("inventory", "site", "looks", "facts", "host_boots", "readiness")
-"""Fixtures that read the site. Where a conftest.py replaces one, no census is taken."""
+"""The fixtures that read the site. If a conftest.py overrides one, no census is taken."""
 
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """The site as checks see it. ``error``: why no census could be taken."""
+    """The declared inventory, the inventory completed by the census, and the connected site.
+
+    ``error`` is set if the census failed.
+    """
 
     declared: Inventory
     inventory: Inventory
@@ -44,11 +47,13 @@ CHECKED = pytest.StashKey[Checked]()
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the option that names the file for the census."""
-    parser.addoption("--census-file", metavar="FILE", help="write what the inventory omits as JSON")
+    parser.addoption(
+        "--census-file", metavar="FILE", help="write the undeclared guests and hypervisors as JSON"
+    )
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Write the census, by which ``verify`` knows what an operation takes down."""
+    """Write the census to its file, from which ``verify`` learns what an operation takes down."""
     checked, file = session.config.stash.get(CHECKED, None), session.config.getoption("census_file")
     if file and checked is not None and checked.census is not None:
         Path(file).write_text(checked.census.model_dump_json(), "utf-8")
@@ -57,16 +62,16 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 def prepare_checks(metafunc: pytest.Metafunc, declared: Inventory) -> None:
     """Take the census, once, unless the checks will not read the site."""
     config = metafunc.config
-    if CHECKED in config.stash or config.option.collectonly or _has_own_facts(metafunc):
+    if CHECKED in config.stash or config.option.collectonly or _overrides_site_fixtures(metafunc):
         return
     try:
-        config.stash[CHECKED] = _take(config, declared)
-    except BlackstartError as error:  # reported by each check, not as an error of collection
+        config.stash[CHECKED] = _take_census(config, declared)
+    except BlackstartError as error:  # each check reports it; collection must not fail
         config.stash[CHECKED] = Checked(declared, declared, error=error)
 
 
 def checked_inventory(config: pytest.Config, declared: Inventory) -> Inventory:
-    """Return the inventory with what the census has found, if one was taken."""
+    """Return the inventory completed by the census, or the declared one if none was taken."""
     checked = config.stash.get(CHECKED, None)
     return declared if checked is None else checked.inventory
 
@@ -80,20 +85,20 @@ def _checked_site(config: pytest.Config) -> Site | None:
 
 
 def read_site(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
-    """Take the snapshots for checks, here or on the workers of ``--engine``."""
+    """Collect the snapshots for checks, on this computer or on the workers of ``--engine``."""
     from blackstart.collect.looking import FACTS, look_at_all
 
     config = request.config
     site, engine = _checked_site(config), config.getoption("engine")
     if engine is None:
         return look_at_all(site or request.getfixturevalue("site"))
-    looks = dict(_engine().look_on_workers(engine, inventory))
+    looks = dict(_import_dask_engine().look_on_workers(engine, inventory))
     if CHECKED in config.stash and not isinstance(looks[FACTS], BlackstartError):
         looks[FACTS] = looks[FACTS].model_copy(update={"census": config.stash[CHECKED].census})
     return looks
 
 
-def _engine() -> ModuleType:
+def _import_dask_engine() -> ModuleType:
     try:
         from blackstart.plugin import engine
     except ModuleNotFoundError as error:
@@ -102,38 +107,44 @@ def _engine() -> ModuleType:
 
 
 def session_site(session: pytest.Session, inventory: Inventory) -> AbstractContextManager[Site]:
-    """Return the ``site`` of a session: drills probe only what is declared, so get their own."""
+    """Return a context that connects the ``site`` fixture.
+
+    Checks reuse the census's connections. Drills get new ones, because they probe only what the
+    inventory declares.
+    """
     drills = any(item.get_closest_marker("drill") for item in session.items)
     site = None if drills else _checked_site(session.config)
     if site is not None:
         return nullcontext(site)
     checked = session.config.stash.get(CHECKED, None)
     declared = inventory if checked is None else checked.declared
-    return _connect(session.config, declared, "drills" if drills else None)
+    return _connect_site(session.config, declared, "drills" if drills else None)
 
 
-def _has_own_facts(metafunc: pytest.Metafunc) -> bool:
+def _overrides_site_fixtures(metafunc: pytest.Metafunc) -> bool:
     fixtures = metafunc.definition.session._fixturemanager
     defined = (fixtures.getfixturedefs(name, metafunc.definition) for name in SOURCES)
     return any(it and not it[-1].func.__module__.startswith("blackstart.plugin") for it in defined)
 
 
-def _take(config: pytest.Config, declared: Inventory) -> Checked:
+def _take_census(config: pytest.Config, declared: Inventory) -> Checked:
     from blackstart.model.census import completed
 
     site = None
     if engine := config.getoption("engine"):
-        census: Census | None = _engine().census_on_workers(engine, declared)
+        census: Census | None = _import_dask_engine().census_on_workers(engine, declared)
     else:
         stack = ExitStack()
         config.add_cleanup(stack.close)
-        site = stack.enter_context(_connect(config, declared, "checks"))
+        site = stack.enter_context(_connect_site(config, declared, "checks"))
         census = getattr(site, "census", None)
     return Checked(declared, completed(declared, census) if census else declared, census, site)
 
 
 @contextmanager
-def _connect(config: pytest.Config, declared: Inventory, purpose: Purpose | None) -> Iterator[Site]:
+def _connect_site(
+    config: pytest.Config, declared: Inventory, purpose: Purpose | None
+) -> Iterator[Site]:
     from blackstart.locate import location_of
     from blackstart.wiring import connect
 

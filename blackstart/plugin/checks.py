@@ -1,4 +1,4 @@
-"""Turns the result of each test of ``checks/`` into a finding."""
+"""Converts the result of each check, which is a pytest test, into a finding."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ from blackstart.shipped import module_of
 
 WHERE = " +  where "
 NOTES = re.compile(r"\n\s*\n\s*Notes:")
-"""Begins the details in a check's docstring, which are too long for a finding."""
+"""Matches the start of the notes in a check's docstring, which a finding leaves out."""
 
 
 class Findings:
-    """Collects a finding for each check that ran; writes them to a file at the end, if named.
+    """A pytest plugin that collects a finding for each check, and can write them to a file.
 
-    A finding that the owner accepts (``accept:`` in the inventory) is skipped with its reason and
-    listed at the end, so that it is neither a failure nor forgotten.
+    A finding that the inventory accepts (``accept:``) is skipped with its reason and listed at the
+    end, so that it neither fails the run nor is forgotten.
     """
 
     def __init__(
@@ -46,22 +46,24 @@ class Findings:
         self._chosen = 0
         self._ended = 0
         self._accepted: list[str] = []
-        self._names = _taken_down(inventory) if inventory is not None else frozenset()
+        self._names = (
+            _names_affected_by_reboots(inventory) if inventory is not None else frozenset()
+        )
 
     def pytest_deselected(self, items: Sequence[pytest.Item]) -> None:
         """Count checks that ``-k`` or ``-m`` leave out: without them the result is incomplete."""
-        self._chosen += _checks_among(items)
+        self._chosen += _count_checks(items)
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         """Count the checks that will run."""
-        self._chosen += _checks_among(session.items)
+        self._chosen += _count_checks(session.items)
 
     # Innermost, so that other hooks see an accepted finding as skipped.
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """One finding for each check, from its body or from a failed set-up."""
+        """Record the findings of a check after its body ran or its setup failed."""
         report = yield
         ended = report.when == "call" or (report.when == "setup" and not report.passed)
         if not ended or self._inventory is None or item.get_closest_marker("check") is None:
@@ -75,16 +77,18 @@ class Findings:
         self.found += found
         self._ended += 1
         if report.failed:
-            self._accept(item, report, found)
+            self._skip_if_accepted(item, report, found)
         return report
 
-    def _accept(self, item: pytest.Item, report: pytest.TestReport, found: list[Finding]) -> None:
-        """Turn a failed item into a skipped one, if the owner accepts all that it found."""
+    def _skip_if_accepted(
+        self, item: pytest.Item, report: pytest.TestReport, found: list[Finding]
+    ) -> None:
+        """Mark a failed check as skipped if the inventory accepts all of its findings."""
         today = datetime.now(UTC).date()
         wrong = [it for it in found if it.verdict is not Verdict.PASS] or found
         reasons = []
         for finding in wrong:
-            told = self._leave(finding, today)
+            told = self._acceptance_reason(finding, today)
             if told is None:
                 return
             reasons.append(told)
@@ -93,8 +97,8 @@ class Findings:
         for finding, told in zip(wrong, reasons, strict=True):
             self._accepted.append(f"{finding.check} [{finding.target}]: {finding.problem}; {told}")
 
-    def _leave(self, finding: Finding, today: date) -> str | None:
-        """The reason for which the owner accepts it, or ``None``."""
+    def _acceptance_reason(self, finding: Finding, today: date) -> str | None:
+        """Return the inventory's reason for accepting a finding, or ``None``."""
         if self._inventory is None:
             return None
         declared = reasons_of(self._inventory).get(finding.key)
@@ -108,16 +112,17 @@ class Findings:
         """List the accepted findings, and count the shipped checks that did not run."""
         if self._suppressed:
             count = len({finding.check for finding in self._suppressed})
-            terminalreporter.write_line(f"UNPROVEN: {SUPPRESSED.problem} ({count} of them)")
+            terminalreporter.write_line(f"UNPROVEN: {SUPPRESSED.problem} ({count} affected)")
         if self._accepted:
-            terminalreporter.section("accepted by the owner")
+            terminalreporter.section("accepted in the inventory")
             for text in self._accepted:
                 terminalreporter.write_line(printable(text))
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        """Add the shipped checks that did not run, and write the findings.
+        """Add findings for the shipped checks that did not run, and write the findings file.
 
-        An interrupted run, or one with deselected checks, writes none: a part proves nothing.
+        An interrupted run, or one with deselected checks, writes no file, because a partial result
+        proves nothing.
         """
         if self._ended != self._chosen or _is_distributed(session.config):
             return
@@ -137,12 +142,12 @@ def _is_distributed(config: pytest.Config) -> bool:
     return hasattr(config, "workerinput") or config.pluginmanager.hasplugin("dsession")
 
 
-def _checks_among(items: Sequence[pytest.Item]) -> int:
+def _count_checks(items: Sequence[pytest.Item]) -> int:
     return sum(item.get_closest_marker("check") is not None for item in items)
 
 
-def _taken_down(inventory: Inventory) -> frozenset[str]:
-    """Names of everything that a reboot of some node takes along."""
+def _names_affected_by_reboots(inventory: Inventory) -> frozenset[str]:
+    """Return the names of everything that a reboot of any node affects."""
     acts = (Act(kind=REBOOT, node=name) for name in inventory.nodes)
     return frozenset().union(*(act.touches(inventory) or () for act in acts))
 
@@ -154,14 +159,15 @@ def finding_of(
     names: Collection[str] = (),
     one_of_several: str | None = None,
 ) -> Finding:
-    """The finding of a check, from how it ended; for ``one_of_several`` targets of its item.
+    """Build the finding of a check from the error that it raised, if any.
 
-    A check without ``@pytest.mark.claim`` counts as one that may break anything. So does one whose
-    target is the owner's own word (a URL, a port), and not among the ``names`` of the site.
+    ``one_of_several`` is the target if one pytest item covers several. A check without
+    ``@pytest.mark.claim`` counts as critical for the whole site. A check whose target (such as a
+    URL or port) is not among the site's ``names`` also concerns the whole site.
     """
     marker = item.get_closest_marker("claim")
     given = marker.kwargs if marker else {}
-    target, known = (one_of_several, True) if one_of_several else _target(item, site)
+    target, known = (one_of_several, True) if one_of_several else _target_of_check(item, site)
     elsewhere = () if known or target in names else (site,)
     said: dict[str, Any] = {
         "check": getattr(item, "originalname", item.name).removeprefix("test_"),
@@ -170,11 +176,11 @@ def finding_of(
         "breaks": Breaks(given.get("breaks", Breaks.BOOT)),
         "incident": given.get("incident"),
         "harms": tuple(given.get("harms", ())),
-        "claim": _claim(item),
+        "claim": _describe_check(item),
         "touches": elsewhere,
         "own": None if module_of(item.path) else item.nodeid.partition("::")[0],
     }
-    if isinstance(error, Unproven) and error.because == SUPPRESSED:  # concerns every act
+    if isinstance(error, Unproven) and error.because == SUPPRESSED:  # concerns every operation
         said |= {"severity": Severity.CRITICAL, "harms": (), "touches": (site,)}
     if error is None:
         return Finding(verdict=Verdict.PASS, **said)
@@ -192,22 +198,20 @@ def finding_of(
             because=error.because,
             **said,
         )
-    if isinstance(error, AssertionError):  # an owner's check in plain pytest
-        return Finding(verdict=Verdict.FAIL, problem=_asserted(str(error)), **said)
-    # A check with a defect has seen nothing: neither a pass nor a failure of the site.
+    if isinstance(error, AssertionError):  # a user's check with a plain assert
+        return Finding(verdict=Verdict.FAIL, problem=_describe_assertion(str(error)), **said)
+    # A check that crashed has observed nothing, so the site neither passes nor fails.
     if not isinstance(error, BlackstartError):
-        reason = mask(f"the check broke: {error!r}")
+        reason = mask(f"the check crashed: {error!r}")
         return Finding(verdict=Verdict.UNPROVEN, problem=reason, **said)
     return Finding(verdict=Verdict.UNPROVEN, problem=str(error), because=error.because, **said)
 
 
-def _target(item: pytest.Item, site: str) -> tuple[str, bool]:
-    """The host, guest, mount or store with which a check was parametrised, else the site; and
-    whether it is of the inventory.
+def _target_of_check(item: pytest.Item, site: str) -> tuple[str, bool]:
+    """Return the target of a check (by default the site), and whether it is from the inventory.
 
-    Parameters of other plugins do not count: testinfra has one for every fixture called ``host``,
-    and the order of the two depends on the order of installation. An owner's own ones, such as the
-    services of a host, come after those of the inventory.
+    Private parameters of other plugins are ignored: testinfra adds one for every ``host`` fixture.
+    A user's own parameter is the target only if none comes from the inventory.
     """
     callspec = getattr(item, "callspec", None)
     given = callspec.params if callspec else {}
@@ -218,12 +222,13 @@ def _target(item: pytest.Item, site: str) -> tuple[str, bool]:
     return str(next(iter(values.values()))), False
 
 
-def _asserted(text: str) -> str:
-    """The owner's own message of a failed assertion; else its values, in one line.
+def _describe_assertion(text: str) -> str:
+    """Extract a one-line problem from the text of a failed assertion.
 
-    pytest writes both, and below them where each value comes from. They quote what a host says.
+    That is the user's message if there is one, and otherwise the compared values and their source.
+    Secrets are masked, because the values may quote a host.
     """
-    lines = text.splitlines() or ["an assertion without a text"]
+    lines = text.splitlines() or ["an assertion failed without a message"]
     if not lines[0].startswith("assert "):
         own = takewhile(lambda line: not line.startswith("assert "), lines)
         return mask(" ".join(map(str.strip, own)))
@@ -231,8 +236,8 @@ def _asserted(text: str) -> str:
     return mask(lines[0] + f" ({source.removeprefix(WHERE)})" * bool(source))
 
 
-def _claim(item: pytest.Item) -> str:
-    """Its docstring up to the notes, else its name in words."""
+def _describe_check(item: pytest.Item) -> str:
+    """Return what a check asserts: its docstring up to the notes, or else its name as words."""
     doc = getattr(getattr(item, "function", None), "__doc__", None) or ""
     doc = NOTES.split(doc)[0]
     name = getattr(item, "originalname", item.name).removeprefix("test_")

@@ -1,4 +1,4 @@
-"""The forecast of a drill, made from the facts that its guards have read anyway."""
+"""Forecasts the downtime of a drill from the facts that its guards have already read."""
 
 from __future__ import annotations
 
@@ -28,23 +28,23 @@ from blackstart.safety.private import write_private
 from blackstart.safety.terms import Terms
 
 PAST_BOOTS = "past-boots.json"
-"""In a drill's directory: the past boots that its forecast rests on."""
+"""The file in a drill's directory that stores the past boots used for its forecast."""
 BOOTS: TypeAdapter[Boots] = TypeAdapter(Boots)
 JOURNALS_S, CALCULATION_S = paced(2.0), paced(3.0)
-"""How long a drill that is ready waits for the hosts' journals, and for the calculation."""
+"""The timeouts for reading the hosts' boot journals and for computing the forecast."""
 _OF_THE_RUN: pytest.StashKey[DrillForecaster] = pytest.StashKey()
 
 
 def inputs_of_a_drill(inventory: Inventory, before: SiteFacts) -> BootInputs:
-    """Without what only checks read, such as fstab: that would delay the drill."""
+    """Return the forecast's inputs, without slow-to-read data such as fstab."""
     return boot_inputs(inventory, before, {}, None)
 
 
 @dataclass
 class DrillForecaster:
-    """``Forecaster`` for the drills of one run of pytest.
+    """The ``Forecaster`` for the drills of one pytest run.
 
-    A site on a virtual clock has no journals, and nothing runs beside its drills.
+    A site on a virtual clock has no boot journals, so no background thread is used for it.
     """
 
     site: Site
@@ -52,7 +52,7 @@ class DrillForecaster:
 
     @classmethod
     def of(cls, config: pytest.Config, site: Site) -> DrillForecaster:
-        """That of this run; a conftest.py may give each test its own site."""
+        """Return the forecaster for this run and site; tests may use different sites."""
         if _OF_THE_RUN not in config.stash or config.stash[_OF_THE_RUN].site is not site:
             config.stash[_OF_THE_RUN] = cls(site)
         return config.stash[_OF_THE_RUN]
@@ -60,14 +60,14 @@ class DrillForecaster:
     def begin(
         self, terms: Terms, occasion: Occasion, before: SiteFacts
     ) -> Callable[[], Expectation]:
-        """Read the hosts' journals while the drill waits for steady state."""
-        inventory, earlier = self.site.inventory, partial(self._earlier, terms)
+        """Start reading the hosts' boot journals, and return a function that makes the forecast."""
+        inventory, earlier = self.site.inventory, partial(self._past_drills, terms)
         given = inputs_of_a_drill(inventory, before)
         if not isinstance(self.site.clock, SystemClock):
             return partial(expect, given, occasion, earlier, {}, advise=terms.plan_only)
         if terms.plan_only:
             boots = read_boots(self.site, before, occasion)
-            whole = self._whole(before) if occasion.nodes_down else None
+            whole = self._read_boot_inputs(before) if occasion.nodes_down else None
             return partial(expect, whole or given, occasion, earlier, boots)
         read: list[Boots] = []
         reader = threading.Thread(
@@ -85,12 +85,12 @@ class DrillForecaster:
 
         return finish
 
-    def _earlier(self, terms: Terms) -> Sequence[PastDrill]:
-        """None for a simulated drill, which is the same every time."""
+    def _past_drills(self, terms: Terms) -> Sequence[PastDrill]:
+        """Return the site's past drills; none for a simulated drill, which must be repeatable."""
         return () if self.site.simulated else past_drills(self.site.inventory.site, terms.drills)
 
-    def _whole(self, before: SiteFacts) -> BootInputs | None:
-        """All that the boot graph needs, and proposals with it; read once for all plans."""
+    def _read_boot_inputs(self, before: SiteFacts) -> BootInputs | None:
+        """Read all inputs of the boot graph, once for all plans; ``None`` if that fails."""
         if self._looks is None:
             try:
                 self._looks = require_all(self.site, (HOSTS, READINESS))

@@ -1,8 +1,8 @@
-"""``--engine dask://HOST:PORT``: workers of a Dask cluster read the site, from inside its network.
+"""``--engine dask://HOST:PORT``: reads the site from Dask workers inside its network.
 
-A site's workers have the resource ``blackstart-SITE``. One alone reads everything; several share
-the hosts. Dask repeats on another worker what a lost one had. Each worker resolves the inventory's
-references itself: no secret is sent.
+The workers of a site have the resource ``blackstart-SITE``. A single worker reads everything, and
+several split the hosts. If a worker is lost, Dask repeats its tasks on another. Each worker
+resolves the inventory's references itself, so no secret is sent.
 """
 
 from __future__ import annotations
@@ -34,36 +34,39 @@ from blackstart.wiring import connect
 PROTOCOLS = {"dask": "tcp", "dask+tls": "tls"}
 CONNECT_S = paced(15.0)
 WHOLE_S = 4 * LOOK_S
-"""Every snapshot in turn on one worker, and one that has to be repeated."""
+"""The total timeout: enough for every snapshot in sequence on one worker, plus one retry."""
 START = "dask worker {scheduler} --resources {label}=1"
 
 
 def look_on_workers(engine: str, inventory: Inventory) -> Mapping[str, Any]:
-    """The result of ``look_at_all``, read by the site's workers.
+    """Run ``look_at_all`` on the site's workers, and return the merged snapshots.
 
-    A part that no worker could read in time is a ``DriverError``, for each host by itself. Raises
-    ``UsageError`` for an engine without a worker for this site, ``Unproven`` when there is none.
+    A part that no worker could read in time becomes a ``DriverError``, separately for each host.
+    Raises ``UsageError`` if the site has no worker, and ``Unproven`` if the scheduler does not
+    respond.
     """
-    with _workers(engine, inventory) as (client, label, count):
+    with _connect_scheduler(engine, inventory) as (client, label, count):
         asked = {
-            part: client.submit(_look, inventory, *part, resources={label: 1}, pure=False)
-            for part in _parts(hosts_asked(inventory), count)
+            part: client.submit(_take_snapshots, inventory, *part, resources={label: 1}, pure=False)
+            for part in _split_tasks(hosts_asked(inventory), count)
         }
         end = time.monotonic() + WHOLE_S
-        return _whole(inventory, {part: _answer(future, end) for part, future in asked.items()})
+        return _merge_results(
+            inventory, {part: _await_task(future, end) for part, future in asked.items()}
+        )
 
 
 def census_on_workers(engine: str, inventory: Inventory) -> Census:
     """Have a worker take the site's census. Raises as ``look_on_workers``."""
-    with _workers(engine, inventory) as (client, label, _):
-        asked = client.submit(_census, inventory, resources={label: 1}, pure=False)
-        answer = _answer(asked, time.monotonic() + WHOLE_S)
+    with _connect_scheduler(engine, inventory) as (client, label, _):
+        asked = client.submit(_take_census, inventory, resources={label: 1}, pure=False)
+        answer = _await_task(asked, time.monotonic() + WHOLE_S)
     if isinstance(answer, DriverError):
-        raise Unproven(f"the site could not be looked at: {answer}")
+        raise Unproven(f"the site could not be read: {answer}")
     return Census.model_validate(answer)
 
 
-def _census(inventory: Inventory) -> Mapping[str, Any]:
+def _take_census(inventory: Inventory) -> Mapping[str, Any]:
     with unprofiled(), connect(inventory, purpose="checks") as site:
         return (site.census or Census()).model_dump()
 
@@ -71,41 +74,47 @@ def _census(inventory: Inventory) -> Mapping[str, Any]:
 def dues_on_workers(
     engine: str, inventory: Inventory, boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, HostDue]:
-    """The result of ``look_at_dues``, read by the site's workers. Raises as ``look_on_workers``."""
-    with _workers(engine, inventory) as (client, label, count):
+    """Read each host's pending upgrades on the site's workers. Raises as ``look_on_workers``."""
+    with _connect_scheduler(engine, inventory) as (client, label, count):
         shares = [dict([*boots.items()][first::count]) for first in range(min(count, len(boots)))]
         asked = [
-            client.submit(partial(_dues, inventory, share), resources={label: 1}, pure=False)
+            client.submit(
+                partial(_read_pending_upgrades, inventory, share), resources={label: 1}, pure=False
+            )
             for share in shares
         ]
         bound_s = 2 * LONGEST_S * times_as_long(inventory)  # one share may have to be repeated
         end = time.monotonic() + bound_s
         dues: dict[str, HostDue] = {}
         for share, future in zip(shares, asked, strict=True):
-            answer = _answer(future, end, bound_s)
+            answer = _await_task(future, end, bound_s)
             if isinstance(answer, DriverError):
                 answer = {host: unread(HostDue, f"ssh {host}", answer) for host in share}
             dues |= answer
         return {host: dues[host] for host in boots}
 
 
-def _dues(inventory: Inventory, boots: Mapping[str, HostBootFacts]) -> Mapping[str, HostDue]:
-    """One share, on a worker."""
+def _read_pending_upgrades(
+    inventory: Inventory, boots: Mapping[str, HostBootFacts]
+) -> Mapping[str, HostDue]:
+    """Read the pending upgrades of some hosts; runs on a worker."""
     with unprofiled(), connect(inventory) as site:
         return look_at_dues(site.runner, boots)
 
 
 @contextmanager
-def _workers(engine: str, inventory: Inventory) -> Iterator[tuple[Client, str, int]]:
-    """A client of the scheduler, the resource of the site's workers, and how many there are."""
-    scheduler = _address(engine)
+def _connect_scheduler(engine: str, inventory: Inventory) -> Iterator[tuple[Client, str, int]]:
+    """Connect to the scheduler; yield the client, the site's resource name and its worker count."""
+    scheduler = _scheduler_address(engine)
     if inventory.rack is not None:
-        raise UsageError("--engine is for a site of your own: only this machine reaches the rack")
+        raise UsageError(
+            "--engine cannot be used with the rack, which only this computer can reach"
+        )
     try:
         client = Client(scheduler, timeout=CONNECT_S, set_as_default=False)
     except (OSError, TimeoutError) as error:
-        away = f"the scheduler {engine} does not answer: {error}"
-        remedy = "start it, or leave out --engine to read the site from here"
+        away = f"the Dask scheduler {engine} does not respond: {error}"
+        remedy = "start the scheduler, or leave out --engine to read the site from this computer"
         raise Unproven(away, because=Cause(engine, away, remedy)) from None
     with client:
         label = f"blackstart-{inventory.site}"
@@ -113,16 +122,20 @@ def _workers(engine: str, inventory: Inventory) -> Iterator[tuple[Client, str, i
         count = sum(bool(worker["resources"].get(label)) for worker in workers)
         if not count:
             start = START.format(scheduler=scheduler, label=label)
-            raise UsageError(f"{engine} has no worker for {inventory.site}; run there: {start}")
+            raise UsageError(
+                f"{engine} has no worker for the site {inventory.site}; start one there: {start}"
+            )
         yield client, label, count
 
 
 Part = tuple[tuple[str, ...], tuple[str, ...]]
-"""Which snapshots, of which hosts."""
+"""One task for a worker: the names of the snapshots to take, and the hosts to read."""
 
 
-def _parts(hosts: Sequence[str], workers: int) -> tuple[Part, ...]:
-    """Everything for one worker; several share the hosts, beside the snapshots of the site."""
+def _split_tasks(hosts: Sequence[str], workers: int) -> tuple[Part, ...]:
+    """Split the work into tasks: one for a single worker, else one for the APIs and one group of
+    hosts per worker.
+    """
     if workers == 1:
         return ((ALL, tuple(hosts)),)
     shares = (tuple(hosts[first::workers]) for first in range(workers))
@@ -131,14 +144,14 @@ def _parts(hosts: Sequence[str], workers: int) -> tuple[Part, ...]:
 
 @contextmanager
 def unprofiled() -> Iterator[None]:
-    """Without Dask's profiler, as long as the block.
+    """Pause Dask's profiler during the block.
 
-    It stops every thread of the worker a hundred times a second. A large site is read by hundreds,
-    which then hardly get on.
+    It interrupts every thread of the worker a hundred times a second, which nearly stalls the
+    hundreds of threads that read a large site.
     """
     worker = get_worker()
     profiler = worker.periodic_callbacks.get("profile")
-    if profiler is None:  # the worker's owner has turned it off
+    if profiler is None:  # it is disabled in the worker's configuration
         yield
         return
     worker.loop.add_callback(profiler.stop)
@@ -148,8 +161,10 @@ def unprofiled() -> Iterator[None]:
         worker.loop.add_callback(profiler.start)
 
 
-def _look(inventory: Inventory, only: Sequence[str], hosts: tuple[str, ...]) -> Mapping[str, Any]:
-    """One part, on a worker."""
+def _take_snapshots(
+    inventory: Inventory, only: Sequence[str], hosts: tuple[str, ...]
+) -> Mapping[str, Any]:
+    """Take some snapshots of some hosts; runs on a worker."""
     with unprofiled(), connect(inventory) as site:
         boots = HostBoots(inventory, site.runner, reachability=site.reachability, only=hosts)
         greeted = hosts if tuple(only) == (HOSTS,) else site.greetings
@@ -157,22 +172,23 @@ def _look(inventory: Inventory, only: Sequence[str], hosts: tuple[str, ...]) -> 
         return look_at_all(replace(site, host_boots=boots, greetings=greetings), only)
 
 
-def _answer(
+def _await_task(
     future: Future[Any], end: float, bound_s: float = WHOLE_S
 ) -> Mapping[str, Any] | DriverError:
-    """The result of one part. Raises what is wrong with the worker, as ``UsageError``.
+    """Wait for a task, and return its result or a ``DriverError``.
 
-    Fetched even if it was ready: the worker that has it can be lost too, and it is read again.
+    Raises ``UsageError`` for a misconfigured worker. The timeout applies even to a finished task,
+    because the worker that holds its result can be lost, and Dask then repeats it.
     """
     try:
         found: Mapping[str, Any] = future.result(timeout=max(end - time.monotonic(), 0.1))
         return found
     except TimeoutError:
-        return TimedOut(f"no worker has read it within {bound_s:.0f} s")
+        return TimedOut(f"no Dask worker returned a result within {bound_s:.0f} s")
     except KilledWorker:
-        return Unreachable("each worker that began to read it was lost")
+        return Unreachable("every Dask worker that started this task was lost")
     except CancelledError:
-        return Unreachable("the scheduler was lost")
+        return Unreachable("the connection to the Dask scheduler was lost")
     except DriverError as error:
         return error
     except Exception as error:
@@ -182,10 +198,10 @@ def _answer(
         ) from error
 
 
-def _whole(
+def _merge_results(
     inventory: Inventory, answers: Mapping[Part, Mapping[str, Any] | DriverError]
 ) -> Mapping[str, Any]:
-    """One result of all parts, in the order of the inventory."""
+    """Merge the results of all tasks, with the hosts in the order of the inventory."""
     whole: dict[str, Any] = {}
     boots: dict[str, HostBootFacts] = {}
     for (only, hosts), answer in answers.items():
@@ -198,9 +214,9 @@ def _whole(
     return {**whole, HOSTS: {host: boots[host] for host in hosts_asked(inventory)}}
 
 
-def _address(engine: str) -> str:
-    """The scheduler's address as Dask writes it. Raises ``UsageError``."""
+def _scheduler_address(engine: str) -> str:
+    """Convert an ``--engine`` URL to Dask's address format. Raises ``UsageError``."""
     parts = urlsplit(engine)
     if parts.scheme not in PROTOCOLS or not parts.hostname or parts.path.strip("/"):
-        raise UsageError(f"--engine {engine!r} is not a scheduler; write dask://HOST:PORT")
+        raise UsageError(f"--engine {engine!r} is not a scheduler address; use dask://HOST:PORT")
     return f"{PROTOCOLS[parts.scheme]}://{parts.netloc}"

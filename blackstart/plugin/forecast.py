@@ -1,7 +1,6 @@
-"""Makes the forecast of an act from the snapshots that the checks use.
+"""Forecasts the downtime of an operation from the snapshots that the checks have taken.
 
-``verify`` loads this plugin with ``-p`` when it decides about an act; no other run has it.
-It has no assertion: PYTEST_DONT_REWRITE.
+Only ``verify`` loads this plugin, with ``-p``. It has no assertion: PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations
@@ -24,16 +23,16 @@ from blackstart.reports.drill.earlier import past_drills
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The act, and the file for its forecast."""
-    parser.addoption("--forecast-of", metavar="ACT", help="the act to forecast")
-    parser.addoption("--forecast", metavar="FILE", help="write its forecast as JSON")
+    """Add the options that name the operation and the file for its forecast."""
+    parser.addoption("--forecast-of", metavar="OPERATION", help="the operation to forecast")
+    parser.addoption("--forecast", metavar="FILE", help="write the forecast to this file as JSON")
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _forecast(request: pytest.FixtureRequest) -> None:
+def _write_forecast(request: pytest.FixtureRequest) -> None:
     try:
-        expectation = _expectation(request)
-    except Exception as error:  # the checks meet it, too, if it is the site's
+        expectation = _forecast_operation(request)
+    except Exception as error:  # if the site caused it, the checks report it too
         expectation = Expectation(error=mask(described(error)))
     with suppress(OSError, ValueError):
         Path(request.config.getoption("forecast")).write_bytes(
@@ -41,13 +40,13 @@ def _forecast(request: pytest.FixtureRequest) -> None:
         )
 
 
-def _expectation(request: pytest.FixtureRequest) -> Expectation:
+def _forecast_operation(request: pytest.FixtureRequest) -> Expectation:
     config, fixture = request.config, request.getfixturevalue
     inventory, facts = fixture("inventory"), fixture("facts")
     given = boot_inputs(inventory, facts, fixture("host_boots"), fixture("readiness").proxmox)
     occasion = Occasion.of(parse_act(config.getoption("forecast_of"), inventory))
     report_step(config, "reading past boots for the forecast")
-    # With workers, this machine may not reach the site.
+    # With --engine, this computer may not be able to reach the site.
     boots = {} if config.getoption("engine") else read_boots(fixture("site"), facts, occasion)
     drills = config.invocation_params.dir / str(config.getoption("drills"))
     return expect(given, occasion, partial(past_drills, inventory.site, drills), boots)

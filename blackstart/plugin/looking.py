@@ -1,4 +1,4 @@
-"""Fixtures for checks: the site's facts and its readiness, read once."""
+"""The fixtures that give checks their facts about the site, each read once per run."""
 
 from __future__ import annotations
 
@@ -25,35 +25,35 @@ if TYPE_CHECKING:
     from blackstart.upgrades.pending import HostDue
 
 
-NO_PROXMOX = "the inventory declares no Proxmox VE"
+NO_PROXMOX = "the inventory declares no Proxmox VE API"
 
 
 @pytest.fixture(scope="session")
 def looks(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
-    """The snapshots from which the others are made, each with its result or a ``DriverError``."""
+    """Return the raw snapshots behind the other fixtures, each a result or a ``DriverError``."""
     return read_site(request, inventory)
 
 
 @pytest.fixture(scope="session")
 def facts(looks: Mapping[str, Any]) -> SiteFacts:
-    """The present state of the site, read once for all checks."""
+    """Return the current state of the site's nodes, guests and mounts."""
     from blackstart.collect.looking import FACTS
     from blackstart.model.facts import SiteFacts
 
     found = looks[FACTS]
     if isinstance(found, DriverError):
-        raise Unproven(f"the site could not be looked at: {found}")
+        raise Unproven(f"the site could not be read: {found}")
     return SiteFacts.model_validate(found)
 
 
 @pytest.fixture(scope="session")
 def host_boots(looks: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
-    """What each host would do at its next boot, by its name."""
+    """Return each host's boot configuration and state, by host name."""
     from blackstart.collect.looking import HOSTS
 
     found: Mapping[str, HostBootFacts] | DriverError = looks[HOSTS]
     if isinstance(found, DriverError):
-        raise Unproven(f"no host could be looked at: {found}")
+        raise Unproven(f"no host could be read: {found}")
     return found
 
 
@@ -61,7 +61,7 @@ def host_boots(looks: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
 def host_dues(
     request: pytest.FixtureRequest, inventory: Inventory, host_boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, HostDue]:
-    """What a full upgrade would do to each host. A check with this runs only with ``--due``."""
+    """Return each host's pending upgrades. A check that uses this runs only with ``--due``."""
     from blackstart.upgrades.collect import due_lines, look_at_dues
 
     engine, file = map(request.config.getoption, ("engine", "due_lines"))
@@ -78,34 +78,34 @@ def host_dues(
 
 @pytest.fixture(scope="session")
 def readiness(looks: Mapping[str, Any]) -> Readiness:
-    """What APIs, management controllers and copies of the configuration say."""
+    """Return the data from APIs, BMCs and configuration backups."""
     from blackstart.collect.looking import READINESS
     from blackstart.model.readiness import Readiness
 
     found = looks.get(READINESS, Readiness())
     if isinstance(found, DriverError):
-        raise Unproven(f"the site could not be looked at: {found}")
+        raise Unproven(f"the site could not be read: {found}")
     return Readiness.model_validate(found)
 
 
 @pytest.fixture
 def with_proxmox(inventory: Inventory) -> None:
-    """Skips a check that needs a hypervisor's API where the inventory declares none."""
+    """Skip the check if the inventory declares no Proxmox VE API."""
     if inventory.proxmox is None:
         pytest.skip(NO_PROXMOX)
 
 
 @pytest.fixture
 def proxmox(readiness: Readiness, inventory: Inventory) -> ProxmoxFacts:
-    """What the Proxmox VE API says; skips the check where the inventory declares none."""
+    """Return the data from the Proxmox VE API; skip the check if the inventory declares none."""
     if inventory.proxmox is None:
         pytest.skip(NO_PROXMOX)
     if readiness.proxmox is None:
-        raise Unproven("the Proxmox VE API was not asked")
+        raise Unproven("the Proxmox VE API was not queried")
     return readiness.proxmox
 
 
-# --- Fixtures for the boot graph, built once from the facts.
+# Fixtures that are derived from the facts.
 
 
 @pytest.fixture(scope="session")
@@ -115,7 +115,7 @@ def boot_graph(
     host_boots: Mapping[str, HostBootFacts],
     readiness: Readiness,
 ) -> BootGraph:
-    """What waits for what after a cold start."""
+    """Return the graph of the site's boot dependencies after a cold start."""
     from blackstart.graph.build import boot_graph as built
     from blackstart.graph.builder import boot_inputs
 
@@ -124,7 +124,7 @@ def boot_graph(
 
 @pytest.fixture
 def boot_prediction(site: Site, pytestconfig: pytest.Config) -> Prediction:
-    """What comes back when after a cold start, by present facts and earlier drills."""
+    """Predict when each part of the site is up after a cold start, from facts and past drills."""
     from blackstart.collect.looking import boot_inputs_of
     from blackstart.graph.build import boot_graph as built
     from blackstart.graph.outlook import predict
@@ -138,7 +138,7 @@ def boot_prediction(site: Site, pytestconfig: pytest.Config) -> Prediction:
 
 @pytest.fixture(scope="session")
 def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Forecast:
-    """What a power failure would do; skips the check where the inventory declares no UPS."""
+    """Predict the effect of a power failure; skip the check if the inventory declares no UPS."""
     from blackstart.power.forecast import NO_UPS, site_forecast
     from blackstart.power.page import save
     from blackstart.reports.drill.earlier import measured_stops

@@ -21,7 +21,7 @@ COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 @dataclass(eq=False)
 class Outcomes:
-    """Distinguishes failed, wrong usage and unproven, and sets the exit code."""
+    """A pytest plugin that counts failed, unproven and misused tests, and sets the exit code."""
 
     failed: int = 0
     usage: int = 0
@@ -33,16 +33,16 @@ class Outcomes:
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """Count the outcome of a test: exit code 3 in its error is unproven, 2 is wrong usage.
+        """Count a test's outcome by the exit code of its error, and remove secrets from its report.
 
-        This is the innermost hook, so that all others get the report without secrets.
+        This is the innermost hook, so that no other hook sees the secrets.
         """
         error = call.excinfo.value if call.excinfo else None
-        # In a check in plain pytest, the text of the assertion is the finding.
+        # For a check with a plain assert, the text of the assertion is the finding.
         asserted = isinstance(error, AssertionError) and item.get_closest_marker("check")
-        ours = asserted or isinstance(error, BlackstartError) or _failed_drill(error)
+        ours = asserted or isinstance(error, BlackstartError) or _is_drill_failure(error)
         if call.excinfo is not None and error is not None and ours:
-            _forget_trace(call.excinfo, error)
+            _drop_traceback(call.excinfo, error)
         report = yield
         self.passed += report.passed and report.when == "call"
         self.skipped += report.skipped
@@ -56,25 +56,25 @@ class Outcomes:
             shown = redact(str(error) if ours else report.longreprtext)
             if on_site and printable(message := f"{error}") != message:
                 shown = printable(COLOUR.sub("", shown))  # pytest may have highlighted it
-            if shown != report.longreprtext:  # people need the reason, not the trace
+            if shown != report.longreprtext:  # show the reason, not the traceback
                 report.longrepr = shown
             exit_code = error.exit_code if isinstance(error, BlackstartError) else 1
             setattr(report, EXIT_CODE, exit_code)
             setattr(report, REASONS, _unshown_reasons(report, error))
             setattr(report, REFUSED, isinstance(error, Refusal))
-            self._count(exit_code)
+            self._count_failure(exit_code)
         if report.when == "call" or (report.when == "setup" and report.failed):
-            item.user_properties += _properties(item, report, error)
+            item.user_properties += _junit_properties(item, report, error)
         return report
 
-    def _count(self, exit_code: int) -> None:
+    def _count_failure(self, exit_code: int) -> None:
         self.unproven += exit_code == Unproven.exit_code
         self.usage += exit_code == UsageError.exit_code
         self.failed += exit_code == BlackstartError.exit_code
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self, session: pytest.Session, exitstatus: int) -> None:
-        """0 good, 1 fail, 2 usage, 3 unproven; a run without a test, or only with skips, is 3."""
+        """Set the exit code: 0 passed, 1 failed, 2 usage error, 3 unproven or no test was run."""
         if exitstatus == pytest.ExitCode.TESTS_FAILED and not self.failed:
             if self.usage:
                 session.exitstatus = UsageError.exit_code
@@ -88,11 +88,14 @@ class Outcomes:
             session.exitstatus = 2
 
 
-def _properties(
+def _junit_properties(
     item: pytest.Item, report: pytest.TestReport, error: BaseException | None
 ) -> list[tuple[str, object]]:
-    """For ``--junitxml``, which knows no unproven: the verdict of a drill or check, and the name of
-    the drill's directory, and whether it was simulated."""
+    """Return the JUnit XML properties of a drill or check.
+
+    They hold the verdict (JUnit has no "unproven"), the drill's directory, and whether it was
+    simulated.
+    """
     marked = item.get_closest_marker("drill") or item.get_closest_marker("check")
     if marked is None or report.skipped:
         return []
@@ -117,13 +120,13 @@ def _unshown_reasons(report: pytest.TestReport, error: BaseException | None) -> 
     return [redact(str(getattr(report.longrepr, "reprcrash", None) or report.longreprtext))]
 
 
-def _failed_drill(error: BaseException | None) -> bool:
-    """Whether a drill failed. Imports nothing: a failed drill has loaded its module."""
+def _is_drill_failure(error: BaseException | None) -> bool:
+    """Return whether the error is a ``DrillFailed``, without importing the slow drill package."""
     drill = sys.modules.get("blackstart.drill")
     return drill is not None and isinstance(error, drill.DrillFailed)
 
 
-def _forget_trace(seen: pytest.ExceptionInfo[BaseException], error: BaseException) -> None:
+def _drop_traceback(seen: pytest.ExceptionInfo[BaseException], error: BaseException) -> None:
     """Drop a trace that is not shown, because pytest would parse the source of each of its lines.
 
     In CPython 3.11 that ends the whole run when another thread formats a traceback at the same

@@ -1,4 +1,4 @@
-"""An owner's checks and scenarios run beside those of blackstart: they add, and hide nothing."""
+"""Runs the shipped checks and scenarios together with the user's, so that none is hidden."""
 
 from __future__ import annotations
 
@@ -13,17 +13,16 @@ from blackstart.plugin.targets import spare_testinfra
 from blackstart.shipped import PACKAGE, TESTS, beside, is_source_copy, module_of
 
 WITH: Mapping[str, tuple[str, ...]] = {"none": (), "checks": ("checks",), "all": TESTS}
-"""The values of ``--shipped``: beside which of an owner's directories blackstart's own run."""
+"""For each value of ``--shipped``, the shipped directories that are added to the user's."""
 
 PREFIX = "test_"
-"""Begins the names of the shipped files and functions, whatever pytest's settings say."""
+"""The prefix of shipped test files and functions, regardless of pytest's settings."""
 PLACED = pytest.mark.check(placed=True)
 
 
 class Shipped(pytest.Module):
-    """A check or scenario of blackstart, as part of its package.
-
-    pytest imports a file by its bare name, and refuses a second one of the same name.
+    """A pytest collector that imports a shipped check or scenario as part of the package. pytest
+    would import it by its bare name, and reject a user's file with the same name.
     """
 
     def _getobj(self) -> ModuleType:
@@ -39,16 +38,16 @@ class Shipped(pytest.Module):
 
 
 class Own:
-    """Registered where there is a site."""
+    """A pytest plugin that merges the user's checks and scenarios with the shipped ones."""
 
     def __init__(self, config: pytest.Config) -> None:
         self._added = added_directories(config, config.getoption("shipped"), config.args)
-        self._twice: dict[str, list[str]] = {}
+        self._replaced: dict[str, list[str]] = {}
 
     def pytest_report_header(self) -> list[str]:
-        """What runs beside what was named."""
+        """Say in pytest's header which shipped directories were added."""
         return [
-            f"{ours.name}: those of blackstart run beside yours; --shipped=none leaves them out"
+            f"{ours.name}: the shipped ones run together with yours; --shipped=none omits them"
             for ours in self._added
         ]
 
@@ -56,10 +55,10 @@ class Own:
     def pytest_make_collect_report(
         self, collector: pytest.Collector
     ) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
-        """Add what is shipped to the session itself.
+        """Add the shipped test files directly to the session.
 
-        As arguments of pytest, these files would decide where it looks for its settings, and
-        bring the conftest.py of every directory above them.
+        If they were arguments of pytest, they would change where it looks for its settings, and
+        load the conftest.py of every directory above them.
         """
         report = yield
         if isinstance(collector, pytest.Session) and report.passed:
@@ -77,7 +76,7 @@ class Own:
     def pytest_pycollect_makemodule(
         self, module_path: Path, parent: pytest.Collector
     ) -> pytest.Module | None:
-        """Import what is shipped as part of the package, also where it is named itself."""
+        """Import a shipped file as part of the package, even if it was given as an argument."""
         if module_of(module_path) is None:
             return None
         module: pytest.Module = Shipped.from_parent(parent, path=module_path)
@@ -85,18 +84,18 @@ class Own:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> None:
-        """Let a test in ``checks/`` have its targets without a marker, and only these."""
-        if _is_placed(metafunc.definition):
+        """Mark an unmarked test in ``checks/`` as a check before its targets are generated."""
+        if _is_unmarked_check(metafunc.definition):
             metafunc.definition.add_marker(PLACED)
         spare_testinfra(metafunc)
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
-        """Count it as a check: what says nothing to ``verify`` would be hidden."""
-        if _is_placed(item):
+        """Mark an unmarked test in ``checks/`` as a check, so that ``verify`` reports it."""
+        if _is_unmarked_check(item):
             item.add_marker(PLACED)
 
     def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> None:
-        """Connect a host over the site's own connections, once it is asked something."""
+        """Make a ``host`` fixture connect through the site's ssh connections on first use."""
         given = getattr(request, "param", None)
         if given is not None and type(given).__name__ == "NamedHost":
             given.connect = lambda: request.getfixturevalue("site").runner
@@ -105,13 +104,13 @@ class Own:
     def pytest_collection_modifyitems(
         self, config: pytest.Config, items: list[pytest.Item]
     ) -> None:
-        """Break nothing twice: a scenario of the owner's stands for the shipped one of its name."""
+        """Deselect each shipped scenario that the user overrides with one of the same name."""
         drills = [item for item in items if item.get_closest_marker("drill") is not None]
-        own = {_name(item): item for item in drills if module_of(item.path) is None}
-        twice = [item for item in drills if module_of(item.path) and _name(item) in own]
+        own = {_scenario_key(item): item for item in drills if module_of(item.path) is None}
+        twice = [item for item in drills if module_of(item.path) and _scenario_key(item) in own]
         for item in twice:
-            file, function = _name(item)
-            names = self._twice.setdefault(own[file, function].nodeid.partition("::")[0], [])
+            file, function = _scenario_key(item)
+            names = self._replaced.setdefault(own[file, function].nodeid.partition("::")[0], [])
             names += [function] * (function not in names)
         if twice:
             config.hook.pytest_deselected(items=twice)
@@ -119,10 +118,10 @@ class Own:
             items[:] = [item for item in items if item not in left_out]
 
     def pytest_report_collectionfinish(self) -> Sequence[str]:
-        """Which scenarios stand for shipped ones."""
+        """Report the user's scenarios that replace shipped ones."""
         return [
-            f"{file} is yours and runs in place of blackstart's: {', '.join(names)}"
-            for file, names in self._twice.items()
+            f"your {file} replaces these shipped scenarios: {', '.join(names)}"
+            for file, names in self._replaced.items()
         ]
 
 
@@ -141,14 +140,14 @@ def added_directories(
     )
 
 
-def _is_placed(node: pytest.Item) -> bool:
-    """Whether a test without a marker of ours lies in a directory ``checks/`` of this project."""
+def _is_unmarked_check(node: pytest.Item) -> bool:
+    """Return whether a test is in a ``checks/`` directory and has no check or drill marker."""
     root = node.config.rootpath.parent
     if not node.path.is_relative_to(root) or "checks" not in node.path.relative_to(root).parts:
         return False
     return all(node.get_closest_marker(name) is None for name in ("check", "drill"))
 
 
-def _name(item: pytest.Item) -> tuple[str, str]:
-    """The file and the function, whatever the directory and the target."""
+def _scenario_key(item: pytest.Item) -> tuple[str, str]:
+    """Return the file name and function name of a test, without its directory and target."""
     return item.path.name, str(getattr(item, "originalname", item.name))

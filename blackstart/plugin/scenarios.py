@@ -1,4 +1,4 @@
-"""Keeps a scenario from passing when its drill did not."""
+"""Makes sure that a scenario passes only if its drill ran and passed."""
 
 from __future__ import annotations
 
@@ -20,26 +20,28 @@ if TYPE_CHECKING:
 
 
 DRILL: pytest.StashKey[Drill] = pytest.StashKey()
-"""The drill of a test, once its fixture was made."""
-NO_TARGET = "the scenario found no target: it broke nothing, and proves nothing"
-NO_DRILL = "it is marked as a drill and broke nothing: it takes no `drill`"
-TARGETS = "name a target, or skip it with the reason why it does not apply"
+"""The stash key for the ``Drill`` of a test, set once its fixture exists."""
+NO_TARGET = "the scenario injected no fault, so it proves nothing; check that it has a target"
+NO_DRILL = (
+    "the test is marked as a drill but does not use the `drill` fixture, so it proves nothing"
+)
+TARGETS = "give the test a target, or skip it with the reason why it does not apply"
 EMPTY = "got empty parameter set"
 """The beginning of pytest's reason for a test without parameters."""
 
 
 class Scenarios:
-    """Looks at each scenario once it has ended by itself, and again after its fixtures have.
+    """A pytest plugin that checks how each scenario ended, after its body and after its teardown.
 
-    ``planned`` is the inventory when nothing is asked and no scenario runs: then their source is
-    all that there is to look at.
+    ``planned`` is the inventory if the plan is made offline. No scenario runs then, so only its
+    source code is checked.
     """
 
     def __init__(self, planned: Inventory | None) -> None:
         self._planned = planned
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
-        """Read every file with drills now: it may be edited while the first of them run."""
+        """Cache the source of all scenarios now, because a file may be edited during the run."""
         drills = (item for item in session.items if item.get_closest_marker("drill") is not None)
         for file in dict.fromkeys(str(item.path) for item in drills):
             from blackstart.drill.source import read
@@ -48,14 +50,15 @@ class Scenarios:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
-        """Before pytest skips what has no target, or will not run.
+        """Check a scenario before pytest skips it.
 
-        Raises ``Unproven`` for a drill or check without a target, and ``ScenarioError``.
+        Raises ``Unproven`` for a drill or check without a target, and ``ScenarioError`` for a
+        mistake in the scenario.
         """
         if item.get_closest_marker("drill") is not None:
-            _require_visible(item)
+            _reject_duplicate_name(item)
             if self._planned is not None:
-                self._foresee(item, self._planned)
+                self._lint_scenario(item, self._planned)
         if not any(item.get_closest_marker(kind) for kind in ("drill", "check")):
             return
         for mark in item.iter_markers("skip"):
@@ -63,7 +66,7 @@ class Scenarios:
             if reason.startswith(EMPTY):
                 raise Unproven(f"{reason}, so nothing is proven; {TARGETS}")
 
-    def _foresee(self, item: pytest.Item, inventory: Inventory) -> None:
+    def _lint_scenario(self, item: pytest.Item, inventory: Inventory) -> None:
         from blackstart.drill import Drill
         from blackstart.drill.scenario_lint import foreseen
         from blackstart.plugin.targets import FIXTURES
@@ -80,14 +83,16 @@ class Scenarios:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None]:
-        """Raises ``Unproven`` for one that broke nothing, or was skipped during its fault."""
+        """Raise ``Unproven`` if the scenario injected no fault, or was skipped after one."""
         try:
-            yield from self._ended(item, over=False)
+            yield from self._run_and_reraise(item, over=False)
         except pytest.skip.Exception as skipped:
             drill = item.stash.get(DRILL, None)
             if drill is None or not drill.begun or drill.terms.plan_only:
                 raise
-            raise Unproven(f"skipped after its fault, so nothing is proven: {skipped}") from None
+            raise Unproven(
+                f"the scenario was skipped after its fault, so it proves nothing: {skipped}"
+            ) from None
         drill = item.stash.get(DRILL, None)
         if drill is not None and not drill.begun:
             raise Unproven(NO_TARGET)
@@ -97,52 +102,52 @@ class Scenarios:
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_teardown(self, item: pytest.Item) -> Generator[None]:
         """Undo a fault that the scenario has left active."""
-        yield from self._ended(item, over=True)
+        yield from self._run_and_reraise(item, over=True)
 
-    def _ended(self, item: pytest.Item, *, over: bool) -> Generator[None]:
-        """Run a phase of a test, and raise what its drill raised if the scenario caught it."""
+    def _run_and_reraise(self, item: pytest.Item, *, over: bool) -> Generator[None]:
+        """Run one phase of a test, and re-raise a drill's error if the scenario swallowed it."""
         try:
             yield
         except BaseException:
-            _heard(item)
+            _mark_errors_reported(item)
             raise
         drill = item.stash.get(DRILL, None)
         error = drill.blocks.unheard(over=over) if drill is not None else None
         if error is not None:
-            _heard(item)
+            _mark_errors_reported(item)
             raise error
 
 
-def _require_visible(item: pytest.Item) -> None:
-    """Raise ``ScenarioError`` for a drill that hides another one: Python keeps only the last."""
+def _reject_duplicate_name(item: pytest.Item) -> None:
+    """Raise ``ScenarioError`` if two scenarios in a file have the same name; only one would run."""
     from blackstart.drill.source import hides
 
     name = str(getattr(item, "originalname", item.name))
     hidden = hides(str(item.path), name)
     if hidden:
         at = shown_line(str(item.path), hidden)
-        raise scenario_error(f"a second {name} below hides this one; rename one", at=at)
+        raise scenario_error(
+            f"{name} is defined again below, so this one never runs; rename one", at=at
+        )
 
 
-def _heard(item: pytest.Item) -> None:
+def _mark_errors_reported(item: pytest.Item) -> None:
     drill = item.stash.get(DRILL, None)
     if drill is not None:
         drill.blocks.heard()
 
 
-# --- The drills that restore backups: one for each turn that ``blackstart rehearse`` has planned,
-# and
-# one for each backup that a command of the owner's restores.
+# Parameters of restore drills: one per planned batch, and one per entry of ``restores:``.
 
 OPTION = "rehearsal"
 FIXTURE = "rehearsal_turn"
-NOT_PLANNED = "blackstart rehearse plans it, and runs this"
+NOT_PLANNED = "this scenario runs only as part of `blackstart rehearse`"
 OWN = "declared_restore"
 NONE = "the inventory declares no `restores:`"
 
 
 def parametrize_turns(metafunc: pytest.Metafunc) -> None:
-    """One drill for each turn of the planned rehearsal; skipped without one."""
+    """Generate one drill for each batch of the planned rehearsal, or skip if there is no plan."""
     if FIXTURE not in metafunc.fixturenames:
         return
     file = metafunc.config.getoption(OPTION)
@@ -154,34 +159,34 @@ def parametrize_turns(metafunc: pytest.Metafunc) -> None:
 
     planned = RehearsalPlan.model_validate_json(Path(file).read_text("utf-8"))
     if re.fullmatch(r"rehearsal-\d+\.json", Path(file).name):
-        with suppress(OSError):  # the command removes its plan, too, unless it is killed
+        with suppress(OSError):  # the parent also removes it, unless it is killed
             Path(file).unlink()
     ids = [f"{turn.lost or turn.host}-{number}" for number, turn in enumerate(planned.turns, 1)]
     metafunc.parametrize(FIXTURE, planned.turns, ids=ids)
 
 
 def parametrize_restores(metafunc: pytest.Metafunc, inventory: Callable[[], Inventory]) -> None:
-    """One drill for each declared restore; skipped without one."""
+    """Generate one drill for each entry of ``restores:``, or skip if there is none."""
     if OWN not in metafunc.fixturenames or not metafunc.definition.get_closest_marker("drill"):
         return
     skip = pytest.mark.skip(reason=NONE)
     metafunc.parametrize(OWN, list(inventory().restores) or [pytest.param(None, marks=skip)])
 
 
-# --- Makes a drill in a run of pytest revert first when a signal would end it.
+# Signal handling.
 
 
 class Signals:
-    """Active while pytest runs."""
+    """A pytest plugin that turns termination signals into Ctrl-C, so that drills roll back."""
 
     def __init__(self) -> None:
-        self._heard = ExitStack()
+        self._handlers = ExitStack()
 
     def pytest_sessionstart(self) -> None:
         """Handle signals from the first test on."""
-        self._heard.enter_context(interrupting())
+        self._handlers.enter_context(interrupting())
 
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self) -> None:
         """Restore the earlier handlers."""
-        self._heard.close()
+        self._handlers.close()

@@ -1,7 +1,6 @@
-"""``--simulated``: the same drills on a site in memory, on a virtual clock.
+"""``--simulated``: runs drills against an in-memory site on a virtual clock.
 
-Nothing real is asked or broken: no socket is opened, no reference to a secret is resolved, and the
-locks of this machine are left alone.
+No socket is opened, no secret is resolved, and this computer's drill locks are not used.
 """
 
 from __future__ import annotations
@@ -23,53 +22,53 @@ if TYPE_CHECKING:
     from blackstart.simulation.world import World
 
 DRILLS = "reports/simulated/drills"
-"""Where simulated drills keep their files, unless told otherwise: apart from real ones."""
+"""The default directory of simulated drills, which is separate from that of real ones."""
 NOTHING_PROVEN = "SIMULATED: no real machine was contacted, so this proves nothing about them"
 EXCLUDED = {
-    "unattended": "a drill runs by itself to prove something, and this proves nothing",
-    "engine": "workers read real sites",
-    "rehearsal": "a backup in memory says nothing of yours",
+    "unattended": "a simulated drill proves nothing, so it cannot replace a scheduled one",
+    "engine": "Dask workers can read only real sites",
+    "rehearsal": "a simulated restore says nothing about your backups",
 }
-"""Options that make no sense with it, and why."""
-WORLD_ALONE = "--world says what a simulated site does wrong; add --simulated, or leave it out"
-NO_CHECK = "--simulated is for drills: a check says something of real hosts"
+"""The options that cannot be combined with ``--simulated``, each with the reason."""
+WORLD_ALONE = "--world applies only to simulated drills; add --simulated, or leave out --world"
+NO_CHECK = "checks read real hosts, so they do not run with --simulated"
 
 
 def add_options(group: pytest.OptionGroup) -> None:
-    """``--simulated`` and ``--world``."""
+    """Add the options ``--simulated`` and ``--world``."""
     group.addoption(
         "--simulated",
         action="store_true",
-        help="the same drills on a site in memory, in seconds: nothing is broken, nor proven",
+        help="run drills on an in-memory model of the site; no machine is contacted",
     )
     group.addoption(
         "--world",
         metavar="FILE",
-        help="with --simulated: what the site does wrong (docs/simulated.md)",
+        help="with --simulated: a YAML file of failures to simulate (docs/simulated.md)",
     )
 
 
 def check_options(given: argparse.Namespace) -> None:
-    """Raises ``UsageError`` where one of the two lacks what it needs."""
+    """Raise ``UsageError`` if ``--world`` or ``--simulated`` lacks an option that it needs."""
     if given.world is not None and not given.simulated:
         raise UsageError(WORLD_ALONE)
     if given.simulated and given.inventory is None:
-        raise UsageError("--simulated needs a site: add --inventory FILE (inventory/rack.yaml)")
+        raise UsageError("--simulated needs --inventory FILE (for the rack: inventory/rack.yaml)")
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Simulated:
-    """The site of such a run, and what it means for pytest."""
+    """A pytest plugin that holds the in-memory site of a simulated run."""
 
     world: World
     site: Site
 
     @classmethod
     def of(cls, given: argparse.Namespace, inventory: Inventory) -> Simulated:
-        """From the command line. Raises ``UsageError``, also for a file with problems."""
+        """Build the simulated site from the options. Raises ``UsageError`` for invalid ones."""
         for name, why in EXCLUDED.items():
             if getattr(given, name):
-                raise UsageError(f"--simulated and --{name} exclude each other: {why}")
+                raise UsageError(f"--simulated cannot be combined with --{name}: {why}")
         from blackstart.shipped import named
         from blackstart.simulation.drivers import simulated_site
         from blackstart.simulation.failure_modes import read_lies
@@ -80,10 +79,7 @@ class Simulated:
         return cls(world, simulated_site(world))
 
     def begin(self, request: pytest.FixtureRequest, directory: Path) -> Path:
-        """Have a drill begin on a site that is as it was at first; where its locks are kept.
-
-        They are of no use once it is over, and are removed.
-        """
+        """Reset the simulated site for a drill, and return a temporary directory for its locks."""
         from blackstart.safety.private import private_directory
 
         self.world.begin_again(time.time())
@@ -93,7 +89,7 @@ class Simulated:
         return locks
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        """No check passes on a site that does not exist."""
+        """Skip all checks, so that none passes on a site that does not exist."""
         for item in items:
             if item.get_closest_marker("check") is not None:
                 item.add_marker(pytest.mark.skip(reason=NO_CHECK))
@@ -111,7 +107,7 @@ class Simulated:
 
     @pytest.hookimpl(trylast=True)
     def pytest_unconfigure(self, config: pytest.Config) -> None:
-        """The last line, unless a command says it."""
+        """Print the reminder that nothing was proven, unless ``blackstart drill`` prints it."""
         reporter = config.pluginmanager.getplugin("terminalreporter")
         if reporter is not None and not config.getoption("drill_log"):
             reporter.write_line(NOTHING_PROVEN)

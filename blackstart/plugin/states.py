@@ -1,6 +1,6 @@
-"""Reads the state of every host after the checks, over their connections.
+"""Records the state of every host after the checks, reusing their connections.
 
-``verify`` loads this plugin with ``-p`` before and after an upgrade; no other run has it.
+Only ``verify`` loads this plugin, with ``-p``, before and after an upgrade.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from blackstart.upgrades.rollback import READINGS
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The file for the states."""
+    """Add the option that names the file for the hosts' states."""
     parser.addoption("--states", metavar="FILE", help="write the state of each host as JSON")
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _states(request: pytest.FixtureRequest) -> Iterator[None]:
+def _record_host_states(request: pytest.FixtureRequest) -> Iterator[None]:
     site = request.getfixturevalue("site")
     yield
     report_step(request.config, "reading the state of each host")

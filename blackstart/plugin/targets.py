@@ -1,4 +1,4 @@
-"""The targets of a scenario: everything in the inventory that opted in to its fault."""
+"""Selects the targets of scenarios and checks from the inventory."""
 
 from __future__ import annotations
 
@@ -50,23 +50,23 @@ _SUBJECTS = {
 """What each value of ``serving=`` requires of the inventory, in words."""
 
 
-def _guests(inventory: Inventory) -> list[str]:
+def _running_guests(inventory: Inventory) -> list[str]:
     return [name for name, guest in inventory.guests.items() if guest.running]
 
 
-def _name_servers(inventory: Inventory) -> list[str]:
+def _dns_server_guests(inventory: Inventory) -> list[str]:
     servers = inventory.dns.servers.values() if inventory.dns else ()
     return sorted({server.guest for server in servers if server.guest})
 
 
-def _maas(inventory: Inventory) -> list[str]:
+def _maas_guests(inventory: Inventory) -> list[str]:
     guest = inventory.maas.guest if inventory.maas is not None else None
     return [guest] if guest is not None else []
 
 
-def _dhcp_servers(inventory: Inventory) -> list[str]:
+def _dhcp_server_guests(inventory: Inventory) -> list[str]:
     declared = {server.guest for server in inventory.dhcp.values() if server.guest}
-    return sorted({*declared, *_maas(inventory)})
+    return sorted({*declared, *_maas_guests(inventory)})
 
 
 def _docker_hosts(inventory: Inventory) -> list[str]:
@@ -77,45 +77,40 @@ def _nas_clients(inventory: Inventory) -> list[str]:
     return sorted({mount.host for mount in inventory.mounts.values()})
 
 
-def _with_ups(inventory: Inventory) -> list[str]:
-    """Each node, if the inventory shows any sign of a UPS."""
+def _nodes_if_ups(inventory: Inventory) -> list[str]:
+    """Return all nodes if the inventory declares a UPS or consents to ``ups-shutdown``."""
     consents = any("ups-shutdown" in node.may_break for node in inventory.nodes.values())
     return list(inventory.nodes) if inventory.supplies or consents else []
 
 
-def _with_practice_ups(inventory: Inventory) -> list[str]:
-    """The site, if it is a rack with a UPS."""
+def _site_if_emulated_ups(inventory: Inventory) -> list[str]:
+    """Return the site's name if it is a rack with an emulated UPS."""
     return [inventory.site] if inventory.rack is not None and inventory.supplies else []
 
 
 def _k3s_servers(inventory: Inventory) -> list[str]:
-    """Each server of the k3s cluster."""
     return list(inventory.k3s.servers if inventory.k3s else ())
 
 
-def _nodes(inventory: Inventory) -> list[str]:
-    """Each node."""
+def _node_names(inventory: Inventory) -> list[str]:
     return list(inventory.nodes)
 
 
 def _dns_servers(inventory: Inventory) -> list[str]:
-    """Each DNS server."""
     return list(inventory.dns.servers if inventory.dns else ())
 
 
-def _dhcp(inventory: Inventory) -> list[str]:
-    """Each DHCP server."""
+def _dhcp_server_names(inventory: Inventory) -> list[str]:
     return list(inventory.dhcp)
 
 
 def _cluster_members(inventory: Inventory) -> list[str]:
-    """Each node of the Proxmox VE cluster."""
     from blackstart.model.guest_ids import cluster_members
 
     return list(cluster_members(inventory))
 
 
-def _outside_a_cluster(inventory: Inventory) -> list[str]:
+def _standalone_hypervisors(inventory: Inventory) -> list[str]:
     members = _cluster_members(inventory)
     return [
         name
@@ -124,71 +119,69 @@ def _outside_a_cluster(inventory: Inventory) -> list[str]:
     ]
 
 
-def _asked_over_ssh(inventory: Inventory) -> list[str]:
+def _hypervisors_read_over_ssh(inventory: Inventory) -> list[str]:
     from blackstart.model.guest_ids import asked_over_ssh
 
     return list(asked_over_ssh(inventory))
 
 
 def _libvirt_hosts(inventory: Inventory) -> list[str]:
-    """Each node with guests of libvirt (``api: libvirt``)."""
     return [name for name, node in inventory.nodes.items() if node.api == "libvirt"]
 
 
 def _incus_hosts(inventory: Inventory) -> list[str]:
-    """Each node with instances of Incus (``api: incus``)."""
     return [name for name, node in inventory.nodes.items() if str(node.api) == "incus"]
 
 
-def _hosts(inventory: Inventory) -> list[str]:
-    """Each host with an ssh login: every node, and the running guests with ``ssh: true``."""
+def _hosts_with_ssh(inventory: Inventory) -> list[str]:
+    """Return the hosts with an ssh login: nodes, and running guests with ``ssh: true``."""
     from blackstart.model.subjects import hosts_asked
 
     return list(hosts_asked(inventory))
 
 
-def _redundant(inventory: Inventory) -> list[str]:
-    """Each group of servers that stand in for each other."""
+def _redundancy_groups(inventory: Inventory) -> list[str]:
     from blackstart.model.redundancy import groups
 
     return list(groups(inventory))
 
 
 def guests_checked(inventory: Inventory, fixtures: Iterable[str]) -> list[str]:
-    """The guests of a check, by the fixtures that it uses: the API knows only those of its nodes.
+    """Return the guests to run a check for.
 
-    Without an API the check itself says that there is none.
+    A check that uses the Proxmox VE API gets only the guests that this API manages. If there is no
+    such API, it gets all guests and reports that itself.
     """
-    running = _guests(inventory)
+    running = _running_guests(inventory)
     if inventory.proxmox is None or {"proxmox", "with_proxmox"}.isdisjoint(fixtures):
         return running
-    others = _asked_over_ssh(inventory)
+    others = _hypervisors_read_over_ssh(inventory)
     return [name for name in running if inventory.guests[name].node not in others]
 
 
 FIXTURES: Mapping[str, tuple[Callable[[Inventory], list[str]], str]] = {
     "node": (lambda inventory: list(inventory.nodes), "no node"),
-    "willing_guest": (_guests, "no guest"),
+    "willing_guest": (_running_guests, "no guest"),
     "whole_site": (lambda inventory: [inventory.site], "not every node"),
 }
 PLACES = {"node": "nodes.NAME", "willing_guest": "guests.NAME", "whole_site": "every node"}
-"""Where the consent of a target stands."""
+"""For each target fixture, where its consent belongs in the inventory."""
 SERVING: Mapping[str, Callable[[Inventory], list[str]]] = {
-    "dns": _name_servers,
-    "dhcp": _dhcp_servers,
-    "maas": _maas,
+    "dns": _dns_server_guests,
+    "dhcp": _dhcp_server_guests,
+    "maas": _maas_guests,
     "compose": _docker_hosts,
     "mounts": _nas_clients,
     "corosync": _cluster_members,
-    "libvirt": _outside_a_cluster,
-    "ups": _with_ups,
-    "practice-ups": _with_practice_ups,
+    "libvirt": _standalone_hypervisors,
+    "ups": _nodes_if_ups,
+    "practice-ups": _site_if_emulated_ups,
 }
-"""The values of ``serving=...``: a drill leaves out targets without such a service."""
+"""The values of ``serving=``, each with the function that lists the hosts providing it."""
 
 
-def _willing(inventory: Inventory, target: str, fault: str | None, *, whole: bool) -> bool:
-    """Whether a target opted in; for the ``whole`` site, whether every node did."""
+def _has_consent(inventory: Inventory, target: str, fault: str | None, *, whole: bool) -> bool:
+    """Return whether a target (with ``whole``, every node of the site) consents to a fault."""
     if fault is None:
         return True
     members = list(inventory.nodes) if whole else [target]
@@ -213,19 +206,21 @@ def _missing_power_control(inventory: Inventory, fault: str) -> str | None:
 def parametrize(
     metafunc: pytest.Metafunc, inventory: Callable[[], Inventory], *, consent_assumed: bool = False
 ) -> None:
-    """One drill for each target that opted in to its fault.
+    """Generate one drill for each target that consents to the scenario's fault.
 
-    Without a target one drill remains and reports that: no targets is no pass. A drill is skipped
-    only when the inventory declares nothing of its kind, or when it is marked ``optional``. Raises
-    ``UsageError`` for an unknown ``serving``. ``consent_assumed``: where no target opted in, every
-    target that could.
+    If none consents, one drill remains and is refused, so that the run does not pass. A drill is
+    skipped only if the inventory declares no suitable target, or if it is marked ``optional``. With
+    ``consent_assumed``, every suitable target is used if none consents. Raises ``UsageError`` for
+    an unknown ``serving``.
     """
     marker = metafunc.definition.get_closest_marker("drill")
     wanted = [name for name in FIXTURES if name in metafunc.fixturenames]
     if marker is None or not wanted:
         return
     (fixture,) = wanted
-    targets = _targets(metafunc, marker, fixture, inventory(), consent_assumed=consent_assumed)
+    targets = _targets_or_skip_reason(
+        metafunc, marker, fixture, inventory(), consent_assumed=consent_assumed
+    )
     if isinstance(targets, str):
         skipped = pytest.param(None, marks=pytest.mark.skip(reason=targets))
         metafunc.parametrize(fixture, [skipped], indirect=True)
@@ -233,7 +228,7 @@ def parametrize(
         metafunc.parametrize(fixture, targets or [None], indirect=True)
 
 
-def _targets(
+def _targets_or_skip_reason(
     metafunc: pytest.Metafunc,
     marker: pytest.Mark,
     fixture: str,
@@ -241,47 +236,47 @@ def _targets(
     *,
     consent_assumed: bool,
 ) -> list[str] | str:
-    """The targets of a scenario, or the reason to skip it."""
+    """Return the targets of a scenario, or the reason to skip it."""
     fault, serving = marker.kwargs.get("fault"), marker.kwargs.get("serving")
     found = FIXTURES[fixture][0](site)
     if serving is not None:
         if serving not in SERVING:
-            raise pytest.UsageError(f"serving={serving!r}: write one of {', '.join(SERVING)}")
+            raise pytest.UsageError(f"unknown serving={serving!r}; use one of {', '.join(SERVING)}")
         found = [name for name in found if name in SERVING[serving](site)]
         if not found:
             return _not_applicable(serving)
     if fault is not None and (missing := _missing_power_control(site, fault)):
         return missing
-    if _is_replaced(metafunc, fault):
-        return f"{fault} is a fault of your own, so its consent does not cover ours"
+    if _is_fault_overridden(metafunc, fault):
+        return f"{fault} is your custom fault, so its consent does not cover the shipped scenario"
     whole = fixture == "whole_site"
-    targets = [name for name in found if _willing(site, name, fault, whole=whole)]
+    targets = [name for name in found if _has_consent(site, name, fault, whole=whole)]
     if consent_assumed and fault is not None and not targets:
-        able = _able(site, fault, found, whole=whole, serving=serving)
+        able = _simulatable_targets(site, fault, found, whole=whole, serving=serving)
         return able or NO_POSSIBLE_TARGET.format(fault=fault)
     if not targets and marker.kwargs.get("optional"):
-        return _without_consent(fixture, str(fault))
+        return _missing_consent_message(fixture, str(fault))
     return targets
 
 
-def _is_replaced(metafunc: pytest.Metafunc, fault: str | None) -> bool:
-    """Whether this is a scenario of blackstart for a fault whose name an owner's own has."""
+def _is_fault_overridden(metafunc: pytest.Metafunc, fault: str | None) -> bool:
+    """Return whether a shipped scenario uses a fault that a custom one has replaced."""
     from blackstart.model.fault_table import kind_of
 
     shipped = module_of(metafunc.definition.path) is not None
     return shipped and fault is not None and bool(kind_of(fault).runs)
 
 
-def _without_consent(fixture: str, fault: str) -> str:
+def _missing_consent_message(fixture: str, fault: str) -> str:
     consent = f"may_break: {{{fault}: {{until: DATE}}}}"
-    remedy = f"add {consent} to its target ({PLACES[fixture]})"
-    return f"{FIXTURES[fixture][1]} of the inventory has opted in to {fault}; {remedy}"
+    remedy = f"add {consent} to the target ({PLACES[fixture]})"
+    return f"{FIXTURES[fixture][1]} in the inventory consents to {fault}; {remedy}"
 
 
-def _able(
+def _simulatable_targets(
     inventory: Inventory, fault: str, names: list[str], *, whole: bool, serving: str | None
 ) -> list[str]:
-    """Those to which a simulated drill can do the fault."""
+    """Return the targets on which the simulation can inject the fault."""
     from blackstart.simulation.targets import fitting
 
     members = list(inventory.nodes) if whole else names
@@ -290,36 +285,36 @@ def _able(
 
 
 def planned(item: pytest.Item, inventory: Inventory) -> str:
-    """What a drill would do to whom, as far as the inventory says; empty for what is no drill."""
+    """Describe a drill's fault, target and consent in one line; return "" for other tests."""
     marker = item.get_closest_marker("drill")
     if marker is None:
         return ""
     values = item.callspec.params if hasattr(item, "callspec") else {}
     target = next((str(values[name]) for name in FIXTURES if values.get(name)), "")
-    fault = marker.kwargs.get("fault", "what its scenario says")
+    fault = marker.kwargs.get("fault", "an undeclared fault")
     consent = inventory.may_break(target).get(fault)
-    until = f", by consent until {consent.until}" if consent is not None else ""
-    return f"  {item.name}: {fault} on {target or 'nothing that consents'}{until}"
+    until = f" (consent until {consent.until})" if consent is not None else ""
+    return f"  {item.name}: {fault} on {target or 'no target'}{until}"
 
 
 CHECKED: Mapping[str, tuple[Callable[[Inventory], list[str]], str]] = {
     "k3s_server": (_k3s_servers, "k3s server"),
-    "host": (_hosts, "host with an ssh login"),
-    "machine": (_nodes, "node"),
+    "host": (_hosts_with_ssh, "host with an ssh login"),
+    "machine": (_node_names, "node"),
     "name_server": (_dns_servers, "DNS server"),
-    "dhcp_server": (_dhcp, "DHCP server"),
+    "dhcp_server": (_dhcp_server_names, "DHCP server"),
     "hypervisor": (_cluster_members, "Proxmox VE node"),
     "libvirt_host": (_libvirt_hosts, "libvirt host (`api: libvirt`)"),
     "incus_host": (_incus_hosts, "Incus host (`api: incus`)"),
-    "redundancy_group": (_redundant, "group of redundant servers"),
+    "redundancy_group": (_redundancy_groups, "group of redundant servers"),
 }
-"""Fixtures of checks, other than the guest: one check for each of these."""
+"""The target fixtures of checks, except ``guest``: how to list their targets, and their name."""
 TARGETS = frozenset({"guest", *CHECKED})
 """Every fixture that names the target of a check."""
 
 
 def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inventory]) -> None:
-    """One check for each declared server or host; skipped where the inventory declares none."""
+    """Generate one check for each declared server or host, or skip it if there is none."""
     marker = metafunc.definition.get_closest_marker("check")
     if marker is None:
         return
@@ -331,16 +326,19 @@ def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inven
         skip = pytest.mark.skip(reason=_not_applicable(serving))
         servers = declared(inventory())
         if fixture == "host" and own:
-            hosts = [pytest.param(_asked(metafunc.config, name), id=name) for name in servers]
-            # As testinfra has it: an owner's fixtures of a module may ask for it.
+            hosts = [
+                pytest.param(_shared_testinfra_host(metafunc.config, name), id=name)
+                for name in servers
+            ]
+            # Module scope, as in testinfra, so that a user's module fixtures can use it.
             metafunc.parametrize(fixture, hosts or [pytest.param(None, marks=skip)], scope="module")
         else:
             targets = parameters(metafunc, fixture, servers, TARGETS)
             metafunc.parametrize(fixture, targets or [pytest.param(None, marks=skip)])
 
 
-def _asked(config: pytest.Config, name: str) -> NamedHost:
-    """A host as owners' checks have it: one object, and one attempt to reach it, for all."""
+def _shared_testinfra_host(config: pytest.Config, name: str) -> NamedHost:
+    """Return the ``host`` object for a user's checks; it is shared, so each host connects once."""
     from blackstart.drivers.testinfra_host import NamedHost
 
     known = config.stash.setdefault(ASKED, {})
@@ -349,11 +347,11 @@ def _asked(config: pytest.Config, name: str) -> NamedHost:
 
 ASKED = pytest.StashKey[dict[str, "NamedHost"]]()
 TESTINFRA = "_testinfra_host"
-"""The fixture for which testinfra has a parameter: behind its ``host``."""
+"""The fixture behind testinfra's ``host``, which testinfra parametrises."""
 
 
 def spare_testinfra(metafunc: pytest.Metafunc) -> None:
-    """Keep testinfra from repeating a check for hosts of its own, where ``host`` is one of ours."""
+    """Stop testinfra from adding its hosts to a check whose ``host`` is from the inventory."""
     marker = metafunc.definition.get_closest_marker("check")
     ours = marker is not None and not is_owners(metafunc, "host")
     if ours and {"host", TESTINFRA} <= set(metafunc.fixturenames):
@@ -361,8 +359,9 @@ def spare_testinfra(metafunc: pytest.Metafunc) -> None:
 
 
 def is_owners(metafunc: pytest.Metafunc, fixture: str) -> bool:
-    """Whether a check without our marker gets this from its owner: by a fixture of that name, or as
-    testinfra's ``host`` with hosts that were named. With our marker it never does.
+    """Return whether the user, not the inventory, provides a target fixture for an unmarked check.
+
+    That is so if the user defines a fixture of that name, or names hosts for testinfra.
     """
     marker = metafunc.definition.get_closest_marker("check")
     defined = getattr(metafunc, "_arg2fixturedefs", {}).get(fixture)
@@ -394,51 +393,55 @@ def tour(items: list[pytest.Item]) -> tuple[list[pytest.Item], list[pytest.Item]
             skipped.setdefault(str(marker.kwargs.get("fault")), item)
     chosen += (item for fault, item in skipped.items() if fault not in kinds)
     for turn, drills in enumerate(kinds.values()):
-        first = [item for item in drills if _function(item) == _function(drills[0])]
+        first = [
+            item
+            for item in drills
+            if _node_id_without_target(item) == _node_id_without_target(drills[0])
+        ]
         chosen.append(first[turn % len(first)])
     left_out = [item for item in items if item not in chosen]
     return [item for item in items if item in chosen], left_out
 
 
-def _function(item: pytest.Item) -> str:
+def _node_id_without_target(item: pytest.Item) -> str:
     return item.nodeid.partition("[")[0]
 
 
-def _require_known(request: pytest.FixtureRequest, fault: str) -> None:
-    """Raise ``ScenarioError`` for a fault to which nothing could ever consent."""
+def _require_known_fault(request: pytest.FixtureRequest, fault: str) -> None:
+    """Raise ``ScenarioError`` if the fault in a scenario's marker does not exist."""
     from blackstart.errors import scenario_error, shown_line
     from blackstart.model.fault_table import faults
 
     if fault not in faults():
         path, line, _ = request.node.location
         known = ", ".join(faults())
-        said = f"there is no fault {fault!r}; write one of {known}"
+        said = f"there is no fault {fault!r}; use one of {known}"
         raise scenario_error(said, at=shown_line(str(request.config.rootpath / path), line + 1))
 
 
-def _target(request: pytest.FixtureRequest) -> str:
+def _target_or_refuse(request: pytest.FixtureRequest) -> str:
     if request.param is None:
         marker = request.node.get_closest_marker("drill")
         fault = marker.kwargs.get("fault", "this fault") if marker is not None else "this fault"
         if marker is not None and "fault" in marker.kwargs:
-            _require_known(request, fault)
-        raise Refusal([_without_consent(str(request.fixturename), fault)])
+            _require_known_fault(request, fault)
+        raise Refusal([_missing_consent_message(str(request.fixturename), fault)])
     return str(request.param)
 
 
 @pytest.fixture
 def node(request: pytest.FixtureRequest) -> str:
-    """The name of the target: one drill for each node that consents to its ``fault``."""
-    return _target(request)
+    """Return the target node's name; the drill runs once for each node that consents."""
+    return _target_or_refuse(request)
 
 
 @pytest.fixture
 def willing_guest(request: pytest.FixtureRequest) -> str:
-    """The name of the target: one drill for each running guest that consents to its ``fault``."""
-    return _target(request)
+    """Return the target guest's name; the drill runs once for each running guest that consents."""
+    return _target_or_refuse(request)
 
 
 @pytest.fixture
 def whole_site(request: pytest.FixtureRequest) -> str:
-    """The name of the site, for a fault of all its machines at once: each must consent to it."""
-    return _target(request)
+    """Return the site's name, for a fault on all nodes at once; every node must consent to it."""
+    return _target_or_refuse(request)

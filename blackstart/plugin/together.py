@@ -1,8 +1,8 @@
-"""``--together``: one item of pytest asks a shipped check about all its targets.
+"""``--together``: runs a shipped check for all of its targets in one pytest item.
 
-``blackstart verify`` reads findings and no report of pytest, and an item costs ten times as much as
-its check. The findings and their order are the same. Each target keeps its own item if an owner's
-hook, an unknown plugin or an option such as ``-k`` works on single items.
+``blackstart verify`` needs only the findings, and pytest's overhead for an item is ten times the
+cost of a check. The findings and their order stay the same. Each target keeps its own item if a
+user's hook, an unknown plugin or an option such as ``-k`` depends on individual items.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ INDIFFERENT = (
     *("_pytest.", "blackstart.", "allure_pytest.plugin.", "testinfra.plugin.", "pytest_timeout."),
     *("anyio.", "_hypothesis_pytestplugin."),
 )
-"""Modules whose hooks do the same for a check, whatever its target."""
+"""The modules whose hooks behave the same for every target of a check."""
 YOUNG = 50_000
-"""New objects before Python looks for garbage: nearly all are imports and facts, and stay."""
+"""Allocations between garbage collections. It is high, because nearly all objects stay in use."""
 
 Ending = tuple[str | None, BaseException | None]
-"""A target, and what its check raised. Without a target it is the item's own."""
+"""A target and the error that its check raised, if any. The target ``None`` is the item's own."""
 EXPECTED_TARGETS = pytest.StashKey[dict[str, Sequence[str]]]()
 """The targets of each shipped check, by the name of its function."""
 _ALLOWED = pytest.StashKey[bool]()
@@ -43,7 +43,7 @@ _ENDINGS = pytest.StashKey[list[Ending]]()
 
 @dataclass(frozen=True, slots=True)
 class _Targets:
-    """The parameter of an item that stands for several."""
+    """The parameter of one pytest item that covers several targets."""
 
     fixture: str
     names: tuple[str, ...]
@@ -52,21 +52,25 @@ class _Targets:
 def parameters(
     metafunc: pytest.Metafunc, fixture: str, names: Sequence[str], target_fixtures: frozenset[str]
 ) -> Sequence[object]:
-    """The parameters of a check for these targets: one for each, or one for all."""
+    """Return the pytest parameters for a check: one per target, or one for all if that is safe."""
     if module_of(metafunc.definition.path) is not None:
         metafunc.config.stash.setdefault(EXPECTED_TARGETS, {})[metafunc.definition.name] = names
-    if len(names) < 2 or not _may_join(metafunc, fixture, target_fixtures):
+    if len(names) < 2 or not _can_combine_targets(metafunc, fixture, target_fixtures):
         return names
     return [pytest.param(_Targets(fixture, tuple(names)), id="all")]
 
 
-def _may_join(metafunc: pytest.Metafunc, fixture: str, target_fixtures: frozenset[str]) -> bool:
-    """Whether it is a shipped check, with fixtures of ours that do not depend on its target."""
+def _can_combine_targets(
+    metafunc: pytest.Metafunc, fixture: str, target_fixtures: frozenset[str]
+) -> bool:
+    """Return whether one item can cover all targets: the check must be shipped, and use only known
+    fixtures that do not depend on the target.
+    """
     config, definition = metafunc.config, metafunc.definition
     if not config.getoption("together") or module_of(definition.path) is None:
         return False
     if _ALLOWED not in config.stash:
-        config.stash[_ALLOWED] = not _is_watched(config)
+        config.stash[_ALLOWED] = not _needs_separate_items(config)
     defined = getattr(metafunc, "_arg2fixturedefs", None)
     if not config.stash[_ALLOWED] or defined is None:
         return False
@@ -76,21 +80,21 @@ def _may_join(metafunc: pytest.Metafunc, fixture: str, target_fixtures: frozense
     return (
         target_fixtures.intersection(metafunc.fixturenames) == {fixture}
         and definition.get_closest_marker("parametrize") is None
-        and all(_is_indifferent(it.func) for it in used)
+        and all(_is_target_independent(it.func) for it in used)
         and not any(fixture in it.argnames or it.params for it in used)
     )
 
 
-def _is_watched(config: pytest.Config) -> bool:
-    """Whether items are selected, reported, or shown to a plugin that is not known here."""
+def _needs_separate_items(config: pytest.Config) -> bool:
+    """Return whether an option or an unknown plugin depends on individual pytest items."""
     options = ("keyword", "deselect", "xmlpath", "maxfail")
     hooks = (getattr(config.hook, f"pytest_{name}") for name in ITEM_HOOKS)
     return any(config.getoption(name, None) for name in options) or not all(
-        _is_indifferent(it.function) for hook in hooks for it in hook.get_hookimpls()
+        _is_target_independent(it.function) for hook in hooks for it in hook.get_hookimpls()
     )
 
 
-def _is_indifferent(function: object) -> bool:
+def _is_target_independent(function: object) -> bool:
     return f"{getattr(function, '__module__', '')}.".startswith(INDIFFERENT)
 
 
@@ -138,12 +142,12 @@ def endings(item: pytest.Item, error: BaseException) -> Iterator[Ending]:
     ended = item.stash.get(_ENDINGS, [])
     yield from ended
     yield from ((name, error) for name in names[len(ended) :])
-    ended.clear()  # their tracebacks keep much alive
+    ended.clear()  # their tracebacks hold a lot of memory
 
 
 class AllTargets:
-    """Registered with ``--together``."""
+    """A pytest plugin that speeds up the exit of a run with ``--together``."""
 
     def pytest_unconfigure(self) -> None:
-        """The process ends: neither pytest nor Python needs to look for garbage any more."""
+        """Exclude all objects from garbage collection, because the process is about to end."""
         gc.freeze()

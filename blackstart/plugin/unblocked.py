@@ -17,9 +17,9 @@ PATIENCE_S = 2.0
 
 @dataclass
 class Unblocked:
-    """Calls ``write`` with one line after the other, in its own thread.
+    """Passes lines to ``write`` in order from a background thread, so the caller never blocks.
 
-    For use by one thread at a time. While a line blocks, later ones are queued without a wait.
+    Use it from one thread at a time. While a line is blocked, later ones are queued immediately.
     """
 
     write: Callable[[str], None]
@@ -31,29 +31,31 @@ class Unblocked:
         """Write or queue a line. Raises the error of this line or an earlier one."""
         self._waiting.append(line)
         if self._writer is None or not self._writer.is_alive():
-            self._begin().join(PATIENCE_S)
-        self._raise()
+            self._start_writer().join(PATIENCE_S)
+        self._raise_write_error()
 
     def finish(self) -> None:
-        """Wait until every line is written, without a limit. Raises as a call does."""
+        """Wait without a timeout until every line is written. Raises the first write error."""
         if self._writer is not None:
             self._writer.join()
         if self._waiting:  # the last line was queued just as the thread ended
-            self._begin().join()
-        self._raise()
+            self._start_writer().join()
+        self._raise_write_error()
 
-    def _begin(self) -> threading.Thread:
-        self._writer = threading.Thread(target=self._work, name="terminal", daemon=True)
+    def _start_writer(self) -> threading.Thread:
+        self._writer = threading.Thread(
+            target=self._write_queued_lines, name="terminal", daemon=True
+        )
         self._writer.start()
         return self._writer
 
-    def _work(self) -> None:
+    def _write_queued_lines(self) -> None:
         while self._waiting:
             try:
                 self.write(self._waiting.popleft())
             except Exception as error:  # the caller raises it
                 self._failed.append(error)
 
-    def _raise(self) -> None:
+    def _raise_write_error(self) -> None:
         if self._failed:
             raise self._failed.popleft()

@@ -37,7 +37,7 @@ STEPS = {
     "looks": "reading hosts and APIs",
     "host_dues": "reading pending upgrades",
 }
-"""What the run does while pytest sets up a fixture."""
+"""The progress message to show while pytest sets up each of these fixtures."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -60,7 +60,7 @@ def pytest_collectstart(collector: pytest.Collector) -> None:
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Report the check that begins."""
+    """Report the name of the check that is starting."""
     report_step(item.config, f"running {item.name}")
 
 

@@ -13,11 +13,11 @@ from blackstart.ui.streams import unfiltered
 
 
 class Console(rich.console.Console):
-    """Escapes control characters in text, and writes its own styles past the stream's filter."""
+    """A rich console that escapes control characters in text, but not in its own styles."""
 
     @property
     def file(self) -> IO[str]:
-        """The unfiltered output stream."""
+        """Return the output stream, bypassing its ``FilteredStream``."""
         return unfiltered(super().file)
 
     @file.setter

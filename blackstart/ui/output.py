@@ -1,4 +1,4 @@
-"""Output of commands: JSON into a file or pipe, and lines for people."""
+"""Writes the output of commands: files, JSON for programs, and lines for people."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ from blackstart.ui.console import Console
 
 STDOUT = Path("-")
 _STDOUTS = frozenset({STDOUT, *map(Path, ("/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"))})
-"""Other names of standard output: redirected, they lead to a file that must not be replaced."""
+"""The paths that mean standard output. If it is redirected to a file, that is not replaced."""
 
 
 def console(output: Path | None, width: int | None = None) -> Console:
-    """The output for people; on standard error while standard output is for a program."""
+    """Return the console for human-readable output: standard error if the JSON goes to stdout."""
     return Console(highlight=False, width=width, stderr=output in _STDOUTS)
 
 
 def put(text: str, output: Path, mode: int | None = None) -> None:
-    """Write a text completely or not at all. Raises ``OSError``.
+    """Write text to a file atomically.
 
-    The file keeps its mode; ``mode`` is that of a new one. A device or pipe (``/dev/stdout``,
-    ``/dev/null``) is written to and never replaced.
+    Raises ``OSError``. An existing file keeps its mode, and ``mode`` applies to a new one. A device
+    or pipe (``/dev/stdout``, ``/dev/null``) is written to and never replaced.
     """
     if output in _STDOUTS:
         click.echo(text, nl=False)
@@ -56,43 +56,43 @@ def put(text: str, output: Path, mode: int | None = None) -> None:
 
 
 def new_file(name: str) -> Path:
-    """A file to write later. Raises ``UsageError`` where there is one already, or no place."""
+    """Return the path for a new file. Raises ``UsageError`` if it exists or cannot be created."""
     file = Path(name)
     if os.path.lexists(file):
-        raise UsageError(f"{file} is there already and is not overwritten; name another file")
+        raise UsageError(f"{file} already exists and will not be overwritten; choose another name")
     if not file.parent.is_dir() and not file.parent.parent.is_dir():
-        raise UsageError(f"there is no directory {file.parent.parent}; make it first")
+        raise UsageError(f"the directory {file.parent.parent} does not exist; create it first")
     return file
 
 
 def free_name(name: str) -> str:
-    """The name of a file that can be made here: this one, or with a number."""
+    """Return ``name`` if no such file exists, or else that name with the first unused number."""
     file = Path(name)
     others = (f"{file.stem}-{number}{file.suffix}" for number in count(2))
     return next(it for it in chain([name], others) if not os.path.lexists(it))
 
 
 def write_new(text: str, file: Path) -> None:
-    """Write a new file, never over another, in a new directory if need be.
+    """Write a new file, creating its directory if needed.
 
-    Raises ``UsageError``.
+    Raises ``UsageError`` if the file exists or cannot be written.
     """
     try:
         file.parent.mkdir(exist_ok=True)
         with file.open("x", encoding="utf-8") as out:
             out.write(text)
     except FileExistsError:
-        raise UsageError(f"{file} is there already and is not overwritten") from None
+        raise UsageError(f"{file} already exists and will not be overwritten") from None
     except OSError as error:
         raise UsageError(f"{file} cannot be written: {error.strerror}") from error
 
 
 @dataclass
 class BackgroundPrinter:
-    """Prints lines in order from its own thread; the block ends after the last one.
+    """A context manager that prints lines in order from a background thread.
 
-    So a paused terminal (Ctrl-S), a closed pipe or a full disk does not stop more important work:
-    ``lost`` says why lines were not printed.
+    A paused terminal (Ctrl-S), a closed pipe or a full disk thus cannot interrupt a rollback.
+    ``lost`` says why lines could not be printed. Leaving the block waits for the last line.
     """
 
     lost: str = ""
@@ -100,7 +100,7 @@ class BackgroundPrinter:
     _thread: Thread | None = None
 
     def __enter__(self) -> Self:
-        self._thread = Thread(target=self._print, daemon=True)
+        self._thread = Thread(target=self._print_queued_lines, daemon=True)
         self._thread.start()
         return self
 
@@ -112,20 +112,20 @@ class BackgroundPrinter:
             self._thread.join()
 
     def say(self, text: str, *, err: bool = False) -> None:
-        """Queue a line; ``err``: on standard error."""
+        """Queue a line for standard output, or with ``err`` for standard error."""
         self._lines.put((text, err))
 
-    def _print(self) -> None:
+    def _print_queued_lines(self) -> None:
         while (line := self._lines.get()) is not None:
             text, err = line
             try:
                 click.echo(text, err=err)
             except OSError as error:
                 self.lost = self.lost or str(error.strerror)
-                _discard(sys.stderr if err else sys.stdout)
+                _redirect_to_devnull(sys.stderr if err else sys.stdout)
 
 
-def _discard(stream: TextIO) -> None:
-    """Redirect a broken stream to /dev/null, or Python reports it again at exit."""
+def _redirect_to_devnull(stream: TextIO) -> None:
+    """Redirect a broken stream to /dev/null, so that Python does not report it again at exit."""
     with suppress(OSError, ValueError), Path(os.devnull).open("w") as nowhere:
         os.dup2(nowhere.fileno(), stream.fileno())

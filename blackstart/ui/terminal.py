@@ -34,7 +34,7 @@ _WORD = re.compile(r" *[^ ]+")
 _SHELL_WORD = re.compile(r""" *(?:\w's\b|s'(?= )|'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^ ])+""")
 """A word with the spaces before it; quoted text is one word, and an apostrophe is no quote."""
 _COMMAND = re.compile(
-    r"\b(?:fix|by hand): |\b(?:blackstart|pytest|sudo|ssh) [a-z]+ .*-|`| --\w|  # "
+    r"\b(?:fix|manually): |\b(?:blackstart|pytest|sudo|ssh) [a-z]+ .*-|`| --\w|  # "
 )
 _COMMAND_LABELS = frozenset({"next", "fix"})
 

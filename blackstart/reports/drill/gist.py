@@ -1,4 +1,4 @@
-"""A drill in four answers: what is behind its verdict, whether it was in time, what to do now."""
+"""The key points of a drill: the cause of its verdict, its recovery time, and what to do next."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from blackstart.reports.drill.summary import Summary
 from blackstart.reports.findings.deficiency import id_of, judged_for
 
 MOST = 5
-"""Items of a list that are told; the rest is counted."""
+"""How many items of a list are named; the rest are counted."""
 
 
 @dataclass(frozen=True, slots=True)
 class Gist:
-    """``recovery`` compares the time until everything was back with its objective (RTO).
+    """The key points of one drill, as text for a report.
 
-    ``share`` is that as a part of the objective; ``None`` where not everything was back.
+    ``recovery`` compares the recovery time with its objective (RTO). ``share`` is their ratio, or
+    ``None`` if not everything recovered.
     """
 
     cause: str
@@ -30,26 +31,25 @@ class Gist:
 
 
 def gist_of(recorded: Recorded, summary: Summary) -> Gist:
-    """The first things to know about a drill."""
+    """Return the key points of a drill."""
     took_s, budget = recovery_s(recorded, summary), format_duration(summary.budget_s)
     if took_s is not None:
-        said = f"everything was back after {format_duration(took_s)}, within the {budget} allowed"
-        if took_s > summary.budget_s:
-            said = f"everything was back after {format_duration(took_s)}, and {budget} are allowed"
+        relation = "over" if took_s > summary.budget_s else "within"
+        said = f"everything recovered in {format_duration(took_s)}, {relation} the {budget} budget"
     elif not summary.complete:
-        said = f"not measured: the drill did not reach its end ({budget} are allowed)"
+        said = f"not measured: the drill did not finish (budget {budget})"
     elif summary.marks.active_at is None:
-        said = f"not measured: no fault took effect ({budget} are allowed)"
+        said = f"not measured: no fault took effect (budget {budget})"
     elif away(summary):
-        said = f"not everything was back when the drill ended ({budget} are allowed)"
+        said = f"not everything had recovered when the drill ended (budget {budget})"
     else:
-        said = f"nothing that is probed was down ({budget} are allowed)"
+        said = f"no probe saw an outage (budget {budget})"
     share = None if took_s is None else took_s / summary.budget_s
-    return Gist(cause(recorded, summary), said, share, tuple(_to_do(recorded, summary)))
+    return Gist(cause(recorded, summary), said, share, tuple(_next_steps(recorded, summary)))
 
 
 def recovery_s(recorded: Recorded, summary: Summary) -> float | None:
-    """Seconds until everything that went down was back for good; ``None`` without an answer."""
+    """Return the seconds until everything had recovered, or ``None`` if that is unknown."""
     marks = summary.marks
     if marks.recovered_at is None or marks.injected_at is None:
         return None
@@ -60,25 +60,25 @@ def recovery_s(recorded: Recorded, summary: Summary) -> float | None:
 
 
 def cause(recorded: Recorded, summary: Summary) -> str:
-    """What is behind it: of all that is not back, what everything else of it runs on."""
+    """Explain a drill's verdict in one phrase, naming the root causes of an outage that lasts."""
     if summary.open_faults:
-        return f"NOT PUT BACK: {', '.join(summary.open_faults)}"
+        return f"NOT REVERTED: {', '.join(summary.open_faults)}"
     if summary.verdict is Verdict.PASS:
         took_s = recovery_s(recorded, summary)
-        return f"all came back{f' within {format_duration(took_s)}' if took_s is not None else ''}"
+        return "everything recovered" + ("" if took_s is None else f" in {format_duration(took_s)}")
     gone = away(summary)
     under = {subject.name: subject.under for subject in recorded.subjects}
-    roots = sorted(name for name in gone if not _is_below(name, gone, under))
+    roots = sorted(name for name in gone if not _runs_on_failed_host(name, gone, under))
     if not roots:
         return summary.reason
     named = ", ".join(name.partition("/")[2] for name in roots[:MOST])
     more = f" and {len(roots) - MOST} more" if len(roots) > MOST else ""
     behind = len(gone) - len(roots)
-    return f"not back: {named}{more}" + (f" (dependents also away: {behind})" if behind else "")
+    return f"did not recover: {named}{more}" + f" (dependents also down: {behind})" * bool(behind)
 
 
 def away(summary: Summary) -> frozenset[str]:
-    """What went down and was not back for good when the drill ended."""
+    """Return the probed subjects that went down and had not recovered when the drill ended."""
     return frozenset(
         item.subject
         for item in summary.probes
@@ -86,15 +86,18 @@ def away(summary: Summary) -> frozenset[str]:
     )
 
 
-def _is_below(name: str, gone: Collection[str], under: dict[str, str | None]) -> bool:
-    """Whether something that carries it is away, too; what carries what is a tree."""
+def _runs_on_failed_host(name: str, gone: Collection[str], under: dict[str, str | None]) -> bool:
+    """Return whether a subject runs, directly or indirectly, on one of those that are ``gone``."""
     carrier = under.get(name)
-    return carrier is not None and (carrier in gone or _is_below(carrier, gone, under))
+    return carrier is not None and (carrier in gone or _runs_on_failed_host(carrier, gone, under))
 
 
-def _to_do(recorded: Recorded, summary: Summary) -> Iterator[str]:
+def _next_steps(recorded: Recorded, summary: Summary) -> Iterator[str]:
     if summary.simulated:
-        yield from (f"before a real one: {reason}" for reason in summary.not_permitted)
+        yield from (
+            f"a real drill would be refused by the guard {reason}"
+            for reason in summary.not_permitted
+        )
         yield from (
             f"{item.name} [{item.target}]: {item.reason}"
             for item in summary.of_verdict(summary.verdict)[:MOST]
@@ -102,7 +105,7 @@ def _to_do(recorded: Recorded, summary: Summary) -> Iterator[str]:
         )
         return
     if summary.open_faults:
-        yield f"put it back: {recorded.command_line('recover')}"
+        yield f"revert the fault: {recorded.command_line('recover')}"
     if summary.verdict is Verdict.PASS:
         return
     if summary.refused:
@@ -112,11 +115,11 @@ def _to_do(recorded: Recorded, summary: Summary) -> Iterator[str]:
     for item in wrong[:MOST]:
         yield f"{item.name} [{item.target}]: {item.reason}"
     if len(wrong) > MOST:
-        yield f"{len(wrong) - MOST} more, below"
+        yield f"{len(wrong) - MOST} more are listed below"
     if summary.verdict is Verdict.FAIL:
         keys = ((summary.scenario, it.name, judged_for(summary, it)) for it in wrong[:MOST])
         ids = " ".join(dict.fromkeys(map(id_of, keys)))
         assign = recorded.command_line(f"findings assign OWNER {ids} --due DAY")
-        yield f"say who mends it until when: {assign}"
+        yield f"assign an owner and a due date: {assign}"
     elif not summary.plan_only:
-        yield "drill it again: nothing is proven yet"
+        yield "run the drill again, because this one is unproven"
