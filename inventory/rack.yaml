@@ -139,6 +139,10 @@ nodes:
       nas-cut-off:
         until: 2099-12-31
         reason: the rack exists to be broken
+      # Reset without a shutdown, as after a kernel crash.
+      hard-reset:
+        until: 2099-12-31
+        reason: the rack exists to be broken
       # Runs the shutdown command that its upsmon would run.
       ups-shutdown:
         until: 2099-12-31

@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
+import ast
+import inspect
+import sys
+from collections.abc import Iterator
+from functools import cache
+from itertools import pairwise
+from typing import Any, get_args
 
 from blackstart.model.inventory import Inventory
 from blackstart.model.parts import Part
@@ -23,7 +29,47 @@ def json_schema() -> dict[str, Any]:
             field.default.model_rebuild()
     schema = Inventory.model_json_schema()
     _simplify_for_editors(schema)
+    sections = {**schema["$defs"], Inventory.__name__: schema}
+    for model in _section_models(Inventory):
+        _describe_keys(sections[model.__name__], model)
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **schema}
+
+
+def _section_models(annotation: object) -> Iterator[type[Part]]:
+    """Yield every inventory section that a type annotation contains, at any depth."""
+    inner = get_args(annotation)
+    if not inner and isinstance(annotation, type) and issubclass(annotation, Part):
+        yield annotation
+        inner = tuple(field.annotation for field in annotation.model_fields.values())
+    for item in inner:
+        yield from _section_models(item)
+
+
+def _describe_keys(section: dict[str, Any], model: type[Part]) -> None:
+    """Copy the docstring below each field of a model into its section of the schema.
+
+    pydantic's ``use_attribute_docstrings`` would do this, but on every load of an inventory.
+    """
+    for base in reversed(model.__mro__):
+        if issubclass(base, Part):
+            for key, text in _field_docstrings(base).items():
+                section["properties"][key]["description"] = text
+
+
+@cache
+def _class_definitions(module: str) -> dict[str, ast.ClassDef]:
+    tree = ast.parse(inspect.getsource(sys.modules[module]))
+    return {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
+
+
+def _field_docstrings(model: type[Part]) -> dict[str, str]:
+    """Return the docstring of each field that a class defines itself, by field name."""
+    found = {}
+    for pair in pairwise(_class_definitions(model.__module__)[model.__name__].body):
+        match pair:
+            case ast.AnnAssign(target=ast.Name(id=key)), ast.Expr(ast.Constant(str(text))):
+                found[key] = " ".join(text.split())
+    return {key: text for key, text in found.items() if key in model.model_fields}
 
 
 def _simplify_for_editors(schema: Any) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from blackstart.cli.main import blackstart
+from blackstart.loader.file import MAX_BYTES
 from blackstart.loader.schema import json_schema
 from blackstart.model.quantities import PATTERN
 from blackstart.simulation.failure_modes import Lies
@@ -16,16 +17,24 @@ HEAD = """\
 <!-- Generated: BLACKSTART_WRITE_GOLDEN=1 pytest tests/unit/test_docs.py -->
 
 """
-INVENTORY = """\
+INVENTORY = f"""\
 # What can I write in the inventory?
 
     blackstart inventory check inventory/home.yaml        # every problem, with its line and remedy
     blackstart inventory schema > inventory/schema.json   # for editors
 
-A site is one YAML file; `blackstart discover` writes the first one, and
-`inventory/example-homelab.yaml` is a full example. Unknown keys are errors, secrets are references
-(`env:NAME`, `file:/path`), and every duration needs a unit (`90s`, `5m`, `2h`, `8d`). Below,
-required keys are **bold**, and defaults in parentheses.
+An inventory is one YAML file that describes one site. `blackstart discover` writes a first one, and
+`inventory/example-homelab.yaml` is a full example.
+
+- Unknown keys are errors.
+- Every duration needs a unit: `90s`, `5m`, `2h`, `8d`.
+- Secrets and key files are given as references: `env:NAME` for an environment variable, or
+  `file:/path` for a file.
+- The file may be at most {MAX_BYTES // 1024} KiB, enough for about 2500 guests on one line each.
+  blackstart finds unlisted guests by itself.
+
+In the tables, required keys are **bold** and defaults are in parentheses. `NAME` stands for a name
+that you choose, and `[]` for an entry of a list.
 
 """
 COMMANDS = """\
@@ -58,17 +67,19 @@ class _Sections:
         self._places: dict[str, str] = {}
 
     def lines(self, place: str, part: Part) -> Iterator[str]:
-        """A part, then those within it. Keys with the same kind of value share a row."""
+        """Yield a section with a row for each key, then the sections within it."""
         known = set(self._places)
-        rows: dict[str, list[str]] = {}
+        rows = []
         for key, value in part["properties"].items():
             kind = self._kind(value, f"{place}.{key}" if place else key)
             shown = f"**`{key}`**" if key in part.get("required", ()) else f"`{key}`"
-            rows.setdefault(kind, []).append(shown + _default(value.get("default")))
+            meaning = value.get("description", "").replace("``", "`")
+            rows.append((shown + _default(value.get("default")), kind, meaning))
+        columns = 3 if any(meaning for *_, meaning in rows) else 2
         yield f"## `{place}`\n" if place else "## Top level\n"
         yield part["description"].replace("``", "`") + "\n"
-        yield "| keys | value |\n|---|---|"
-        yield from (f"| {', '.join(keys)} | {kind} |" for kind, keys in rows.items())
+        for row in (("key", "value", "meaning"), ("---",) * 3, *rows):
+            yield f"| {' | '.join(row[:columns])} |"
         yield ""
         for name in [it for it in self._places if it not in known]:
             yield from self.lines(self._places[name], self._parts[name])
@@ -76,7 +87,7 @@ class _Sections:
     def _kind(self, value: Part, where: str) -> str:  # noqa: PLR0911 - a kind of value each
         if "$ref" in value:
             first = self._places.setdefault(value["$ref"].rpartition("/")[2], where)
-            return "section" if first == where else f"like `{first}`"
+            return "section" if first == where else f"same keys as `{first}`"
         if choices := value.get("anyOf") or value.get("oneOf"):
             return " or ".join(self._kind(it, where) for it in choices if it.get("type") != "null")
         if "enum" in value:
@@ -86,9 +97,10 @@ class _Sections:
         match value.get("type"):
             case "object":
                 inner = value.get("additionalProperties")
-                return f"by name: {self._kind(inner, f'{where}.NAME')}" if inner else "mapping"
+                return f"{self._kind(inner, f'{where}.NAME')} for each name" if inner else "mapping"
             case "array":
-                return f"list: {self._kind(value['items'], f'{where}[]')}"
+                item = self._kind(value["items"], f"{where}[]")
+                return f"list of {'sections' if item == 'section' else item}"
             case "integer" | "number":
                 least, most = value.get("minimum"), value.get("maximum")
                 return "number" if least is None else f"{least} to {most}"

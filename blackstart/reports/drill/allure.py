@@ -51,6 +51,17 @@ DATA_FIRST = "<script>window.allureReportData = {};</script>"
 READY = "allureReportDataReady"
 OWN = "data: blob: 'unsafe-inline'"
 POLICY = '<meta http-equiv="Content-Security-Policy" content="default-src {}">'
+NARROW_SCREENS = """<meta name="viewport" content="width=device-width, initial-scale=1">
+<style>@media (max-width: 40rem) {
+  [data-testid=base-layout] { padding: 0 !important }
+  [data-testid=tree-content] { padding-left: .25rem !important; margin-left: 0 !important }
+  [data-testid=metadata-list] { grid-template-columns: 100% !important }
+  [data-testid=metadata-item] { grid-template-columns: 45% 50% !important }
+  [data-testid=metadata-item-key], [data-testid=tree-section-title] {
+    white-space: normal !important; overflow-wrap: anywhere }
+  [data-testid=tree-section] > div { min-width: 4rem !important }
+}</style>"""
+"""Makes room for names on a phone, where Allure's layout cuts them to a few letters."""
 CHARSET = re.compile(r"<meta charset=[^>]*>")
 SCRIPT = re.compile(r"<script\b[^>]*>.*?</script>\s*", re.DOTALL)
 TRACKERS = re.compile(r"\bgtag\(|googletagmanager\.com")
@@ -66,6 +77,7 @@ def adapt(page: Path, *, single_file: bool) -> None:
     text = page.read_text("utf-8")
     text = SCRIPT.sub(lambda found: "" if _is_tracker_script(found[0]) else found[0], text)
     first = POLICY.format(OWN if single_file else f"'self' {OWN}")
+    first += NARROW_SCREENS
     if single_file:
         first += DATA_FIRST
     text, changed = CHARSET.subn(lambda found: found[0] + first, text, count=1)

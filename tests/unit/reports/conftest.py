@@ -27,7 +27,7 @@ def allure() -> None:
 @pytest.fixture
 def without_pictures(monkeypatch: pytest.MonkeyPatch) -> None:
     """They take a second for each drill, and have tests of their own."""
-    monkeypatch.setattr(files, "_draw", lambda *_: None)
+    monkeypatch.setattr(files, "_draw_charts", lambda *_: None)
 
 
 @pytest.fixture(scope="session")

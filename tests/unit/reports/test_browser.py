@@ -67,9 +67,16 @@ def test_the_first_screen_has_verdict_recovery_and_timeline(
     for part in ("h1", "article h2", "article .took", "article table.track"):
         assert browser.on_first_screen(part), part
     assert browser.driver.execute_script("return document.documentElement.scrollWidth") == size[0]
-    browser.click("All that was judged")
+    browser.click("Full results")
     browser.shows("guests-boot")
     assert browser.asked_elsewhere() == []
+
+
+NAMES_IN_ALLURE = """
+    const names = document.querySelectorAll(
+      "[data-testid=metadata-item-key], [data-testid^=tree-][data-testid$=-title]");
+    const isCutOff = it => it.scrollWidth > it.clientWidth;
+    return [innerWidth, Object.fromEntries([...names].map(it => [it.textContent, isCutOff(it)]))]"""
 
 
 @pytest.mark.parametrize("single_file", [True, False], ids=["one-file", "folder"])
@@ -88,8 +95,14 @@ def test_allures_page_is_a_click_away_and_opens(
             browser.shows("test_node_reboot[pve1]")
             browser.driver.back()
             browser.click("Steps and files")
-            browser.shows("guests-boot: 2 of 3 hold")
+            browser.shows("guests-boot: 2 of 3 passed")
             assert browser.asked_elsewhere() == []
+        browser.open(f"{server}/html/allure.html", PHONE)
+        browser.shows("test_node_reboot[pve1]")
+        width, names = browser.driver.execute_script(NAMES_IN_ALLURE)
+    assert width == PHONE[0]
+    assert {"Proxmox VE API", "test_node_reboot", "test_node_reboot[pve1]"} <= names.keys()
+    assert [name for name, cut_off in names.items() if cut_off] == []
 
 
 def test_the_other_pages_open_from_disk(

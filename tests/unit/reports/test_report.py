@@ -139,7 +139,7 @@ def test_a_report_of_an_earlier_version_is_replaced(
     index = tmp_path / "html" / "index.html"
     index.parent.mkdir()
     index.write_text("<script>\n      window.allureReportOptions = {}</script>")
-    monkeypatch.setattr(allure_program, "_candidates", lambda: iter(()))
+    monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(()))
     assert render(tmp_path / "results") == index
     assert "1 drill: 1 passed" in index.read_text()
 
@@ -166,10 +166,10 @@ def test_old_node_and_broken_npm_are_passed_over(
     broken = program(tmp_path / "npm", "echo 'Cannot find module' >&2; exit 1")
     good = program(tmp_path / "good", "echo 11.0.0")
     candidates = [Node(old, (str(good),)), Node(new, (str(broken),)), Node(new, (str(good),))]
-    monkeypatch.setattr(allure_program, "_candidates", lambda: iter(candidates))
+    monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(candidates))
     assert find_node() == candidates[2]
     assert find_node(with_npm=False) == candidates[1]
-    monkeypatch.setattr(allure_program, "_candidates", lambda: iter(candidates[:2]))
+    monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(candidates[:2]))
     with pytest.raises(NoReport, match=r"v18\.20\.0, 20 is the oldest.*Cannot find module"):
         find_node()
 
