@@ -37,7 +37,12 @@ from blackstart.monitoring.watch.state import (
     read_state,
     state_file,
 )
-from blackstart.monitoring.watch.timer import install_watch_timer, installed_directory, watch_unit
+from blackstart.monitoring.watch.timer import (
+    find_site_of_timer,
+    install_watch_timer,
+    installed_directory,
+    watch_unit,
+)
 from blackstart.monitoring.watch.timing import DEFAULT_TIME, due_and_deadline, format_time, next_run
 from blackstart.monitoring.watch.twins import ALWAYS, POLICIES
 from blackstart.secrets import resolve
@@ -170,7 +175,8 @@ def status(inventory_file: str) -> None:
     Exit code 0: the watch is working, whatever it decided; 1: its timer is stopped, a run was
     missed, verify could not run, or a notification is undelivered; 3: it has not run yet.
     """
-    site = load(Path(inventory_file)).site
+    file = Path(inventory_file).absolute()
+    site = load(file).site
     _enter_watch_directory(site)
     stopped = False
     if systemd.is_installed(watch_unit(site)):
@@ -181,9 +187,8 @@ def status(inventory_file: str) -> None:
             _print("fix", shlex.join([*systemd.systemctl_prefix(), "enable", "--now", timer]))
     state = read_state(site)
     if state is None:
-        raise Unproven(
-            f"no watch of {site} has run in {Path.cwd()}; start one: {command_line('watch enable')}"
-        )
+        enabling = command_line("watch enable", inventory=file)
+        raise Unproven(f"no watch of {site} has run in {Path.cwd()}; to start one: {enabling}")
     _print_state(state)
     sys.exit(int(stopped or bool(state.list_malfunctions(datetime.now(UTC)))))
 
@@ -207,8 +212,15 @@ def send_test(inventory_file: str) -> None:
 @INVENTORY
 def disable(inventory_file: str) -> None:
     """Remove the watch's timer and state. The findings and the history of verify are kept."""
-    inventory = load(Path(inventory_file))
-    site, unit = inventory.site, watch_unit(inventory.site)
+    file, inventory = Path(inventory_file).absolute(), None
+    site = find_site_of_timer(file)  # this also works if the inventory is broken or deleted
+    try:
+        inventory = load(file)
+        site = site or inventory.site
+    except UsageError:
+        if site is None:
+            raise
+    unit = watch_unit(site)
     _enter_watch_directory(site)
     if not systemd.is_installed(unit) and not state_file(site).exists():
         raise UsageError(f"the watch of {site} is not enabled for this user")
@@ -220,7 +232,8 @@ def disable(inventory_file: str) -> None:
                 _print("not sent", f"{queued.title}\n{queued.body}", "yellow")
         for suffix in (".json", ".html", ".lock"):
             (DIRECTORY / f"{site}{suffix}").unlink(missing_ok=True)
-    publish.tell_declared(inventory, DRILLS)
+    if inventory is not None:
+        publish.tell_declared(inventory, DRILLS)
     _print("disabled", f"the watch of {site}")
 
 

@@ -104,6 +104,7 @@ def test_only_a_drift_and_its_fix_are_notified(tmp_path):
 
         shell(f"systemctl stop {UNIT}.timer")
         assert f"systemctl enable --now {UNIT}.timer" in watch("status", code=1)
+        (site / "site.yaml").unlink()  # the timer can be removed even so
         watch("disable")
         assert "watch@" not in shell(
             "find /etc/systemd/system /var/lib/systemd; systemctl --failed"

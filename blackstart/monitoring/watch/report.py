@@ -50,7 +50,9 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     lines += _list_findings("Changed", compared.changed, with_fix=True)
     if verdict is Verdict.FAIL and previous is not verdict:
         announced = (*compared.new, *compared.changed)
-        blockers = (it for it in compared.problems if _is_blocker(it) and it not in announced)
+        blockers = (
+            it for it in compared.problems if is_critical_failure(it) and it not in announced
+        )
         lines += _list_findings("Still open", blockers, with_fix=True)
     lines += _list_findings("Could not check", compared.unproven)
     lines += _list_findings("Fixed", compared.fixed)
@@ -74,7 +76,8 @@ def compose_notification(before: WatchState, after: WatchState, news: News) -> M
     return Message(verdict, shorten(printable(title), TITLE), "\n".join(body))
 
 
-def _is_blocker(finding: Finding) -> bool:
+def is_critical_failure(finding: Finding) -> bool:
+    """Return whether a finding is critical and has failed, as opposed to being unproven."""
     return finding.verdict is Verdict.FAIL and finding.severity is Severity.CRITICAL
 
 

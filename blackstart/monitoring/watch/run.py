@@ -12,7 +12,7 @@ import click
 
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.finding import Finding, Severity, decide
+from blackstart.model.finding import Finding, decide
 from blackstart.model.inventory import Inventory
 from blackstart.model.verdict import Verdict, worst
 from blackstart.monitoring import publish
@@ -26,6 +26,7 @@ from blackstart.monitoring.watch.report import (
     affects_host,
     compose_notification,
     describe_host_changes,
+    is_critical_failure,
 )
 from blackstart.monitoring.watch.state import (
     DamagedState,
@@ -156,7 +157,7 @@ def _verify_and_compare(
     today = datetime.now(UTC).date()
     news.findings = compare_findings(before.problems, seen.findings, inventory.accept, today)
     news.host_changes = describe_host_changes(inventory, before, seen.fingerprints, news.findings)
-    critical = [it for it in news.findings.problems if it.severity is Severity.CRITICAL]
+    critical = list(filter(is_critical_failure, news.findings.problems))
     latest = {
         host: it.filled_from(before.latest.get(host)) for host, it in seen.fingerprints.items()
     }

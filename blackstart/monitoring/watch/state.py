@@ -69,7 +69,7 @@ class WatchState(Record):
         problems: The failed and unproven findings that have already been reported.
         overdue: The ID and due date of each overdue finding that has already been reported.
         latest: Each host's most recent fingerprint.
-        good: Each host's fingerprint from the last run in which it had no critical finding.
+        good: Each host's fingerprint from the last run in which it had no critical failure.
     """
 
     format: int = Field(default=FORMAT, ge=1, le=FORMAT)

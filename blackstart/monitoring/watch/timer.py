@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from blackstart.errors import UsageError
@@ -52,6 +53,16 @@ def install_watch_timer(site: str, calendar: str, command: Sequence[str]) -> Non
     if systemd.is_installed(watch_unit(site)):
         systemd.remove_timer(watch_unit(site))
     systemd.install_timer(watch_unit(site), service, timer)
+
+
+def find_site_of_timer(inventory_file: Path) -> str | None:
+    """Return the site whose watch service uses this inventory file, without loading the file."""
+    argument = f" {systemd.quote_argument(f'--inventory={inventory_file}')} "
+    for file in systemd.unit_directory().glob(f"{watch_unit('*')}.service"):
+        with suppress(OSError, UnicodeDecodeError):
+            if argument in file.read_text("utf-8"):
+                return file.stem.partition("@")[2]
+    return None
 
 
 def installed_directory(site: str) -> Path | None:

@@ -61,6 +61,8 @@ def test_a_nightly_run_may_be_twelve_hours_late():
         ("900 MiB are free", "1.2 GiB are free", True),
         ("container 3f2a0c1e91ad exited", "container ab2a0c1e91ad exited", True),
         ("the clock is off by -0.4 s", "the clock is off by 12 s", True),
+        ("port 8100 is closed", "port 8101 is closed", False),
+        ("VM 101 is locked", "VM 102 is locked", False),
         ("/dev/sdb1 is missing", "/dev/sdb2 is missing", False),
         ("php8.2-fpm is disabled", "php8.3-fpm is disabled", False),
         ("192.0.2.7 is not configured", "192.0.2.8 is not configured", False),
