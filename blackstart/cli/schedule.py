@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 from pydantic import ValidationError
 
-from blackstart.cli.options import INVENTORY
+from blackstart.cli.options import NAMED_INVENTORY
 from blackstart.errors import Unproven, UsageError
 from blackstart.invocation import command_line
 from blackstart.loader.inventory import load
@@ -51,7 +51,7 @@ def schedule() -> None:
 
 @schedule.command(context_settings={"ignore_unknown_options": True})
 @click.argument("name")
-@INVENTORY
+@NAMED_INVENTORY
 @click.option(
     "--on", "calendar", required=True, help="When to run, such as 'Sat 03:00' (systemd.time(7))."
 )

@@ -20,8 +20,8 @@ PICTURES = """
 sys.modules["matplotlib"] = None
 from pathlib import Path
 from types import SimpleNamespace
-from blackstart.reports.drill.files import _draw
-_draw(SimpleNamespace(directory=Path.cwd()), None)
+from blackstart.reports.drill.files import _draw_charts
+_draw_charts(SimpleNamespace(directory=Path.cwd()), None)
 """
 
 
