@@ -26,7 +26,7 @@ from blackstart.model.inventory import Inventory
 from blackstart.monitoring import notify as telling
 from blackstart.monitoring import publish as monitoring
 from blackstart.monitoring.notify import DRILLS as REAL_DRILLS
-from blackstart.monitoring.notify import drills_in, journals_in
+from blackstart.monitoring.notify import drills_in
 from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN, WORLD_ALONE
 from blackstart.reports.findings.table import shortened
 from blackstart.reports.findings.update import kept
@@ -270,9 +270,9 @@ def simulate(
         command.append(f"--world={world}")
     given = drills_in(pytest_args)
     drills = Path(DRILLS) if given == REAL_DRILLS else given
-    began, earlier = time.time(), journals_in(drills)
+    began, earlier = time.time(), set(drills.glob("*"))
     code = HERE.run([*command, *_output_options(SIMULATED_LOG, pytest_args), *pytest_args])
-    ran = journals_in(drills) != earlier
+    ran = set(drills.glob("*")) != earlier
     if code != UsageError.exit_code and "--plan" not in pytest_args and ran:
         _write_simulated_report(drills, began)
     _print_log_path(SIMULATED_LOG, pytest_args)

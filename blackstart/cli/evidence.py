@@ -109,7 +109,7 @@ def verify(pack_file: Path, signers: Path | None) -> None:
         f"{manifest.drill} on {manifest.site}, packed {manifest.made_at} by {manifest.made_by}"
     )
     click.echo(
-        f"chain: {len(manifest.chain)} drills of the site, none missing; {failed} of them did not pass"
+        f"chain: {len(manifest.chain)} drills of the site, none missing; {failed} did not pass"
     )
 
 

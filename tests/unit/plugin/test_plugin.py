@@ -30,7 +30,7 @@ def site(inventory):
 @pytest.fixture(scope="session", autouse=True)
 def no_pictures():  # they have tests of their own, and take seconds
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("blackstart.reports.drill.files._draw", lambda *_: None)
+        patch.setattr("blackstart.reports.drill.files._draw_charts", lambda *_: None)
         yield
 """
 

@@ -1,0 +1,182 @@
+"""The default site: how it is set, which commands use it, and that it never arms a drill."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from blackstart.cli.main import COMMANDS, GROUPS, blackstart
+from blackstart.cli.site import adopt_as_default
+from blackstart.directories import SITE_SETTING, SITE_VARIABLE, default_site
+from blackstart.errors import Refusal, UsageError
+from blackstart.invocation import CHILD_PLUGIN, command_line, pytest_command, started_with
+from blackstart.location import Location
+from blackstart.rack.location import RackLocation
+from blackstart.shipped import PACKAGE, is_source_copy, named
+
+SITE = """\
+site: {name}
+domain: home.arpa
+nodes:
+  a1: {{address: 127.0.0.11, may_break: {{reboot: {{until: 2099-12-31}}}}}}
+"""
+
+
+@pytest.fixture(autouse=True)
+def started(tmp_path, monkeypatch):
+    """An empty folder with two inventories. Drills are recorded instead of being started."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv(SITE_VARIABLE, raising=False)
+    for name in ("home", "office"):
+        Path(f"{name}.yaml").write_text(SITE.format(name=name))
+    commands = []
+    for kind in (Location, RackLocation):
+        monkeypatch.setattr(kind, "run", lambda _, words, **__: commands.append([*words]) or 2)
+    monkeypatch.setattr(RackLocation, "obstacle", None)
+    monkeypatch.setattr(RackLocation, "prepare", lambda _: False)
+    return commands
+
+
+def run(*words):
+    return CliRunner().invoke(blackstart, words)
+
+
+def site_of_history(*words):
+    return json.loads(run("history", "--json", "-", *words).stdout)["site"]
+
+
+def test_the_option_outranks_the_variable_and_that_the_setting(monkeypatch):
+    assert site_of_history() == "rack"
+    assert run("inventory", "use", "home.yaml").exit_code == 0
+    assert site_of_history() == "home"
+    monkeypatch.setenv(SITE_VARIABLE, "office.yaml")
+    assert site_of_history() == "office"
+    assert site_of_history("--inventory", "home.yaml") == "home"
+    monkeypatch.setenv(SITE_VARIABLE, "")
+    assert site_of_history() == "rack"
+
+
+def test_a_command_names_the_default_site_and_its_source():
+    run("inventory", "use", "home.yaml")
+    first = run("findings", "list").stderr.splitlines()[0]
+    assert first == "site      home (home.yaml, set in .blackstart-inventory)"
+
+
+def test_a_missing_default_is_an_error_and_not_the_rack(started):
+    SITE_SETTING.write_text("gone.yaml\n")
+    error = run("drill").exception
+    assert isinstance(error, UsageError)
+    assert "gone.yaml (set in .blackstart-inventory) does not exist" in str(error)
+    assert not started
+
+
+def test_an_invalid_inventory_does_not_become_the_default():
+    Path("bad.yaml").write_text("site: [\n")
+    assert isinstance(run("inventory", "use", "bad.yaml").exception, UsageError)
+    assert default_site() is None
+
+
+@pytest.mark.parametrize("words", [(), ("--each",), ("--all",), ("-k", "reboot")])
+def test_a_drill_without_arm_does_not_contact_the_default_site(started, words):
+    run("inventory", "use", "home.yaml")
+    error = run("drill", *words).exception
+    assert isinstance(error, Refusal)
+    assert "drill --arm home" in str(error)
+    assert not started
+
+
+def test_arming_the_default_site_by_name_drills_it(started):
+    run("inventory", "use", "home.yaml")
+    run("drill", "--arm", "home")
+    assert {"--inventory=home.yaml", "--arm=home"} <= set(started[0])
+
+
+@pytest.mark.parametrize("name", ["home", "rack"])
+def test_arming_the_rack_never_arms_a_real_default_site(started, name):
+    Path("real.yaml").write_text(SITE.format(name=name))
+    run("inventory", "use", "real.yaml")
+    run("drill", "--arm", "rack")
+    assert f"--inventory={PACKAGE / 'inventory/rack.yaml'}" in started[0]
+
+
+def test_a_schedule_needs_its_inventory_named(monkeypatch):
+    monkeypatch.setattr("blackstart.cli.schedule.load", lambda *_: pytest.fail("it went ahead"))
+    run("inventory", "use", "home.yaml")
+    error = run("schedule", "add", "weekly", "--on", "Sat 03:00").exception
+    assert isinstance(error, UsageError)
+    assert "--inventory home.yaml" in str(error)
+
+
+def test_incidents_ignore_the_default_site():
+    run("inventory", "use", "home.yaml")
+    assert run("incidents", "list").exit_code == 0
+
+
+def test_a_printed_command_names_the_rack_once_another_site_is_the_default():
+    with started_with(inventory="inventory/rack.yaml"):
+        assert command_line("recover") == "blackstart recover"
+        run("inventory", "use", "home.yaml")
+        assert command_line("recover") == "blackstart recover --inventory inventory/rack.yaml"
+
+
+def test_a_new_inventory_becomes_the_default_only_below_the_directory(tmp_path, monkeypatch):
+    assert "inventory use" in adopt_as_default(tmp_path.parent / "far.yaml")
+    monkeypatch.setenv(SITE_VARIABLE, "")
+    assert SITE_VARIABLE in adopt_as_default(Path("home.yaml"))
+    assert not SITE_SETTING.exists()
+    monkeypatch.delenv(SITE_VARIABLE)
+    adopt_as_default(tmp_path / "home.yaml")
+    assert default_site().file == "home.yaml"
+
+
+def test_init_sets_the_default_of_its_folder_and_keeps_an_existing_one():
+    run("init", "lab")
+    assert (Path("lab") / SITE_SETTING).read_text() == "inventory/site.yaml\n"
+    assert default_site() is None
+    run("inventory", "use", "home.yaml")
+    assert run("init").exit_code == 0
+    assert default_site().file == "home.yaml"
+
+
+def test_inventory_check_takes_the_option_or_the_default():
+    assert "site office" in run("inventory", "check", "--inventory", "office.yaml").stdout
+    run("inventory", "use", "home.yaml")
+    assert "site home" in run("inventory", "check").stdout
+
+
+def test_help_groups_the_commands_and_cuts_no_summary():
+    shown = CliRunner().invoke(blackstart, ["--help"], terminal_width=78).stdout
+    assert all(f"\n{title}:\n" in shown for title in GROUPS)
+    assert all(f"  {summary}\n" in shown for _, summary in COMMANDS.values())
+    assert "``" not in shown
+    assert "Get started:\n    blackstart verify localhost" in shown
+
+
+@pytest.mark.parametrize(
+    ("typed", "offered"), [("res", "plain,resume"), ("drill --sim", "plain,--simulated")]
+)
+def test_the_shell_completes_commands_and_options(typed, offered):
+    SITE_SETTING.write_text("gone.yaml\n")
+    asked = {"COMP_WORDS": f"blackstart {typed}", "COMP_CWORD": str(len(typed.split()))}
+    done = CliRunner().invoke(blackstart, env={"_BLACKSTART_COMPLETE": "bash_complete", **asked})
+    assert done.output.split() == [offered]
+
+
+def test_the_child_plugin_is_passed_once_when_pytest_restarts_itself():
+    assert pytest_command(*pytest_command("checks")[4:]).count(CHILD_PLUGIN) == 1
+
+
+def test_the_checks_of_a_source_checkout_are_not_the_users():
+    checks = Path("checks")
+    checks.mkdir()
+    (copy := checks / "test_guest_boot.py").write_text("# another version\n")
+    assert named("checks") == checks
+    Path("blackstart").mkdir()
+    Path("blackstart/checks").symlink_to("../checks")
+    assert named("checks") == PACKAGE / "checks"
+    (own := checks / "test_mine.py").touch()
+    assert named("checks") == checks
+    assert (is_source_copy(copy), is_source_copy(own)) == (True, False)
