@@ -26,7 +26,7 @@ NAS_HELD_S = 20
 @pytest.fixture(autouse=True)
 def no_pictures(monkeypatch: pytest.MonkeyPatch) -> None:
     """They take longer than some of these outages; ``blackstart report`` draws them."""
-    monkeypatch.setattr("blackstart.reports.drill.files._draw", lambda *_: None)
+    monkeypatch.setattr("blackstart.reports.drill.files._draw_charts", lambda *_: None)
 
 
 @pytest.mark.drill(fault="reboot", budget="8m")
