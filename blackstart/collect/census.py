@@ -11,8 +11,8 @@ from blackstart.collect.host.census import HostContents, read_contents
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisor import Wires
 from blackstart.drivers.hypervisors import OVER_SSH
-from blackstart.drivers.proxmox.census import omitted
-from blackstart.drivers.proxmox.driver import client_of
+from blackstart.drivers.proxmox.census import find_undeclared
+from blackstart.drivers.proxmox.driver import create_client
 from blackstart.errors import DriverError
 from blackstart.invocation import command_line
 from blackstart.model.cause import Cause
@@ -36,13 +36,18 @@ def take_census(wires: Wires, *, containers: bool) -> Census:
     """List what the inventory omits. A failed listing is recorded as a gap, not raised."""
     inventory = wires.inventory
     hosts = gather(
-        {host: partial(_of_host, wires, host, containers) for host in hosts_with_login(inventory)},
+        {
+            host: partial(_take_host_census, wires, host, containers)
+            for host in hosts_with_login(inventory)
+        },
         workers=AT_ONCE,
         timeout_s=(HOST_S + GUESTS_S) * times_as_long(inventory),
     )
     census = Census(
         hosts={
-            host: HostCensus(gaps=(_gap("guests and mounts", host, lost("ssh", found)),))
+            host: HostCensus(
+                gaps=(_listing_failure_cause("guests and mounts", host, lost("ssh", found)),)
+            )
             if isinstance(found, DriverError)
             else found
             for host, found in hosts.items()
@@ -53,17 +58,21 @@ def take_census(wires: Wires, *, containers: bool) -> Census:
     return _with_proxmox_guests(wires, census).model_copy(update={"nodes_of": nodes_of})
 
 
-def _of_host(wires: Wires, host: str, containers: bool) -> HostCensus:
+def _take_host_census(wires: Wires, host: str, containers: bool) -> HostCensus:
     inventory = wires.inventory
     seen = read_contents(wires.runner, inventory, host, containers=containers, timeout_s=HOST_S)
     is_node = host in inventory.nodes
-    found = _hypervisors(wires, host, seen) if is_node else HostCensus()
+    found = _detect_hypervisor(wires, host, seen) if is_node else HostCensus()
     parts: dict[str, Observed[Any] | None] = {
         "hypervisors": seen.kinds if is_node else None,
         "mounts": seen.mounts,
         "containers": seen.containers,
     }
-    gaps = (_gap(what, host, it) for what, it in parts.items() if it is not None and not it.known)
+    gaps = (
+        _listing_failure_cause(what, host, it)
+        for what, it in parts.items()
+        if it is not None and not it.known
+    )
     return found.model_copy(
         update={
             "mounts": seen.mounts.value or (),
@@ -73,7 +82,7 @@ def _of_host(wires: Wires, host: str, containers: bool) -> HostCensus:
     )
 
 
-def _hypervisors(wires: Wires, node: str, seen: HostContents) -> HostCensus:
+def _detect_hypervisor(wires: Wires, node: str, seen: HostContents) -> HostCensus:
     """Detect a node's hypervisor and, unless it is Proxmox VE, list its undeclared guests.
 
     A node has only one ``api:``, so the guests of a second hypervisor are recorded as a gap.
@@ -84,20 +93,26 @@ def _hypervisors(wires: Wires, node: str, seen: HostContents) -> HostCensus:
     if found.api is None and "proxmox" in kinds:
         found = HostCensus(api="proxmox")
     gaps: list[Cause] = []
-    for row, candidate in dict(_candidates(found, kinds)).items():
+    for row, candidate in dict(_candidate_hypervisors(found, kinds)).items():
         is_own = found.api is not None and row == hypervisor(found.api, found.libvirt_uri)
         listed = _undeclared_domains(wires, node, candidate, is_own=is_own)
-        guests = tuple(_found(it.id, it.name, it) for it in listed.value or () if _is_meant(it))
+        guests = tuple(
+            _to_found_guest(it.id, it.name, it)
+            for it in listed.value or ()
+            if _is_expected_to_run(it)
+        )
         if not listed.known:
-            gaps.append(_gap(f"{row.title} guests", node, listed))
+            gaps.append(_listing_failure_cause(f"{row.title} guests", node, listed))
         elif is_own or (guests and found.api is None and not inventory.guests_of(node)):
             found = candidate.model_copy(update={"guests": guests})
         elif guests:
-            gaps.append(_second_hypervisor(node, row, guests))
+            gaps.append(_second_hypervisor_cause(node, row, guests))
     return found.model_copy(update={"gaps": tuple(gaps)})
 
 
-def _candidates(own: HostCensus, kinds: tuple[str, ...]) -> Iterator[tuple[Hypervisor, HostCensus]]:
+def _candidate_hypervisors(
+    own: HostCensus, kinds: tuple[str, ...]
+) -> Iterator[tuple[Hypervisor, HostCensus]]:
     """Yield the hypervisors to query over ssh, the declared one first."""
     if own.api in OVER_SSH:
         yield hypervisor(own.api, own.libvirt_uri), own
@@ -124,9 +139,9 @@ def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
         return census
     hosts = {**dict.fromkeys(members, HostCensus()), **census.hosts}
     try:
-        cluster = omitted(client_of(wires, inventory.proxmox), inventory)
+        cluster = find_undeclared(create_client(wires, inventory.proxmox), inventory)
     except DriverError as error:
-        gap = _gap("guests", ", ".join(members), lost("api", error))
+        gap = _listing_failure_cause("guests", ", ".join(members), lost("api", error))
         return Census(hosts=_with_gap(hosts, members, gap))
     if cluster.members:
         problem = f"the cluster also has {', '.join(cluster.members)}, which the inventory omits"
@@ -138,32 +153,34 @@ def _with_proxmox_guests(wires: Wires, census: Census) -> Census:
         )
         fix = f"{'; '.join(cluster.hidden.values())}; or remove `proxmox:` to use pvesh over ssh"
         hosts = _with_gap(hosts, members, Cause("guests hidden from the token", problem, fix))
-    meant = [it for it in cluster.guests if _is_meant(it) or str(it.vmid) in cluster.managed]
+    meant = [
+        it for it in cluster.guests if _is_expected_to_run(it) or str(it.vmid) in cluster.managed
+    ]
     guests = {
-        node: tuple(_found(it.vmid, it.name, it) for it in meant if it.node == node)
+        node: tuple(_to_found_guest(it.vmid, it.name, it) for it in meant if it.node == node)
         for node in members
     }
-    return Census(hosts=_changed(hosts, "guests", guests))
+    return Census(hosts=_with_field_values(hosts, "guests", guests))
 
 
 def _with_gap(
     hosts: Mapping[str, HostCensus], nodes: tuple[str, ...], gap: Cause
 ) -> dict[str, HostCensus]:
-    return _changed(hosts, "gaps", {node: (*hosts[node].gaps, gap) for node in nodes})
+    return _with_field_values(hosts, "gaps", {node: (*hosts[node].gaps, gap) for node in nodes})
 
 
-def _changed(
+def _with_field_values(
     hosts: Mapping[str, HostCensus], field: str, values: Mapping[str, object]
 ) -> dict[str, HostCensus]:
     return {**hosts, **{it: hosts[it].model_copy(update={field: values[it]}) for it in values}}
 
 
-def _is_meant(guest: Shown) -> bool:
+def _is_expected_to_run(guest: Shown) -> bool:
     """Return whether a guest is expected to run: any that is not stopped without autostart."""
     return guest.facts.status.value != "stopped" or guest.facts.onboot.value is not False
 
 
-def _found(own_id: int | str, name: str, guest: Shown) -> FoundGuest:
+def _to_found_guest(own_id: int | str, name: str, guest: Shown) -> FoundGuest:
     known = address_of(guest, {})
     if isinstance(known, Known):
         return FoundGuest(
@@ -173,12 +190,12 @@ def _found(own_id: int | str, name: str, guest: Shown) -> FoundGuest:
     return FoundGuest(id=own_id, name=name, kind=guest.kind, mac=mac)
 
 
-def _gap(what: str, host: str, seen: Observed[Any]) -> Cause:
+def _listing_failure_cause(what: str, host: str, seen: Observed[Any]) -> Cause:
     problem = f"the {what} of {host} could not be listed: {seen.error}"
     return seen.because or Cause(f"{what} of {host}", problem, command_line("doctor"))
 
 
-def _second_hypervisor(node: str, row: Hypervisor, guests: tuple[FoundGuest, ...]) -> Cause:
+def _second_hypervisor_cause(node: str, row: Hypervisor, guests: tuple[FoundGuest, ...]) -> Cause:
     names = ", ".join(guest.name for guest in guests)
     return Cause(
         f"{row.title} on {node}",

@@ -10,10 +10,10 @@ from typing import TypeVar
 
 from blackstart.collect import jump_hosts, rescue
 from blackstart.collect.here import look_here
-from blackstart.collect.host.state import look_at_mounts
-from blackstart.collect.upkeep import look_at_storage, look_for_work
+from blackstart.collect.host.state import collect_mounts
+from blackstart.collect.upkeep import collect_running_maintenance, collect_storage_health
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.bounded import gather_parts, observe
+from blackstart.drivers.bounded import gather_with_fallbacks, observe
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.circumstances import Here, NewestFile, StorageHealth
 from blackstart.model.facts import Mount, Observed, lost
@@ -45,20 +45,24 @@ class HostCircumstances:
 
     def work(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[str, ...]]]:
         """Describe the backups, scrubs, resyncs and upgrades that are running on each host."""
-        return _side_by_side({host: partial(look_for_work, self.runner, host) for host in hosts})
+        return _run_in_parallel(
+            {host: partial(collect_running_maintenance, self.runner, host) for host in hosts}
+        )
 
     def storage(self, hosts: Iterable[str]) -> Mapping[str, Observed[StorageHealth]]:
         """Return the health of the RAID arrays and storage pools of each host."""
-        return _side_by_side({host: partial(look_at_storage, self.runner, host) for host in hosts})
+        return _run_in_parallel(
+            {host: partial(collect_storage_health, self.runner, host) for host in hosts}
+        )
 
     def mounts(self, hosts: Iterable[str]) -> Mapping[str, Observed[tuple[Mount, ...]]]:
         """Return each host's mounts, and whether they respond."""
-        look = partial(look_at_mounts, self.runner, timeout_s=COMMAND_S)
-        return _side_by_side({host: partial(look, host) for host in hosts})
+        look = partial(collect_mounts, self.runner, timeout_s=COMMAND_S)
+        return _run_in_parallel({host: partial(look, host) for host in hosts})
 
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
         """Find the newest file below a directory, and its age by the host's own clock."""
-        command = f"timeout -k 1 10 sh -c {shlex.quote(_newest(directory))}"
+        command = f"timeout -k 1 10 sh -c {shlex.quote(_newest_file_script(directory))}"
 
         def read() -> NewestFile:
             result = self.runner.run(host, command, timeout_s=COMMAND_S)
@@ -98,13 +102,15 @@ class HostCircumstances:
 
     def login_sources(self, hosts: Iterable[str]) -> Mapping[str, Observed[str]]:
         """Return the address that each host sees our login come from."""
-        return _from_each(hosts, partial(jump_hosts.login_source, self.runner))
+        return _observe_each_host(hosts, partial(jump_hosts.login_source, self.runner))
 
     def carried(
         self, hosts: Iterable[str], addresses: Sequence[str]
     ) -> Mapping[str, Observed[tuple[str, ...]]]:
         """Return, for each host, the addresses that belong to it or to a guest on it."""
-        return _from_each(hosts, lambda host: jump_hosts.carried(self.runner, host, addresses))
+        return _observe_each_host(
+            hosts, lambda host: jump_hosts.carried(self.runner, host, addresses)
+        )
 
     def by_hand(self, hosts: Mapping[str, tuple[str, ...]]) -> Mapping[str, Observed[str]]:
         """Return, for each host, the files and command output needed to restore it manually."""
@@ -112,17 +118,17 @@ class HostCircumstances:
             host: partial(rescue.by_hand, self.runner, host, guests)
             for host, guests in hosts.items()
         }
-        return _side_by_side(calls)
+        return _run_in_parallel(calls)
 
 
-def _newest(directory: str) -> str:
+def _newest_file_script(directory: str) -> str:
     return _NEWEST.format(directory=shlex.quote(directory))
 
 
-def _from_each(hosts: Iterable[str], read: Callable[[str], T]) -> Mapping[str, Observed[T]]:
-    return _side_by_side({it: partial(observe, f"ssh {it}", partial(read, it)) for it in hosts})
+def _observe_each_host(hosts: Iterable[str], read: Callable[[str], T]) -> Mapping[str, Observed[T]]:
+    return _run_in_parallel({it: partial(observe, f"ssh {it}", partial(read, it)) for it in hosts})
 
 
-def _side_by_side(calls: Mapping[str, Callable[[], Observed[T]]]) -> Mapping[str, Observed[T]]:
+def _run_in_parallel(calls: Mapping[str, Callable[[], Observed[T]]]) -> Mapping[str, Observed[T]]:
     parts = {host: (call, partial(lost, f"ssh {host}")) for host, call in calls.items()}
-    return gather_parts(parts, workers=WORKERS, timeout_s=GATHER_S)
+    return gather_with_fallbacks(parts, workers=WORKERS, timeout_s=GATHER_S)

@@ -39,7 +39,7 @@ SECTIONS = (
 Lines = tuple[str, ...]
 
 
-def look_at_project(
+def collect_compose_project(
     runner: CommandRunner, project: ComposeProject, *, timeout_s: float
 ) -> ComposeFacts:
     """Read a Compose project's facts within ``timeout_s`` seconds. Never raises ``DriverError``."""
@@ -52,15 +52,16 @@ def look_at_project(
     return ComposeFacts(
         containers=observe(
             f"{source} docker inspect, project {project.directory}",
-            lambda: _containers(answers["containers"].output(), project.directory),
+            lambda: _parse_containers(answers["containers"].output(), project.directory),
         ),
         sentinel_sha256=observe(
-            f"{source} sha256sum {project.sentinel}", lambda: _digest(answers["sentinel"].output())
+            f"{source} sha256sum {project.sentinel}",
+            lambda: _parse_sha256(answers["sentinel"].output()),
         ),
     )
 
 
-def _containers(lines: Lines, directory: str) -> tuple[Container, ...]:
+def _parse_containers(lines: Lines, directory: str) -> tuple[Container, ...]:
     """Parse a project's containers, omitting those left behind by ``docker compose run``."""
     real, *records = lines
     wanted = {directory.rstrip("/"), real}
@@ -74,7 +75,7 @@ def _containers(lines: Lines, directory: str) -> tuple[Container, ...]:
     return tuple(sorted(found, key=lambda item: (item.service, item.state)))
 
 
-def _digest(lines: Lines) -> str:
+def _parse_sha256(lines: Lines) -> str:
     (line,) = lines
     if line == "absent":
         return ABSENT

@@ -33,16 +33,17 @@ def copy_section(path: str) -> Section:
     return shell("copy", SECONDS, _SH("copy", DIRECTORY=shlex.quote(path), PUBLIC=_PUBLIC))
 
 
-def look_at_copy(runner: CommandRunner, declared: Backup) -> Observed[ConfigurationCopy]:
+def collect_config_backup(runner: CommandRunner, declared: Backup) -> Observed[ConfigurationCopy]:
     """Read the newest archive below the declared directory. Never raises ``DriverError``."""
     source = f"ssh {declared.host}: archives below {declared.path}"
     section, timeout_s = copy_section(declared.path), paced(SECONDS + 14.0)
     return observe(
-        source, lambda: _understood(output_of(runner, declared.host, section, timeout_s=timeout_s))
+        source,
+        lambda: _parse_archive(output_of(runner, declared.host, section, timeout_s=timeout_s)),
     )
 
 
-def _understood(lines: Sequence[str]) -> ConfigurationCopy:
+def _parse_archive(lines: Sequence[str]) -> ConfigurationCopy:
     """Parse the archive's listing and the transferred files. Raises ``ValueError``."""
     if [line for line in lines if line] == [_NONE]:
         return ConfigurationCopy.none()
@@ -55,26 +56,28 @@ def _understood(lines: Sequence[str]) -> ConfigurationCopy:
     for size, name in names:
         if re.search(_PUBLIC, name):
             text, texts = texts[:size].decode("utf-8", "replace"), texts[size:]
-            parsed[below(name)] = _store_names(text) if "nodes/" not in name else _keys(text)
+            parsed[relative_to_etc_pve(name)] = (
+                _storage_names(text) if "nodes/" not in name else _config_keys(text)
+            )
     return ConfigurationCopy(
         path=path,
         age_s=float(int(now) - int(made_at)),
-        files=tuple(sorted(below(name) for _, name in names)),
+        files=tuple(sorted(relative_to_etc_pve(name) for _, name in names)),
         parsed=parsed,
     )
 
 
-def below(name: str) -> str:
+def relative_to_etc_pve(name: str) -> str:
     """Return an archive member's path relative to ``/etc/pve``, whatever the archive's layout."""
     return re.sub(r"^(\./|/)*((etc/)?pve/)?", "", name)
 
 
-def _store_names(text: str) -> tuple[str, ...]:
+def _storage_names(text: str) -> tuple[str, ...]:
     found = (_SECTION.match(line) for line in text.splitlines())
     return tuple(match[1] for match in found if match)
 
 
-def _keys(text: str) -> tuple[str, ...]:
+def _config_keys(text: str) -> tuple[str, ...]:
     """Return the keys of a guest's current configuration, ignoring its snapshot sections."""
     current = text.partition("\n[")[0]
     found = (_ENTRY.match(line) for line in current.splitlines())

@@ -36,7 +36,7 @@ _SH = ShellFile(__file__)
 T = TypeVar("T")
 
 
-def follow(
+def parse_with_includes(
     runner: CommandRunner,
     host: str,
     understand: Callable[[Files], T],
@@ -61,7 +61,7 @@ def follow(
             if not files.wanted:
                 return found
         left_s = max(1.0, end - time.monotonic())
-        known |= _read_files(runner, host, files.wanted, root, left_s)
+        known |= _fetch_files(runner, host, files.wanted, root, left_s)
     raise Rejected(
         f"the DHCP server's configuration includes are nested more than {ROUNDS} levels deep"
     )
@@ -74,7 +74,7 @@ def files_section(paths: Iterable[str], root: str = "") -> Section:
     return shell("files", READ_S, text)
 
 
-def _read_files(
+def _fetch_files(
     runner: CommandRunner, host: str, paths: Iterable[str], root: str, timeout_s: float
 ) -> dict[str, tuple[File, ...]]:
     """Fetch the files at these paths, keyed by the requested path."""
@@ -117,7 +117,7 @@ _WITHOUT_KEYS = 'sed -E \'s/(secret[[:space:]]+)[^;]*;/\\1"";/\' "$file"'
 _PACKED = 'gzip -c "$file" | base64'
 
 
-def _print(places: Places, root: str, which: int, command: str, most: int) -> str:
+def _print_file_script(places: Places, root: str, which: int, command: str, most: int) -> str:
     """Build shell text that prints a file's path, then runs ``command`` on that file.
 
     The file is element ``which`` of the first pair in ``places`` whose configuration exists.
@@ -126,10 +126,14 @@ def _print(places: Places, root: str, which: int, command: str, most: int) -> st
     return _SH("first_server", ROOT=shlex.quote(root), PLACES=words, MAX_BYTES=most, PRINT=command)
 
 
-def _sections(places: Places, root: str) -> tuple[Section, ...]:
+def _build_sections(places: Places, root: str) -> tuple[Section, ...]:
     return (
-        shell("configuration", READ_S, _print(places, root, 0, _WITHOUT_KEYS, MAX_CONFIGURATION)),
-        shell("leases", READ_S, _print(places, root, 1, _PACKED, MAX_LEASES)),
+        shell(
+            "configuration",
+            READ_S,
+            _print_file_script(places, root, 0, _WITHOUT_KEYS, MAX_CONFIGURATION),
+        ),
+        shell("leases", READ_S, _print_file_script(places, root, 1, _PACKED, MAX_LEASES)),
     )
 
 
@@ -147,7 +151,7 @@ def look_at_dhcp(
     that runs in a container.
     """
     try:
-        answers = run(runner, guest, _sections(places, root), timeout_s=timeout_s)
+        answers = run(runner, guest, _build_sections(places, root), timeout_s=timeout_s)
     except DriverError as error:
         return unread(DhcpFacts, f"ssh {guest}", error)
 
@@ -157,10 +161,10 @@ def look_at_dhcp(
         def understand(files: Files) -> Configuration:
             return read_configuration(text, files)
 
-        return follow(runner, guest, understand, root=root, timeout_s=timeout_s)
+        return parse_with_includes(runner, guest, understand, root=root, timeout_s=timeout_s)
 
-    configuration = _read(guest, answers["configuration"], "dhcpd.conf", configuration_of)
-    leases = _read(guest, answers["leases"], "dhcpd.leases", _leases)
+    configuration = _file_as_fact(guest, answers["configuration"], "dhcpd.conf", configuration_of)
+    leases = _file_as_fact(guest, answers["leases"], "dhcpd.leases", _unpack_leases)
     return DhcpFacts(
         declared=part(configuration, lambda found: found.hosts),
         ranges=part(configuration, lambda found: found.ranges),
@@ -172,7 +176,7 @@ def look_at_dhcp(
     )
 
 
-def _read(
+def _file_as_fact(
     guest: str, answer: Answer, usual: str, understand: Callable[[Sequence[str]], T]
 ) -> Observed[T]:
     """Parse a file into a fact; the first line of the output is the file's path."""
@@ -182,7 +186,7 @@ def _read(
     return observe(f"ssh {guest}: {path}", lambda: understand(lines))
 
 
-def _leases(lines: Sequence[str]) -> LeaseFile:
+def _unpack_leases(lines: Sequence[str]) -> LeaseFile:
     """Decompress and parse a lease file. Raises ``Rejected`` if it is incomplete."""
     stream = zlib.decompressobj(zlib.MAX_WBITS | 16)  # with gzip's header
     try:

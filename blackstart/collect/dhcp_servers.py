@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from typing import TypeVar
 
-from blackstart.collect.dhcp import follow, look_at_dhcp
+from blackstart.collect.dhcp import look_at_dhcp, parse_with_includes
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import observe
 from blackstart.drivers.dhcpd import adguard, kea
 from blackstart.drivers.dhcpd.conf import Configuration
-from blackstart.drivers.dhcpd.dnsmasq import options, read_dnsmasq, read_dnsmasq_leases
+from blackstart.drivers.dhcpd.dnsmasq import arguments_as_config, read_dnsmasq, read_dnsmasq_leases
 from blackstart.drivers.dhcpd.files import Files
 from blackstart.drivers.dhcpd.kea import read_kea, read_kea_leases
 from blackstart.drivers.sections import Section, ShellFile, output_of, shell
@@ -32,12 +32,12 @@ from blackstart.model.observed import Observed, lost, unread
 READ_S = 5
 ISC, KEA, PIHOLE, DNSMASQ = "dhcpd", "kea-dhcp4", "pihole-FTL", "dnsmasq"
 ADGUARD = "AdGuardHome"
-_USUAL = "/etc/dnsmasq.conf"
+_DEFAULT_DNSMASQ_CONF = "/etc/dnsmasq.conf"
 _PIHOLE = "/etc/pihole/dnsmasq.conf"
 """The file that Pi-hole 6 and later generates and reads instead of ``/etc/dnsmasq.conf``."""
 _KEA_DATA = "KEA_DHCP_DATA_DIR="
 """The only environment variable read from a process; it is printed after the arguments."""
-_OF_A_BRIDGE = re.compile(r"/(libvirt|lxc|lxd|incus|NetworkManager|multipass|waydroid-lxc)/")
+_INTERNAL_BRIDGE = re.compile(r"/(libvirt|lxc|lxd|incus|NetworkManager|multipass|waydroid-lxc)/")
 """Matches the arguments of a dnsmasq that another program runs for an internal network."""
 
 T = TypeVar("T")
@@ -59,9 +59,9 @@ class _Server:
         return next((value for word, value in pairs if word == name), usual)
 
     @property
-    def of_a_bridge(self) -> bool:
+    def serves_internal_bridge(self) -> bool:
         """Return whether this is a dnsmasq for a host-internal bridge, such as libvirt's."""
-        return self.program == DNSMASQ and any(map(_OF_A_BRIDGE.search, self.words))
+        return self.program == DNSMASQ and any(map(_INTERNAL_BRIDGE.search, self.words))
 
 
 def look_at_dhcp_servers(
@@ -80,8 +80,8 @@ def look_at_dhcp_servers(
     """
     end = time.monotonic() + timeout_s
 
-    def read(*, of_a_bridge: bool) -> Iterator[DhcpFacts]:
-        for server in (it for it in running if it.of_a_bridge == of_a_bridge):
+    def read(*, serves_internal_bridge: bool) -> Iterator[DhcpFacts]:
+        for server in (it for it in running if it.serves_internal_bridge == serves_internal_bridge):
             left_s = end - time.monotonic()
             if left_s <= 0:
                 yield unread(
@@ -89,25 +89,29 @@ def look_at_dhcp_servers(
                     f"ssh {host}: {server.program}",
                     "the timeout expired before this DHCP server was read",
                 )
-            elif facts := _facts(runner, host, server, left_s):
+            elif facts := _read_server_facts(runner, host, server, left_s):
                 yield facts
 
     try:
-        running = sorted(_running(runner, host, processes, timeout_s), key=lambda it: it.words)
+        running = sorted(
+            _list_running_servers(runner, host, processes, timeout_s), key=lambda it: it.words
+        )
     except DriverError as error:
         return unread(DhcpFacts, f"ssh {host}", error)
-    own = list(read(of_a_bridge=False))
+    own = list(read(serves_internal_bridge=False))
     if not addresses:
-        return _combined(own or list(read(of_a_bridge=True)))
-    others = [address for address in addresses if not _serving(own, [address])]
-    bridges = list(read(of_a_bridge=True)) if others else []
-    if all(_serving(bridges, [address]) for address in others):
-        own = _serving(own, addresses)
+        return _merge_server_facts(own or list(read(serves_internal_bridge=True)))
+    others = [address for address in addresses if not _servers_for_addresses(own, [address])]
+    bridges = list(read(serves_internal_bridge=True)) if others else []
+    if all(_servers_for_addresses(bridges, [address]) for address in others):
+        own = _servers_for_addresses(own, addresses)
     unreadable = [facts for facts in bridges if not facts.ranges.known]
-    return _combined([*own, *_serving(bridges, others)] or unreadable)
+    return _merge_server_facts([*own, *_servers_for_addresses(bridges, others)] or unreadable)
 
 
-def _serving(servers: Sequence[DhcpFacts], addresses: Collection[str]) -> list[DhcpFacts]:
+def _servers_for_addresses(
+    servers: Sequence[DhcpFacts], addresses: Collection[str]
+) -> list[DhcpFacts]:
     """Select the servers with a range or a reservation in the /24 of one of the addresses.
 
     The real netmask is often not in the configuration: dnsmasq takes it from its interface.
@@ -129,23 +133,23 @@ def _serving(servers: Sequence[DhcpFacts], addresses: Collection[str]) -> list[D
     return list(filter(serves, servers))
 
 
-def _combined(servers: Sequence[DhcpFacts]) -> DhcpFacts | None:
+def _merge_server_facts(servers: Sequence[DhcpFacts]) -> DhcpFacts | None:
     """Merge the facts of several servers; a fact is unknown if it is unknown for any of them."""
     if len(servers) <= 1:
         return servers[0] if servers else None
     times = (it.lease_s for it in servers)
     return DhcpFacts(
-        declared=_joined([it.declared for it in servers]),
-        ranges=_joined([it.ranges for it in servers]),
-        partners=_joined([it.partners for it in servers]),
+        declared=_concatenate_facts([it.declared for it in servers]),
+        ranges=_concatenate_facts([it.ranges for it in servers]),
+        partners=_concatenate_facts([it.partners for it in servers]),
         lease_s=max(times, key=lambda it: (not it.known, it.value or 0)),
-        recorded=_joined([it.recorded for it in servers]),
-        leases=_joined([it.leases for it in servers]),
+        recorded=_concatenate_facts([it.recorded for it in servers]),
+        leases=_concatenate_facts([it.leases for it in servers]),
         failover=next((it for it in servers if it.partners.value), servers[0]).failover,
     )
 
 
-def _joined(facts: Sequence[Observed[tuple[T, ...]]]) -> Observed[tuple[T, ...]]:
+def _concatenate_facts(facts: Sequence[Observed[tuple[T, ...]]]) -> Observed[tuple[T, ...]]:
     for fact in facts:
         if not fact.known:
             return fact
@@ -160,7 +164,7 @@ def servers_section(processes: str) -> Section:
     return shell("servers", READ_S, _SH("servers", PROC=shlex.quote(processes), KEA_DATA=_KEA_DATA))
 
 
-def _running(
+def _list_running_servers(
     runner: CommandRunner, host: str, processes: str, timeout_s: float
 ) -> Iterator[_Server]:
     lines = output_of(runner, host, servers_section(processes), timeout_s=timeout_s)
@@ -170,7 +174,9 @@ def _running(
             yield _Server(program, root, tuple(words))
 
 
-def _facts(runner: CommandRunner, host: str, server: _Server, timeout_s: float) -> DhcpFacts | None:
+def _read_server_facts(
+    runner: CommandRunner, host: str, server: _Server, timeout_s: float
+) -> DhcpFacts | None:
     if server.program == ISC:
         conf = server.option("-cf", "/etc/dhcp/dhcpd.conf")
         places = ((conf, server.option("-lf", "/var/lib/dhcp/dhcpd.leases")),)
@@ -179,17 +185,17 @@ def _facts(runner: CommandRunner, host: str, server: _Server, timeout_s: float) 
 
     def understand(files: Files) -> Configuration | None:
         if server.program == ADGUARD:
-            return _adguard(server, files)
+            return _read_adguard_config(server, files)
         if server.program == KEA:
-            return read_kea(kea_file, files, _kea_data(server))
-        lines = options(server.words[1:])
+            return read_kea(kea_file, files, _kea_data_directory(server))
+        lines = arguments_as_config(server.words[1:])
         if server.program == PIHOLE:
-            lines = f"conf-file={_PIHOLE if files.at(_PIHOLE) else _USUAL}"
+            lines = f"conf-file={_PIHOLE if files.at(_PIHOLE) else _DEFAULT_DNSMASQ_CONF}"
         return read_dnsmasq(lines, files)
 
     source = f"ssh {host}: {kea_file if server.program == KEA else server.program}"
     try:
-        found = follow(runner, host, understand, root=server.root, timeout_s=timeout_s)
+        found = parse_with_includes(runner, host, understand, root=server.root, timeout_s=timeout_s)
     except DriverError as error:
         return unread(DhcpFacts, source, error)
     if found is None:
@@ -200,12 +206,12 @@ def _facts(runner: CommandRunner, host: str, server: _Server, timeout_s: float) 
         partners=Observed(source=source, value=found.partners),
         lease_s=Observed(source=source, value=found.lease_s),
         recorded=Observed(source=source, value=()),
-        leases=_leases(runner, host, server, found, timeout_s),
+        leases=_fetch_leases(runner, host, server, found, timeout_s),
         failover=lost(source, "the failover state is read only from ISC dhcpd"),
     )
 
 
-def _kea_data(server: _Server) -> str:
+def _kea_data_directory(server: _Server) -> str:
     """Return Kea's data directory, from its environment or else from its install location."""
     program, *words = server.words or ("",)
     if words and words[-1].startswith(_KEA_DATA):
@@ -213,7 +219,7 @@ def _kea_data(server: _Server) -> str:
     return f"/usr/local{kea.DATA}" if program.startswith("/usr/local/") else kea.DATA
 
 
-def _adguard(server: _Server, files: Files) -> Configuration | None:
+def _read_adguard_config(server: _Server, files: Files) -> Configuration | None:
     """Read AdGuard Home's files, which are beside its program unless an option moves them."""
     beside = posixpath.dirname(server.words[0]) if server.words else ""
     usual = beside if beside.startswith("/") else adguard.USUAL
@@ -224,7 +230,7 @@ def _adguard(server: _Server, files: Files) -> Configuration | None:
     )
 
 
-def _leases(
+def _fetch_leases(
     runner: CommandRunner, host: str, server: _Server, conf: Configuration, timeout_s: float
 ) -> Observed[tuple[Lease, ...]]:
     paths = conf.lease_files
@@ -240,5 +246,7 @@ def _leases(
 
     return observe(
         f"ssh {host}: {paths[-1]}",
-        lambda: follow(runner, host, understand, root=server.root, timeout_s=timeout_s),
+        lambda: parse_with_includes(
+            runner, host, understand, root=server.root, timeout_s=timeout_s
+        ),
     )

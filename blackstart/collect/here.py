@@ -28,22 +28,22 @@ def look_here(root: Path = ROOT) -> Observed[Here]:
             value=Here(
                 boot_id=(root / "proc/sys/kernel/random/boot_id").read_text().strip(),
                 addresses=(
-                    *_own(root / "proc/net/fib_trie"),
-                    *_own_v6(root / "proc/net/if_inet6"),
+                    *_local_ipv4_addresses(root / "proc/net/fib_trie"),
+                    *_local_ipv6_addresses(root / "proc/net/if_inet6"),
                 ),
                 routes=(
-                    *_routes(root / "proc/net/route"),
-                    *_routes_v6(root / "proc/net/ipv6_route"),
+                    *_read_ipv4_routes(root / "proc/net/route"),
+                    *_read_ipv6_routes(root / "proc/net/ipv6_route"),
                 ),
-                resolvers=tuple(_resolvers(root)),
-                mounts=tuple(_mounts(root / "proc/self/mounts")),
+                resolvers=tuple(_read_resolvers(root)),
+                mounts=tuple(_read_mounts(root / "proc/self/mounts")),
             ),
         )
     except (OSError, ValueError, IndexError) as error:
         return Observed(source=SOURCE, error=f"{type(error).__name__}: {error}")
 
 
-def _own(path: Path) -> Iterator[IPv4Address]:
+def _local_ipv4_addresses(path: Path) -> Iterator[IPv4Address]:
     """Yield this machine's IPv4 addresses, which are the local host routes in ``fib_trie``."""
     leaf = ""
     seen: set[str] = set()
@@ -56,19 +56,19 @@ def _own(path: Path) -> Iterator[IPv4Address]:
             yield IPv4Address(leaf)
 
 
-def _routes(path: Path) -> Iterator[Route]:
+def _read_ipv4_routes(path: Path) -> Iterator[Route]:
     """Parse ``/proc/net/route``, whose hexadecimal fields are assumed to be little-endian."""
     for line in path.read_text().splitlines()[1:]:
         fields = line.split()
         flags = int(fields[3], 16)
         if not flags & _UP or flags & _REJECT:
             continue
-        gateway = _address(fields[2]) if flags & _GATEWAY else None
-        network = IPv4Network(f"{_address(fields[1])}/{_address(fields[7])}")
+        gateway = _parse_hex_ipv4(fields[2]) if flags & _GATEWAY else None
+        network = IPv4Network(f"{_parse_hex_ipv4(fields[1])}/{_parse_hex_ipv4(fields[7])}")
         yield Route(network=network, gateway=gateway, metric=int(fields[6]))
 
 
-def _own_v6(path: Path) -> Iterator[IPv6Address]:
+def _local_ipv6_addresses(path: Path) -> Iterator[IPv6Address]:
     """Yield this machine's IPv6 addresses from ``if_inet6``, which is absent without IPv6."""
     for line in path.read_text().splitlines() if path.exists() else []:
         address = IPv6Address(bytes.fromhex(line.split()[0]))
@@ -76,7 +76,7 @@ def _own_v6(path: Path) -> Iterator[IPv6Address]:
             yield address
 
 
-def _routes_v6(path: Path) -> Iterator[Route]:
+def _read_ipv6_routes(path: Path) -> Iterator[Route]:
     """Parse ``/proc/net/ipv6_route``.
 
     Its hexadecimal fields are ``NETWORK PREFIX SOURCE PREFIX GATEWAY METRIC REFS USE FLAGS NAME``.
@@ -91,26 +91,26 @@ def _routes_v6(path: Path) -> Iterator[Route]:
         yield Route(network=network, gateway=gateway, metric=int(fields[5], 16))
 
 
-def _address(text: str) -> IPv4Address:
+def _parse_hex_ipv4(text: str) -> IPv4Address:
     return IPv4Address(bytes.fromhex(text)[::-1])
 
 
-def _resolvers(root: Path) -> Iterator[str]:
+def _read_resolvers(root: Path) -> Iterator[str]:
     """Yield the name servers; for systemd-resolved's stub, yield its upstream servers."""
-    servers = list(_nameservers(root / "etc/resolv.conf"))
+    servers = list(_parse_nameservers(root / "etc/resolv.conf"))
     if servers == [_STUB]:
-        servers = list(_nameservers(root / "run/systemd/resolve/resolv.conf"))
+        servers = list(_parse_nameservers(root / "run/systemd/resolve/resolv.conf"))
     yield from servers
 
 
-def _nameservers(path: Path) -> Iterator[str]:
+def _parse_nameservers(path: Path) -> Iterator[str]:
     for line in path.read_text().splitlines() if path.exists() else []:
         words = line.split()
         if words[:1] == ["nameserver"] and len(words) > 1:
             yield words[1]
 
 
-def _mounts(path: Path) -> Iterator[LocalMount]:
+def _read_mounts(path: Path) -> Iterator[LocalMount]:
     """Yield the mounts, each with its server from ``addr=`` or from the mount source."""
     for mount in read_mounted(path.read_text().splitlines()):
         address, named = _ADDRESS.search(",".join(mount.options)), _SERVER.match(mount.source)

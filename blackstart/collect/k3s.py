@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from blackstart.drivers.base import CertificateLook, K3sApi
-from blackstart.drivers.bounded import gather_parts, observe
+from blackstart.drivers.bounded import gather_with_fallbacks, observe
 from blackstart.errors import DriverError
 from blackstart.model.k3s_facts import K3sFacts, K3sServer
 from blackstart.model.observed import lost
@@ -19,10 +19,13 @@ def look_at_k3s(api: K3sApi, certificates: CertificateLook, *, timeout_s: float)
     The servers are read in parallel, within ``timeout_s`` seconds.
     """
     parts = {
-        name: (partial(_server, api, certificates, name), partial(_unseen, api, name))
+        name: (
+            partial(_read_server, api, certificates, name),
+            partial(_unreadable_server, api, name),
+        )
         for name in api.servers
     }
-    servers = gather_parts(parts, workers=len(parts), timeout_s=timeout_s)
+    servers = gather_with_fallbacks(parts, workers=len(parts), timeout_s=timeout_s)
     return K3sFacts(
         version=observe(f"{SOURCE} GET /version/", api.version),
         nodes=observe(f"{SOURCE} GET /api/v1/nodes", api.nodes),
@@ -30,16 +33,16 @@ def look_at_k3s(api: K3sApi, certificates: CertificateLook, *, timeout_s: float)
     )
 
 
-def nothing_of_k3s(api: K3sApi, error: str | DriverError) -> K3sFacts:
+def unreadable_k3s(api: K3sApi, error: str | DriverError) -> K3sFacts:
     """Build the facts for a cluster that could not be read, with the error in each."""
     return K3sFacts(
         version=lost(SOURCE, error),
         nodes=lost(SOURCE, error),
-        servers={name: _unseen(api, name, error) for name in api.servers},
+        servers={name: _unreadable_server(api, name, error) for name in api.servers},
     )
 
 
-def _server(api: K3sApi, certificates: CertificateLook, name: str) -> K3sServer:
+def _read_server(api: K3sApi, certificates: CertificateLook, name: str) -> K3sServer:
     address, port = api.servers[name]
     certificate = certificates.look(address, port, api.ca)
     return K3sServer(
@@ -50,7 +53,7 @@ def _server(api: K3sApi, certificates: CertificateLook, name: str) -> K3sServer:
     )
 
 
-def _unseen(api: K3sApi, name: str, why: str | DriverError) -> K3sServer:
+def _unreadable_server(api: K3sApi, name: str, why: str | DriverError) -> K3sServer:
     nothing = lost(f"{SOURCE} {name}", why)
     return K3sServer(
         address=api.servers[name][0],

@@ -65,7 +65,7 @@ def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
     # Waiting for an unreachable endpoint takes no processor time: another snapshot runs meanwhile.
     at_once = min(max(at_once, AT_ONCE_BESIDE_SOMEBODY_AWAY), len(looks))
     with site.reachability.skipping(away):
-        turns = _Turns(site, end, at_once, len(looks))
+        turns = _TimeBudget(site, end, at_once, len(looks))
         return gather(
             {name: partial(turns.take, look) for name, look in looks.items()},
             workers=at_once,
@@ -74,7 +74,7 @@ def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
 
 
 def require_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
-    """Take the snapshots like ``look_at_all``, but raise ``Unproven`` if a whole one fails."""
+    """Take the requested snapshots of a site. Raises ``Unproven`` if a whole one fails."""
     found = look_at_all(site, only)
     for answer in found.values():
         if isinstance(answer, DriverError):
@@ -104,13 +104,13 @@ def unanswered(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:
     """
     answers = gather(greetings, workers=max(len(greetings), 1), timeout_s=GREET_S)
     return {
-        name: _of(name, answer)
+        name: _with_endpoint_cause(name, answer)
         for name, answer in answers.items()
         if isinstance(answer, Unreachable | TimedOut)
     }
 
 
-def _of(name: str, error: DriverError) -> DriverError:
+def _with_endpoint_cause(name: str, error: DriverError) -> DriverError:
     """Return an error with its endpoint as the cause, copying it, since timeouts share one."""
     if error.because is not None:
         return error
@@ -123,7 +123,7 @@ def _of(name: str, error: DriverError) -> DriverError:
     return own
 
 
-class _Turns:
+class _TimeBudget:
     """A time budget that reserves a share for each snapshot that has not started."""
 
     def __init__(self, site: Site, end: float, at_once: int, waiting: int) -> None:

@@ -30,7 +30,7 @@ class Round:
 
 
 @dataclass(frozen=True, slots=True)
-class _Question:
+class _Query:
     """A DNS query for a name's addresses of one IP version, or for the names of an address."""
 
     server: str
@@ -52,10 +52,10 @@ class _Question:
         """Add the answer to ``found``, merged with the name's answer for the other IP version."""
         part = found.reverse if self.kind == "PTR" else found.names
         key = f"{self.server}/{self.subject}"
-        part[key] = _both(part[key], answer) if key in part else answer
+        part[key] = _merge_ip_versions(part[key], answer) if key in part else answer
 
 
-def _both(first: Answer, second: Answer) -> Answer:
+def _merge_ip_versions(first: Answer, second: Answer) -> Answer:
     """Merge a name's IPv4 and IPv6 answers; the result is unknown if either is."""
     for answer in (first, second):
         if answer.value is None:
@@ -75,7 +75,7 @@ def look_at_names(
     """Send all queries to one DNS server, pausing ``pause_s`` seconds between them."""
     found = Round()
     silent = 0
-    for number, question in enumerate(_questions(inventory, server)):
+    for number, question in enumerate(_queries_for(inventory, server)):
         if silent >= SILENT_AFTER:
             error = f"query skipped: {server} did not answer the previous {silent} queries"
             question.put(found, question.unanswered(error))
@@ -85,10 +85,10 @@ def look_at_names(
         seen = question.ask(names)
         silent = 0 if seen.known else silent + 1
         question.put(found, seen)
-    return _silent(server, found)
+    return _blame_silent_server(server, found)
 
 
-def _silent(server: str, found: Round) -> Round:
+def _blame_silent_server(server: str, found: Round) -> Round:
     """Name the server as the cause in every result, if it answered no query at all."""
     answers = [*found.names.values(), *found.reverse.values()]
     if not answers or any(answer.known for answer in answers):
@@ -103,15 +103,15 @@ def _silent(server: str, found: Round) -> Round:
     )
 
 
-def unasked(inventory: Inventory, server: str, error: str | DriverError) -> Round:
+def skipped_queries(inventory: Inventory, server: str, error: str | DriverError) -> Round:
     """Build the results for a server that could not be queried in time."""
     found = Round()
-    for question in _questions(inventory, server):
+    for question in _queries_for(inventory, server):
         question.put(found, question.unanswered(str(error)))
     return found
 
 
-def _questions(inventory: Inventory, server: str) -> Iterator[_Question]:
+def _queries_for(inventory: Inventory, server: str) -> Iterator[_Query]:
     """Yield a query for every declared name, and for the address of every guest with names."""
     dns = inventory.dns
     if dns is None:
@@ -120,8 +120,8 @@ def _questions(inventory: Inventory, server: str) -> Iterator[_Question]:
     for name, declared in dns.names.items():
         versions = {address.version for address in declared.addresses}
         if 4 in versions:
-            yield _Question(server, at, name, "A")
+            yield _Query(server, at, name, "A")
         if 6 in versions:
-            yield _Question(server, at, name, "AAAA")
+            yield _Query(server, at, name, "AAAA")
     addresses = {str(item.address) for item in inventory.guests.values() if item.names}
-    yield from (_Question(server, at, item, "PTR") for item in sorted(addresses))
+    yield from (_Query(server, at, item, "PTR") for item in sorted(addresses))

@@ -32,14 +32,17 @@ def reread_timed_out(site: Site, hosts: Mapping[str, HostBootFacts]) -> dict[str
     if not late:
         return dict(hosts)
     reread = gather(
-        {host: partial(_reread, site, host, hosts[host], names) for host, names in late.items()},
+        {
+            host: partial(_reread_host, site, host, hosts[host], names)
+            for host, names in late.items()
+        },
         workers=AT_ONCE,
         timeout_s=2 * DEADLINE_S * -(-len(late) // AT_ONCE) + GRACE_S,
     )
     return {**hosts, **{host: it for host, it in reread.items() if not isinstance(it, DriverError)}}
 
 
-def _reread(site: Site, host: str, facts: HostBootFacts, names: list[str]) -> HostBootFacts:
+def _reread_host(site: Site, host: str, facts: HostBootFacts, names: list[str]) -> HostBootFacts:
     by_name = {it.name: it for it in SECTIONS}
     # `container` also shows whether the login is root, which explains other errors.
     wanted = dict.fromkeys(["container", *(it for name in names for it in NEEDED[name])])

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from blackstart.collect.configuration_copy import look_at_copy
-from blackstart.collect.host.paths import look_at_files
+from blackstart.collect.configuration_copy import collect_config_backup
+from blackstart.collect.host.paths import collect_path_states
 from blackstart.drivers.base import CommandRunner, PowerControl
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.hypervisors import OVER_SSH
@@ -45,9 +45,9 @@ class ReadinessCollector:
             calls["proxmox"] = self.proxmox
         declared = self.inventory.backups.etc_pve
         if declared is not None:
-            calls["copy"] = partial(look_at_copy, self.runner, declared)
+            calls["copy"] = partial(collect_config_backup, self.runner, declared)
         hosts = [name for name in self.inventory.nodes if self.power.supports(name)]
-        calls |= {f"controller {host}": partial(self._controller, host) for host in hosts}
+        calls |= {f"controller {host}": partial(self._read_bmc, host) for host in hosts}
         hypervisors = [
             (driver, host, f"{api} {host}")
             for api, driver in OVER_SSH.items()
@@ -69,37 +69,42 @@ class ReadinessCollector:
         return Readiness(
             proxmox=proxmox,
             controllers={
-                host: self._silent(host, late[key]) if key in late else found[key]
+                host: self._unreachable_bmc(host, late[key]) if key in late else found[key]
                 for host in hosts
                 for key in [f"controller {host}"]
             },
             configuration_copy=lost("ssh", late["copy"]) if "copy" in late else found.get("copy"),
-            files=self._files(proxmox) if proxmox is not None and proxmox.guests.known else {},
+            files=self._check_guest_paths(proxmox)
+            if proxmox is not None and proxmox.guests.known
+            else {},
             **of_hypervisors,
         )
 
-    def _controller(self, host: str) -> ControllerFacts:
+    def _read_bmc(self, host: str) -> ControllerFacts:
         ways = self.power.by_protocol(host)
-        seen = [_answers(power, f"{protocol} {host}", host) for protocol, power in ways.items()]
+        seen = [
+            _bmc_accepts_login(power, f"{protocol} {host}", host)
+            for protocol, power in ways.items()
+        ]
         refused = [it for it in seen if it.value is False]
         answers = next(iter([*refused, *(it for it in seen if it.known), *seen]))
         if not answers.known:
             return ControllerFacts(answers=answers, restore_policy=missing_because(answers))
-        source = self._source(host)
+        source = self._bmc_source(host)
         try:
             policy = Observed(source=source, value=self.power.restore_policy(host))
         except DriverError as error:
             policy = lost(source, error)
         return ControllerFacts(answers=answers, restore_policy=policy)
 
-    def _source(self, host: str) -> str:
+    def _bmc_source(self, host: str) -> str:
         return f"{'/'.join(self.power.by_protocol(host))} {host}"
 
-    def _silent(self, host: str, why: DriverError) -> ControllerFacts:
-        nothing = lost(self._source(host), why)
+    def _unreachable_bmc(self, host: str, why: DriverError) -> ControllerFacts:
+        nothing = lost(self._bmc_source(host), why)
         return ControllerFacts(answers=nothing, restore_policy=nothing)
 
-    def _files(self, proxmox: ProxmoxFacts) -> dict[str, Observed[HostFiles]]:
+    def _check_guest_paths(self, proxmox: ProxmoxFacts) -> dict[str, Observed[HostFiles]]:
         wanted: dict[str, set[str]] = {name: set() for name in cluster_members(self.inventory)}
         for row in proxmox.guests.value or ():
             plan = proxmox.plans.get(row.path)
@@ -108,7 +113,7 @@ class ReadinessCollector:
                 wanted[row.node] |= {it.volid for it in opened(config or {}) if it.is_path}
         asked = gather(
             {
-                host: partial(look_at_files, self.runner, host, paths)
+                host: partial(collect_path_states, self.runner, host, paths)
                 for host, paths in wanted.items()
             },
             workers=WORKERS,
@@ -120,7 +125,7 @@ class ReadinessCollector:
         }
 
 
-def _answers(power: PowerControl, source: str, host: str) -> Observed[bool]:
+def _bmc_accepts_login(power: PowerControl, source: str, host: str) -> Observed[bool]:
     """Return whether a BMC accepts the login; unknown if it does not answer."""
     try:
         return Observed(source=f"{source}: power is {power.state(host)}", value=True)

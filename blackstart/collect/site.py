@@ -9,18 +9,18 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from blackstart.collect.compose import look_at_project
+from blackstart.collect.compose import collect_compose_project
 from blackstart.collect.dhcp import look_at_dhcp
 from blackstart.collect.dhcp_servers import look_at_dhcp_servers
 from blackstart.collect.host.state import (
     HostReading,
+    collect_mounts,
     look_at_host,
-    look_at_mounts,
-    nothing_read,
+    unreadable_host,
 )
 from blackstart.collect.host.subject import part
-from blackstart.collect.k3s import look_at_k3s, nothing_of_k3s
-from blackstart.collect.name_round import PAUSE_S, Round, look_at_names, unasked
+from blackstart.collect.k3s import look_at_k3s, unreadable_k3s
+from blackstart.collect.name_round import PAUSE_S, Round, look_at_names, skipped_queries
 from blackstart.drivers.base import (
     AddressSource,
     CertificateLook,
@@ -32,7 +32,7 @@ from blackstart.drivers.base import (
     NameLookup,
     OfferLook,
 )
-from blackstart.drivers.bounded import Part, gather_parts
+from blackstart.drivers.bounded import Part, gather_with_fallbacks
 from blackstart.drivers.reachability import Reachability
 from blackstart.errors import DriverError
 from blackstart.model.address_rows import other_servers
@@ -86,8 +86,10 @@ class SiteCollector:
     def __call__(self) -> SiteFacts:
         """Read all facts now; a part that does not answer gets errors in its facts."""
         taken_at = self.clock.wall()
-        parts = {(kind, name): how for kind, name, how in (*self._parts(), *self._apis())}
-        results = gather_parts(parts, workers=WORKERS, timeout_s=self._left_s() + GRACE_S)
+        parts = {(kind, name): how for kind, name, how in (*self._host_parts(), *self._api_parts())}
+        results = gather_with_fallbacks(
+            parts, workers=WORKERS, timeout_s=self._seconds_left() + GRACE_S
+        )
         by_kind: defaultdict[str, dict[str, Any]] = defaultdict(dict)
         for (kind, name), result in results.items():
             if result is not None:
@@ -109,82 +111,104 @@ class SiteCollector:
                 name: _mounted_at(mount, mounts.get(mount.host))
                 for name, mount in mounts_asked(self.inventory).items()
             },
-            cluster=self._cluster(hosts, *api["cluster"]) if "cluster" in api else None,
+            cluster=self._cluster_facts(hosts, *api["cluster"]) if "cluster" in api else None,
             k3s=api.get("k3s"),
             maas=api.get("maas"),
             offers=by_kind["offers"],
             census=self.census,
         )
 
-    def _left_s(self) -> float:
+    def _seconds_left(self) -> float:
         return self.reachability.bound(self.deadline_s)
 
-    def _parts(self) -> Iterator[tuple[str, str, Part]]:
+    def _host_parts(self) -> Iterator[tuple[str, str, Part]]:
         """Yield the kind and name of each per-host part, with its reader and its fallback."""
         inventory = self.inventory
         for name in inventory.nodes:
-            yield "host", name, (self._ssh(look_at_host, name), partial(nothing_read, name))
+            yield (
+                "host",
+                name,
+                (self._deferred_ssh_read(look_at_host, name), partial(unreadable_host, name)),
+            )
         for name, project in inventory.compose.items():
             failed = partial(unread, ComposeFacts, f"ssh {project.guest}")
-            yield "compose", name, (self._ssh(look_at_project, project), failed)
+            yield (
+                "compose",
+                name,
+                (self._deferred_ssh_read(collect_compose_project, project), failed),
+            )
         for name in inventory.dns.servers if inventory.dns else ():
-            yield "dns", name, (partial(self._names, name), partial(unasked, inventory, name))
+            yield (
+                "dns",
+                name,
+                (partial(self._query_dns_server, name), partial(skipped_queries, inventory, name)),
+            )
         if inventory.maas is not None and (guest := inventory.maas.guest) is not None:
-            yield "maas dhcp", guest, (partial(self._maas_dhcp, guest), _no_dhcp(guest))
+            yield "maas dhcp", guest, (partial(self._read_maas_dhcp, guest), _dhcp_fallback(guest))
         for name in other_servers(inventory):
             if inventory.ssh_of(name) is not None:
                 addresses = [str(it.address) for it in inventory.dhcp.values() if it.guest == name]
-                read = self._ssh(look_at_dhcp_servers, name, addresses=addresses)
-                yield "dhcp", name, (read, _no_dhcp(name))
+                read = self._deferred_ssh_read(look_at_dhcp_servers, name, addresses=addresses)
+                yield "dhcp", name, (read, _dhcp_fallback(name))
         for name, certificate in inventory.certificates.items():
-            yield "certificate", name, self._certificate(name, certificate)
+            yield "certificate", name, self._certificate_part(name, certificate)
         for name in sorted({mount.host for mount in mounts_asked(inventory).values()}):
             if name in inventory.guests:
-                read = self._ssh(look_at_mounts, name)
+                read = self._deferred_ssh_read(collect_mounts, name)
                 yield "mounts", name, (read, partial(lost, f"ssh {name}"))
         for name in sorted({server.interface for server in inventory.dhcp.values()}):
             yield "offers", name, (partial(self.offers.look, name), partial(lost, "dhcp"))
 
-    def _apis(self) -> Iterator[tuple[str, str, Part]]:
+    def _api_parts(self) -> Iterator[tuple[str, str, Part]]:
         """Yield the parts of the snapshot that come from a site-wide API."""
-        yield "api", "guests", (self.guests.observe, self._no_guests)
+        yield "api", "guests", (self.guests.observe, self._unreadable_guests)
         if self.cluster is not None:
-            yield "api", "cluster", (partial(_membership, self.cluster), _no_membership)
+            yield (
+                "api",
+                "cluster",
+                (partial(_read_membership, self.cluster), _unreadable_membership),
+            )
         if self.k3s is not None:
-            yield "api", "k3s", (partial(self._k3s, self.k3s), partial(nothing_of_k3s, self.k3s))
+            yield (
+                "api",
+                "k3s",
+                (partial(self._read_k3s, self.k3s), partial(unreadable_k3s, self.k3s)),
+            )
         if self.maas is not None:
             yield "api", "maas", (self.maas.observe, partial(unread, MaasFacts, "maas"))
 
-    def _ssh(self, read: Callable[..., Any], what: object, **more: object) -> Callable[[], Any]:
+    def _deferred_ssh_read(
+        self, read: Callable[..., Any], what: object, **more: object
+    ) -> Callable[[], Any]:
         """Defer a read over ssh, with the time that is left when it starts as its timeout."""
-        return lambda: read(self.runner, what, timeout_s=self._left_s(), **more)
+        return lambda: read(self.runner, what, timeout_s=self._seconds_left(), **more)
 
-    def _names(self, server: str) -> Round:
+    def _query_dns_server(self, server: str) -> Round:
         # The rack's servers have no other clients.
         pause_s = 0.0 if self.inventory.rack else PAUSE_S
         return look_at_names(self.inventory, server, self.names, self.clock, pause_s=pause_s)
 
-    def _maas_dhcp(self, guest: str) -> DhcpFacts:
+    def _read_maas_dhcp(self, guest: str) -> DhcpFacts:
         if guest in self.inventory.guests and self.inventory.ssh_of(guest) is None:
-            return _no_dhcp(guest)(
+            return _dhcp_fallback(guest)(
                 f"the inventory allows no login to {guest}; add `ssh: true` to guests.{guest}"
             )
-        return look_at_dhcp(self.runner, guest, timeout_s=self._left_s())
+        return look_at_dhcp(self.runner, guest, timeout_s=self._seconds_left())
 
-    def _certificate(self, name: str, certificate: Certificate) -> Part:
+    def _certificate_part(self, name: str, certificate: Certificate) -> Part:
         address = str(self.inventory.guests[certificate.guest].address)
         return (
             lambda: self.certificates.look(address, certificate.port, self.authorities[name]),
             partial(unread, CertificateFacts, f"tls {address}:{certificate.port}"),
         )
 
-    def _no_guests(self, error: DriverError) -> dict[str, GuestFacts]:
+    def _unreadable_guests(self, error: DriverError) -> dict[str, GuestFacts]:
         return dict.fromkeys(self.inventory.guests, unread(GuestFacts, "api", error))
 
-    def _k3s(self, api: K3sApi) -> K3sFacts:
-        return look_at_k3s(api, self.certificates, timeout_s=self._left_s())
+    def _read_k3s(self, api: K3sApi) -> K3sFacts:
+        return look_at_k3s(api, self.certificates, timeout_s=self._seconds_left())
 
-    def _cluster(
+    def _cluster_facts(
         self,
         hosts: Mapping[str, HostReading],
         quorate: Observed[bool],
@@ -203,15 +227,15 @@ class SiteCollector:
         return ClusterFacts(quorate=quorate, online=online, votes=votes, quorum=quorum)
 
 
-def _no_dhcp(host: str) -> Callable[[str | DriverError], DhcpFacts]:
+def _dhcp_fallback(host: str) -> Callable[[str | DriverError], DhcpFacts]:
     return partial(unread, DhcpFacts, f"ssh {host}")
 
 
-def _membership(cluster: ClusterView) -> tuple[Observed[Any], ...]:
+def _read_membership(cluster: ClusterView) -> tuple[Observed[Any], ...]:
     return cluster.quorate(), cluster.online(), cluster.standalone()
 
 
-def _no_membership(error: DriverError) -> tuple[Observed[Any], ...]:
+def _unreadable_membership(error: DriverError) -> tuple[Observed[Any], ...]:
     return (lost("api", error),) * 3
 
 

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from blackstart.collect.host.census import read_containers
-from blackstart.collect.host.state import look_at_mounts
+from blackstart.collect.host.state import collect_mounts
 from blackstart.collect.host.subject import part
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
@@ -52,7 +52,7 @@ class WithUndeclared:
                 },
                 "undeclared_mounts": {
                     host: part(
-                        tables.get(host) or read["mounts", host], partial(_states, it.mounts)
+                        tables.get(host) or read["mounts", host], partial(_mount_states, it.mounts)
                     )
                     for host, it in hosts.items()
                     if it.mounts
@@ -68,7 +68,7 @@ class WithUndeclared:
                     read_containers, self.runner, host, inventory=self.inventory, timeout_s=HOST_S
                 )
             if found.mounts and host not in self.inventory.nodes:
-                calls["mounts", host] = partial(look_at_mounts, self.runner, host, timeout_s=HOST_S)
+                calls["mounts", host] = partial(collect_mounts, self.runner, host, timeout_s=HOST_S)
         results = gather(calls, workers=AT_ONCE, timeout_s=2 * HOST_S)
         return {
             key: lost(f"ssh {key[1]}", it) if isinstance(it, DriverError) else it
@@ -76,7 +76,7 @@ class WithUndeclared:
         }
 
 
-def _states(found: Iterable[FoundMount], table: Iterable[Mount]) -> dict[str, str]:
+def _mount_states(found: Iterable[FoundMount], table: Iterable[Mount]) -> dict[str, str]:
     """Describe the state of each mount. An on-demand mount counts as available while idle."""
     answers = {it.target: it.answers for it in table if it.fstype != "autofs"}
     states = {True: AVAILABLE, False: "not answering", None: "not mounted"}

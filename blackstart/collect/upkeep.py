@@ -56,14 +56,14 @@ _BTRFS_ERRORS = re.compile(r"^\[(.+)\]\.(\w+)\s+(\d+)$")
 Lines = tuple[str, ...]
 
 
-def look_for_work(runner: CommandRunner, host: str) -> Observed[tuple[str, ...]]:
+def collect_running_maintenance(runner: CommandRunner, host: str) -> Observed[tuple[str, ...]]:
     """Describe the backups, scrubs, resyncs and upgrades that are running on a host."""
     return observe(
         f"ssh {host}", lambda: work_in(outputs(run(runner, host, WORK, timeout_s=TIMEOUT_S)))
     )
 
 
-def look_at_storage(runner: CommandRunner, host: str) -> Observed[StorageHealth]:
+def collect_storage_health(runner: CommandRunner, host: str) -> Observed[StorageHealth]:
     """Read the health of a host's RAID arrays and storage pools."""
     return observe(
         f"ssh {host}", lambda: health_in(outputs(run(runner, host, STORAGE, timeout_s=TIMEOUT_S)))
@@ -103,7 +103,11 @@ def health_in(lines: Mapping[str, Lines]) -> StorageHealth:
         if pool.health not in ("ONLINE", "UNKNOWN")
     ]
     present = {"md": bool(lines["arrays"]), "lvm": any(pool.kind == "lvm" for pool in pools)}
-    for kind, read_errors in {"zfs": _zfs, "btrfs": _btrfs, "ceph": _ceph}.items():
+    for kind, read_errors in {
+        "zfs": _zfs_problems,
+        "btrfs": _btrfs_problems,
+        "ceph": _ceph_problems,
+    }.items():
         present[kind] = lines[kind] != (ABSENT,)
         damage += read_errors(lines[kind]) if present[kind] else ()
     return StorageHealth(
@@ -121,7 +125,7 @@ def _array_damage(array: Array) -> Iterator[str]:
         yield f"{array.name} has {array.present} of {array.disks} disks"
 
 
-def _zfs(lines: Lines) -> list[str]:
+def _zfs_problems(lines: Lines) -> list[str]:
     text = [line.strip() for line in lines if line.strip()]
     if text in (["all pools are healthy"], ["no pools available"], []):
         return []
@@ -142,7 +146,7 @@ def _zfs(lines: Lines) -> list[str]:
     return found if pool else [f"zpool reports: {text[0]}"]
 
 
-def _btrfs(lines: Lines) -> list[str]:
+def _btrfs_problems(lines: Lines) -> list[str]:
     found = []
     for line in lines:
         match = _BTRFS_ERRORS.match(line.strip())
@@ -151,6 +155,6 @@ def _btrfs(lines: Lines) -> list[str]:
     return found
 
 
-def _ceph(lines: Lines) -> list[str]:
+def _ceph_problems(lines: Lines) -> list[str]:
     text = " ".join(line.strip() for line in lines)
     return [] if text.startswith("HEALTH_OK") else [f"Ceph reports {text[:120] or 'nothing'}"]

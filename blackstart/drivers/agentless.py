@@ -29,7 +29,7 @@ LOOK_S = paced(16.0)
 _NOT_CONFIGURED = re.compile(r"No QEMU guest agent configured|guest agent is not configured")
 _OFF = ("0", "no", "off", "false")
 # Any packet makes the kernel confirm or drop the neighbour entry, which takes up to 8 s.
-_ASKED = shell(
+_PING_SECTION = shell(
     "neighbour",
     13,
     """\
@@ -70,13 +70,13 @@ class WithAgentless:
         """Return the facts of all guests; a silent agentless guest adds up to 16 s."""
         found, declared = dict(self.control.observe()), self._inventory.guests
         asking = {
-            name: partial(self._ask, facts, declared[name])
+            name: partial(self._ping_from_node, facts, declared[name])
             for name, facts in found.items()
             if _has_no_agent(facts, declared[name])
         }
         answers = gather(asking, workers=WORKERS, timeout_s=LOOK_S) if asking else {}
         return found | {
-            name: _from_outside(found[name], name, declared[name], answer)
+            name: _merge_ping_result(found[name], name, declared[name], answer)
             for name, answer in answers.items()
         }
 
@@ -96,7 +96,7 @@ class WithAgentless:
         """Return whether the node has finished starting its guests. Raises ``DriverError``."""
         return self.control.starts_finished(node, since_wall)
 
-    def _ask(self, facts: GuestFacts, guest: Guest) -> list[str]:
+    def _ping_from_node(self, facts: GuestFacts, guest: Guest) -> list[str]:
         if guest.address == NO_ADDRESS:
             raise Rejected("the guest's address is not known")
         if guest.mac not in cards(facts.config.value or {}):
@@ -104,8 +104,8 @@ class WithAgentless:
                 facts.config.error or f"the guest has no NIC with the MAC address {guest.mac}"
             )
         node, arguments = facts.node.value or guest.node, (str(guest.address), "")
-        answers = run(self._runner, node, (_ASKED,), arguments=arguments, timeout_s=LOOK_S)
-        answer = answers[_ASKED.name]
+        answers = run(self._runner, node, (_PING_SECTION,), arguments=arguments, timeout_s=LOOK_S)
+        answer = answers[_PING_SECTION.name]
         if answer.error is not None:
             raise Rejected(answer.error)
         return " ".join(answer.lines).split()
@@ -124,7 +124,7 @@ def _has_no_agent(facts: GuestFacts, guest: Guest) -> bool:
     return missing or setting in _OFF or not guest.agent
 
 
-def _from_outside(
+def _merge_ping_result(
     facts: GuestFacts, name: str, guest: Guest, answer: list[str] | DriverError
 ) -> GuestFacts:
     """Fill in a guest's boot state and address from the result of pinging it.

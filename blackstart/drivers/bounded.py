@@ -39,7 +39,7 @@ def gather(
     end in time, or never started, is ``Abandoned``; its thread continues, so each call needs a
     timeout of its own. Any other exception is a bug and is re-raised.
     """
-    answers = _answers(calls, workers, timeout_s)
+    answers = _run_until_deadline(calls, workers, timeout_s)
     late = Abandoned(f"no answer within {timeout_s:.0f} s")
     return {key: answers.get(key, late) for key in calls}
 
@@ -48,7 +48,9 @@ Part = tuple[Callable[[], Any], Callable[[DriverError], Any]]
 """A call, and a function that builds its fallback result if it fails or times out."""
 
 
-def gather_parts(parts: Mapping[K, Part], *, workers: int, timeout_s: float) -> dict[K, Any]:
+def gather_with_fallbacks(
+    parts: Mapping[K, Part], *, workers: int, timeout_s: float
+) -> dict[K, Any]:
     """Run calls like ``gather``, but replace each error with that call's fallback result."""
     calls = {key: ask for key, (ask, _) in parts.items()}
     return {
@@ -67,7 +69,7 @@ def observe(source: str, read: Callable[[], V]) -> Observed[V]:
         return lost(source, f"the output could not be parsed: {error}")
 
 
-def _answers(
+def _run_until_deadline(
     calls: Mapping[K, Callable[[], V]], workers: int, timeout_s: float
 ) -> dict[K, V | DriverError]:
     todo: queue.SimpleQueue[tuple[K, Callable[[], V]]] = queue.SimpleQueue()
@@ -77,7 +79,7 @@ def _answers(
         todo.put(item)
     for number in range(min(workers, len(calls))):
         threading.Thread(
-            target=_work, args=(todo, done, over), name=f"gather-{number}", daemon=True
+            target=_run_queued_calls, args=(todo, done, over), name=f"gather-{number}", daemon=True
         ).start()
     deadline = time.monotonic() + timeout_s
     answers: dict[K, V | DriverError] = {}
@@ -94,7 +96,7 @@ def _answers(
     return answers
 
 
-def _work(
+def _run_queued_calls(
     todo: queue.SimpleQueue[tuple[K, Callable[[], V]]],
     done: queue.SimpleQueue[_Outcome[K, V]],
     over: threading.Event,
@@ -110,7 +112,7 @@ def _work(
             done.put((key, error))
 
 
-def first(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
+def first_success(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
     """Run several calls concurrently and return the first successful result.
 
     Raises their combined errors if all raise ``DriverError``, and ``Abandoned`` after ``timeout_s``
@@ -121,7 +123,10 @@ def first(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
         todo: queue.SimpleQueue[tuple[K, Callable[[], V]]] = queue.SimpleQueue()
         todo.put(item)
         threading.Thread(
-            target=_work, args=(todo, done, threading.Event()), name=f"first-{number}", daemon=True
+            target=_run_queued_calls,
+            args=(todo, done, threading.Event()),
+            name=f"first-{number}",
+            daemon=True,
         ).start()
     deadline = time.monotonic() + timeout_s
     failures: dict[K, DriverError] = {}
@@ -148,7 +153,7 @@ def combine_errors(failures: Sequence[DriverError]) -> DriverError:
 
 def call_with_timeout(call: Callable[[], V], *, timeout_s: float, what: str) -> V:
     """Return the result of a call, or raise ``Abandoned``, naming ``what``, on a timeout."""
-    answers = _answers({what: call}, 1, timeout_s)
+    answers = _run_until_deadline({what: call}, 1, timeout_s)
     if what not in answers:
         raise Abandoned(f"{what}: no answer within {timeout_s:.0f} s")
     outcome = answers[what]
@@ -157,7 +162,7 @@ def call_with_timeout(call: Callable[[], V], *, timeout_s: float, what: str) -> 
     return outcome
 
 
-def bounded(command: str, bound_s: int) -> str:
+def with_remote_timeout(command: str, bound_s: int) -> str:
     """Wrap a shell command in timeout(1), so that the host ends it after ``bound_s`` seconds.
 
     ``exit $?`` turns death by a signal into an exit status (128 + n). sshd would report it as

@@ -30,11 +30,11 @@ from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, Untr
 from blackstart.model.parts import with_colons
 
 # urllib3.util.ssl_.assert_fingerprint
-_ANOTHER = re.compile(r'^Fingerprints did not match\. .* got "([0-9a-f]{64})"$')
+_FINGERPRINT_MISMATCH = re.compile(r'^Fingerprints did not match\. .* got "([0-9a-f]{64})"$')
 
 # OpenSSL's errors for a first response that is not TLS. The second is from version 3.2 on, and
 # Python has no name for it.
-_NOT_OF_TLS = ("wrong version number", "record layer failure")
+_NOT_TLS_ERRORS = ("wrong version number", "record layer failure")
 
 VERIFY_FAILED = "certificate verify failed"
 CLOSED = "the connection was closed during the TLS handshake"
@@ -98,7 +98,7 @@ def for_private_cas(context: ssl.SSLContext) -> ssl.SSLContext:
     return context
 
 
-class Limited(HTTPAdapter):
+class SizeLimitedAdapter(HTTPAdapter):
     """An HTTP adapter that limits the size of responses and can pin a certificate.
 
     With ``fingerprint``, only the certificate with this SHA-256 is accepted: urllib3 compares it
@@ -131,19 +131,19 @@ class Limited(HTTPAdapter):
         return response
 
 
-def limit(session: requests.Session) -> None:
+def limit_response_size(session: requests.Session) -> None:
     """Limit the size of every response that a session receives."""
     for scheme in ("https://", "http://"):
-        session.mount(scheme, Limited())
+        session.mount(scheme, SizeLimitedAdapter())
 
 
-def pin(session: requests.Session, fingerprint: str) -> None:
+def pin_certificate(session: requests.Session, fingerprint: str) -> None:
     """Make a session accept only the certificate with this SHA-256 fingerprint.
 
     The certificate's issuer, names and dates are then not checked.
     """
     session.verify = False  # the fingerprint replaces verification against a CA
-    session.mount("https://", Limited(fingerprint))
+    session.mount("https://", SizeLimitedAdapter(fingerprint))
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,7 +218,7 @@ class JsonApi:
         verified = url.startswith("https:") and trust.fingerprint is None
         self._verify: str | bool = trust_store(trust.ca) if verified else False
         self._trust = trust
-        self._kept = Limited(trust.fingerprint, trust.identity)
+        self._pool = SizeLimitedAdapter(trust.fingerprint, trust.identity)
 
     def ask(
         self,
@@ -240,14 +240,14 @@ class JsonApi:
                 # without the slash, the path would extend the host name
                 url = f"{self._url}/{path.lstrip('/')}"
                 request = requests.Request(
-                    method, url, self._own_headers(), params=query, json=body
+                    method, url, self._build_headers(), params=query, json=body
                 )
                 return self._send(request.prepare(), bounds)
             # OSError also covers what requests and urllib3 do not wrap, such as a deleted CA file.
             except (OSError, urllib3.exceptions.HTTPError) as error:
-                if not again or not _broke(error):
+                if not again or not _is_connection_broken(error):
                     # Drop the cause: it refers to the request, and so to the credentials.
-                    raise no_answer(error, self._name, self._declared, bounds) from None
+                    raise to_driver_error(error, self._name, self._declared, bounds) from None
             return send(again=False)
 
         # requests limits each read, not their sum, so a total timeout is needed too.
@@ -257,9 +257,9 @@ class JsonApi:
 
     def close(self) -> None:
         """Close all idle connections."""
-        self._kept.close()
+        self._pool.close()
 
-    def _own_headers(self) -> Mapping[str, str]:
+    def _build_headers(self) -> Mapping[str, str]:
         accepted = {"Accept": "application/json", "Accept-Encoding": "gzip, deflate"}
         return accepted | dict(self._headers())
 
@@ -271,7 +271,7 @@ class JsonApi:
         """
         fresh = request.method != "GET"
         trust = self._trust
-        connections = Limited(trust.fingerprint, trust.identity) if fresh else self._kept
+        connections = SizeLimitedAdapter(trust.fingerprint, trust.identity) if fresh else self._pool
         try:
             response = connections.send(
                 request, timeout=(bounds.connect_s, bounds.read_s), verify=self._verify
@@ -283,34 +283,36 @@ class JsonApi:
         return Answer(response.status_code, response.reason, response.content, location)
 
 
-def _broke(error: Exception) -> bool:
+def _is_connection_broken(error: Exception) -> bool:
     """Return whether the server closed the connection instead of responding."""
     cause = error.args[0] if error.args else None
     return isinstance(cause, urllib3.exceptions.ProtocolError)
 
 
-def no_answer(error: Exception, name: str, declared: str, bounds: Bounds) -> DriverError:
+def to_driver_error(error: Exception, name: str, declared: str, bounds: Bounds) -> DriverError:
     """Convert a connection error to a ``DriverError``, quoting the OS or OpenSSL if possible."""
     kind: type[DriverError] = Unreachable
     match error:
         case TooLarge():
             kind, words = Rejected, str(error)
         case requests.exceptions.SSLError():
-            kind, words = unanswered(root_cause(error)), tls_failure(error, declared)
+            kind, words = unanswered(root_cause(error)), describe_tls_failure(error, declared)
         case requests.exceptions.ConnectTimeout():
             words = f"no connection within {bounds.connect_s:.0f} s"
-        case requests.exceptions.Timeout() if any("handshake" in str(it) for it in _chain(error)):
+        case requests.exceptions.Timeout() if any(
+            "handshake" in str(it) for it in _exception_chain(error)
+        ):
             kind, words = TimedOut, f"no TLS connection within {bounds.connect_s:.0f} s"
         case requests.exceptions.Timeout() | requests.ConnectionError(args=(_ReadTimeout(),)):
             kind, words = TimedOut, f"no answer within {bounds.read_s:.0f} s"
-        case _ if _broke(error):
+        case _ if _is_connection_broken(error):
             kind, words = ConnectionBroken, BROKE
         case _:
             words = root_cause(error)
     return kind(f"{name}: {words}")
 
 
-def tls_failure(error: BaseException, declared: str) -> str:
+def describe_tls_failure(error: BaseException, declared: str) -> str:
     """Explain a failed TLS connection, naming the inventory key for a rejected certificate.
 
     ``declared`` names that key, with ``{}`` for ``ca`` or ``fingerprint``. No key is named if the
@@ -352,15 +354,17 @@ def unanswered(cause: RootCause) -> type[Unreachable]:
 def root_cause(error: BaseException) -> RootCause:
     """Return the message of the OS or OpenSSL at the bottom of a chain of exceptions."""
     words = str(error)
-    for seen in _chain(error):
+    for seen in _exception_chain(error):
         if isinstance(seen, ssl.SSLCertVerificationError):
             return RootCause(f"{VERIFY_FAILED}: {seen.verify_message}", "unverified")
         if isinstance(seen, ssl.SSLError) and seen.library == "X509":
             text = f"{VERIFY_FAILED}: the CA file contains no readable certificate"
             return RootCause(text, "unverified")
-        if isinstance(seen, ssl.SSLError) and any(words in str(seen) for words in _NOT_OF_TLS):
+        if isinstance(seen, ssl.SSLError) and any(words in str(seen) for words in _NOT_TLS_ERRORS):
             return RootCause(NO_TLS, "no_tls")
-        another = isinstance(seen, urllib3.exceptions.SSLError) and _ANOTHER.match(str(seen))
+        another = isinstance(seen, urllib3.exceptions.SSLError) and _FINGERPRINT_MISMATCH.match(
+            str(seen)
+        )
         if another:
             return RootCause(_PRESENTED + with_colons(another[1]), "not_pinned")
         if isinstance(seen, OSError) and seen.strerror:
@@ -369,7 +373,7 @@ def root_cause(error: BaseException) -> RootCause:
     return RootCause(words, "closed" if closed else "other")
 
 
-def _chain(error: BaseException) -> Iterator[BaseException]:
+def _exception_chain(error: BaseException) -> Iterator[BaseException]:
     """Yield an exception and its causes, including those wrapped by requests and urllib3."""
     seen: BaseException | None = error
     while seen is not None:

@@ -72,23 +72,23 @@ class GuestsByNode:
 
     def status(self, guest: str) -> str:
         """Return the guest's status from its hypervisor. Raises ``DriverError``."""
-        return self._of(guest).status(guest)
+        return self._control_for_guest(guest).status(guest)
 
     def vitals(self, guest: str) -> Vitals:
         """Return the guest's uptime and memory from its hypervisor. Raises ``DriverError``."""
-        return self._of(guest).vitals(guest)
+        return self._control_for_guest(guest).vitals(guest)
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         """Reboot the guest through its hypervisor. Raises ``DriverError``."""
-        return self._of(guest).reboot(guest, timeout_s=timeout_s)
+        return self._control_for_guest(guest).reboot(guest, timeout_s=timeout_s)
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
         """Ask the node's hypervisor whether it has started its guests. Raises ``DriverError``."""
-        return self._at(node).starts_finished(node, since_wall)
+        return self._control_for_node(node).starts_finished(node, since_wall)
 
-    def _of(self, guest: str) -> GuestControl:
+    def _control_for_guest(self, guest: str) -> GuestControl:
         declared = self._inventory.guests.get(guest)
-        return self._at(declared.node if declared is not None else "")
+        return self._control_for_node(declared.node if declared is not None else "")
 
-    def _at(self, node: str) -> GuestControl:
+    def _control_for_node(self, node: str) -> GuestControl:
         return self._controls[hypervisor_of(self._inventory, node).api]

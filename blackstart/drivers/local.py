@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drivers.base import CommandResult, CommandRunner
-from blackstart.drivers.bounded import TIMEOUT_EXITS, bounded
+from blackstart.drivers.bounded import TIMEOUT_EXITS, with_remote_timeout
 from blackstart.drivers.sudo import PASSWORDS, Privilege, Sudo
 from blackstart.errors import TimedOut
 
@@ -38,16 +38,16 @@ class LocalRunner:
         if host not in self.here:
             return self.others.run(host, command, timeout_s=timeout_s, stdin=stdin)
         if self.sudo is None:
-            return self._as_user(host, command, timeout_s, stdin)
-        return self.sudo.run(partial(self._as_user, host), host, command, timeout_s, stdin)
+            return self._run_as_user(host, command, timeout_s, stdin)
+        return self.sudo.run(partial(self._run_as_user, host), host, command, timeout_s, stdin)
 
     def privilege(self, host: str, *, timeout_s: float) -> Privilege:
         """Return how this process becomes root."""
         if self.sudo is None:
             return Privilege.ROOT if os.geteuid() == 0 else Privilege.NONE
-        return self.sudo.privilege(partial(self._as_user, host), timeout_s)
+        return self.sudo.privilege(partial(self._run_as_user, host), timeout_s)
 
-    def _as_user(
+    def _run_as_user(
         self, host: str, command: str, timeout_s: float, stdin: str | None
     ) -> CommandResult:
         bound_s = math.ceil(max(timeout_s, 1))
@@ -55,7 +55,7 @@ class LocalRunner:
         late = f"{host}: the command timed out after {bound_s} s"
         try:
             done = subprocess.run(
-                ["sh", "-c", bounded(command, bound_s)],
+                ["sh", "-c", with_remote_timeout(command, bound_s)],
                 input=(stdin or "").encode(),
                 capture_output=True,
                 timeout=bound_s + GRACE_S,

@@ -52,7 +52,7 @@ class DnsLookup:
         """
         source = f"dns @{server}: {name} {kind}"
         asked = dns.rdatatype.from_text(kind)
-        return self._question(server, dns.name.from_text(name), asked, source)
+        return self._query(server, dns.name.from_text(name), asked, source)
 
     def pointers(self, server: str, address: str) -> Observed[tuple[str, ...]]:
         """Return the sorted PTR names of an address, in lower case and without the final dot.
@@ -60,9 +60,9 @@ class DnsLookup:
         Errors are reported as in ``ask``.
         """
         name = dns.reversename.from_address(address)
-        return self._question(server, name, dns.rdatatype.PTR, f"dns @{server}: {address} PTR")
+        return self._query(server, name, dns.rdatatype.PTR, f"dns @{server}: {address} PTR")
 
-    def _question(
+    def _query(
         self, server: str, name: dns.name.Name, kind: dns.rdatatype.RdataType, source: str
     ) -> Observed[tuple[str, ...]]:
         query = dns.message.make_query(name, kind)
@@ -72,7 +72,7 @@ class DnsLookup:
             try:
                 if server in self._tunnels:
                     left = deadline - time.monotonic()
-                    return _read(
+                    return _parse_response(
                         query_through(self._tunnels[server], query, self._port, left), kind, source
                     )
                 response, _ = dns.query.udp_with_fallback(
@@ -88,7 +88,7 @@ class DnsLookup:
             except (dns.exception.DNSException, OSError, EOFError, DriverError) as failure:
                 error = getattr(failure, "strerror", None) or str(failure)
                 break
-            return _read(response, kind, source)
+            return _parse_response(response, kind, source)
         return Observed(source=source, error=error)
 
 
@@ -101,7 +101,7 @@ def query_through(
         return dns.query.tcp(query, "", timeout_s, sock=stream)
 
 
-def _read(
+def _parse_response(
     response: dns.message.Message, kind: dns.rdatatype.RdataType, source: str
 ) -> Observed[tuple[str, ...]]:
     found = {

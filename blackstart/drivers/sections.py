@@ -105,7 +105,7 @@ class Answer:
     """Whether the command exceeded its own timeout."""
 
     @property
-    def is_there(self) -> bool:
+    def has_finished(self) -> bool:
         """Return whether the section ran to its end, successfully or not."""
         return self.error not in (NOT_REACHED, CUT_OFF)
 
@@ -157,7 +157,7 @@ class NotUnderstood(ValueError):
     """A section printed unexpected output, which the message quotes."""
 
 
-def either(lines: tuple[str, ...], yes: str, no: str) -> bool:
+def parse_yes_no(lines: tuple[str, ...], yes: str, no: str) -> bool:
     """Parse output that must be the one line ``yes`` or ``no``. Raises ``NotUnderstood``."""
     if lines not in ((yes,), (no,)):
         raise NotUnderstood(repr(lines)[:120])
@@ -169,7 +169,7 @@ def program(
 ) -> Section:
     """Build a section that runs a program with its arguments under a timeout."""
     seconds = paced_seconds(seconds)
-    line = f"{_timeout(seconds)} {shlex.join(words)}"
+    line = f"{_timeout_prefix(seconds)} {shlex.join(words)}"
     return Section(name, seconds, line, statuses, source)
 
 
@@ -182,7 +182,7 @@ def shell(
     shells do that by themselves.
     """
     seconds = paced_seconds(seconds)
-    line = f'{_timeout(seconds)} sh -c {shlex.quote(text)} sh "$1" "$2"'
+    line = f'{_timeout_prefix(seconds)} sh -c {shlex.quote(text)} sh "$1" "$2"'
     return Section(name, seconds, line, statuses, source)
 
 
@@ -199,7 +199,7 @@ def print_blocked(prefix: str, need: Literal["find", "read"], patterns: Iterable
     return shlex.join(["blocked", prefix, need, *patterns])
 
 
-def needing_access(
+def require_file_access(
     section: Section, *, read: Sequence[str] = (), find: Sequence[str] = ()
 ) -> Section:
     """Make a section fail where the login cannot ``read`` or ``find`` files of these patterns.
@@ -229,7 +229,7 @@ def where_installed(section: Section, name: str, otherwise: str) -> Section:
     return replace(section, line=f"if {asked}; then {section.line}\nelse {otherwise}; fi")
 
 
-def _timeout(seconds: int) -> str:
+def _timeout_prefix(seconds: int) -> str:
     return f"timeout -k {KILL_AFTER_S} {seconds}"
 
 
@@ -285,16 +285,17 @@ def outputs(answers: Mapping[str, Answer]) -> dict[str, tuple[str, ...]]:
 
 def read(sections: Iterable[Section], token: str, stdout: str, stderr: str) -> Mapping[str, Answer]:
     """Split a script's output by section, ignoring other text such as a login banner."""
-    out, errors = _split(stdout, token), _split(stderr, token)
+    out, errors = _split_at_markers(stdout, token), _split_at_markers(stderr, token)
     return {
-        item.name: _answer(item, out.get(item.name), errors.get(item.name)) for item in sections
+        item.name: _build_answer(item, out.get(item.name), errors.get(item.name))
+        for item in sections
     }
 
 
 _Part = tuple[list[str], int | None]
 
 
-def _split(text: str, token: str) -> dict[str, _Part]:
+def _split_at_markers(text: str, token: str) -> dict[str, _Part]:
     mark = re.compile(rf"@@{re.escape(token)} (begin|end) (\w+)(?: (\d+))?$")
     parts: dict[str, _Part] = {}
     current = ""
@@ -312,19 +313,21 @@ def _split(text: str, token: str) -> dict[str, _Part]:
     return parts
 
 
-def _answer(section: Section, out: _Part | None, errors: _Part | None) -> Answer:
+def _build_answer(section: Section, out: _Part | None, errors: _Part | None) -> Answer:
     if out is None:
         return Answer(error=NOT_REACHED)
     lines, status = out
     if status is None:
         return Answer(error=CUT_OFF)
-    if error := _failure(section, status, lines, errors[0] if errors else []):
+    if error := _section_error(section, status, lines, errors[0] if errors else []):
         return Answer(error=error, timed_out=status in _TIMED_OUT)
     # A marker always starts a new line, which adds one empty line before it.
     return Answer(lines=tuple(lines[:-1] if lines and not lines[-1] else lines))
 
 
-def _failure(section: Section, status: int, lines: list[str], stderr: list[str]) -> str | None:
+def _section_error(
+    section: Section, status: int, lines: list[str], stderr: list[str]
+) -> str | None:
     """Return why the output of a finished section cannot be used, if it cannot."""
     if status in _TIMED_OUT:
         return f"no answer within {section.seconds} s"

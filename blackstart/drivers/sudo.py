@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.bounded import bounded
+from blackstart.drivers.bounded import with_remote_timeout
 from blackstart.errors import DriverError, TimedOut
 
 STARTED = "@blackstart: root shell started@\n"
@@ -87,14 +87,14 @@ class Sudo:
             known = self._privilege
             stale = time.monotonic() - self._checked_at > RECHECK_S
             if known is None or (stale and not known.uses_sudo and known is not Privilege.ROOT):
-                known = self._privilege = self._probe(run, time.monotonic() + timeout_s)
+                known = self._privilege = self._detect_privilege(run, time.monotonic() + timeout_s)
                 self._checked_at = time.monotonic()
             return known
         finally:
             self._lock.release()
 
-    def _probe(self, run: Run, deadline: float) -> Privilege:
-        result = run(_PROBE, _left(deadline), None)
+    def _detect_privilege(self, run: Run, deadline: float) -> Privilege:
+        result = run(_PROBE, _seconds_left(deadline), None)
         if _last_line(result) == "root":
             return Privilege.ROOT
         if _last_line(result) == "sudo":
@@ -104,7 +104,7 @@ class Sudo:
         if self.password is None:
             return Privilege.NEEDS_PASSWORD
         if not self._rejected:
-            result = run(_PASSWORD_PROBE, _left(deadline), f"{self.password}\n")
+            result = run(_PASSWORD_PROBE, _seconds_left(deadline), f"{self.password}\n")
             self._rejected = _last_line(result) != "sudo"
         return Privilege.WRONG_PASSWORD if self._rejected else Privilege.SUDO_WITH_PASSWORD
 
@@ -125,19 +125,24 @@ class Sudo:
         """Run a command as root if the login can, and as the login user otherwise."""
         deadline = time.monotonic() + timeout_s
         privilege = self.privilege(run, timeout_s)
-        left = _left(deadline)
+        left = _seconds_left(deadline)
         if not privilege.uses_sudo:
             return run(command, left, stdin)
         # The login user's own timeout(1) may not signal root's processes.
-        line, first = self.wrap(bounded(command, math.ceil(max(left, 1))), privilege)
+        line, first = self.wrap(with_remote_timeout(command, math.ceil(max(left, 1))), privilege)
         try:
             result = run(line, left, first + (stdin or ""))
         except TimedOut as error:
-            error.stdout, error.stderr = _own(error.stdout), _own(error.stderr)
+            error.stdout, error.stderr = (
+                _strip_sudo_output(error.stdout),
+                _strip_sudo_output(error.stderr),
+            )
             raise
         if STARTED not in result.stdout:
             raise self.refused(host, result.stderr)
-        return CommandResult(result.exit_code, _own(result.stdout), _own(result.stderr))
+        return CommandResult(
+            result.exit_code, _strip_sudo_output(result.stdout), _strip_sudo_output(result.stderr)
+        )
 
     def refused(self, host: str, stderr: str) -> SudoRefused:
         """Return the error for a command that sudo did not start, and test sudo again next time."""
@@ -146,7 +151,7 @@ class Sudo:
         return SudoRefused(f"{host}: sudo did not run the command ({reason})")
 
 
-def _left(deadline: float) -> float:
+def _seconds_left(deadline: float) -> float:
     return max(deadline - time.monotonic(), 0.001)
 
 
@@ -155,6 +160,6 @@ def _last_line(result: CommandResult) -> str:
     return result.stdout.strip().rpartition("\n")[2]
 
 
-def _own(output: str) -> str:
+def _strip_sudo_output(output: str) -> str:
     """Drop what sudo and PAM printed before the command started."""
     return output.partition(STARTED)[2]

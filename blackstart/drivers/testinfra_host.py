@@ -70,24 +70,24 @@ class NamedHost(str, Host):  # type: ignore[misc]
         """Return the testinfra backend that runs commands on this host."""
         if self.connect is None:
             raise Unproven(f"commands can be run on {self} only while its check is running")
-        return RunnerBackend(_Once(self.connect()), str(self), COMMAND_TIMEOUT_S)
+        return RunnerBackend(_NoRetryRunner(self.connect()), str(self), COMMAND_TIMEOUT_S)
 
     @cached_property
-    def _asking(self) -> Host:
-        host = _Asking(self.backend)
+    def _module_host(self) -> Host:
+        host = _UnprovenOnErrorHost(self.backend)
         self.backend.set_host(host)
         return host
 
     def __getattr__(self, name: str) -> Any:
         if name in modules:
-            return getattr(self._asking, name)
+            return getattr(self._module_host, name)
         raise AttributeError(
             f"a host has no attribute {name!r}; the testinfra modules are: "
             f"{', '.join(sorted(modules))}"
         )
 
 
-class _Asking(Host):  # type: ignore[misc]
+class _UnprovenOnErrorHost(Host):  # type: ignore[misc]
     """The ``Host`` for testinfra's modules, on which an unexpected exit status is ``Unproven``."""
 
     def run_expect(
@@ -107,24 +107,24 @@ class _Asking(Host):  # type: ignore[misc]
         return output.rstrip("\r\n")
 
 
-class _Once:
+class _NoRetryRunner:
     """A runner that does not retry a host after it was unreachable once."""
 
     def __init__(self, runner: CommandRunner) -> None:
         self._runner = runner
-        self._away: Unreachable | None = None
+        self._unreachable: Unreachable | None = None
 
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
-        if self._away is not None:
-            raise self._away
+        if self._unreachable is not None:
+            raise self._unreachable
         try:
             return self._runner.run(host, command, timeout_s=timeout_s, stdin=stdin)
         except Unreachable as error:
-            self._away = error
+            self._unreachable = error
             raise
 
     def forget(self, host: str) -> None:
-        self._away = None
+        self._unreachable = None
         self._runner.forget(host)

@@ -46,20 +46,24 @@ class TlsLook:
         source = f"tls {host}:{port}"
         verified: Observed[bool]
         try:
-            certificate = self._fetch(host, port, for_private_cas(_trusting(ca)))
+            certificate = self._fetch_certificate(
+                host, port, for_private_cas(_verifying_context(ca))
+            )
             verified = Observed(source=source, value=True)
         except ssl.SSLCertVerificationError as error:
             verified = Observed(source=f"{source}: {error.verify_message}", value=False)
             try:
-                certificate = self._fetch(host, port, _looking())
+                certificate = self._fetch_certificate(host, port, _unverified_context())
             except OSError as second:
-                return _nothing(source, root_cause(second), verified)
+                return _unreadable_certificate(source, root_cause(second), verified)
         except (OSError, UsageError) as error:
-            return _nothing(source, root_cause(error), None)
+            return _unreadable_certificate(source, root_cause(error), None)
         try:
-            return _facts(certificate, source, verified)
+            return _certificate_facts(certificate, source, verified)
         except ValueError as error:
-            return _nothing(source, f"the certificate cannot be read: {error}", verified)
+            return _unreadable_certificate(
+                source, f"the certificate cannot be read: {error}", verified
+            )
 
     def _connect(self, host: str, port: int) -> socket.socket:
         if host not in self._tunnels:
@@ -69,7 +73,7 @@ class TlsLook:
         except DriverError as error:
             raise OSError(str(error)) from None
 
-    def _fetch(self, host: str, port: int, context: ssl.SSLContext) -> x509.Certificate:
+    def _fetch_certificate(self, host: str, port: int, context: ssl.SSLContext) -> x509.Certificate:
         with (
             self._connect(host, port) as plain,
             context.wrap_socket(plain, server_hostname=host) as wrapped,
@@ -83,14 +87,14 @@ class TlsLook:
             raise OSError(f"the certificate cannot be read: {error}") from error
 
 
-def _trusting(ca: Path | None) -> ssl.SSLContext:
+def _verifying_context(ca: Path | None) -> ssl.SSLContext:
     store = Path(trust_store(ca))
     if store.is_dir():
         return ssl.create_default_context(capath=str(store))
     return ssl.create_default_context(cafile=str(store))
 
 
-def _looking() -> ssl.SSLContext:
+def _unverified_context() -> ssl.SSLContext:
     """Create a context without verification, for a connection over which nothing is sent."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
@@ -98,7 +102,7 @@ def _looking() -> ssl.SSLContext:
     return context
 
 
-def _facts(
+def _certificate_facts(
     certificate: x509.Certificate, source: str, verified: Observed[bool]
 ) -> CertificateFacts:
     names: list[str] = []
@@ -114,7 +118,9 @@ def _facts(
     )
 
 
-def _nothing(source: str, error: str, verified: Observed[bool] | None) -> CertificateFacts:
+def _unreadable_certificate(
+    source: str, error: str, verified: Observed[bool] | None
+) -> CertificateFacts:
     return CertificateFacts(
         fingerprint_sha256=Observed(source=source, error=error),
         addresses=Observed(source=source, error=error),

@@ -90,7 +90,7 @@ class QuickProbe(Probe, Protocol):
         """Send one request, and call ``told`` within ``timeout_s`` seconds. Raises like ``ask``."""
 
 
-def down(error: BaseException) -> Answer:
+def failure_from_error(error: BaseException) -> Answer:
     """Convert an error of the target to a failed ``Answer``.
 
     Raises ``ProbeBroken`` if the error, or one of its causes, lies with this machine.

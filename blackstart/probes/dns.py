@@ -32,7 +32,7 @@ from blackstart.drivers.names import query_through
 from blackstart.errors import DriverError
 from blackstart.model.families import canonical, family
 from blackstart.model.samples import FROM_CACHE
-from blackstart.probes.base import Answer, down
+from blackstart.probes.base import Answer, failure_from_error
 
 MAX_QUERIES_HZ = 5.0
 UNCACHED_EVERY_S = 2.0
@@ -87,14 +87,14 @@ class DnsProbe:
         except (TimeoutError, dns.exception.Timeout):
             return Answer(False, f"{name}: no answer within {self.timeout_s:g} s")
         except (OSError, dns.exception.DNSException) as error:
-            answer = down(error)
+            answer = failure_from_error(error)
             return Answer(False, f"{name}: {answer.detail}")
-        answer = self._compare(name, kind, response)
+        answer = self._check_response(name, kind, response)
         if not answer.ok or response.flags & dns.flags.AA:
             return answer
         if time.monotonic() - self._uncached_at >= UNCACHED_EVERY_S:
             self._uncached_at = time.monotonic()
-            missed = await self._forwards(name, deadline)
+            missed = await self._query_uncached_name(name, deadline)
             self._cached = missed if self._missed else ""  # one lost datagram proves nothing
             self._missed = missed
         return Answer(True, self._cached)
@@ -112,7 +112,7 @@ class DnsProbe:
                 raise OSError(str(error) or "the connection was closed") from None
         return await dns.asyncquery.udp(query, self.server, port=self.port, backend=BACKEND)
 
-    async def _forwards(self, name: str, deadline: float) -> str:
+    async def _query_uncached_name(self, name: str, deadline: float) -> str:
         """Query a random name in the same zone; return why that failed, or an empty text.
 
         NXDOMAIN counts as success, because it comes from a server of the zone.
@@ -129,7 +129,7 @@ class DnsProbe:
             return ""
         return f"{FROM_CACHE}: {dns.rcode.to_text(code)} to {fresh}"
 
-    def _compare(
+    def _check_response(
         self, name: str, kind: dns.rdatatype.RdataType, response: dns.message.Message
     ) -> Answer:
         if response.rcode() != dns.rcode.NOERROR:

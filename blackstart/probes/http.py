@@ -15,10 +15,10 @@ import httpx
 
 from blackstart.drivers.https import for_private_cas
 from blackstart.errors import UsageError
-from blackstart.probes.base import Answer, down
+from blackstart.probes.base import Answer, failure_from_error
 
 
-def trust(ca: Path | None) -> ssl.SSLContext:
+def create_tls_context(ca: Path | None) -> ssl.SSLContext:
     """Create a TLS context that verifies against a CA file, or the system's CA store.
 
     Raises ``UsageError`` if the file does not contain readable certificates.
@@ -45,17 +45,17 @@ class HttpProbe:
 
     async def ask(self) -> Answer:
         """Send one GET. Raises ``ProbeBroken`` if this machine cannot send it."""
-        client = self._open()
+        client = self._get_client()
         try:
             async with asyncio.timeout(self.timeout_s):
                 async with client.stream("GET", self.url) as response:
-                    return self._compare(response)
+                    return self._check_status(response)
         except TimeoutError:
             return Answer(False, f"no answer within {self.timeout_s:g} s")
         except httpx.HTTPError as error:
-            return down(error)
+            return failure_from_error(error)
 
-    def _open(self) -> httpx.AsyncClient:
+    def _get_client(self) -> httpx.AsyncClient:
         if self._client is None:
             self._client = httpx.AsyncClient(
                 verify=self.tls,
@@ -66,7 +66,7 @@ class HttpProbe:
             )
         return self._client
 
-    def _compare(self, response: httpx.Response) -> Answer:
+    def _check_status(self, response: httpx.Response) -> Answer:
         if response.status_code == self.expect_status:
             return Answer(True)
         return Answer(False, f"status {response.status_code} instead of {self.expect_status}")

@@ -28,7 +28,7 @@ from icmplib import (
 
 from blackstart.errors import ProbeBroken
 from blackstart.model.families import family
-from blackstart.probes.base import Answer, NotAsked, OnAnswer, down
+from blackstart.probes.base import Answer, NotAsked, OnAnswer, failure_from_error
 
 # --- Timeouts, with one timer for all requests that expire at about the same time
 #
@@ -45,7 +45,7 @@ class Bounds:
     """
 
     def __init__(self, late: Callable[[int], None]) -> None:
-        self._late = late
+        self._on_timeout = late
         self._ticks: dict[int, set[int]] = {}
 
     def after(self, seconds: float) -> set[int]:
@@ -55,12 +55,12 @@ class Bounds:
         waiting = self._ticks.get(tick)
         if waiting is None:
             waiting = self._ticks[tick] = set()
-            loop.call_at(tick * TICK_S, self._end, tick)
+            loop.call_at(tick * TICK_S, self._expire_tick, tick)
         return waiting
 
-    def _end(self, tick: int) -> None:
+    def _expire_tick(self, tick: int) -> None:
         for number in tuple(self._ticks.pop(tick)):
-            self._late(number)
+            self._on_timeout(number)
 
 
 # --- Encoding echo requests and decoding replies (RFC 792, RFC 4443)
@@ -110,7 +110,7 @@ class Echo:
         checksum = ~total & 0xFFFF
         return _HEADER.pack(self._request, 0, checksum, self.ident, sequence) + PAYLOAD
 
-    def hear(self, packet: bytes) -> Heard | None:
+    def decode_packet(self, packet: bytes) -> Heard | None:
         """Decode a packet about an echo request; return ``None`` for any other packet."""
         try:
             start = (packet[0] & 15) * 4 if self.headed else 0
@@ -150,7 +150,7 @@ _SOL_RAW, _ICMP_FILTER = 255, 1
 
 
 @dataclass(frozen=True, slots=True)
-class _Line:
+class _OpenSocket:
     """An open ICMP socket of one IP version, with its codec."""
 
     opened: ICMPv4Socket | ICMPv6Socket
@@ -162,10 +162,10 @@ class EchoSocket:
     """The shared ICMP sockets of a drill, which match replies to requests by sequence number."""
 
     def __init__(self) -> None:
-        self._lines: dict[int, _Line] = {}
-        self._ways: dict[str, tuple[_Line, Any]] = {}
+        self._sockets: dict[int, _OpenSocket] = {}
+        self._destinations: dict[str, tuple[_OpenSocket, Any]] = {}
         self._waiting: dict[int, tuple[OnAnswer, float, set[int]]] = {}
-        self._bounds = Bounds(self._late)
+        self._timeouts = Bounds(self._on_timeout)
         self._sequence = count(1)
 
     def ask(self, address: str, timeout_s: float, told: OnAnswer) -> None:
@@ -173,7 +173,7 @@ class EchoSocket:
 
         Raises ``OSError``, ``ProbeBroken`` or ``NotAsked`` if the request was not sent.
         """
-        line, destination = self._ways.get(address) or self._way(address)
+        line, destination = self._destinations.get(address) or self._resolve_destination(address)
         number = next(self._sequence) & 0xFFFF
         if number in self._waiting:
             raise NotAsked("65536 ICMP requests are already waiting for a reply")
@@ -181,72 +181,72 @@ class EchoSocket:
             line.sock.sendto(line.echo.request(number), destination)
         except BlockingIOError as error:
             raise NotAsked("the send buffer of the ICMP socket is full") from error
-        bound = self._bounds.after(timeout_s)
+        bound = self._timeouts.after(timeout_s)
         bound.add(number)
         self._waiting[number] = told, timeout_s, bound
 
-    def _late(self, number: int) -> None:
+    def _on_timeout(self, number: int) -> None:
         timeout_s = self._waiting[number][1]
-        self._tell(number, Answer(False, f"no ping reply within {timeout_s:g} s"))
+        self._deliver_result(number, Answer(False, f"no ping reply within {timeout_s:g} s"))
 
-    def _tell(self, number: int, outcome: Answer | Exception) -> None:
+    def _deliver_result(self, number: int, outcome: Answer | Exception) -> None:
         waiting = self._waiting.pop(number, None)
         if waiting is not None:
             told, _, bound = waiting
             bound.discard(number)
             told(outcome)
 
-    def _way(self, address: str) -> tuple[_Line, Any]:
+    def _resolve_destination(self, address: str) -> tuple[_OpenSocket, Any]:
         """Look up and cache the socket and the socket address for a target."""
-        line = self._line(family(address) or 4)
+        line = self._socket_for(family(address) or 4)
         found = socket.getaddrinfo(address, None, line.sock.family, line.sock.type)
-        self._ways[address] = line, found[0][4]
-        return self._ways[address]
+        self._destinations[address] = line, found[0][4]
+        return self._destinations[address]
 
-    def _line(self, version: int) -> _Line:
-        if version not in self._lines:
-            opened = _permitted_socket(version)
+    def _socket_for(self, version: int) -> _OpenSocket:
+        if version not in self._sockets:
+            opened = _open_icmp_socket(version)
             opened.blocking = False
-            _widen(opened.sock)
+            _enlarge_buffers(opened.sock)
             headed = opened.is_privileged and version == 4
             if headed:
                 wanted = sum(1 << kind for kind in (REPLIES[4], *FAILURES[4]))
                 mask = (~wanted & 0xFFFFFFFF).to_bytes(4, sys.byteorder)
                 opened.sock.setsockopt(_SOL_RAW, _ICMP_FILTER, mask)
             echo = Echo(version, ident=secrets.randbelow(1 << 16), headed=headed)
-            line = self._lines[version] = _Line(opened, opened.sock, echo)
-            asyncio.get_running_loop().add_reader(line.sock, self._read, line)
-        return self._lines[version]
+            line = self._sockets[version] = _OpenSocket(opened, opened.sock, echo)
+            asyncio.get_running_loop().add_reader(line.sock, self._read_replies, line)
+        return self._sockets[version]
 
-    def _read(self, line: _Line) -> None:
+    def _read_replies(self, line: _OpenSocket) -> None:
         raw, ident = line.opened.is_privileged, line.echo.ident
         try:
             for _ in range(AT_ONCE):
-                heard = line.echo.hear(line.sock.recv(1024))
+                heard = line.echo.decode_packet(line.sock.recv(1024))
                 # The kernel assigns a ping socket its own identifier, and filters by it.
                 if heard is None or (raw and heard.ident != ident):
                     continue
-                self._tell(heard.sequence, _outcome(line.echo.version, heard))
+                self._deliver_result(heard.sequence, _interpret_message(line.echo.version, heard))
         except BlockingIOError:
             return
         except OSError as error:
             asyncio.get_running_loop().remove_reader(line.sock)
-            self._give_up(ProbeBroken(f"the ICMP socket failed: {error}"))
+            self._fail_pending(ProbeBroken(f"the ICMP socket failed: {error}"))
 
-    def _give_up(self, error: ProbeBroken) -> None:
+    def _fail_pending(self, error: ProbeBroken) -> None:
         for number in tuple(self._waiting):
-            self._tell(number, error)
+            self._deliver_result(number, error)
 
     async def close(self) -> None:
         """Stop reading and close. Safe to repeat."""
-        lines, self._lines = self._lines, {}
-        self._ways.clear()
+        lines, self._sockets = self._sockets, {}
+        self._destinations.clear()
         for line in lines.values():
             asyncio.get_running_loop().remove_reader(line.sock)
             line.opened.close()
 
 
-def _widen(sock: socket.socket) -> None:
+def _enlarge_buffers(sock: socket.socket) -> None:
     for option, forced in _FORCED.items():
         try:
             sock.setsockopt(socket.SOL_SOCKET, forced, BUFFER)
@@ -254,7 +254,7 @@ def _widen(sock: socket.socket) -> None:
             sock.setsockopt(socket.SOL_SOCKET, option, BUFFER)
 
 
-def _outcome(version: int, heard: Heard) -> Answer | Exception:
+def _interpret_message(version: int, heard: Heard) -> Answer | Exception:
     """Convert an ICMP message to an ``Answer``, or to an exception if this machine is at fault."""
     if heard.kind == REPLIES[version]:
         return ANSWERED
@@ -271,13 +271,13 @@ def _outcome(version: int, heard: Heard) -> Answer | Exception:
         ).raise_for_status()
     except ICMPLibError as error:
         try:
-            return down(error)
+            return failure_from_error(error)
         except ProbeBroken as own:
             return own
     return Answer(False, f"the ping was answered with an ICMP error of type {heard.kind}")
 
 
-def _permitted_socket(version: int) -> ICMPv4Socket | ICMPv6Socket:
+def _open_icmp_socket(version: int) -> ICMPv4Socket | ICMPv6Socket:
     """Open a ping socket, whose replies the kernel filters, or else a raw socket."""
     for privileged in (False, True):
         try:
@@ -306,7 +306,7 @@ class IcmpProbe:
         try:
             self.sockets.ask(self.address, self.timeout_s, told)
         except OSError as error:
-            told(down(error))
+            told(failure_from_error(error))
 
     async def ask(self) -> Answer:
         """Send one ping and wait for its result."""

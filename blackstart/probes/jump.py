@@ -74,13 +74,15 @@ def ping_from(runner: CommandRunner, node: str, address: str, timeout_s: float) 
     return Answer(result.ok, "" if result.ok else f"no reply to a ping from {node}")
 
 
-def connect(tunnel: Tunnel, port: int, timeout_s: float) -> Answer:
+def connect_through_tunnel(tunnel: Tunnel, port: int, timeout_s: float) -> Answer:
     """Test whether a port accepts a connection from the jump host."""
     tunnel(port, timeout_s).close()
     return Answer(True)
 
 
-def get(tunnel: Tunnel, url: str, status: int, tls: ssl.SSLContext, timeout_s: float) -> Answer:
+def http_get_through_tunnel(
+    tunnel: Tunnel, url: str, status: int, tls: ssl.SSLContext, timeout_s: float
+) -> Answer:
     """Test whether an HTTP GET through the jump host returns ``status``."""
     parts = urlsplit(url)
     secure = parts.scheme == "https"

@@ -55,11 +55,13 @@ class MountProbe:
         """Test the mount once. Raises ``ProbeBroken`` if the host lacks a required program."""
         try:
             async with asyncio.timeout(self.timeout_s):
-                return await asyncio.get_running_loop().run_in_executor(self._thread, self._look)
+                return await asyncio.get_running_loop().run_in_executor(
+                    self._thread, self._test_mount
+                )
         except TimeoutError:
             return Answer(False, f"{self.host}: no answer within {self.timeout_s:g} s")
 
-    def _look(self) -> Answer:
+    def _test_mount(self) -> Answer:
         line = question(self.path, self.bound_s)
         try:
             result = self.runner.run(self.host, line, timeout_s=self.bound_s + LOGIN_S)

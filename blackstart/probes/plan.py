@@ -19,7 +19,7 @@ from blackstart.probes import jump
 from blackstart.probes.base import Answer, Probe
 from blackstart.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.probes.dns import MAX_QUERIES_HZ, DnsProbe
-from blackstart.probes.http import HttpProbe, trust
+from blackstart.probes.http import HttpProbe, create_tls_context
 from blackstart.probes.icmp import EchoSocket, IcmpProbe
 from blackstart.probes.jump import BlockingProbe
 from blackstart.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountProbe
@@ -42,15 +42,15 @@ def probes_for(
     ssh port and for an unreadable CA.
     """
     return [
-        *_hosts(inventory, runner, tunnels),
-        *_dns(inventory, tunnels),
-        *_dhcp(inventory),
-        *_services(inventory, resolve_path, tunnels),
-        *_mounts(inventory, runner),
+        *_host_probes(inventory, runner, tunnels),
+        *_dns_probes(inventory, tunnels),
+        *_dhcp_probes(inventory),
+        *_service_probes(inventory, resolve_path, tunnels),
+        *_mount_probes(inventory, runner),
     ]
 
 
-def _hosts(
+def _host_probes(
     inventory: Inventory, runner: CommandRunner, tunnels: Mapping[str, Tunnel]
 ) -> Iterator[Probe]:
     sockets = EchoSocket()
@@ -73,7 +73,7 @@ def _hosts(
         )
 
 
-def _dns(inventory: Inventory, tunnels: Mapping[str, Tunnel]) -> Iterator[Probe]:
+def _dns_probes(inventory: Inventory, tunnels: Mapping[str, Tunnel]) -> Iterator[Probe]:
     if inventory.dns is None or not inventory.dns.names:
         return
     names = {
@@ -94,7 +94,7 @@ def _dns(inventory: Inventory, tunnels: Mapping[str, Tunnel]) -> Iterator[Probe]
         )
 
 
-def _dhcp(inventory: Inventory) -> Iterator[Probe]:
+def _dhcp_probes(inventory: Inventory) -> Iterator[Probe]:
     rate_hz = RACK_DISCOVERS_HZ if inventory.rack else MAX_DISCOVERS_HZ
     shared_by = Counter(server.interface for server in inventory.dhcp.values())
     for name, server in inventory.dhcp.items():
@@ -108,7 +108,7 @@ def _dhcp(inventory: Inventory) -> Iterator[Probe]:
         )
 
 
-def _services(
+def _service_probes(
     inventory: Inventory, resolve_path: ResolvePath, tunnels: Mapping[str, Tunnel]
 ) -> Iterator[Probe]:
     timeout_s = inventory.probing.timeout
@@ -120,24 +120,29 @@ def _services(
             # Always construct it, because the constructor rejects ssh ports.
             probe: Probe = TcpProbe(f"tcp {name}", full_name, host, port, timeout_s, ssh_ports)
             if host in tunnels:
-                probe = _instead(probe, partial(jump.connect, tunnels[host], port, timeout_s))
+                probe = _via_jump_host(
+                    probe, partial(jump.connect_through_tunnel, tunnels[host], port, timeout_s)
+                )
             yield probe
         if service.http is not None:
             url, status = service.http, service.expect_status
-            tls = trust(resolve_path(service.ca) if service.ca is not None else None)
+            tls = create_tls_context(resolve_path(service.ca) if service.ca is not None else None)
             probe = HttpProbe(f"http {name}", full_name, url, status, timeout_s, tls)
             if tunnel := tunnels.get(urlsplit(url).hostname or ""):
-                probe = _instead(probe, partial(jump.get, tunnel, url, status, tls, timeout_s))
+                probe = _via_jump_host(
+                    probe,
+                    partial(jump.http_get_through_tunnel, tunnel, url, status, tls, timeout_s),
+                )
             yield probe
 
 
-def _instead(probe: Probe, request: Callable[[], Answer]) -> Probe:
+def _via_jump_host(probe: Probe, request: Callable[[], Answer]) -> Probe:
     """Return a probe of the same name and subject that sends ``request`` through a jump host."""
     timeout_s = probe.timeout_s + jump.ROUND_TRIP_S
     return BlockingProbe(probe.name, probe.subject, probe.kind, request, timeout_s)
 
 
-def _mounts(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe]:
+def _mount_probes(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe]:
     mounts = mounts_asked(inventory)
     rate_hz = RACK_QUESTIONS_HZ if inventory.rack else MAX_QUESTIONS_HZ
     shared_by = Counter(mount.host for mount in mounts.values())

@@ -67,7 +67,7 @@ class _Track:
     def add(self, sample: Sample) -> None:
         """Insert a sample, keeping the samples in the order in which they were requested."""
         if self.samples and self.samples[-1].at > sample.at:
-            insort(self.samples, sample, key=_asked_at)
+            insort(self.samples, sample, key=_sample_time)
         else:
             self.samples.append(sample)
 
@@ -75,7 +75,7 @@ class _Track:
         """Return the samples that precede the oldest pending request."""
         if not self.open:
             return self.samples
-        return self.samples[: bisect_left(self.samples, min(self.open), key=_asked_at)]
+        return self.samples[: bisect_left(self.samples, min(self.open), key=_sample_time)]
 
     def held(self, now: float) -> float | None:
         """Return the seconds of continuous success; ``None`` if down, silent or broken."""
@@ -100,7 +100,7 @@ class _Track:
         return surely_down(settled, silence_s)[-1][0] <= since
 
 
-def _asked_at(sample: Sample) -> float:
+def _sample_time(sample: Sample) -> float:
     return sample.at
 
 
@@ -116,17 +116,17 @@ class ProbeRunner:
             raise UsageError("two probes of one drill have the same name")
         self._clock = clock
         self._lock = threading.Lock()
-        self._tracks = [_track(probe, rate_hz) for probe in probes]
+        self._tracks = [_new_track(probe, rate_hz) for probe in probes]
         self._by_subject: dict[str, list[_Track]] = {}
         for track in self._tracks:
             self._by_subject.setdefault(track.probe.subject, []).append(track)
-        self._questions: list[tuple[float, asyncio.Task[None]]] = []
+        self._tasks: list[tuple[float, asyncio.Task[None]]] = []
         """The tasks of pending and just finished requests, each with its deadline."""
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ended = asyncio.Event()
         self._stalled_at = -math.inf
         self._ready = threading.Event()
-        self._thread = threading.Thread(target=self._work, name="probes", daemon=True)
+        self._thread = threading.Thread(target=self._thread_main, name="probes", daemon=True)
 
     def start(self) -> None:
         """Start probing in the background. A runner can be started only once."""
@@ -182,9 +182,9 @@ class ProbeRunner:
 
     # The methods below run in the probe thread.
 
-    def _work(self) -> None:
+    def _thread_main(self) -> None:
         try:
-            asyncio.run(self._run())
+            asyncio.run(self._run_until_stopped())
         except Exception as error:  # after any error, no probe's samples can be trusted
             with self._lock:
                 for track in self._tracks:
@@ -192,25 +192,25 @@ class ProbeRunner:
         finally:
             self._ready.set()
 
-    async def _run(self) -> None:
+    async def _run_until_stopped(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._ready.set()
-        beating = asyncio.create_task(self._beat())
-        asking = asyncio.create_task(self._ask_on_time(self._loop.time()))
+        beating = asyncio.create_task(self._run_heartbeat())
+        asking = asyncio.create_task(self._run_schedule(self._loop.time()))
         ended = asyncio.create_task(self._ended.wait())
         await asyncio.wait([ended, asking], return_when=asyncio.FIRST_COMPLETED)
         died = asking.done()
         for task in (ended, asking):
             task.cancel()
         await asyncio.gather(ended, asking, return_exceptions=True)
-        await self._settle()
+        await self._wait_for_pending()
         beating.cancel()
         for track in self._tracks:
             await track.probe.close()
         if died:
             asking.result()
 
-    async def _beat(self) -> None:
+    async def _run_heartbeat(self) -> None:
         """Detect pauses of the harness, which invalidate timeouts, and cancel overdue requests.
 
         One scan covers all pending requests, whereas ``asyncio.timeout`` would need a timer for
@@ -223,22 +223,22 @@ class ProbeRunner:
             if loop.time() - due > STALL_S:
                 self._stalled_at = self._clock.monotonic()
             now = loop.time()
-            self._questions = [each for each in self._questions if not each[1].done()]
-            for until, task in self._questions:
+            self._tasks = [each for each in self._tasks if not each[1].done()]
+            for until, task in self._tasks:
                 if until <= now:
                     task.cancel()
 
-    async def _settle(self) -> None:
+    async def _wait_for_pending(self) -> None:
         """Wait until no request is pending, and cancel those that overrun their timeout."""
         loop = asyncio.get_running_loop()
         longest_s = max((track.probe.timeout_s for track in self._tracks), default=0.0)
         until = loop.time() + longest_s + OWN_BOUND_S
         while any(track.open for track in self._tracks) and loop.time() < until:
             await asyncio.sleep(BREATH_S)
-        for _, task in self._questions:
+        for _, task in self._tasks:
             task.cancel()
 
-    async def _ask_on_time(self, began: float) -> None:
+    async def _run_schedule(self, began: float) -> None:
         """Send every request when it is due, from a single task, which is cheaper than one each."""
         loop = asyncio.get_running_loop()
         # Spread the first requests over the period, since a burst would distort the latencies.
@@ -263,54 +263,58 @@ class ProbeRunner:
                 heapreplace(due, (first + turns[place] * track.period_s, place))
                 if track.broken is None:
                     track.skipped += missed
-                    self._ask(track, now)
+                    self._dispatch_request(track, now)
         await self._ended.wait()
 
-    def _ask(self, track: _Track, now: float) -> None:
+    def _dispatch_request(self, track: _Track, now: float) -> None:
         if len(track.open) >= track.most_open:
             track.skipped += 1
         elif track.send is not None:
-            self._send(track, track.send, now)
+            self._send_without_task(track, track.send, now)
         else:
-            self._do(track, now, self._question(track))
+            self._spawn_task(track, now, self._await_request(track))
 
-    def _do(self, track: _Track, now: float, work: Coroutine[Any, Any, None]) -> None:
+    def _spawn_task(self, track: _Track, now: float, work: Coroutine[Any, Any, None]) -> None:
         until = now + track.probe.timeout_s + OWN_BOUND_S
-        self._questions.append((until, asyncio.create_task(work)))
+        self._tasks.append((until, asyncio.create_task(work)))
 
-    def _send(self, track: _Track, send: Callable[[OnAnswer], None], now: float) -> None:
+    def _send_without_task(
+        self, track: _Track, send: Callable[[OnAnswer], None], now: float
+    ) -> None:
         """Send a request without a task; only a failed result needs a task to evaluate it."""
-        at = self._begin(track)
+        at = self._register_request(track)
 
         def told(outcome: Answer | Exception) -> None:
             latency_s = self._clock.monotonic() - at
             if isinstance(outcome, Answer) and outcome.ok:
-                self._end(track, at, Sample(at=at, ok=True, latency_s=latency_s))
+                self._finish_request(track, at, Sample(at=at, ok=True, latency_s=latency_s))
             else:
-                self._do(track, now + latency_s, self._judge(track, at, latency_s, outcome))
+                self._spawn_task(
+                    track, now + latency_s, self._record_outcome(track, at, latency_s, outcome)
+                )
 
         try:
             send(told)
         except Exception as error:
             told(error)
 
-    async def _question(self, track: _Track) -> None:
-        at = self._begin(track)
+    async def _await_request(self, track: _Track) -> None:
+        at = self._register_request(track)
         outcome: Answer | BaseException
         try:
             outcome = await track.probe.ask()
         except (Exception, asyncio.CancelledError) as error:
             outcome = error
-        await self._judge(track, at, self._clock.monotonic() - at, outcome)
+        await self._record_outcome(track, at, self._clock.monotonic() - at, outcome)
 
-    def _begin(self, track: _Track) -> float:
+    def _register_request(self, track: _Track) -> float:
         at = self._clock.monotonic()
         with self._lock:
             track.open.append(at)
             track.asked += 1
         return at
 
-    def _end(
+    def _finish_request(
         self, track: _Track, at: float, sample: Sample | None = None, trouble: str | None = None
     ) -> None:
         with self._lock:
@@ -319,7 +323,7 @@ class ProbeRunner:
             if sample is not None:
                 track.add(sample)
 
-    async def _judge(
+    async def _record_outcome(
         self, track: _Track, at: float, latency_s: float, outcome: Answer | BaseException
     ) -> None:
         """Record a request's outcome as a sample; an error of the probe itself is not an outage."""
@@ -330,38 +334,38 @@ class ProbeRunner:
             if isinstance(outcome, Answer):
                 late = not outcome.ok and latency_s >= bound_s
                 if late and await self._stalled_since(at):
-                    self._withdraw(track)
+                    self._count_as_skipped(track)
                 else:
                     sample = Sample(
                         at=at, ok=outcome.ok, latency_s=latency_s, detail=outcome.detail
                     )
             elif isinstance(outcome, NotAsked):
-                self._withdraw(track)
+                self._count_as_skipped(track)
             elif isinstance(outcome, ProbeBroken):
                 trouble = str(outcome)
             elif isinstance(outcome, TimeoutError | asyncio.CancelledError):
                 if await self._stalled_since(at):
-                    self._withdraw(track)
+                    self._count_as_skipped(track)
                 else:
                     trouble = f"the probe overran its own timeout of {bound_s:g} s"
             else:
                 trouble = f"{type(outcome).__name__}: {outcome}"
         finally:
-            self._end(track, at, sample, trouble)
+            self._finish_request(track, at, sample, trouble)
 
     async def _stalled_since(self, at: float) -> bool:
         """Return whether this machine was paused after ``at``, so that a timeout proves nothing."""
         await asyncio.sleep(0)  # a late heartbeat is processed first
         return self._stalled_at >= at
 
-    def _withdraw(self, track: _Track) -> None:
+    def _count_as_skipped(self, track: _Track) -> None:
         """Count a request as skipped, because its result says nothing about its target."""
         with self._lock:
             track.asked -= 1
             track.skipped += 1
 
 
-def _track(probe: Probe, rate_hz: float) -> _Track:
+def _new_track(probe: Probe, rate_hz: float) -> _Track:
     rate = rate_hz if probe.max_rate_hz is None else min(rate_hz, probe.max_rate_hz)
     period_s = 1.0 / rate
     most_open = math.ceil(probe.timeout_s / period_s) + 1

@@ -12,7 +12,7 @@ import asyncio
 from dataclasses import dataclass, field
 
 from blackstart.errors import ProbeBroken, UsageError
-from blackstart.probes.base import Answer, down
+from blackstart.probes.base import Answer, failure_from_error
 
 SSH_PORT = 22
 SSH_BANNER = b"SSH-"
@@ -47,26 +47,26 @@ class TcpProbe:
     async def ask(self) -> Answer:
         """Connect once. Raises ``ProbeBroken`` if the server sends an ssh banner."""
         if self._is_ssh:
-            raise ProbeBroken(self._refusal())
+            raise ProbeBroken(self._ssh_refusal_message())
         try:
             async with asyncio.timeout(self.timeout_s):
                 return await self._connect()
         except TimeoutError:
             return Answer(False, f"no connection within {self.timeout_s:g} s")
         except OSError as error:
-            return down(error)
+            return failure_from_error(error)
 
     async def _connect(self) -> Answer:
         reader, writer = await asyncio.open_connection(self.host, self.port)
         try:
             if not self._greeting_known:
-                await self._look_at_greeting(reader)
+                await self._check_for_ssh_banner(reader)
         finally:
             # Nothing was written, so there is nothing to wait for.
             writer.transport.abort()
         return Answer(True)
 
-    async def _look_at_greeting(self, reader: asyncio.StreamReader) -> None:
+    async def _check_for_ssh_banner(self, reader: asyncio.StreamReader) -> None:
         """Wait briefly for an ssh banner, once per probe; most services send nothing first."""
         try:
             async with asyncio.timeout(BANNER_WAIT_S):
@@ -78,9 +78,9 @@ class TcpProbe:
         self._greeting_known = True
         if greeting == SSH_BANNER:
             self._is_ssh = True
-            raise ProbeBroken(self._refusal())
+            raise ProbeBroken(self._ssh_refusal_message())
 
-    def _refusal(self) -> str:
+    def _ssh_refusal_message(self) -> str:
         return f"{self.host}:{self.port} sent an ssh banner, and ssh ports must not be probed"
 
     async def close(self) -> None:

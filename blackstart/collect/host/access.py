@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from blackstart.drivers.sections import NO_RIGHT, Section, needing_access
+from blackstart.drivers.sections import NO_RIGHT, Section, require_file_access
 
 _OWN_UNITS = (
     *("/etc/systemd/system/*.service", "/etc/systemd/system/*.service.d/*.conf"),
@@ -92,4 +92,6 @@ def with_access_checks(sections: Iterable[Section]) -> tuple[Section, ...]:
 def _with_access_check(section: Section) -> Section:
     if section.name == "devices":
         section = replace(section, line=_NEEDS_UDEV + section.line)
-    return needing_access(section, read=READ.get(section.name, ()), find=FIND.get(section.name, ()))
+    return require_file_access(
+        section, read=READ.get(section.name, ()), find=FIND.get(section.name, ())
+    )

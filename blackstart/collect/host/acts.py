@@ -25,7 +25,7 @@ _SH = ShellFile(__file__)
 _RUN = re.compile(r"^(%t|/var/run)/")
 
 
-def read_volatile(lines: Lines) -> tuple[VolatileUse, ...]:
+def parse_volatile_uses(lines: Lines) -> tuple[VolatileUse, ...]:
     """Parse the uses of /run, /tmp and /dev/shm from ``volatile FILE KEY WORD...`` lines.
 
     A script's lines are attributed to the file that calls it (``by FILE SCRIPT``). Raises
@@ -51,7 +51,7 @@ def read_volatile(lines: Lines) -> tuple[VolatileUse, ...]:
 _WORD = re.compile(r"\S+")
 
 
-def read_acts(lines: Lines) -> tuple[BootAct, ...]:
+def parse_boot_commands(lines: Lines) -> tuple[BootAct, ...]:
     """Parse the commands that run at boot. Raises ``ValueError``.
 
     The lines are ``act FILE PROGRAM WORD...``, and ``by FILE SCRIPT`` for a file that calls a
@@ -75,7 +75,10 @@ def read_acts(lines: Lines) -> tuple[BootAct, ...]:
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    return {"acts": reader.fact("acts", read_acts), "volatile": reader.fact("acts", read_volatile)}
+    return {
+        "acts": reader.fact("acts", parse_boot_commands),
+        "volatile": reader.fact("acts", parse_volatile_uses),
+    }
 
 
 ACTS = Subject(

@@ -130,7 +130,7 @@ def look_at_boot(
         while left:
             found = run(runner, host, left, timeout_s=timeout_s)
             answers |= found
-            late = [item for item in left if not found[item.name].is_there]
+            late = [item for item in left if not found[item.name].has_finished]
             timeout_s = min(timeout_s, until - time.monotonic())
             if len(late) == len(left) or timeout_s <= 0:
                 break

@@ -36,14 +36,14 @@ def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile
     return tuple(found)
 
 
-def _listed(lines: Lines) -> list[list[str]]:
+def _parse_listed_files(lines: Lines) -> list[list[str]]:
     read_kernels(lines)  # rejects output that is not a list of kernels
     return [line.split(" ", 3)[1:] for line in lines if line.startswith("path ")]
 
 
-def _boot_files(reader: Reader) -> Observed[tuple[BootFile, ...]]:
+def _boot_file_states(reader: Reader) -> Observed[tuple[BootFile, ...]]:
     """Return the state of each file that the ``kernels`` section lists with its path."""
-    listed = reader.fact("kernels", _listed)
+    listed = reader.fact("kernels", _parse_listed_files)
     if listed.value is None:
         return missing_because(listed)
     if not (rows := listed.value):
@@ -59,7 +59,7 @@ def read_grub_images(lines: Lines) -> tuple[GrubImage, ...]:
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "boot_files": _boot_files(reader),
+        "boot_files": _boot_file_states(reader),
         "grub_images": reader.fact("grub_images", read_grub_images),
     }
 

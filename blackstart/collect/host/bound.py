@@ -95,12 +95,12 @@ _ADDRESS = re.compile(
 _ANY = ("0.0.0.0", "::")  # noqa: S104 - no address is bound here
 
 
-def read_bound(files: Files) -> tuple[BoundService, ...]:
+def parse_listen_addresses(files: Files) -> tuple[BoundService, ...]:
     """Return each specific listen address in the server configurations, with its unit."""
-    return tuple(found for server in _SERVERS for found in _of(server, files))
+    return tuple(found for server in _SERVERS for found in _listeners_of_server(server, files))
 
 
-def _of(server: _Server, files: Files) -> Iterator[BoundService]:
+def _listeners_of_server(server: _Server, files: Files) -> Iterator[BoundService]:
     option = re.compile(rf"\s*(?:{server.option})(?:\s*[=:]\s*|\s+)([^#]*)", re.IGNORECASE)
     found: dict[str, list[BoundService]] = {}
     told: dict[str, str] = {}
@@ -122,7 +122,9 @@ def _of(server: _Server, files: Files) -> Iterator[BoundService]:
                     BoundService(
                         file=path, line=number, unit=unit, address=address, lasts=server.lasts
                     )
-                    for address in (_interfaces if server.names else _addresses)(match[1])
+                    for address in (_parse_interface_list if server.names else _parse_address_list)(
+                        match[1]
+                    )
                 ]
     for unit, listed in found.items():
         if re.search(server.only, told[unit]) and not (
@@ -131,7 +133,7 @@ def _of(server: _Server, files: Files) -> Iterator[BoundService]:
             yield from listed
 
 
-def _interfaces(text: str) -> Iterator[str]:
+def _parse_interface_list(text: str) -> Iterator[str]:
     """Yield the interface names in a list, without a port. A wildcard needs no interface."""
     for word in re.split(r"[\s,'\"]+", text):
         name = word.partition("@")[0]
@@ -139,7 +141,7 @@ def _interfaces(text: str) -> Iterator[str]:
             yield name
 
 
-def _addresses(text: str) -> Iterator[str]:
+def _parse_address_list(text: str) -> Iterator[str]:
     """Yield the specific addresses at the start of an option's value.
 
     Addresses that need not exist are skipped: those with HAProxy's ``transparent``, or with a
@@ -158,7 +160,9 @@ def _addresses(text: str) -> Iterator[str]:
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    bound = reader.of_all("listen addresses in the server configurations in /etc", read_bound)
+    bound = reader.fact_from_files(
+        "listen addresses in the server configurations in /etc", parse_listen_addresses
+    )
     # The checks ignore the loopback interface, and would consider its extra addresses missing.
     own = reader.fact("cards", read_loopback).value or ()
     return {

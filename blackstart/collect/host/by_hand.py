@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.collect.host.hooks import not_set_again
+from blackstart.collect.host.hooks import not_restored_at_boot
 from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject, part
 from blackstart.drivers.sections import NotUnderstood, ShellFile, builtin, where_there_is
 from blackstart.model.host_by_hand import ByHand, IscsiSession, LeftRunning, Routing, Unwritten
@@ -32,42 +32,44 @@ PLACES = _SH("places")
 _ROUTING = _SH("routing", FIND_PLACES=PLACES, SECONDS=paced_seconds(5))
 _LISTENS = re.compile(r"^LISTEN\s+\d+\s+\d+\s+(\S+)\s+\S+\s*(.*)$")
 _PROGRAM = re.compile(r'\("([^"]*)",pid=(\d+)')
-_HERE_ALONE = re.compile(r"^(127\.|\[::1\]|\[::ffff:127\.)")
+_LOOPBACK = re.compile(r"^(127\.|\[::1\]|\[::ffff:127\.)")
 _ROUTES: dict[str, Routing] = {"": "off", "written": "written", "by hand": "by hand"}
-_OF_LOGINS = {"sshd", "sshd-session", "ssh"}
-_BEARS_SWAP = re.compile(r"failSwapOn:\s*false|--fail-swap-on=false", re.IGNORECASE)
+_SSH_PROGRAMS = {"sshd", "sshd-session", "ssh"}
+_ALLOWS_SWAP = re.compile(r"failSwapOn:\s*false|--fail-swap-on=false", re.IGNORECASE)
 
 
-def read_name(rows: Rows) -> str:
+def parse_hostname_file(rows: Rows) -> str:
     """Return the host name in ``/etc/hostname``, or an empty text if there is none."""
     words = (text.split() for _, text in rows if text.strip() and not text.startswith("#"))
     return next((found[0] for found in words), "")
 
 
-def read_early_name(lines: Lines) -> str:
+def parse_cmdline_hostname(lines: Lines) -> str:
     """Return the host name on the kernel command line, if any. Raises ``ValueError``."""
-    return "".join(line.removeprefix("name ") for line in _early(lines) if line != OPENS)
+    return "".join(
+        line.removeprefix("name ") for line in _validate_early_lines(lines) if line != OPENS
+    )
 
 
-def read_opened_early(lines: Lines) -> bool:
+def opens_volumes_in_initrd(lines: Lines) -> bool:
     """Return whether encrypted volumes may be opened in the initrd. Raises ``ValueError``."""
-    return OPENS in _early(lines)
+    return OPENS in _validate_early_lines(lines)
 
 
-def _early(lines: Lines) -> Lines:
+def _validate_early_lines(lines: Lines) -> Lines:
     for line in lines:
         if line != OPENS and not re.fullmatch(r"name \S*", line):
             raise NotUnderstood(line[:80])
     return lines
 
 
-def read_bears_swap(files: Files) -> bool:
+def kubelet_allows_swap(files: Files) -> bool:
     """Return whether kubelet is configured to start even with swap enabled."""
     rows = (text for path in files if "kubelet" in path for _, text in files[path])
-    return any(_BEARS_SWAP.search(text) for text in rows)
+    return any(_ALLOWS_SWAP.search(text) for text in rows)
 
 
-def read_rootless(lines: Lines) -> dict[int, bool]:
+def parse_rootless_docker_users(lines: Lines) -> dict[int, bool]:
     """Map each uid that runs rootless Docker to whether it lingers. Raises ``ValueError``."""
     pairs = (line.split() for line in lines)
     return {int(number): lingers == "yes" for number, lingers in pairs}
@@ -84,7 +86,7 @@ def read_iscsi(lines: Lines) -> tuple[IscsiSession, ...]:
     return tuple(found)
 
 
-def read_left(lines: Lines) -> ByHand:
+def parse_leftover_programs(lines: Lines) -> ByHand:
     """Parse the listening programs that were left running from a login. Raises ``ValueError``.
 
     The output has their process ids, all listening sockets, and the files that might restart them
@@ -102,9 +104,9 @@ def read_left(lines: Lines) -> ByHand:
             files.append(line)
         elif listens is None:
             raise NotUnderstood(line[:80])
-        elif not _HERE_ALONE.match(listens[1]):
+        elif not _LOOPBACK.match(listens[1]):
             for name, process in _PROGRAM.findall(listens[2]):
-                if process in processes and name not in _OF_LOGINS:
+                if process in processes and name not in _SSH_PROGRAMS:
                     left[name, listens[1]] = LeftRunning(name=name, address=listens[1])
     return ByHand(left=tuple(left.values()), restarters=tuple(files))
 
@@ -114,31 +116,31 @@ def read_routing(lines: Lines) -> Routing:
     return _ROUTES["\n".join(lines)]
 
 
-def _written_name(reader: Reader) -> Observed[str]:
+def _next_hostname(reader: Reader) -> Observed[str]:
     """Return the host name after the next boot; the kernel command line overrides the file."""
-    given = reader.fact("early", read_early_name)
-    return given if given.value or given.error else reader.of_file(NAME, read_name)
+    given = reader.fact("early", parse_cmdline_hostname)
+    return given if given.value or given.error else reader.fact_from_file(NAME, parse_hostname_file)
 
 
-def _routing(reader: Reader) -> Observed[Routing]:
+def _forwarding_state(reader: Reader) -> Observed[Routing]:
     """Return the state of IP forwarding, counting boot scripts outside /etc as persistent."""
     found = reader.fact("routing", read_routing)
     if found.value != "by hand":
         return found
     setting = Unwritten(kind="sysctl", text="net.ipv4.ip_forward=1")
-    left = not_set_again(reader, Observed(source=found.source, value=(setting,)))
+    left = not_restored_at_boot(reader, Observed(source=found.source, value=(setting,)))
     return part(left, lambda items: _ROUTES["by hand" if items else "written"])
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "written_name": _written_name(reader),
-        "opened_early": reader.fact("early", read_opened_early),
-        "bears_swap": reader.of_all(KUBELET, read_bears_swap),
-        "rootless": reader.fact("rootless", read_rootless),
+        "written_name": _next_hostname(reader),
+        "opened_early": reader.fact("early", opens_volumes_in_initrd),
+        "bears_swap": reader.fact_from_files(KUBELET, kubelet_allows_swap),
+        "rootless": reader.fact("rootless", parse_rootless_docker_users),
         "iscsi": reader.fact("iscsi", read_iscsi),
-        "by_hand": reader.fact("by_hand", read_left),
-        "routing": _routing(reader),
+        "by_hand": reader.fact("by_hand", parse_leftover_programs),
+        "routing": _forwarding_state(reader),
     }
 
 

@@ -34,7 +34,7 @@ _V4 = re.compile(r"(?<![\d.])(\d{1,3}(?:\.\d{1,3}){3})(?![\d.]*\d)")
 _V6 = re.compile(r"(?<![\w:.])([0-9a-fA-F]{0,4}(?::[0-9a-fA-F]{0,4}){2,7})(?![\w:])")
 _MAC = re.compile(r"(?<![\w:])((?:[0-9a-fA-F]{2}:){5}[0-9a-fA-F]{2})(?![\w:])")
 _MAC_NAME = re.compile(r"\benx([0-9a-f]{12})\b")
-_PERSON = re.compile(r"[\w.+-]+@[\w-]+(?:\.[\w-]+)+")
+_EMAIL = re.compile(r"[\w.+-]+@[\w-]+(?:\.[\w-]+)+")
 _HOME = re.compile(r"/home/([\w.-]+)")
 _SERIAL = re.compile(
     r"(/dev/disk/by-id/(?!\S*uuid)\S*?[_.-])([0-9A-Za-z]*\d[0-9A-Za-z]{6,})(?=[-:\s]|$)"
@@ -51,31 +51,33 @@ class Pseudonyms:
 
     def hide(self, text: str) -> str:
         """Remove secrets from a line, and replace its names, addresses and serial numbers."""
-        text = _PERSON.sub(f"person@{DOMAIN}", mask(text))
-        text = _MAC.sub(lambda match: self._mac(match[1].lower()), text)
-        text = _MAC_NAME.sub(lambda match: f"enx{self._card(match[1])}", text)
-        text = _V4.sub(lambda match: self._v4(match[1]), text)
-        text = _V6.sub(lambda match: self._v6(match[1]), text)
-        text = _SERIAL.sub(lambda match: match[1] + self._one("serial", match[2], "SERIAL{}"), text)
+        text = _EMAIL.sub(f"person@{DOMAIN}", mask(text))
+        text = _MAC.sub(lambda match: self._replace_mac(match[1].lower()), text)
+        text = _MAC_NAME.sub(lambda match: f"enx{self._replace_mac_digits(match[1])}", text)
+        text = _V4.sub(lambda match: self._replace_ipv4(match[1]), text)
+        text = _V6.sub(lambda match: self._replace_ipv6(match[1]), text)
+        text = _SERIAL.sub(
+            lambda match: match[1] + self._pseudonym_for("serial", match[2], "SERIAL{}"), text
+        )
         for name, other in self.names.items():
             text = re.sub(rf"(?<![\w-]){re.escape(name)}(?![\w-])", other, text, flags=re.I)
         return text
 
-    def _one(self, kind: str, word: str, form: str) -> str:
+    def _pseudonym_for(self, kind: str, word: str, form: str) -> str:
         known = self._given.setdefault(kind, {})
         return known.setdefault(word, form.format(len(known) + 1))
 
-    def _mac(self, text: str) -> str:
+    def _replace_mac(self, text: str) -> str:
         if text in ("00:00:00:00:00:00", "ff:ff:ff:ff:ff:ff"):
             return text
-        plain = self._card(text.replace(":", ""))
+        plain = self._replace_mac_digits(text.replace(":", ""))
         return ":".join(plain[at : at + 2] for at in range(0, 12, 2))
 
-    def _card(self, plain: str) -> str:
-        number = self._one("mac", plain, "{}")
+    def _replace_mac_digits(self, plain: str) -> str:
+        number = self._pseudonym_for("mac", plain, "{}")
         return f"02{int(number):010x}"
 
-    def _v4(self, text: str) -> str:
+    def _replace_ipv4(self, text: str) -> str:
         try:
             address = IPv4Address(text)
         except AddressValueError:
@@ -85,18 +87,18 @@ class Pseudonyms:
         if text.startswith("255.") or text.rpartition(".")[0] in NETWORKS:
             return text
         network, _, last = text.rpartition(".")
-        number = int(self._one("network", network, "{}")) - 1
+        number = int(self._pseudonym_for("network", network, "{}")) - 1
         told = NETWORKS[number] if number < len(NETWORKS) else f"10.0.{number}"
         return f"{told}.{last}"
 
-    def _v6(self, text: str) -> str:
+    def _replace_ipv6(self, text: str) -> str:
         try:
             address = IPv6Address(text)
         except AddressValueError:
             return text
         if address.is_loopback or address.is_unspecified or address.is_multicast:
             return text
-        number = int(self._one("v6", address.exploded, "{}"))
+        number = int(self._pseudonym_for("v6", address.exploded, "{}"))
         return f"{'fe80' if address.is_link_local else '2001:db8'}::{number:x}"
 
 
@@ -126,14 +128,14 @@ def pseudonyms(answers: Mapping[str, Answer], declared: Iterable[str], domain: s
     for name in sorted(others - {*names, *GENERIC}):
         if len(name) > 1 and not name.startswith("ip6-"):
             names[name] = f"name{len(names)}"
-    for name in sorted(_of_hypervisors(answers)):
+    for name in sorted(_hypervisor_names(answers)):
         other = names.setdefault(name, f"name{len(names)}")
         in_xml = html.escape(name).replace("&#x27;", "'")
         names |= dict.fromkeys((in_xml, in_xml.replace("'", "&apos;")), other)
     return Pseudonyms(dict(sorted(names.items(), key=lambda item: -len(item[0]))))
 
 
-def _of_hypervisors(answers: Mapping[str, Answer]) -> Iterator[str]:
+def _hypervisor_names(answers: Mapping[str, Answer]) -> Iterator[str]:
     """Yield the private names in the hypervisors' sections, which are named ``API.SECTION``."""
     for api, driver in OVER_SSH.items():
         own = {
@@ -157,10 +159,12 @@ def capture(answers: Mapping[str, Answer], names: Pseudonyms) -> str:
             parts += [f"== {section}", *map(names.hide, answer.lines)]
     marks = {f"== {section}" for section in answers} | {f"== {WHOLE}"}
     return "".join(
-        f" {line}\n" if line.startswith("== ") and not _is_mark(line, marks) else f"{line}\n"
+        f" {line}\n"
+        if line.startswith("== ") and not _is_section_header(line, marks)
+        else f"{line}\n"
         for line in parts
     )
 
 
-def _is_mark(line: str, marks: set[str]) -> bool:
+def _is_section_header(line: str, marks: set[str]) -> bool:
     return line in marks or line.removesuffix(" !") in marks or line.startswith("== file /")

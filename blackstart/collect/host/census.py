@@ -40,7 +40,7 @@ _SECTIONS = (
     files_section((Subject(lambda _: {}, files={FSTAB: "table"}),)),
     *(it for it in OF_SURVEY if it.name == "mounted"),
 )
-_OF_ENGINES = (*mounting.COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/containers")
+_ENGINE_DIRECTORIES = (*mounting.COMES_AND_GOES, "/var/lib/kubelet", "/var/lib/containers")
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +62,7 @@ def read_contents(
     sections = (*_SECTIONS, *(_DOCKER if containers else ()))
     reader = Reader(host, sections, run(runner, host, sections, timeout_s=timeout_s))
     mounted = reader.fact("mounted", lambda lines: tuple(read_mounted(lines)))
-    fstab = reader.of_file(FSTAB, lambda rows: read_fstab(rows)[0])
+    fstab = reader.fact_from_file(FSTAB, lambda rows: read_fstab(rows)[0])
     declared = {mount.path for mount in inventory.mounts.values() if mount.host == host}
 
     def undeclared(now: Iterable[Mounted]) -> tuple[FoundMount, ...]:
@@ -72,7 +72,7 @@ def read_contents(
     return HostContents(
         kinds=reader.fact("kinds", tuple),
         mounts=part(mounted, undeclared) if fstab.known else missing_because(fstab),
-        containers=_containers(reader, inventory, host) if containers else None,
+        containers=_undeclared_containers(reader, inventory, host) if containers else None,
     )
 
 
@@ -81,10 +81,12 @@ def read_containers(
 ) -> Observed[tuple[str, ...]]:
     """Name the running containers outside declared Compose projects. Raises ``DriverError``."""
     reader = Reader(host, _DOCKER, run(runner, host, _DOCKER, timeout_s=timeout_s))
-    return _containers(reader, inventory, host)
+    return _undeclared_containers(reader, inventory, host)
 
 
-def _containers(reader: Reader, inventory: Inventory, host: str) -> Observed[tuple[str, ...]]:
+def _undeclared_containers(
+    reader: Reader, inventory: Inventory, host: str
+) -> Observed[tuple[str, ...]]:
     projects = (it for it in inventory.compose.values() if it.guest == host)
     declared = tuple(f"{project.directory.rstrip('/')}/" for project in projects)
 
@@ -106,18 +108,20 @@ def _network_mounts(now: Iterable[Mounted], fstab: Iterable[FstabLine]) -> Itera
     """Yield the current network mounts, then those in fstab, which take precedence."""
     mounted = {it.target: it for it in now if mounting.is_network(it.fstype)}
     for path, item in mounted.items():
-        theirs = any(f"{path}/".startswith(f"{top}/") for top in _OF_ENGINES)
+        theirs = any(f"{path}/".startswith(f"{top}/") for top in _ENGINE_DIRECTORIES)
         # The NFS client mounts a file system inside an export by itself, and drops it when idle.
         nested = any(path.startswith(f"{other}/") for other in mounted)
         automatic = any(path.startswith(it.target) for it in now if it.fstype == "autofs")
         if not theirs:
-            yield _found(path, item.source, item.fstype, required=not (nested or automatic))
+            yield _to_found_mount(
+                path, item.source, item.fstype, required=not (nested or automatic)
+            )
     for line in fstab:
         if mounting.is_network(line.fstype) and mounting.at_boot(line):
             later = mounting.on_demand(line) or mounting.mounted_with(line)
-            yield _found(line.path, line.spec, line.fstype, required=not later)
+            yield _to_found_mount(line.path, line.spec, line.fstype, required=not later)
 
 
-def _found(path: str, source: str, fstype: str, *, required: bool) -> FoundMount:
+def _to_found_mount(path: str, source: str, fstype: str, *, required: bool) -> FoundMount:
     server = mounting.server_in(source, fstype)
     return FoundMount(path=path, source=source, fstype=fstype, server=server, required=required)

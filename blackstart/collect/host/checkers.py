@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from blackstart.collect.host.seal import sealed_if_possible
+from blackstart.collect.host.seal import with_read_only_mounts
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.unit_settings import for_each_service
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
@@ -15,7 +15,7 @@ from blackstart.redaction import mask
 
 _SH = ShellFile(__file__)
 _LINE = re.compile(r"(unchecked )?(\S+\.service) (.+)")
-_HINDERED = re.compile(
+_ENVIRONMENT_ERROR = re.compile(
     r"not permitted|Read-only file system|Temporary failure in name resolution|you must be root"
     r"|Cannot allocate memory|Protocol not supported"
 )
@@ -28,30 +28,30 @@ _TIMESTAMP = re.compile(
 _LONGEST = 300
 
 
-def _results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
+def _parse_test_results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
     """Yield each unit, its test's message, and whether the test could run."""
     for line in filter(None, lines):
         match = _LINE.fullmatch(line)
         if match is None:
             raise NotUnderstood(line[:80])
         message = mask(" ".join(_TIMESTAMP.sub("", match[3]).split()))[:_LONGEST]
-        yield match[2], message, not (match[1] or _HINDERED.search(message))
+        yield match[2], message, not (match[1] or _ENVIRONMENT_ERROR.search(message))
 
 
-def read_refused(lines: Lines) -> dict[str, str]:
+def parse_rejected_configs(lines: Lines) -> dict[str, str]:
     """Parse the ``UNIT MESSAGE`` lines of services whose configuration test failed."""
-    return {unit: message for unit, message, checked in _results(lines) if checked}
+    return {unit: message for unit, message, checked in _parse_test_results(lines) if checked}
 
 
-def read_unchecked(lines: Lines) -> dict[str, str]:
+def parse_untested_configs(lines: Lines) -> dict[str, str]:
     """Return the services whose configuration test could not run, with the reasons."""
-    return {unit: message for unit, message, checked in _results(lines) if not checked}
+    return {unit: message for unit, message, checked in _parse_test_results(lines) if not checked}
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "refused": reader.fact("refused", read_refused),
-        "unchecked": reader.fact("refused", read_unchecked),
+        "refused": reader.fact("refused", parse_rejected_configs),
+        "unchecked": reader.fact("refused", parse_untested_configs),
     }
 
 
@@ -61,7 +61,7 @@ CHECKERS = Subject(
         shell(
             "refused",
             30,
-            sealed_if_possible(for_each_service(_SH("checkers"))),
+            with_read_only_mounts(for_each_service(_SH("checkers"))),
             source="sshd -t, nginx -t and other services' configuration tests",
         ),
     ),

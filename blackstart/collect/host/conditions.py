@@ -44,7 +44,7 @@ def read_conditions(lines: Lines) -> tuple[Condition, ...]:
     )
 
 
-def read_typed(lines: Lines) -> tuple[TypedKey, ...]:
+def parse_passphrase_prompts(lines: Lines) -> tuple[TypedKey, ...]:
     """Parse the services that prompt for a passphrase from ``UNIT FILE`` lines."""
     pairs = [line.split(" ", 1) for line in lines]
     if not all(unit.endswith(".service") and file.startswith("/") for unit, file in pairs):
@@ -75,7 +75,7 @@ def read_user_units(lines: Lines) -> tuple[UserUnit, ...]:
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "conditions": reader.fact("conditions", read_conditions),
-        "typed_keys": reader.fact("typed_keys", read_typed),
+        "typed_keys": reader.fact("typed_keys", parse_passphrase_prompts),
         "user_units": reader.fact("user_units", read_user_units),
     }
 

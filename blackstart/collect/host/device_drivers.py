@@ -17,12 +17,12 @@ from blackstart.model.observed import Observed
 _SH = ShellFile(__file__)
 
 
-def _line(text: str) -> Line:
+def _parse_grep_line(text: str) -> Line:
     file, number, rest = text.split(":", 2)
     return Line(file=file, line=int(number), text=rest.strip())
 
 
-def read_changes(lines: Lines) -> DriverChanges:
+def parse_driver_changes(lines: Lines) -> DriverChanges:
     """Parse new modprobe rules and the devices in use. Raises ``ValueError`` or ``KeyError``.
 
     The lines are ``rule`` or ``given`` with ``FILE:LINE:TEXT``, ``device NAME MODULE [ID]``, and
@@ -33,8 +33,8 @@ def read_changes(lines: Lines) -> DriverChanges:
         kind, _, rest = line.partition(" ")
         rows[kind].append(rest)
     return DriverChanges(
-        rules=tuple(map(_line, rows["rule"])),
-        given=tuple(map(_line, rows["given"])),
+        rules=tuple(map(_parse_grep_line, rows["rule"])),
+        given=tuple(map(_parse_grep_line, rows["given"])),
         devices=tuple(
             DrivenDevice(name=name, module=module, pci_id="".join(pci_id).lower())
             for name, module, *pci_id in map(str.split, rows["device"])
@@ -44,7 +44,7 @@ def read_changes(lines: Lines) -> DriverChanges:
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    return {"driver_changes": reader.fact("driver_changes", read_changes)}
+    return {"driver_changes": reader.fact("driver_changes", parse_driver_changes)}
 
 
 DEVICE_DRIVERS = Subject(

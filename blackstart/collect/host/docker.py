@@ -41,7 +41,7 @@ READY = "%a %Y-%m-%d %H:%M:%S.%f %Z"
 BEGAN = "%Y-%m-%dT%H:%M:%S.%f"
 
 
-def lead_s(started: str | None, ready: str) -> float | None:
+def seconds_before_ready(started: str | None, ready: str) -> float | None:
     """Return how many seconds before the engine was ready a container started.
 
     The engine starts its containers before it reports readiness, so the result is negative for a
@@ -93,7 +93,7 @@ _NO_FILES = ("-", "*/-", "/dev/stdin", "/dev/fd/*", "/proc/*/fd/*", "*://*", "gi
 """Patterns of Compose definitions that came from a pipe, a registry or a repository."""
 _DEFINITIONS = _ASKED_FIRST + _SH("definitions", NO_FILES="|".join(_NO_FILES))
 _ABOUT = ("volume", "version", "locked", "next", "ready", "volatile", "listens")
-_UNTOLD = (None,) * len(_FIELDS)
+_MISSING_FIELDS = (None,) * len(_FIELDS)
 _EVERYWHERE = {"", "0.0.0.0", "::"}  # noqa: S104 - no address is bound here
 _PROPAGATES = ("rslave", "slave", "rshared", "shared")
 _BINARIES = ("/usr/bin/docker", "/usr/local/bin/docker", "/snap/bin/docker")
@@ -116,17 +116,21 @@ def read_engine(lines: Lines, definitions: Lines) -> DockerFacts:
             end = rest.index("")
             said = [json.loads(line) for line in rest[end:] if line]
             about = {kind: [row[1:] for row in said if row[0] == kind] for kind in _ABOUT}
-            records = [(*row, *_UNTOLD)[: len(_FIELDS)] for row in said if row[0] not in _ABOUT]
+            records = [
+                (*row, *_MISSING_FIELDS)[: len(_FIELDS)] for row in said if row[0] not in _ABOUT
+            ]
             # For a volume that is a bind mount of a directory, this is that directory.
             bound = {name: path for name, kind, path in about["volume"] if kind in ("none", "")}
             ready = "".join(time for (time,) in about["ready"])
-            containers = [_container(record, bound, ready, about["listens"]) for record in records]
+            containers = [
+                _parse_container(record, bound, ready, about["listens"]) for record in records
+            ]
             return DockerFacts(
                 engine="active",
                 volumes=tuple(sorted(rest[:end])),
                 containers=tuple(sorted(containers, key=lambda item: item.name)),
-                definitions=tuple(_definitions(definitions[1:])),
-                home=next((_home(record[8]) for record in records if record[8]), ""),
+                definitions=tuple(_parse_compose_definitions(definitions[1:])),
+                home=next((_data_directory(record[8]) for record in records if record[8]), ""),
                 version=next((version for (version,) in about["version"]), ""),
                 next_home=next((path for (path,) in about["next"]), ""),
                 locked=any(locked for (locked,) in about["locked"]),
@@ -135,12 +139,12 @@ def read_engine(lines: Lines, definitions: Lines) -> DockerFacts:
     raise ValueError(f"{lines[:1]!r}, {definitions[:1]!r}")
 
 
-def _home(path: str) -> str:
+def _data_directory(path: str) -> str:
     """Derive the engine's data directory from the path of a container's file in it."""
     return path.partition("/containers/")[0]
 
 
-def _container(
+def _parse_container(
     record: Sequence[Any], bound: Mapping[str, str], ready: str, listens: Sequence[Any]
 ) -> EngineContainer:
     name, state, policy, project, service, files, one_off, swarm, _, *more = record
@@ -157,7 +161,7 @@ def _container(
         restart_policy=policy or "no",
         project=project or "",
         service=service or "",
-        files=_in_directory(named, directory or ""),
+        files=_absolute_compose_files(named, directory or ""),
         old_compose=version.startswith("1.") if version else any(map(_is_relative, named)),
         removed=bool(removed),
         read_only=tuple(sorted({it["Source"] for it in mounts or () if it.get("RW") is False})),
@@ -171,14 +175,20 @@ def _container(
         ),
         devices=tuple(sorted({item["PathOnHost"] for item in devices or ()})),
         addresses=tuple(sorted({*published} - _EVERYWHERE)),
-        network_of=(network or "").removeprefix("container:") if _shares(network) else "",
+        network_of=(network or "").removeprefix("container:")
+        if _shares_container_network(network)
+        else "",
         healthy_first=tuple(sorted(item[0] for item in waits if "service_healthy" in item)),
         made_of=made_of or "",
-        lead_s=lead_s(started, ready),
+        lead_s=seconds_before_ready(started, ready),
         passing=bool(typed) and not project and not ports,
         ports=tuple(
             sorted(
-                {_port(port, item) for port, items in (ports or {}).items() for item in items or ()}
+                {
+                    _format_published_port(port, item)
+                    for port, items in (ports or {}).items()
+                    for item in items or ()
+                }
             )
         ),
         places={it["Source"]: it["Destination"] for it in mounts or () if it.get("Type") == "bind"},
@@ -186,15 +196,15 @@ def _container(
     )
 
 
-def _is_file(name: str) -> bool:
+def _is_regular_path(name: str) -> bool:
     return not any(fnmatchcase(name, pattern) for pattern in _NO_FILES)
 
 
 def _is_relative(name: str) -> bool:
-    return not name.startswith("/") and _is_file(name)
+    return not name.startswith("/") and _is_regular_path(name)
 
 
-def _in_directory(files: tuple[str, ...], directory: str) -> tuple[str, ...]:
+def _absolute_compose_files(files: tuple[str, ...], directory: str) -> tuple[str, ...]:
     """Make Compose file paths absolute.
 
     Compose 1 records the files as they were typed, along with the first one's directory.
@@ -208,17 +218,17 @@ def _in_directory(files: tuple[str, ...], directory: str) -> tuple[str, ...]:
     )
 
 
-def _port(port: str, item: Mapping[str, str]) -> str:
+def _format_published_port(port: str, item: Mapping[str, str]) -> str:
     """Format a published port as ``80/tcp``, prefixed with its address if it has a specific one."""
     where = "" if item["HostIp"] in _EVERYWHERE else f"{item['HostIp']}:"
     return f"{where}{item.get('HostPort', '')}/{port.partition('/')[2] or 'tcp'}"
 
 
-def _shares(network: str | None) -> bool:
+def _shares_container_network(network: str | None) -> bool:
     return (network or "").startswith("container:")
 
 
-def _definitions(lines: Lines) -> Iterator[Definition]:
+def _parse_compose_definitions(lines: Lines) -> Iterator[Definition]:
     groups: list[list[str]] = []
     for line in lines:
         if line.startswith("project "):
@@ -233,7 +243,7 @@ def _definitions(lines: Lines) -> Iterator[Definition]:
         yield Definition(
             project=head.partition(" ")[2],
             services=None if unread else tuple(sorted(name for name, _, _ in pairs)),
-            missing=tuple(filter(_is_file, missing)),
+            missing=tuple(filter(_is_regular_path, missing)),
             unset=tuple(sorted({value for word, _, value in words if word == "unset"})),
             hashes={name: made_of for name, _, made_of in pairs if made_of},
         )
@@ -247,10 +257,10 @@ def read_starters(lines: Lines) -> tuple[Starter, ...]:
         if not file.startswith("/"):
             raise ValueError(line[:80])
         said.setdefault(file, []).append(text)
-    return tuple(_starter(file, texts) for file, texts in said.items())
+    return tuple(_parse_starter_unit(file, texts) for file, texts in said.items())
 
 
-def _starter(file: str, texts: Sequence[str]) -> Starter:
+def _parse_starter_unit(file: str, texts: Sequence[str]) -> Starter:
     """Parse the containers and Compose projects that one unit starts.
 
     Compose finds its files in the unit's working directory.
@@ -270,7 +280,7 @@ def _starter(file: str, texts: Sequence[str]) -> Starter:
     )
 
 
-def read_refusal(lines: Lines) -> str:
+def parse_daemon_config_error(lines: Lines) -> str:
     """Return why dockerd rejects its configuration, or an empty text. Raises ``ValueError``."""
     match lines:
         case []:
@@ -280,7 +290,7 @@ def read_refusal(lines: Lines) -> str:
     raise ValueError(f"{lines[:1]!r}")
 
 
-def read_waits(files: Files) -> tuple[Line, ...]:
+def parse_exec_start_pre(files: Files) -> tuple[Line, ...]:
     """Return the ``ExecStartPre=`` commands that were added to docker.service."""
     return tuple(
         Line(file=path, line=number, text=text.partition("=")[2])
@@ -299,8 +309,8 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "docker": seen,
         "starters": reader.fact("starters", read_starters),
-        "engine_waits": reader.of_all(_OWN_UNIT, read_waits),
-        "engine_refuses": reader.fact("engine_settings", read_refusal),
+        "engine_waits": reader.fact_from_files(_OWN_UNIT, parse_exec_start_pre),
+        "engine_refuses": reader.fact("engine_settings", parse_daemon_config_error),
     }
 
 

@@ -25,9 +25,9 @@ from blackstart.collect.host.firewall_rules import (
     Packet,
     Ruleset,
     Verdict,
-    combined,
+    combine_verdicts,
+    possible_verdicts,
     tables_for,
-    verdicts,
 )
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell
@@ -53,7 +53,7 @@ Interface = IPv4Interface | IPv6Interface
 
 
 @dataclass
-class _Host:
+class _HostNetwork:
     """The host's network state as the script prints it, grouped by the first word of each line."""
 
     lines: dict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
@@ -86,7 +86,7 @@ class _Host:
                 yield protocol, port, name
 
 
-def _neighbour(own: Interface) -> Address | None:
+def _example_neighbour(own: Interface) -> Address | None:
     candidates = (ip_address(str(it)) for it in islice(own.network.hosts(), 3))
     return next((it for it in candidates if it != own.ip), None)
 
@@ -100,7 +100,9 @@ def _named_sources(rules: str) -> list[Address]:
     return [it for it in found if not (it.is_loopback or it.is_unspecified or it.is_multicast)]
 
 
-def _connections(host: _Host, live: str, *, shared: bool) -> Iterator[tuple[str, Packet]]:
+def _test_connections(
+    host: _HostNetwork, live: str, *, shared: bool
+) -> Iterator[tuple[str, Packet]]:
     """Yield a description and the first packet of each connection that is worth comparing.
 
     In a ``shared`` table, other programs open their own interfaces, so only uplinks are compared.
@@ -115,7 +117,7 @@ def _connections(host: _Host, live: str, *, shared: bool) -> Iterator[tuple[str,
             continue
         place = f" on {name}" * (name not in uplinks and bool(uplinks))
         foreign = [it for it in others if not any(it in at.network for _, at in addresses)]
-        sources = [_neighbour(own), *(it for it in others if it in own.network)]
+        sources = [_example_neighbour(own), *(it for it in others if it in own.network)]
         sources += foreign if name in uplinks else []
         for protocol, port, program in host.listeners(own, name):
             for source in (it for it in sources if it and it.version == own.version):
@@ -125,24 +127,28 @@ def _connections(host: _Host, live: str, *, shared: bool) -> Iterator[tuple[str,
     if shared or "forwarding" not in host.lines:
         return
     for (inner, own), (outer, _) in permutations(addresses, 2):
-        client = _neighbour(own)
+        client = _example_neighbour(own)
         if client and own.version == 4 and outer in uplinks and inner not in uplinks:
             packet = Packet("forward", "tcp", client, _ELSEWHERE, EPHEMERAL, 443, inner, outer)
             yield f"forwarding from {inner} to {outer}", packet
 
 
-def _is_lost(first: Packet, live: Ruleset, saved: Ruleset, *, established: bool) -> bool:
+def _is_blocked_after_boot(
+    first: Packet, live: Ruleset, saved: Ruleset, *, established: bool
+) -> bool:
     """Return whether the live rules surely accept a connection and the saved ones surely do not.
 
     An ``established`` connection is known to pass the tables that the file does not define.
     """
 
     def after(packet: Packet) -> frozenset[Verdict]:
-        return combined(verdicts(table, packet) for table in tables_for(saved, packet).values())
+        return combine_verdicts(
+            possible_verdicts(table, packet) for table in tables_for(saved, packet).values()
+        )
 
     def now(packet: Packet) -> frozenset[Verdict]:
-        return combined(
-            verdicts(table, packet, saved.get(key) if key in _SHARED else None)
+        return combine_verdicts(
+            possible_verdicts(table, packet, saved.get(key) if key in _SHARED else None)
             for key, table in tables_for(live, packet).items()
             if key in saved or not established
         )
@@ -151,7 +157,9 @@ def _is_lost(first: Packet, live: Ruleset, saved: Ruleset, *, established: bool)
     return DROP in (after(first), after(reply)) and now(first) == ACCEPT and now(reply) != DROP
 
 
-def _compare(heading: str, lines: Mapping[str, list[str]], host: _Host) -> SavedFirewall:
+def _compare_with_live_rules(
+    heading: str, lines: Mapping[str, list[str]], host: _HostNetwork
+) -> SavedFirewall:
     syntax, _, file = heading.partition(" ")
     if lines["unchecked"] or not lines["saved"]:
         return SavedFirewall(file=file, unchecked="".join(lines["unchecked"]))
@@ -163,15 +171,15 @@ def _compare(heading: str, lines: Mapping[str, list[str]], host: _Host) -> Saved
     shared, login = any(key in _SHARED for key in saved), host.login()
     blocked = dict.fromkeys(
         description
-        for description, packet in _connections(host, " ".join(lines["live"]), shared=shared)
-        if _is_lost(packet, live, saved, established=packet == login)
+        for description, packet in _test_connections(host, " ".join(lines["live"]), shared=shared)
+        if _is_blocked_after_boot(packet, live, saved, established=packet == login)
     )
     return SavedFirewall(file=file, blocked=tuple(blocked), scripts=tuple(lines["script"]))
 
 
 def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
     """Parse the output of ``firewall.sh``. Raises ``ValueError`` or ``KeyError``."""
-    host = _Host()
+    host = _HostNetwork()
     files: list[tuple[str, dict[str, list[str]]]] = []
     for line in lines:
         kind, _, rest = line.partition(" ")
@@ -183,7 +191,7 @@ def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
             host.lines[kind].append(rest)
         else:
             raise NotUnderstood(line[:80])
-    return tuple(_compare(heading, parts, host) for heading, parts in files)
+    return tuple(_compare_with_live_rules(heading, parts, host) for heading, parts in files)
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:

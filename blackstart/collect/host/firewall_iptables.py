@@ -43,18 +43,18 @@ _LONG_OPTIONS = {
 }
 
 
-def _is_port(port: int, text: str) -> bool | None:
+def _matches_port(port: int, text: str) -> bool | None:
     low, colon, high = text.partition(":")
     if not f"{low}{high}".isdigit():
         return None
     return int(low or 0) <= port <= int(high or 65535) if colon else port == int(low)
 
 
-def _is_interface(name: str, text: str) -> bool:
+def _matches_interface(name: str, text: str) -> bool:
     return name.startswith(text[:-1]) if text.endswith("+") else name == text
 
 
-def _holds(option: str, text: str, packet: Packet) -> bool | None:  # noqa: PLR0911
+def _option_matches(option: str, text: str, packet: Packet) -> bool | None:  # noqa: PLR0911
     items = text.split(",")
     match option:
         case "-p":
@@ -67,10 +67,10 @@ def _holds(option: str, text: str, packet: Packet) -> bool | None:  # noqa: PLR0
             except ValueError:
                 return None
         case "-i" | "-o":
-            return _is_interface(packet.incoming if option == "-i" else packet.outgoing, text)
+            return _matches_interface(packet.incoming if option == "-i" else packet.outgoing, text)
         case "--sport" | "--dport":
             port = packet.source_port if option == "--sport" else packet.port
-            return any_of(_is_port(port, it) for it in items)
+            return any_of(_matches_port(port, it) for it in items)
         case "--ctstate":
             return packet.state.upper() in items
         case "--dst-type" if packet.hook == "input":
@@ -80,11 +80,11 @@ def _holds(option: str, text: str, packet: Packet) -> bool | None:  # noqa: PLR0
     return True if option in _ALWAYS_TRUE else None
 
 
-def _fails(option: str, text: str, packet: Packet) -> bool | None:
-    return negated(_holds(option, text, packet))
+def _negated_option_matches(option: str, text: str, packet: Packet) -> bool | None:
+    return negated(_option_matches(option, text, packet))
 
 
-def _options(words: Iterable[str]) -> Iterator[tuple[bool, str, str]]:
+def _iter_options(words: Iterable[str]) -> Iterator[tuple[bool, str, str]]:
     """Yield each option: whether ``!`` precedes it, its name, and its arguments."""
     groups: list[tuple[bool, str, list[str]]] = []
     inverted = False
@@ -97,14 +97,16 @@ def _options(words: Iterable[str]) -> Iterator[tuple[bool, str, str]]:
     return ((inverted, option, " ".join(rest)) for inverted, option, rest in groups)
 
 
-def _rule(words: Iterable[str]) -> Rule | None:
+def _parse_rule(words: Iterable[str]) -> Rule | None:
     conditions: list[Condition] = []
     how = target = ""
-    for inverted, option, text in _options(words):
+    for inverted, option, text in _iter_options(words):
         if option in ("-j", "-g"):
             how, target = option, text
         elif not (target and option.startswith(("--reject-", "--log-"))):
-            conditions.append(partial(_fails if inverted else _holds, option, text))
+            conditions.append(
+                partial(_negated_option_matches if inverted else _option_matches, option, text)
+            )
     if target in _WITHOUT_EFFECT:
         return None
     action = _ACTIONS.get(target, "goto" if how == "-g" else "jump")
@@ -123,6 +125,6 @@ def read_iptables(lines: Iterable[str], version: int) -> Ruleset:
         chain = table.setdefault(name, Chain())
         if verb == "-P":
             chain.policy = "drop" if words[:1] == ["DROP"] else "accept"
-        elif verb == "-A" and (rule := _rule(words)) is not None:
+        elif verb == "-A" and (rule := _parse_rule(words)) is not None:
             chain.rules.append(rule)
     return {("ip" if version == 4 else "ip6", "filter"): table}

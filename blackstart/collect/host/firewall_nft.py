@@ -43,7 +43,7 @@ _PROTOCOLS = {"tcp": 6, "udp": 17}
 _ORDERINGS = {"<": int.__lt__, ">": int.__gt__, "<=": int.__le__, ">=": int.__ge__}
 
 
-def _payload(protocol: str, name: str, packet: Packet) -> object:
+def _payload_field(protocol: str, name: str, packet: Packet) -> object:
     if protocol in ("ip", "ip6"):
         if (protocol == "ip") != (packet.source.version == 4):
             return _ABSENT
@@ -56,10 +56,10 @@ def _payload(protocol: str, name: str, packet: Packet) -> object:
     return fields.get(name, _UNKNOWN)
 
 
-def _field(expression: Any, packet: Packet) -> object:
+def _evaluate_expression(expression: Any, packet: Packet) -> object:
     match expression:
         case {"payload": {"protocol": protocol, "field": name}}:
-            return _payload(protocol, name, packet)
+            return _payload_field(protocol, name, packet)
         case {"meta": {"key": key}}:
             return {
                 **dict.fromkeys(("iif", "iifname"), packet.incoming),
@@ -72,12 +72,12 @@ def _field(expression: Any, packet: Packet) -> object:
         case {"ct": {"key": "state"}}:
             return packet.state
         case {"concat": parts}:
-            values = tuple(_field(part, packet) for part in parts)
+            values = tuple(_evaluate_expression(part, packet) for part in parts)
             return _ABSENT if _ABSENT in values else values
     return _UNKNOWN
 
 
-def _equals(value: object, literal: object) -> bool | None:
+def _equals_literal(value: object, literal: object) -> bool | None:
     if isinstance(value, IPv4Address | IPv6Address):
         return value == ip_address(str(literal))
     if isinstance(value, str) and isinstance(literal, str):
@@ -87,19 +87,19 @@ def _equals(value: object, literal: object) -> bool | None:
     return value == literal if isinstance(literal, int) else None
 
 
-def _contains(pattern: Any, value: Any, sets: Sets) -> bool | None:  # noqa: PLR0911
+def _pattern_contains(pattern: Any, value: Any, sets: Sets) -> bool | None:  # noqa: PLR0911
     if value is _UNKNOWN:
         return None
     match pattern:
         case str() if pattern.startswith("@"):
             elements = sets.get(pattern[1:])
-            return None if elements is None else _contains(elements, value, sets)
+            return None if elements is None else _pattern_contains(elements, value, sets)
         case {"set": inner} | {"elem": {"val": inner}}:
-            return _contains(inner, value, sets)
+            return _pattern_contains(inner, value, sets)
         case list():
-            return any_of(_contains(item, value, sets) for item in pattern)
+            return any_of(_pattern_contains(item, value, sets) for item in pattern)
         case {"concat": parts} if isinstance(value, tuple):
-            return all_of(_contains(*pair, sets) for pair in zip(parts, value, strict=True))
+            return all_of(_pattern_contains(*pair, sets) for pair in zip(parts, value, strict=True))
         case {"prefix": {"addr": address, "len": length}}:
             return value in ip_network(f"{address}/{length}", strict=False)
         case {"range": [int(low), int(high)]}:
@@ -108,52 +108,60 @@ def _contains(pattern: Any, value: Any, sets: Sets) -> bool | None:  # noqa: PLR
             return bool(ip_address(low) <= value <= ip_address(high))
         case dict():
             return None
-    return _equals(value, pattern)
+    return _equals_literal(value, pattern)
 
 
-def _match(left: Any, operator: str, right: Any, sets: Sets, packet: Packet) -> bool | None:
-    value = _field(left, packet)
+def _evaluate_match(
+    left: Any, operator: str, right: Any, sets: Sets, packet: Packet
+) -> bool | None:
+    value = _evaluate_expression(left, packet)
     if value is _ABSENT:
         return False
     if operator in _ORDERINGS:
         comparable = isinstance(value, int) and isinstance(right, int)
         return _ORDERINGS[operator](value, right) if comparable else None  # type: ignore[arg-type]
     try:
-        found = _contains(right, value, sets)
+        found = _pattern_contains(right, value, sets)
     except (ValueError, TypeError, AttributeError):
         return None
     return negated(found) if operator == "!=" else found if operator in ("==", "in") else None
 
 
-def _constant(result: bool | None) -> Condition:
+def _constant_condition(result: bool | None) -> Condition:
     return lambda _: result
 
 
-def _rules(statements: list[Any], sets: Sets, before: tuple[Condition, ...] = ()) -> Iterator[Rule]:
+def _translate_statements(
+    statements: list[Any], sets: Sets, before: tuple[Condition, ...] = ()
+) -> Iterator[Rule]:
     """Yield the rule of a list of statements; a verdict map yields one for each element."""
     conditions = list(before)
     for statement in statements:
         (kind, body), *_ = statement.items()
         if kind == "match":
-            conditions.append(partial(_match, body["left"], body["op"], body["right"], sets))
+            conditions.append(
+                partial(_evaluate_match, body["left"], body["op"], body["right"], sets)
+            )
         elif kind == "limit":
             # A single connection stays below any rate.
-            conditions.append(_constant(not body.get("inv") if isinstance(body, dict) else None))
+            conditions.append(
+                _constant_condition(not body.get("inv") if isinstance(body, dict) else None)
+            )
         elif kind in _VERDICTS:
             target = body["target"] if kind in ("jump", "goto") else ""
             yield Rule(tuple(conditions), _VERDICTS[kind], target)
-        elif kind == "vmap" and (elements := _elements(body["data"], sets)) is not None:
+        elif kind == "vmap" and (elements := _map_elements(body["data"], sets)) is not None:
             for key, verdict in elements:
-                selected = partial(_match, body["key"], "==", key, sets)
-                yield from _rules([verdict], sets, (*conditions, selected))
+                selected = partial(_evaluate_match, body["key"], "==", key, sets)
+                yield from _translate_statements([verdict], sets, (*conditions, selected))
         elif kind == "xt" and isinstance(body, dict) and body.get("type") == "match":
-            conditions += [] if body["name"] == "comment" else [_constant(None)]
+            conditions += [] if body["name"] == "comment" else [_constant_condition(None)]
         elif kind not in _WITHOUT_EFFECT:
             yield Rule(tuple(conditions), "unknown")
-            conditions.append(_constant(None))
+            conditions.append(_constant_condition(None))
 
 
-def _elements(data: Any, sets: Sets) -> list[Any] | None:
+def _map_elements(data: Any, sets: Sets) -> list[Any] | None:
     return sets.get(data[1:]) if isinstance(data, str) else list(data["set"])
 
 
@@ -174,5 +182,5 @@ def read_nft(text: str) -> Ruleset:
     for kind, body in objects:
         if kind == "rule":
             key = body["family"], body["table"]
-            tables[key][body["chain"]].rules += _rules(body["expr"], sets[key])
+            tables[key][body["chain"]].rules += _translate_statements(body["expr"], sets[key])
     return dict(tables)

@@ -93,7 +93,9 @@ def negated(result: bool | None) -> bool | None:
     return None if result is None else not result
 
 
-def _run(table: Table, name: str, packet: Packet, trusted: Table | None, depth: int) -> set[str]:
+def _evaluate_chain(
+    table: Table, name: str, packet: Packet, trusted: Table | None, depth: int
+) -> set[str]:
     """Return the ways in which a chain can end: ``accept``, ``drop`` or ``return``."""
     if name not in table or depth > DEEPEST:
         return {"accept", "drop", "return"}
@@ -103,7 +105,7 @@ def _run(table: Table, name: str, packet: Packet, trusted: Table | None, depth: 
         if applies is False:
             continue
         if rule.action in ("jump", "goto", "unknown"):
-            result = _run(table, rule.target, packet, trusted, depth + 1)
+            result = _evaluate_chain(table, rule.target, packet, trusted, depth + 1)
         else:
             result = {rule.action}
         if "accept" in result and trusted is not None and name not in trusted:
@@ -115,7 +117,9 @@ def _run(table: Table, name: str, packet: Packet, trusted: Table | None, depth: 
     return outcomes | {"return"}
 
 
-def verdicts(table: Table, packet: Packet, trusted: Table | None = None) -> frozenset[Verdict]:
+def possible_verdicts(
+    table: Table, packet: Packet, trusted: Table | None = None
+) -> frozenset[Verdict]:
     """Return the possible verdicts of a table. The packet has to pass each of its base chains.
 
     With ``trusted``, an accept in a chain that is not among those is uncertain.
@@ -123,17 +127,17 @@ def verdicts(table: Table, packet: Packet, trusted: Table | None = None) -> froz
     hooks = {packet.hook}
     hooks |= {"prerouting"} if packet.incoming else set()
     hooks |= {"postrouting"} if packet.outgoing else set()
-    return combined(
+    return combine_verdicts(
         frozenset(
             chain.policy if it == "return" else "accept" if it == "accept" else "drop"
-            for it in _run(table, name, packet, trusted, 0)
+            for it in _evaluate_chain(table, name, packet, trusted, 0)
         )
         for name, chain in table.items()
         if chain.hook in hooks
     )
 
 
-def combined(results: Iterable[frozenset[Verdict]]) -> frozenset[Verdict]:
+def combine_verdicts(results: Iterable[frozenset[Verdict]]) -> frozenset[Verdict]:
     """Return the possible verdicts for a packet that has to pass all of several filters."""
     seen = set(results)
     return DROP if DROP in seen else ACCEPT.union(*seen)

@@ -109,35 +109,37 @@ def read_hooks(lines: Lines) -> tuple[Statement, ...]:
         elif kind not in ("by", "value"):
             # A variable may hold any address that its file mentions.
             meant = frozenset(words).union(values.get(file, ()) if "$" in words else ())
-            found += [Statement(it, kind, meant, blocks.get(file, "")) for it in _origins(file, by)]
+            found += [
+                Statement(it, kind, meant, blocks.get(file, "")) for it in _root_callers(file, by)
+            ]
     return tuple(found)
 
 
-def _origins(file: str, by: dict[str, set[str]]) -> list[str]:
+def _root_callers(file: str, by: dict[str, set[str]]) -> list[str]:
     found = [file]
     for one in found:  # the list grows during the loop
         found += sorted(by.get(one, set()) - {*found})
-    return [it for it in found if _pattern(it, (*_READ, *_EXECUTED))]
+    return [it for it in found if _first_matching_pattern(it, (*_READ, *_EXECUTED))]
 
 
-def _pattern(file: str, patterns: Iterable[str]) -> str:
+def _first_matching_pattern(file: str, patterns: Iterable[str]) -> str:
     return next(filter(PurePosixPath(file).match, patterns), "")
 
 
-def _readers(file: str) -> list[str]:
+def _units_reading(file: str) -> list[str]:
     """Return patterns of the units that read a file; none if every boot reads it."""
     if own := re.search(r"/systemd/system/([^/]+\.service)", file):
         return [own[1].replace("@.", "@*.")]
-    names = _DAEMONS.get(_pattern(file, _DAEMONS), "").split()
+    names = _DAEMONS.get(_first_matching_pattern(file, _DAEMONS), "").split()
     return [f"{name.format(PurePosixPath(file).stem)}.service" for name in names]
 
 
-def _at_boot(found: Iterable[Statement], units: Iterable[Unit]) -> Iterator[Statement]:
+def _executed_at_boot(found: Iterable[Statement], units: Iterable[Unit]) -> Iterator[Statement]:
     started = [
         it.name for it in units if it.wanted_by or it.triggered_by or it.enabled == "enabled"
     ]
     for item in found:
-        readers = _readers(item.origin)
+        readers = _units_reading(item.origin)
         names = [name for name in started for it in readers if fnmatchcase(name, it)]
         if item.words & {"%i", "%I"}:
             instances = (name.partition("@")[2].removesuffix(".service") for name in names)
@@ -149,7 +151,7 @@ def _at_boot(found: Iterable[Statement], units: Iterable[Unit]) -> Iterator[Stat
             yield Statement(name, "lease", frozenset(client.groups()))
 
 
-def set_at_boot(reader: Reader) -> Observed[tuple[Statement, ...]]:
+def boot_statements(reader: Reader) -> Observed[tuple[Statement, ...]]:
     """Return the statements that the next boot will execute."""
     found = reader.fact(HOOKS.name, read_hooks)
     if found.value is None:
@@ -158,10 +160,10 @@ def set_at_boot(reader: Reader) -> Observed[tuple[Statement, ...]]:
     units = reader.fact("units", read_units)
     if units.value is None and not stated:
         return found
-    return part(units, lambda known: tuple(_at_boot(stated, known)))
+    return part(units, lambda known: tuple(_executed_at_boot(stated, known)))
 
 
-def _sets(found: Iterable[Statement], item: Unwritten) -> bool:
+def _applies_setting(found: Iterable[Statement], item: Unwritten) -> bool:
     """Return whether one of these statements applies this setting."""
     words = item.text.split()
     wanted = {words[0].partition("/")[0]}
@@ -180,7 +182,7 @@ def _sets(found: Iterable[Statement], item: Unwritten) -> bool:
     )
 
 
-def brings_up(found: Iterable[Statement], card: Card) -> bool | None:
+def brings_interface_up(found: Iterable[Statement], card: Card) -> bool | None:
     """Return whether the statements bring an interface up with all of its IPv4 addresses.
 
     Returns ``None`` if that cannot be determined.
@@ -192,21 +194,21 @@ def brings_up(found: Iterable[Statement], card: Card) -> bool | None:
     if any(it.kind == "lease" and it.words & names for it in found):
         return True
     giving = [it for it in found if it.kind == "address" and it.words & wanted]
-    added = [it for it in giving if _pattern(it.origin, _ADDRESS_ONLY)]
+    added = [it for it in giving if _first_matching_pattern(it.origin, _ADDRESS_ONLY)]
     whole = [it for it in giving if it not in added and it.card in {"", *names}]
     if wanted and wanted <= {word for it in (*added, *whole) for word in it.words}:
         return True if whole else None
     return None if wanted and any(it.kind == "closed" for it in found) else False
 
 
-def not_set_again(
+def not_restored_at_boot(
     reader: Reader, found: Observed[tuple[Unwritten, ...]]
 ) -> Observed[tuple[Unwritten, ...]]:
     """Filter run-time settings down to those that no daemon or script restores at boot."""
     if not found.value:
         return found
-    stated = set_at_boot(reader)
+    stated = boot_statements(reader)
     if stated.value is None:
         return missing_because(stated)
-    left = tuple(item for item in found.value if not _sets(stated.value, item))
+    left = tuple(item for item in found.value if not _applies_setting(stated.value, item))
     return Observed(source=found.source, value=left)

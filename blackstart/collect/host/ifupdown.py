@@ -15,7 +15,7 @@ from itertools import takewhile
 from typing import Any
 
 from blackstart.collect.host.subject import Reader, Rows, Subject
-from blackstart.drivers.sections import ShellFile, builtin, either
+from blackstart.drivers.sections import ShellFile, builtin, parse_yes_no
 from blackstart.model.host_network import GeneratedNetwork, Stanza
 from blackstart.model.observed import Observed
 
@@ -51,7 +51,7 @@ def read_interfaces(files: Mapping[str, Rows]) -> tuple[Stanza, ...]:
     declared: dict[str, _Interface] = {}
     classes: dict[str, set[str]] = {}
     current: _Interface | None = None
-    for file, number, words in _statements(files):
+    for file, number, words in _logical_lines(files):
         match words:
             case [kind, *names] if kind == "auto" or kind.startswith("allow-"):
                 classes.setdefault(kind.removeprefix("allow-"), set()).update(names)
@@ -84,11 +84,11 @@ def read_interfaces(files: Mapping[str, Rows]) -> tuple[Stanza, ...]:
             ports = bond.options.get("bond-slaves", "").removeprefix("none").split()
             bond.options["bond-slaves"] = " ".join(dict.fromkeys((*ports, name)))
     return tuple(
-        _stanza(
+        _build_stanza(
             name,
             interface,
-            auto=any(_selects(pattern, name) for pattern in auto),
-            late=any(_selects(pattern, name) for pattern in late),
+            auto=any(_auto_pattern_matches(pattern, name) for pattern in auto),
+            late=any(_auto_pattern_matches(pattern, name) for pattern in late),
             ifupdown2=SUCCESSOR in files,
         )
         for name, interface in declared.items()
@@ -96,7 +96,7 @@ def read_interfaces(files: Mapping[str, Rows]) -> tuple[Stanza, ...]:
     )
 
 
-def _selects(pattern: str, name: str) -> bool:
+def _auto_pattern_matches(pattern: str, name: str) -> bool:
     """Return whether a word of an ``auto`` line selects an interface.
 
     ``all``, ``swp[1-12]`` and the regex ``/^...$/`` are ifupdown2's patterns; ``/eth*`` and
@@ -126,12 +126,12 @@ def read_generated(files: Mapping[str, Rows]) -> GeneratedNetwork:
     """Return whether Proxmox VE's SDN file is sourced at boot; ``none`` if there is none."""
     if not files.get(GENERATED):
         return "none"
-    return "read" if GENERATED in _read_at_boot(files) else "not read"
+    return "read" if GENERATED in _sourced_files(files) else "not read"
 
 
-def _statements(files: Mapping[str, Rows]) -> Iterator[tuple[str, int, list[str]]]:
+def _logical_lines(files: Mapping[str, Rows]) -> Iterator[tuple[str, int, list[str]]]:
     """Yield the file, first line number and words of each line, joining continuation lines."""
-    for file in _read_at_boot(files):
+    for file in _sourced_files(files):
         begun, joined = 0, ""
         for number, text in files[file]:
             begun = begun or number
@@ -144,7 +144,7 @@ def _statements(files: Mapping[str, Rows]) -> Iterator[tuple[str, int, list[str]
             begun, joined = 0, ""
 
 
-def _read_at_boot(files: Mapping[str, Rows]) -> list[str]:
+def _sourced_files(files: Mapping[str, Rows]) -> list[str]:
     """Return the main file and all files that it sources, directly or indirectly."""
     found = [MAIN] if MAIN in files else []
     for file in found:  # the list grows during the loop
@@ -157,12 +157,12 @@ def _read_at_boot(files: Mapping[str, Rows]) -> list[str]:
                     found += [
                         other
                         for other in files
-                        if other not in found and _is_meant(other, whole, word)
+                        if other not in found and _source_pattern_matches(other, whole, word)
                     ]
     return found
 
 
-def _is_meant(file: str, pattern: str, word: str) -> bool:
+def _source_pattern_matches(file: str, pattern: str, word: str) -> bool:
     """Return whether a ``source`` or ``source-directory`` pattern includes a file.
 
     An asterisk matches no slash, and in a directory only plain names count (interfaces(5)).
@@ -172,7 +172,9 @@ def _is_meant(file: str, pattern: str, word: str) -> bool:
     return word == "source" or _PLAIN.fullmatch(posixpath.basename(file)) is not None
 
 
-def _stanza(name: str, interface: _Interface, *, auto: bool, late: bool, ifupdown2: bool) -> Stanza:
+def _build_stanza(
+    name: str, interface: _Interface, *, auto: bool, late: bool, ifupdown2: bool
+) -> Stanza:
     options = interface.options
     ports = [
         port
@@ -211,9 +213,11 @@ def _vlan_id(name: str, options: Mapping[str, str]) -> int | None:
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "interfaces": reader.of_all(MAIN, read_interfaces),
-        "staged_network": reader.fact("staged", lambda lines: either(lines, "staged", "none")),
-        "generated_network": reader.of_all(GENERATED, read_generated),
+        "interfaces": reader.fact_from_files(MAIN, read_interfaces),
+        "staged_network": reader.fact(
+            "staged", lambda lines: parse_yes_no(lines, "staged", "none")
+        ),
+        "generated_network": reader.fact_from_files(GENERATED, read_generated),
     }
 
 

@@ -62,14 +62,14 @@ def read_kernels(lines: Lines) -> Kernels:
     )
 
 
-def read_words(rows: Rows) -> Lines:
+def non_empty_lines(rows: Rows) -> Lines:
     """Return the non-empty lines of a file, stripped."""
     return tuple(text.strip() for _, text in rows if text.strip())
 
 
 def read_pin(files: Files) -> str:
     """Return the pinned kernel; a pin for the next boot overrides the permanent one."""
-    return next((words[0] for path in PINS if (words := read_words(files.get(path, ())))), "")
+    return next((words[0] for path in PINS if (words := non_empty_lines(files.get(path, ())))), "")
 
 
 def read_loader(lines: Lines) -> BootLoader:
@@ -86,7 +86,7 @@ def read_loader(lines: Lines) -> BootLoader:
     return BootLoader(named=named, grub=tuple(grub))
 
 
-def read_menus(lines: Lines) -> tuple[MenuTimeout, ...]:
+def parse_menu_timeouts(lines: Lines) -> tuple[MenuTimeout, ...]:
     """Parse every numeric ``timeout`` in the GRUB menus. Raises ``ValueError``."""
     found = []
     for line in lines:
@@ -100,7 +100,7 @@ def read_menus(lines: Lines) -> tuple[MenuTimeout, ...]:
     return tuple(found)
 
 
-def read_stops(lines: Lines) -> tuple[Line, ...]:
+def parse_boot_blockers(lines: Lines) -> tuple[Line, ...]:
     """Find GRUB settings that make a boot wait for a person or end in a rescue shell.
 
     With ``superusers``, an entry that is not ``--unrestricted`` asks for a password. Fedora and its
@@ -115,15 +115,15 @@ def read_stops(lines: Lines) -> tuple[Line, ...]:
     for file in dict.fromkeys(row.file for row in rows):
         own = [row for row in rows if row.file == file]
         # The first entry is the one that boots by default.
-        entry = [it.text for it in own if it.line == _first(own, "menuentry")]
+        entry = [it.text for it in own if it.line == _first_line_starting_with(own, "menuentry")]
         if entry and "--unrestricted" not in entry and not any(it.text == "blscfg" for it in own):
             found += [row for row in own if _SUPERUSERS.search(row.text)]
-        kernel = [row for row in own if row.line == _first(own, "linux")]
+        kernel = [row for row in own if row.line == _first_line_starting_with(own, "linux")]
         found += [row for row in kernel if not row.text.startswith("linux")]
     return tuple(found)
 
 
-def _first(rows: Iterable[Line], word: str) -> int:
+def _first_line_starting_with(rows: Iterable[Line], word: str) -> int:
     return next((row.line for row in rows if row.text.startswith(word)), 0)
 
 
@@ -133,10 +133,10 @@ def read_boot_pool(lines: Lines) -> BootPool:
     return _BOOT_POOLS[word]
 
 
-def _kernels(reader: Reader) -> Observed[Kernels]:
+def _kernels_with_pin(reader: Reader) -> Observed[Kernels]:
     """Return the installed kernels, including which of them is pinned."""
     seen = reader.fact("kernels", read_kernels)
-    pinned = reader.of_all(PINS[1], read_pin)
+    pinned = reader.fact_from_files(PINS[1], read_pin)
     if seen.value is None or pinned.value is None:
         return missing_because(seen if seen.value is None else pinned)
     kernels = seen.value.model_copy(update={"pinned": pinned.value or seen.value.pinned})
@@ -145,11 +145,11 @@ def _kernels(reader: Reader) -> Observed[Kernels]:
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "kernels": _kernels(reader),
-        "boot_partitions": reader.of_file(PARTITIONS, read_words),
+        "kernels": _kernels_with_pin(reader),
+        "boot_partitions": reader.fact_from_file(PARTITIONS, non_empty_lines),
         "loader": reader.fact("loader", read_loader),
-        "menus": reader.fact("menus", read_menus),
-        "menu_stops": reader.fact("menus", read_stops),
+        "menus": reader.fact("menus", parse_menu_timeouts),
+        "menu_stops": reader.fact("menus", parse_boot_blockers),
         "boot_pool": reader.fact("boot_pool", read_boot_pool),
     }
 

@@ -13,7 +13,7 @@ from blackstart.drivers.sections import (
     NotUnderstood,
     ShellFile,
     builtin,
-    either,
+    parse_yes_no,
     program,
     shell,
     where_there_is,
@@ -46,7 +46,7 @@ _LAST_END = _JOURNAL_SEEN + _SH("last_end")
 _CONTROLLER = "if [ -e /dev/ipmi0 ]; then echo yes; else echo no; fi"
 
 
-def read_container(lines: Lines) -> str:
+def parse_container_type(lines: Lines) -> str:
     """Parse the type of container that the host runs in; empty if it is not a container."""
     word, _, kind = (lines[0] if lines else "").partition(" ")
     if word != "container":
@@ -54,14 +54,14 @@ def read_container(lines: Lines) -> str:
     return kind.strip()
 
 
-def read_virtual(lines: Lines) -> bool:
+def parse_is_virtual(lines: Lines) -> bool:
     """Parse whether the host is a virtual machine."""
-    return read_container(lines) == "" and "virtual" in lines
+    return parse_container_type(lines) == "" and "virtual" in lines
 
 
-def read_clock(lines: Lines) -> bool:
+def parse_clock_in_sync(lines: Lines) -> bool:
     """Parse whether the clock is synchronised (timedatectl(1))."""
-    return either(lines, "NTPSynchronized=yes", "NTPSynchronized=no")
+    return parse_yes_no(lines, "NTPSynchronized=yes", "NTPSynchronized=no")
 
 
 def read_failures(lines: Lines) -> Lines:
@@ -73,19 +73,19 @@ def read_failures(lines: Lines) -> Lines:
     )
 
 
-def read_last_end(lines: Lines) -> LastEnd:
+def parse_previous_shutdown(lines: Lines) -> LastEnd:
     """Parse how the previous boot ended, such as cleanly or abruptly."""
     (word,) = lines
     return _ENDS[word]
 
 
-def read_cluster_file(lines: Lines) -> ClusterFile:
+def parse_corosync_comparison(lines: Lines) -> ClusterFile:
     """Parse whether the local corosync.conf matches the cluster's copy."""
     (word,) = lines
     return _CLUSTER_FILE[word]
 
 
-def _killed(reader: Reader, container: Observed[str]) -> Observed[Lines]:
+def _oom_kills_and_failures(reader: Reader, container: Observed[str]) -> Observed[Lines]:
     """Return the log lines about OOM kills and failed scopes since boot.
 
     A container cannot see the kernel's lines. Elsewhere the kernel's counter decides, because the
@@ -111,16 +111,18 @@ def _killed(reader: Reader, container: Observed[str]) -> Observed[Lines]:
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    kind = reader.fact("container", read_container)
+    kind = reader.fact("container", parse_container_type)
     return {
         "container": kind,
-        "virtual": reader.fact("container", read_virtual),
-        "clock_in_sync": reader.fact("clock", read_clock),
-        "killed": _killed(reader, kind),
-        "last_end": reader.fact("last_end", read_last_end),
+        "virtual": reader.fact("container", parse_is_virtual),
+        "clock_in_sync": reader.fact("clock", parse_clock_in_sync),
+        "killed": _oom_kills_and_failures(reader, kind),
+        "last_end": reader.fact("last_end", parse_previous_shutdown),
         "crash_records": reader.fact("crashes", lambda lines: lines),
-        "controller_device": reader.fact("controller", lambda lines: either(lines, "yes", "no")),
-        "cluster_file": reader.fact("cluster_file", read_cluster_file),
+        "controller_device": reader.fact(
+            "controller", lambda lines: parse_yes_no(lines, "yes", "no")
+        ),
+        "cluster_file": reader.fact("cluster_file", parse_corosync_comparison),
     }
 
 

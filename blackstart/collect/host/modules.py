@@ -13,13 +13,13 @@ from blackstart.model.observed import Observed
 
 _SH = ShellFile(__file__)
 # With a single kernel there is nothing to compare.
-_SEVERAL = """kernels=0
+_IF_SEVERAL_KERNELS = """kernels=0
 for file in /lib/modules/*/modules.dep; do kernels=$((kernels + 1)); done
 if [ $kernels -gt 1 ] || [ -e /var/lib/dkms ]; then %s; fi"""
 _MODULE = re.compile(r"^/lib/modules/([^/]+)/modules\.(?:dep|builtin):(.*/([^/]+)\.ko)[.a-z]*$")
 
 
-def _modules(lines: Lines) -> Iterator[tuple[str, str, str]]:
+def _parse_module_lines(lines: Lines) -> Iterator[tuple[str, str, str]]:
     """Yield each module's name, kernel release and file; ``-`` and ``_`` in names are equal."""
     names: dict[str, str] = {}
     for line in lines:
@@ -29,22 +29,22 @@ def _modules(lines: Lines) -> Iterator[tuple[str, str, str]]:
         yield names.setdefault(match[3].replace("-", "_"), match[3]), match[1], match[2]
 
 
-def read_built(lines: Lines) -> dict[str, tuple[str, ...]]:
+def kernels_by_module(lines: Lines) -> dict[str, tuple[str, ...]]:
     """Map each module to the kernel releases that have it."""
     releases: dict[str, set[str]] = {}
-    for name, release, _ in _modules(lines):
+    for name, release, _ in _parse_module_lines(lines):
         releases.setdefault(name, set()).add(release)
     return {name: tuple(sorted(having)) for name, having in releases.items()}
 
 
 def read_module_files(lines: Lines) -> dict[str, str]:
     """Map each module to one of its files."""
-    return {name: file for name, _, file in _modules(lines)}
+    return {name: file for name, _, file in _parse_module_lines(lines)}
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "built_modules": reader.fact("built_modules", read_built),
+        "built_modules": reader.fact("built_modules", kernels_by_module),
         "module_files": reader.fact("built_modules", read_module_files),
     }
 
@@ -52,4 +52,4 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 IN_USE = _SH("built_modules")
 """Shell text that prints the modules in use, as each kernel lists them."""
 _COMPARED = shell("built_modules", 8, IN_USE, source="/lib/modules/*/modules.dep")
-MODULES = Subject(_facts, (replace(_COMPARED, line=_SEVERAL % _COMPARED.line),))
+MODULES = Subject(_facts, (replace(_COMPARED, line=_IF_SEVERAL_KERNELS % _COMPARED.line),))

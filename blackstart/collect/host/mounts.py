@@ -43,7 +43,7 @@ def read_devices(lines: Lines) -> tuple[BlockDevice, ...]:
 READ_S = 5
 FSTAB, CRYPTTAB = "/etc/fstab", "/etc/crypttab"
 _TAG = re.compile(r'^([A-Z]+)=(?:"([^"]*)"|\'([^\']*)\')$')
-_PERSON = re.compile(r"//[^/@]*@")
+_URL_CREDENTIALS = re.compile(r"//[^/@]*@")
 _IN_THE_INITRD = {"initramfs", "x-initrd.attach"}
 CRYPTROOT = "/usr/share/initramfs-tools/hooks/cryptroot"
 _NO_KEY = {"", "-", "none"}
@@ -60,7 +60,7 @@ _LOCAL = "ext2|ext3|ext4|xfs|btrfs|zfs|vfat|f2fs|jfs|bcachefs"
 """File system types on local block devices; any other type may have a dead server."""
 
 
-def each_mount(script: str, **values: str) -> str:
+def for_each_mount_script(script: str, **values: str) -> str:
     """Build shell text that runs a part of ``mounts.sh`` for every mounted file system."""
     return _SH(
         "each_mount",
@@ -77,8 +77,8 @@ def read_fstab(rows: Rows) -> tuple[tuple[FstabLine, ...], tuple[Line, ...]]:
         if _is_comment(text):
             continue
         fields = re.split(r"[ \t]+", text.strip(" \t"))
-        if "\r" in text or len(fields) < 3 or fields[3:4] == ["0"] or _wrong_number(fields):
-            misread.append(Line(file=FSTAB, line=number, text=_shown(text)))
+        if "\r" in text or len(fields) < 3 or fields[3:4] == ["0"] or _has_invalid_number(fields):
+            misread.append(Line(file=FSTAB, line=number, text=_printable_without_credentials(text)))
         if len(fields) < 3:
             continue
         spec, path, fstype, options = (unescape(field) for field in (*fields, "defaults")[:4])
@@ -86,10 +86,10 @@ def read_fstab(rows: Rows) -> tuple[tuple[FstabLine, ...], tuple[Line, ...]]:
             FstabLine(
                 file=FSTAB,
                 line=number,
-                spec=_plain_spec(spec),
+                spec=_normalize_device_spec(spec),
                 path=path.rstrip("/") or "/",
                 fstype=fstype,
-                options=tuple(_plain_option(option) for option in options.split(",") if option),
+                options=tuple(_strip_password(option) for option in options.split(",") if option),
             )
         )
     return tuple(entries), tuple(misread)
@@ -115,7 +115,7 @@ def read_crypttab(rows: Rows, keys: Collection[str]) -> tuple[CryptLine, ...]:
                 file=CRYPTTAB,
                 line=number,
                 name=name,
-                device=_plain_spec(device),
+                device=_normalize_device_spec(device),
                 key=own if own in keys else "" if key in _NO_KEY else key,
                 options=chosen,
                 key_there=own in keys or key in keys,
@@ -144,7 +144,7 @@ def read_mounted(lines: Collection[str]) -> Iterator[Mounted]:
         )
 
 
-def read_content(lines: Lines) -> dict[str, Content]:
+def parse_mount_content(lines: Lines) -> dict[str, Content]:
     """Parse whether each mount has content; of two at one path, only the upper is visible."""
     found: dict[str, Content] = {}
     for line in lines:
@@ -165,7 +165,7 @@ def read_real_paths(lines: Lines) -> dict[str, str]:
     return {unescape(path).rstrip("/"): real for _, path, real in rows}
 
 
-def at_real_paths(
+def resolve_fstab_paths(
     entries: tuple[FstabLine, ...],
     real: Mapping[str, str],
     mounted: Collection[Mounted],
@@ -206,38 +206,38 @@ def _is_comment(text: str) -> bool:
     return not text.strip() or text.lstrip().startswith("#")
 
 
-def _wrong_number(fields: list[str]) -> bool:
+def _has_invalid_number(fields: list[str]) -> bool:
     """Return whether fstab's dump or pass field is not a number; a comment may follow."""
     numbers = takewhile(lambda field: not field.startswith("#"), fields[4:6])
     return any(not field.isdigit() for field in numbers)
 
 
-def _shown(text: str) -> str:
-    return " ".join(_PERSON.sub("//", repr(text)[1:-1]).split())
+def _printable_without_credentials(text: str) -> str:
+    return " ".join(_URL_CREDENTIALS.sub("//", repr(text)[1:-1]).split())
 
 
-def _plain_spec(spec: str) -> str:
+def _normalize_device_spec(spec: str) -> str:
     match = _TAG.match(spec)
     tagged = f"{match[1]}={match[2] or match[3] or ''}" if match else spec
-    return _PERSON.sub("//", tagged)
+    return _URL_CREDENTIALS.sub("//", tagged)
 
 
-def _plain_option(option: str) -> str:
+def _strip_password(option: str) -> str:
     """Remove the password from a ``user=NAME%PASSWORD`` option (mount.cifs(8))."""
     return option.partition("%")[0] if option.startswith("user") else option
 
 
-def _crypttab(reader: Reader) -> Observed[tuple[CryptLine, ...]]:
+def _crypttab_fact(reader: Reader) -> Observed[tuple[CryptLine, ...]]:
     """Return the encrypted volumes, and which of their key files exist."""
     keys = reader.fact("crypt_keys", frozenset)
     if keys.value is None:
         return missing_because(keys)
     there = keys.value
-    return reader.of_file(CRYPTTAB, lambda rows: read_crypttab(rows, there))
+    return reader.fact_from_file(CRYPTTAB, lambda rows: read_crypttab(rows, there))
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    fstab = reader.of_file(FSTAB, read_fstab)
+    fstab = reader.fact_from_file(FSTAB, read_fstab)
     mounted = reader.fact("mounted", lambda lines: tuple(read_mounted(lines)))
     real = reader.fact("mount_files", read_real_paths).value or {}
     sources = {
@@ -246,12 +246,14 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
         for tag in (f"UUID={it.uuid}", f"LABEL={it.label}", f"PARTUUID={it.partuuid}")
     }
     return {
-        "fstab": part(fstab, lambda it: at_real_paths(it[0], real, mounted.value or (), sources)),
+        "fstab": part(
+            fstab, lambda it: resolve_fstab_paths(it[0], real, mounted.value or (), sources)
+        ),
         "misread": part(fstab, lambda found: found[1]),
         "mount_options": reader.fact(MOUNT_OPTIONS.name, read_mount_options),
-        "crypttab": _crypttab(reader),
+        "crypttab": _crypttab_fact(reader),
         "mounted": mounted,
-        "content": reader.fact("content", read_content),
+        "content": reader.fact("content", parse_mount_content),
         "mount_files": reader.fact("mount_files", read_mount_files),
         "store_paths": reader.fact("mount_files", read_store_paths),
     }
@@ -272,7 +274,7 @@ MOUNTS = Subject(
         shell(
             "content",
             READ_S + 3,
-            each_mount("content"),
+            for_each_mount_script("content"),
             source="/proc/self/mounts, listing each mount with a timeout of "
             f"{paced_seconds(READ_S)} s",
         ),

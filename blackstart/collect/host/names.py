@@ -32,7 +32,7 @@ def read_hosts(rows: Rows) -> tuple[HostsLine, ...]:
     )
 
 
-def read_lasting_hosts(files: Files) -> tuple[HostsLine, ...]:
+def parse_hosts_with_persistence(files: Files) -> tuple[HostsLine, ...]:
     """Parse ``/etc/hosts``, marking the entries that cloud-init will remove at the next boot."""
     rows = files.get(HOSTS, ())
     templates = [read_hosts(files[path]) for path in files if path.startswith(TEMPLATES)]
@@ -60,22 +60,22 @@ def read_resolvers(files: Files) -> Lines:
 
     The stubs of systemd-resolved and NetworkManager are recognised.
     """
-    servers = _nameservers(files.get(STUB, ()))
+    servers = _parse_nameservers(files.get(STUB, ()))
     if servers == ("127.0.0.53",):
-        return _nameservers(files.get(BEHIND_STUB, ()))
+        return _parse_nameservers(files.get(BEHIND_STUB, ()))
     if servers == ("127.0.0.1",):
-        return _nameservers(files.get(BEHIND_DNSMASQ, ())) or servers
+        return _parse_nameservers(files.get(BEHIND_DNSMASQ, ())) or servers
     return servers
 
 
-def read_stub_is_off(files: Files) -> bool:
+def is_stub_listener_disabled(files: Files) -> bool:
     """Return whether systemd-resolved's stub listener is disabled (``DNSStubListener``)."""
     rows = (text for path in files if path.startswith(RESOLVED) for _, text in files[path])
     said = [text.partition("=")[2] for text in rows if text.startswith("DNSStubListener=")]
     return bool(said) and said[-1].strip().lower() in ("no", "false", "off", "0")
 
 
-def read_search(files: Files) -> str:
+def parse_search_domain(files: Files) -> str:
     """Return the first DNS search domain, or an empty text."""
     for path in (STUB, BEHIND_STUB):
         for _, text in files.get(path, ()):
@@ -85,17 +85,17 @@ def read_search(files: Files) -> str:
     return ""
 
 
-def _nameservers(rows: Rows) -> Lines:
+def _parse_nameservers(rows: Rows) -> Lines:
     fields = (text.split() for _, text in rows)
     return tuple(words[1] for words in fields if words[:1] == ["nameserver"] and len(words) > 1)
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "hosts_file": reader.of_all(HOSTS, read_lasting_hosts),
+        "hosts_file": reader.fact_from_files(HOSTS, parse_hosts_with_persistence),
         "own_name": reader.fact("own_name", read_own_name),
-        "resolvers": reader.of_all(STUB, read_resolvers),
-        "stub_is_off": reader.of_all(RESOLVED, read_stub_is_off),
+        "resolvers": reader.fact_from_files(STUB, read_resolvers),
+        "stub_is_off": reader.fact_from_files(RESOLVED, is_stub_listener_disabled),
     }
 
 

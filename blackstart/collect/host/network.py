@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 from ipaddress import IPv4Address
 from typing import Any
 
-from blackstart.collect.host.hooks import HOOKS, brings_up, set_at_boot
+from blackstart.collect.host.hooks import HOOKS, boot_statements, brings_interface_up
 from blackstart.collect.host.subject import Files, Lines, Reader, Rows, Subject, part
 from blackstart.drivers.sections import builtin, program
 from blackstart.model.host_network import Bridging, Card
@@ -56,12 +56,16 @@ done
 :"""
 
 
-def read_cards(lines: Sequence[str]) -> tuple[Card, ...]:
+def parse_interfaces(lines: Sequence[str]) -> tuple[Card, ...]:
     """Parse all interfaces except the loopback from ``ip -j addr``.
 
     Raises ``ValueError`` or ``KeyError`` for invalid input.
     """
-    cards = tuple(_card(item) for item in _listed(lines) if item and _is_card(item))
+    cards = tuple(
+        _parse_interface(item)
+        for item in _parse_json_list(lines)
+        if item and _is_not_loopback(item)
+    )
     # A VRRP address is added to a machine that has another address, so a sole address is not one.
     own = [it for card in cards if not card.kind for it in card.addresses if ":" not in it]
     return tuple(
@@ -71,15 +75,15 @@ def read_cards(lines: Sequence[str]) -> tuple[Card, ...]:
 
 def read_loopback(lines: Sequence[str]) -> Lines:
     """Return the addresses that were added to the loopback interface."""
-    loopbacks = (item for item in _listed(lines) if item and not _is_card(item))
-    found = (address["local"] for item in loopbacks for address in _addresses(item))
+    loopbacks = (item for item in _parse_json_list(lines) if item and not _is_not_loopback(item))
+    found = (address["local"] for item in loopbacks for address in _address_entries(item))
     return tuple(address for address in found if address not in ("127.0.0.1", "::1"))
 
 
-def read_bridging(lines: Sequence[str]) -> dict[str, Bridging]:
+def parse_bridge_vlans(lines: Sequence[str]) -> dict[str, Bridging]:
     """Parse the VLANs of each bridge port. Raises ``ValueError`` or ``KeyError``."""
     found: dict[str, Bridging] = {}
-    for port in _listed(lines):
+    for port in _parse_json_list(lines):
         vlans: list[int] = []
         untagged = None
         for item in port.get("vlans", ()):
@@ -90,7 +94,7 @@ def read_bridging(lines: Sequence[str]) -> dict[str, Bridging]:
     return found
 
 
-def read_pinned(files: Files) -> Lines:
+def parse_pinned_interface_names(files: Files) -> Lines:
     """Return the interface names set by ``.link`` files or by udev rules with a MAC address."""
     rules = (text for path, rows in files.items() if path.endswith(".rules") for _, text in rows)
     by_rule = (_UDEV_NAME.search(text) for text in rules if _UDEV_MAC.search(text))
@@ -109,13 +113,13 @@ def read_ports(lines: Lines) -> tuple[int, ...]:
     return tuple(sorted({int(line.rpartition(":")[2], 16) for line in lines}))
 
 
-def read_wide_ports(lines: Lines) -> tuple[int, ...]:
+def parse_wildcard_ports(lines: Lines) -> tuple[int, ...]:
     """Return the ports on which a program listens on all addresses."""
     everywhere = read_ports(tuple(line for line in lines if _EVERYWHERE.match(line)))
     return tuple(port for port in read_ports(lines) if port in everywhere)
 
 
-def read_served(lines: Lines) -> frozenset[str]:
+def parse_exclusively_bound_addresses(lines: Lines) -> frozenset[str]:
     """Return the IPv4 addresses that are the only listen address of some port.
 
     A server that opens a port on several addresses may simply take all that it finds.
@@ -128,7 +132,7 @@ def read_served(lines: Lines) -> frozenset[str]:
     return frozenset(str(IPv4Address(bytes.fromhex(it)[::-1])) for it in single if len(it) == 8)
 
 
-def read_nonlocal(files: Files) -> tuple[int, ...]:
+def parse_nonlocal_bind(files: Files) -> tuple[int, ...]:
     """Return the IP versions (4, 6) for which ``ip_nonlocal_bind`` is configured."""
     by_name = {
         posixpath.basename(path): rows
@@ -156,7 +160,7 @@ def read_ssh_addresses(files: Files) -> tuple[Line, ...]:
     )
 
 
-def read_ssh_start(files: Files) -> tuple[Line, ...]:
+def parse_ssh_unit_overrides(files: Files) -> tuple[Line, ...]:
     """Return the local overrides of Debian's ssh.service that add waits or retries."""
     return tuple(
         Line(file=path, line=number, text=text)
@@ -183,7 +187,7 @@ def dhcpcd_ignores(rows: Rows, name: str) -> bool:
     return denied or (bool(lists["allowinterfaces"]) and not allowed) or bool(options)
 
 
-def _listed(lines: Sequence[str]) -> list[dict[str, Any]]:
+def _parse_json_list(lines: Sequence[str]) -> list[dict[str, Any]]:
     """Parse a JSON list; older versions of iproute2 print nothing for an empty one."""
     found = json.loads("".join(lines) or "[]")
     if not isinstance(found, list):
@@ -191,11 +195,11 @@ def _listed(lines: Sequence[str]) -> list[dict[str, Any]]:
     return found
 
 
-def _is_card(item: dict[str, Any]) -> bool:
+def _is_not_loopback(item: dict[str, Any]) -> bool:
     return bool(item["link_type"] != "loopback")
 
 
-def _card(item: dict[str, Any]) -> Card:
+def _parse_interface(item: dict[str, Any]) -> Card:
     info = item.get("linkinfo", {})
     data = info.get("info_data", {})
     kind = info.get("info_kind", "")
@@ -207,14 +211,14 @@ def _card(item: dict[str, Any]) -> Card:
         mac=item.get("permaddr") or item.get("address", ""),
         other_names=tuple(item.get("altnames", ())),
         master=item.get("master", ""),
-        addresses=tuple(it["local"] for it in _addresses(item)),
+        addresses=tuple(it["local"] for it in _address_entries(item)),
         alone=tuple(
             it["local"]
-            for it in _addresses(item)
+            for it in _address_entries(item)
             # Cloud providers lease /32 addresses, and tunnels have them too.
             if it.get("prefixlen") == 32 and not it.get("dynamic") and kind not in TUNNELS
         ),
-        leased=tuple(it["local"] for it in _addresses(item) if it.get("dynamic")),
+        leased=tuple(it["local"] for it in _address_entries(item) if it.get("dynamic")),
         errors=sum(item["stats64"][way]["errors"] for way in ("rx", "tx")),
         vlan_aware=kind == "bridge" and bool(data.get("vlan_filtering")),
         vlan_id=data.get("id") if kind == "vlan" else None,
@@ -222,21 +226,21 @@ def _card(item: dict[str, Any]) -> Card:
     )
 
 
-def _addresses(item: dict[str, Any]) -> Iterator[dict[str, Any]]:
+def _address_entries(item: dict[str, Any]) -> Iterator[dict[str, Any]]:
     return (address for address in item["addr_info"] if "local" in address)
 
 
-def _cards(reader: Reader) -> Observed[tuple[Card, ...]]:
+def _annotated_interfaces(reader: Reader) -> Observed[tuple[Card, ...]]:
     """Return the interfaces, noting which a daemon brings up and which dhcpcd ignores."""
-    stated = set_at_boot(reader).value
-    dhcpcd = reader.of_file(DHCPCD, lambda rows: rows).value or ()
-    served = reader.fact("listening", read_served).value or frozenset()
+    stated = boot_statements(reader).value
+    dhcpcd = reader.fact_from_file(DHCPCD, lambda rows: rows).value or ()
+    served = reader.fact("listening", parse_exclusively_bound_addresses).value or frozenset()
     return part(
-        reader.fact("cards", read_cards),
+        reader.fact("cards", parse_interfaces),
         lambda cards: tuple(
             it.model_copy(
                 update={
-                    "by_daemon": None if stated is None else brings_up(stated, it),
+                    "by_daemon": None if stated is None else brings_interface_up(stated, it),
                     "dhcpcd_ignores": dhcpcd_ignores(dhcpcd, it.name),
                     "served": tuple(address for address in it.addresses if address in served),
                 }
@@ -248,14 +252,16 @@ def _cards(reader: Reader) -> Observed[tuple[Card, ...]]:
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "cards": _cards(reader),
-        "bridging": reader.fact("bridging", read_bridging),
-        "pinned_names": reader.of_all(f"{LINK_DIRECTORIES[0]}/*.link", read_pinned),
+        "cards": _annotated_interfaces(reader),
+        "bridging": reader.fact("bridging", parse_bridge_vlans),
+        "pinned_names": reader.fact_from_files(
+            f"{LINK_DIRECTORIES[0]}/*.link", parse_pinned_interface_names
+        ),
         "listening": reader.fact("listening", read_ports),
-        "listening_wide": reader.fact("listening", read_wide_ports),
-        "ssh_addresses": reader.of_all(SSH_SERVER, read_ssh_addresses),
-        "ssh_start": reader.of_all(f"{SSH_UNIT}.d/*.conf", read_ssh_start),
-        "nonlocal_bind": reader.of_all(f"{SETTINGS[0]}/*.conf", read_nonlocal),
+        "listening_wide": reader.fact("listening", parse_wildcard_ports),
+        "ssh_addresses": reader.fact_from_files(SSH_SERVER, read_ssh_addresses),
+        "ssh_start": reader.fact_from_files(f"{SSH_UNIT}.d/*.conf", parse_ssh_unit_overrides),
+        "nonlocal_bind": reader.fact_from_files(f"{SETTINGS[0]}/*.conf", parse_nonlocal_bind),
     }
 
 

@@ -10,8 +10,8 @@ from fnmatch import fnmatchcase
 from pathlib import PurePosixPath
 from typing import Any
 
-from blackstart.collect.host.hooks import set_at_boot
-from blackstart.collect.host.network import LINK_DIRECTORIES, read_cards
+from blackstart.collect.host.hooks import boot_statements
+from blackstart.collect.host.network import LINK_DIRECTORIES, parse_interfaces
 from blackstart.collect.host.subject import Files, Reader, Rows, Subject
 from blackstart.drivers.sections import ShellFile
 from blackstart.model.host_network import Card, Fate, Stanza
@@ -64,7 +64,7 @@ class IniFile:
         return [word for section in self.of(name) for word in section.words(option)]
 
 
-def read_sections(rows: Rows) -> Iterator[IniSection]:
+def parse_ini_sections(rows: Rows) -> Iterator[IniSection]:
     """Parse an INI file into sections; the first has no name."""
     current = IniSection("", 1)
     for number, text in rows:
@@ -78,7 +78,7 @@ def read_sections(rows: Rows) -> Iterator[IniSection]:
     yield current
 
 
-def plain_mac(text: str) -> str:
+def normalize_mac(text: str) -> str:
     """Normalize a MAC address to lower case with colons.
 
     NetworkManager and systemd also accept hyphens, and systemd accepts dots (systemd.link(5)).
@@ -87,7 +87,7 @@ def plain_mac(text: str) -> str:
     return ":".join(re.findall("..", digits)) if _MAC.fullmatch(digits) else text.lower()
 
 
-def number(text: str) -> int | None:
+def parse_integer(text: str) -> int | None:
     """Parse a non-negative integer; return ``None`` for any other text."""
     return int(text) if text.isdecimal() else None
 
@@ -141,16 +141,16 @@ def read_network_manager(files: Files, cards: Iterable[Card]) -> tuple[Stanza, .
         for path in files:
             if posixpath.dirname(path) != directory or _NO_KEYFILE.search(path):
                 continue
-            file = IniFile(path, tuple(read_sections(files[path])))
+            file = IniFile(path, tuple(parse_ini_sections(files[path])))
             # NetworkManager records interfaces created by others, such as docker0, as volatile.
             if file.last(".nmmeta", "volatile").lower() not in YES:
-                profile = _profile(file, by_mac)
+                profile = _parse_keyfile(file, by_mac)
                 profiles.setdefault(profile.uuid or path, profile)
     for path in files:
         if posixpath.dirname(path) == IFCFG and not _NO_IFCFG.search(path):
-            said = _assigned(files[path])
+            said = _parse_shell_variables(files[path])
             if said.get("DEVICE") != "lo" and said.get("NM_CONTROLLED", "").lower() not in NO:
-                profiles[path] = _ifcfg(path, said, by_mac)
+                profiles[path] = _parse_ifcfg(path, said, by_mac)
     by_uuid = {item.uuid: item.name for item in profiles.values() if item.uuid}
     carriers = {
         key: by_uuid.get(item.carrier, item.carrier)
@@ -158,14 +158,14 @@ def read_network_manager(files: Files, cards: Iterable[Card]) -> tuple[Stanza, .
         if item.carrier
     }
     return tuple(
-        _by_manager(name, profiles, carriers)
+        _network_manager_stanza(name, profiles, carriers)
         for name in dict.fromkeys(item.name for item in profiles.values() if item.name)
     )
 
 
-def _profile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
+def _parse_keyfile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
     kind = file.last("connection", "type").removeprefix("802-3-")
-    mac = plain_mac(
+    mac = normalize_mac(
         file.last("ethernet", "mac-address") or file.last("802-3-ethernet", "mac-address")
     )
     vlan, parent = file.last("vlan", "id"), file.last("vlan", "parent")
@@ -190,19 +190,19 @@ def _profile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
         aware=file.last("bridge", "vlan-filtering").lower() in YES,
         default=read_default(file.last("bridge", "vlan-default-pvid")),
         vlans=file.last("bridge-port", "vlans"),
-        vlan_id=number(vlan),
+        vlan_id=parse_integer(vlan),
         parent=parent,
     )
 
 
-def _assigned(rows: Rows) -> dict[str, str]:
+def _parse_shell_variables(rows: Rows) -> dict[str, str]:
     """Parse the variable assignments of a shell file; a comment may follow a value."""
     found = (_SHELL.match(text) for _, text in rows)
     return {match[1]: match[2] or match[3] or match[4] or "" for match in found if match}
 
 
-def _ifcfg(path: str, said: Mapping[str, str], by_mac: Mapping[str, str]) -> _Profile:
-    mac = plain_mac(said.get("HWADDR", ""))
+def _parse_ifcfg(path: str, said: Mapping[str, str], by_mac: Mapping[str, str]) -> _Profile:
+    mac = normalize_mac(said.get("HWADDR", ""))
     name = said.get("DEVICE") or by_mac.get(mac, "")
     carriers = ("BRIDGE", "MASTER", "TEAM_MASTER")
     options = dict(word.partition("=")[::2] for word in said.get("BRIDGING_OPTS", "").split())
@@ -220,14 +220,16 @@ def _ifcfg(path: str, said: Mapping[str, str], by_mac: Mapping[str, str]) -> _Pr
         aware=options.get("vlan_filtering", "") in YES,
         default=read_default(options.get("default_pvid", "")),
         vlans=said.get("BRIDGE_PORT_VLANS", ""),
-        vlan_id=number(said.get("VLAN_ID") or name.rpartition(".")[2])
+        vlan_id=parse_integer(said.get("VLAN_ID") or name.rpartition(".")[2])
         if said.get("VLAN", "").lower() in YES
         else None,
         parent=said.get("PHYSDEV", ""),
     )
 
 
-def _by_manager(name: str, profiles: Mapping[str, _Profile], carriers: Mapping[str, str]) -> Stanza:
+def _network_manager_stanza(
+    name: str, profiles: Mapping[str, _Profile], carriers: Mapping[str, str]
+) -> Stanza:
     """Merge all profiles of one interface; activating a port also activates its controller."""
     own = {key: item for key, item in profiles.items() if item.name == name}
     first = next((item for item in own.values() if item.auto), next(iter(own.values())))
@@ -252,7 +254,7 @@ def _by_manager(name: str, profiles: Mapping[str, _Profile], carriers: Mapping[s
         ports=tuple(dict.fromkeys(there or [item.mac for item in ports if item.mac])),
         vlan_aware=first.aware,
         vlans=f"{default or ''} {first.vlans}".strip() if carrier else "",
-        vlan_default=number(pvid.split()[0]) if pvid else default,
+        vlan_default=parse_integer(pvid.split()[0]) if pvid else default,
         vlan_id=first.vlan_id,
         raw=first.parent,
         by_mac=first.by_mac,
@@ -298,16 +300,19 @@ def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
     unclear: dict[str, IniFile] = {}
     for name in dict.fromkeys((*by_name, *literal)):
         card = by_name.get(name)
-        file = _applied(networks, name, card)
+        file = _first_matching_file(networks, name, card)
         if file is None:
             continue
-        if not _is_certain(file, card) or file.last("Link", "Unmanaged").lower() in YES:
+        if (
+            not _has_only_known_conditions(file, card)
+            or file.last("Link", "Unmanaged").lower() in YES
+        ):
             unclear[name] = file
         else:
             applied[name] = file
     # Keep unmatched files, or a host whose only file is for another NIC would seem to have none.
     idle = [
-        (" ".join(_macs(file, *_BY_MAC)) or file.path, file)
+        (" ".join(_match_macs(file, *_BY_MAC)) or file.path, file)
         for file in networks
         if file not in (*applied.values(), *unclear.values())
         and not file.path.startswith(VENDORS)
@@ -315,16 +320,16 @@ def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
     ]
     # Another program may bring up an interface that networkd only creates.
     applied = {**made, **applied}
-    gone = _gone(networks, {card.mac for card in by_name.values()})
+    gone = _missing_ports(networks, {card.mac for card in by_name.values()})
     return (
-        *(_by_networkd(name, applied, made, gone) for name in applied),
+        *(_networkd_stanza(name, applied, made, gone) for name in applied),
         # For these NICs it is only known that some file may apply.
         *(
-            _meant(name, file)
+            _uncertain_stanza(name, file)
             for name, file in unclear.items()
             if name in by_name and not by_name[name].kind
         ),
-        *(_meant(name, file) for name, file in idle),
+        *(_uncertain_stanza(name, file) for name, file in idle),
     )
 
 
@@ -341,18 +346,20 @@ def _networkd_files(files: Files) -> list[IniFile]:
             tuple(
                 section
                 for part in (path, *sorted(it for it in files if f"/{name}.d/" in it))
-                for section in read_sections(files[part])
+                for section in parse_ini_sections(files[part])
             ),
         )
         for name, path in sorted(chosen.items())
     ]
 
 
-def _applied(networks: Iterable[IniFile], name: str, card: Card | None) -> IniFile | None:
+def _first_matching_file(
+    networks: Iterable[IniFile], name: str, card: Card | None
+) -> IniFile | None:
     """Return the first ``.network`` file that matches, or may match, an interface."""
     for file in networks:
         names = file.words("Match", _NAMED)
-        if names and not _is_listed(names, name, *(card.other_names if card else ())):
+        if names and not _matches_globs(names, name, *(card.other_names if card else ())):
             continue
         if card is None:
             if names:
@@ -360,22 +367,22 @@ def _applied(networks: Iterable[IniFile], name: str, card: Card | None) -> IniFi
             continue
         kind = card.kind if card.kind in _TYPED else "wlan" if name.startswith("wl") else "ether"
         if (
-            not _has_mac(file, card)
-            or not _is_listed(file.words("Match", "Type"), kind)
-            or not _is_listed(file.words("Match", "Kind"), card.kind)
+            not _matches_mac(file, card)
+            or not _matches_globs(file.words("Match", "Type"), kind)
+            or not _matches_globs(file.words("Match", "Kind"), card.kind)
         ):
             continue
         return file
     return None
 
 
-def _is_certain(file: IniFile, card: Card | None) -> bool:
+def _has_only_known_conditions(file: IniFile, card: Card | None) -> bool:
     """Return whether all ``[Match]`` conditions of a file can be evaluated here."""
     keys = {key for section in file.of("Match") for key in section.options}
     return card is None or keys <= {_NAMED, *_BY_MAC, "Type", "Kind"}
 
 
-def _meant(name: str, file: IniFile) -> Stanza:
+def _uncertain_stanza(name: str, file: IniFile) -> Stanza:
     """Build a minimal stanza for a NIC that a file may apply to."""
     return Stanza(
         file=file.path,
@@ -391,20 +398,20 @@ def _meant(name: str, file: IniFile) -> Stanza:
     )
 
 
-def _macs(file: IniFile, *options: str) -> list[str]:
-    return [plain_mac(word) for option in options for word in file.words("Match", option)]
+def _match_macs(file: IniFile, *options: str) -> list[str]:
+    return [normalize_mac(word) for option in options for word in file.words("Match", option)]
 
 
-def _has_mac(file: IniFile, card: Card) -> bool:
+def _matches_mac(file: IniFile, card: Card) -> bool:
     """Return whether a file's MAC conditions, if any, match an interface.
 
     Only a physical NIC has a permanent MAC address.
     """
-    wanted = _macs(file, *_BY_MAC)
-    return not wanted or card.mac in (_macs(file, _BY_MAC[0]) if card.kind else wanted)
+    wanted = _match_macs(file, *_BY_MAC)
+    return not wanted or card.mac in (_match_macs(file, _BY_MAC[0]) if card.kind else wanted)
 
 
-def _is_listed(patterns: list[str], *names: str) -> bool:
+def _matches_globs(patterns: list[str], *names: str) -> bool:
     """Match names against globs; an exclamation mark before the first inverts them all."""
     if not patterns:
         return True
@@ -414,17 +421,17 @@ def _is_listed(patterns: list[str], *names: str) -> bool:
     return any(name and fnmatchcase(name, glob) for name in names for glob in globs) != inverted
 
 
-def _gone(networks: Iterable[IniFile], there: set[str]) -> dict[str, str]:
+def _missing_ports(networks: Iterable[IniFile], there: set[str]) -> dict[str, str]:
     """Map each bridge or bond to the MAC address of a configured port that no NIC has."""
     return {
         file.last("Network", option): macs[0]
         for file in networks
-        if (macs := _macs(file, *_BY_MAC)) and not {*macs} & there
+        if (macs := _match_macs(file, *_BY_MAC)) and not {*macs} & there
         for option in _CARRIED_BY
     }
 
 
-def _by_networkd(
+def _networkd_stanza(
     name: str,
     applied: Mapping[str, IniFile],
     made: Mapping[str, IniFile],
@@ -436,7 +443,7 @@ def _by_networkd(
     passed = [word for section in vlans for key in _PASSED for word in section.words(key)]
     whose = bridge or device
     default = read_default(whose.last("Bridge", "DefaultPVID") if whose else "")
-    untagged = number(file.last("BridgeVLAN", "PVID"))
+    untagged = parse_integer(file.last("BridgeVLAN", "PVID"))
     ports = tuple(
         port
         for port, other in applied.items()
@@ -452,11 +459,11 @@ def _by_networkd(
         vlan_aware=device is not None and device.last("Bridge", "VLANFiltering").lower() in YES,
         vlans=" ".join(passed),
         vlan_default=default if untagged is None else untagged,
-        vlan_id=number(device.last("VLAN", "Id")) if device else None,
+        vlan_id=parse_integer(device.last("VLAN", "Id")) if device else None,
         raw=next((it for it in applied if name in applied[it].words("Network", "VLAN")), ""),
         # Whether the default VLAN stays beside others depends on the version.
         may_pass=(default,) if vlans and default else (),
-        by_mac=bool(_macs(file, *_BY_MAC)) and not file.words("Match", _NAMED),
+        by_mac=bool(_match_macs(file, *_BY_MAC)) and not file.words("Match", _NAMED),
         late=file.last("Link", "RequiredForOnline").lower() in NO,
     )
 
@@ -474,18 +481,18 @@ _OF_A_BOOT = re.compile(
 _MARKS = ("nm-generated=true", "org.freedesktop.NetworkManager.origin=nm-initrd-generator")
 
 
-def fate(path: str, files: Files) -> Fate:
+def fate_after_boot(path: str, files: Files) -> Fate:
     """Return whether a file of systemd-networkd or NetworkManager will exist after a boot."""
     name = PurePosixPath(path).name
     if not path.startswith(("/run/systemd/network/", "/run/NetworkManager/system-connections/")):
         return "stays"
     if made := _OF_NETPLAN.fullmatch(name):
-        return _by_netplan(made[1], files, wireless=made[2] == "nmconnection")
+        return _netplan_file_fate(made[1], files, wireless=made[2] == "nmconnection")
     marked = any(text in _MARKS for _, text in files[path])
     return "stays" if marked or _OF_A_BOOT.match(name) else "gone"
 
 
-def _by_netplan(name: str, files: Files, *, wireless: bool) -> Fate:
+def _netplan_file_fate(name: str, files: Files, *, wireless: bool) -> Fate:
     """Return whether netplan will generate the file for this name again at boot.
 
     A ``wireless`` profile may have the name of its network appended.
@@ -506,21 +513,23 @@ def _by_netplan(name: str, files: Files, *, wireless: bool) -> Fate:
 # --- Combining both
 
 
-def _stanzas(files: Files, cards: tuple[Card, ...]) -> tuple[Stanza, ...]:
+def _all_stanzas(files: Files, cards: tuple[Card, ...]) -> tuple[Stanza, ...]:
     return (*read_networkd(files, cards), *read_network_manager(files, cards))
 
 
-def _with_fates(files: Files, cards: tuple[Card, ...], reader: Reader) -> tuple[Stanza, ...]:
+def _stanzas_with_persistence(
+    files: Files, cards: tuple[Card, ...], reader: Reader
+) -> tuple[Stanza, ...]:
     """Return the configured interfaces, marking those whose configuration is lost with /run."""
-    found = _stanzas(files, cards)
-    fates = {path: fate(path, files) for path in files}
+    found = _all_stanzas(files, cards)
+    fates = {path: fate_after_boot(path, files) for path in files}
     if all(fates[stanza.file] == "stays" for stanza in found):
         return found
-    lasting = _stanzas({path: files[path] for path in files if fates[path] == "stays"}, cards)
+    lasting = _all_stanzas({path: files[path] for path in files if fates[path] == "stays"}, cards)
     # systemd's own files are for containers and tunnels, with conditions that are not evaluated
     # here.
     kept = {(it.by, it.name) for it in lasting if not it.file.startswith(f"{VENDORS}/80-")}
-    stated = set_at_boot(reader).value
+    stated = boot_statements(reader).value
     scripted = stated is None or any(it.kind == "runtime" for it in stated)
     return tuple(
         stanza
@@ -532,11 +541,11 @@ def _with_fates(files: Files, cards: tuple[Card, ...], reader: Reader) -> tuple[
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     # If the interfaces could not be read, the fact "cards" reports that.
-    cards = reader.fact("cards", read_cards).value or ()
+    cards = reader.fact("cards", parse_interfaces).value or ()
     return {
-        "managed": reader.of_all(
+        "managed": reader.fact_from_files(
             f"{LINK_DIRECTORIES[0]}, {PROFILES[0]}",
-            lambda files: _with_fates(files, cards, reader),
+            lambda files: _stanzas_with_persistence(files, cards, reader),
         )
     }
 

@@ -34,7 +34,9 @@ def file_sections(paths: Sequence[str]) -> tuple[Section, ...]:
     return (arc, shell("paths", 5, _PATHS % shlex.join(paths))) if paths else (arc,)
 
 
-def look_at_files(runner: CommandRunner, host: str, paths: Iterable[str]) -> Observed[HostFiles]:
+def collect_path_states(
+    runner: CommandRunner, host: str, paths: Iterable[str]
+) -> Observed[HostFiles]:
     """Test which of these absolute paths exist on a host. Never raises ``DriverError``."""
     wanted = sorted(set(paths))
 

@@ -13,7 +13,7 @@ from blackstart.model.observed import Observed
 _SH = ShellFile(__file__)
 
 
-def read_address(lines: Lines) -> tuple[Line, ...]:
+def parse_initrd_ip_settings(lines: Lines) -> tuple[Line, ...]:
     """Parse the initrd's ``ip`` settings from ``FILE:LINE:VALUE`` lines. Raises ``ValueError``."""
     return tuple(
         Line(file=file, line=int(number), text=value.partition("#")[0].strip("\"' \t"))
@@ -22,7 +22,7 @@ def read_address(lines: Lines) -> tuple[Line, ...]:
 
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
-    return {"unlock_address": reader.fact("unlock_address", read_address)}
+    return {"unlock_address": reader.fact("unlock_address", parse_initrd_ip_settings)}
 
 
 REMOTE_UNLOCK = Subject(

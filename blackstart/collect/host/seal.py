@@ -10,7 +10,7 @@ _SH = ShellFile(__file__)
 _UNSHARE = "unshare --mount --propagation private"
 
 
-def sealed_if_possible(text: str) -> str:
+def with_read_only_mounts(text: str) -> str:
     """Return a script that runs ``text`` with the host read-only, or else as it is.
 
     The variable ``sealed`` (``yes`` or ``no``) tells ``text`` which of the two applies.

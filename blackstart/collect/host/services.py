@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
-from blackstart.collect.host.seal import sealed_if_possible
+from blackstart.collect.host.seal import with_read_only_mounts
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.unit_settings import for_each_service
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell
@@ -38,7 +38,7 @@ _REASONS: Mapping[str, Literal["masked", "missing"]] = {
 _REPLACED = re.compile(r"/proc/(\d+)/maps: (/.*) \(deleted\)")
 
 
-def read_needs(lines: Lines) -> tuple[UnmetNeed, ...]:
+def parse_unmet_needs(lines: Lines) -> tuple[UnmetNeed, ...]:
     """Parse services' unmet needs from tab-separated lines of unit, kind, name and detail.
 
     Raises ``ValueError``.
@@ -50,7 +50,7 @@ def read_needs(lines: Lines) -> tuple[UnmetNeed, ...]:
     )
 
 
-def read_rejected(lines: Lines) -> tuple[RejectedUnit, ...]:
+def parse_rejected_units(lines: Lines) -> tuple[RejectedUnit, ...]:
     """Parse the fatal messages of ``systemd-analyze verify``. Raises ``ValueError``."""
     details = {match[1]: match[2] for match in map(_REFUSED.fullmatch, reversed(lines)) if match}
     found: dict[str, RejectedUnit] = {}
@@ -80,7 +80,7 @@ def read_rejected(lines: Lines) -> tuple[RejectedUnit, ...]:
     return tuple(it for it in found.values() if f"{_RUNTIME_MASK}{it.culprit}" not in lines)
 
 
-def read_changed(lines: Lines) -> tuple[ChangedService, ...]:
+def parse_changed_services(lines: Lines) -> tuple[ChangedService, ...]:
     """Find the services whose files changed after they started. Raises ``ValueError``."""
     uses: dict[str, list[str]] = {}
     pids: dict[str, str] = {}
@@ -121,9 +121,9 @@ def read_changed(lines: Lines) -> tuple[ChangedService, ...]:
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "unmet_needs": reader.fact("unit_needs", read_needs),
-        "rejected_units": reader.fact("unit_loading", read_rejected),
-        "changed_services": reader.fact("changed_services", read_changed),
+        "unmet_needs": reader.fact("unit_needs", parse_unmet_needs),
+        "rejected_units": reader.fact("unit_loading", parse_rejected_units),
+        "changed_services": reader.fact("changed_services", parse_changed_services),
     }
 
 
@@ -138,7 +138,7 @@ SERVICES = Subject(
         shell(
             "unit_loading",
             20,
-            sealed_if_possible(HIDDEN + _SH("loading")),
+            with_read_only_mounts(HIDDEN + _SH("loading")),
             source="systemd-analyze verify",
         ),
         shell(

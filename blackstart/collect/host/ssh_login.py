@@ -52,32 +52,33 @@ class _Login:
         return " ".join(self.config[key])
 
 
-def _matches(text: str, pattern: str) -> bool:
+def _matches_wildcard(text: str, pattern: str) -> bool:
     """Match with the wildcards ``*`` and ``?`` (ssh_config(5), "PATTERNS")."""
     expression = re.escape(pattern).replace(r"\*", ".*").replace(r"\?", ".")
     return re.fullmatch(expression, text) is not None
 
 
-def _is_client(login: _Login, pattern: str) -> bool:
+def _matches_client(login: _Login, pattern: str) -> bool:
     try:
         return ip_address(login.client) in ip_network(pattern)
     except ValueError:
         return any(
-            _matches(it.lower(), pattern.lower()) for it in (login.client, login.client_name)
+            _matches_wildcard(it.lower(), pattern.lower())
+            for it in (login.client, login.client_name)
         )
 
 
-def _is_user(login: _Login, pattern: str) -> bool:
+def _matches_user(login: _Login, pattern: str) -> bool:
     """Match ``USER`` or ``USER@HOST,!HOST``."""
     user, at, hosts = pattern.rpartition("@")
     if not at or pattern == login.user:
-        return _matches(login.user, pattern)
-    matching = [it for it in hosts.split(",") if _is_client(login, it.removeprefix("!"))]
+        return _matches_wildcard(login.user, pattern)
+    matching = [it for it in hosts.split(",") if _matches_client(login, it.removeprefix("!"))]
     excluded = any(it.startswith("!") for it in matching)
-    return _matches(login.user, user) and bool(matching) and not excluded
+    return _matches_wildcard(login.user, user) and bool(matching) and not excluded
 
 
-def _is_listening(login: _Login) -> bool:
+def _would_listen_on_login_address(login: _Login) -> bool:
     own = ip_address(login.address.partition("%")[0])
     for text in login.config["listenaddress"]:
         host, _, port = text.split()[0].rpartition(":")
@@ -96,9 +97,9 @@ def _account_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
         for verb in ("Deny", "Allow"):
             patterns = login.config[f"{verb}{noun}".lower()]
             named = any(
-                _is_user(login, pattern)
+                _matches_user(login, pattern)
                 if noun == "Users"
-                else any(_matches(group, pattern) for group in login.groups)
+                else any(_matches_wildcard(group, pattern) for group in login.groups)
                 for pattern in patterns
             )
             if patterns and named == (verb == "Deny"):
@@ -107,9 +108,9 @@ def _account_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
         yield "the account's password is locked, and UsePAM is no", "UsePAM"
 
 
-def _obstacles(login: _Login) -> Iterator[tuple[str, str]]:
+def _login_obstacles(login: _Login) -> Iterator[tuple[str, str]]:
     """Yield each reason why sshd would refuse the login, with the setting that causes it."""
-    if "socket" not in login.flags and not _is_listening(login):
+    if "socket" not in login.flags and not _would_listen_on_login_address(login):
         listening = ", ".join(login.config["listenaddress"])
         problem = f"sshd would listen at {listening}, not at {login.address} port {login.port}"
         yield problem, "ListenAddress and Port"
@@ -152,7 +153,7 @@ def read_login(lines: Lines) -> SshLogin:
             login.config[key].append(value)
         else:
             raise NotUnderstood(line[:80])
-    obstacles = tuple(LoginObstacle(problem=it, setting=key) for it, key in _obstacles(login))
+    obstacles = tuple(LoginObstacle(problem=it, setting=key) for it, key in _login_obstacles(login))
     return SshLogin(state="checked", user=login.user, source=login.client, obstacles=obstacles)
 
 

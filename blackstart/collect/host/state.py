@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from uuid import UUID
 
-from blackstart.collect.host.mounts import READ_S, each_mount
+from blackstart.collect.host.mounts import READ_S, for_each_mount_script
 from blackstart.collect.host.subject import Lines, Reader
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
@@ -49,7 +49,7 @@ OOM = shell("oom", 6, _OOM, source="journalctl -k -b")
 MOUNTS = shell(
     "mounts",
     READ_S + 3,
-    each_mount("answers", OPEN=open_in("$1")),
+    for_each_mount_script("answers", OPEN=open_in("$1")),
     source=f"/proc/self/mounts, reading each mount with a timeout of {paced_seconds(READ_S)} s",
 )
 STATE = (
@@ -108,44 +108,44 @@ def look_at_host(runner: CommandRunner, host: str, *, timeout_s: float) -> HostR
     try:
         answers = run(runner, host, STATE, timeout_s=timeout_s)
     except DriverError as error:
-        return nothing_read(host, error)
-    return understand(host, answers)
+        return unreadable_host(host, error)
+    return parse_host_state(host, answers)
 
 
-def look_at_mounts(
+def collect_mounts(
     runner: CommandRunner, host: str, *, timeout_s: float
 ) -> Observed[tuple[Mount, ...]]:
     """Read a host's mounts within ``timeout_s`` seconds. Never raises ``DriverError``."""
     try:
         answers = run(runner, host, (MOUNTS,), timeout_s=timeout_s)
     except DriverError as error:
-        return nothing_read(host, error).facts.mounts
-    return Reader(host, (MOUNTS,), answers).fact("mounts", _mounts)
+        return unreadable_host(host, error).facts.mounts
+    return Reader(host, (MOUNTS,), answers).fact("mounts", _parse_mounts)
 
 
-def understand(host: str, answers: Mapping[str, Answer]) -> HostReading:
+def parse_host_state(host: str, answers: Mapping[str, Answer]) -> HostReading:
     """Parse one host's output into its state; an unreadable fact has an error."""
     reader = Reader(host, STATE, answers)
     kills = reader.fact("oom_count", read_count)
     return HostReading(
         facts=HostFacts(
-            boot_id=reader.fact("boot_id", _boot_id),
-            uptime_s=reader.fact("uptime", _uptime),
-            kernel=reader.fact("kernel", _one_word),
-            system_state=reader.fact("state", _state),
-            failed_units=reader.fact("failed", read_failed),
-            mounts=reader.fact("mounts", _mounts),
-            addresses=reader.fact("addresses", _addresses),
-            memory_available_kib=reader.fact("memory", _memory),
+            boot_id=reader.fact("boot_id", _parse_boot_id),
+            uptime_s=reader.fact("uptime", _parse_uptime),
+            kernel=reader.fact("kernel", _require_single_word),
+            system_state=reader.fact("state", _parse_system_state),
+            failed_units=reader.fact("failed", parse_failed_units),
+            mounts=reader.fact("mounts", _parse_mounts),
+            addresses=reader.fact("addresses", _parse_addresses),
+            memory_available_kib=reader.fact("memory", _parse_available_memory),
             oom_lines=reader.fact("oom", lambda lines: read_oom(lines, kills.value)),
             oom_kills=kills,
         ),
-        votes=reader.fact("quorum", lambda lines: _count(lines, "Total votes")),
-        quorum=reader.fact("quorum", lambda lines: _count(lines, "Quorum")),
+        votes=reader.fact("quorum", lambda lines: _parse_quorum_number(lines, "Total votes")),
+        quorum=reader.fact("quorum", lambda lines: _parse_quorum_number(lines, "Quorum")),
     )
 
 
-def nothing_read(host: str, error: str | DriverError) -> HostReading:
+def unreadable_host(host: str, error: str | DriverError) -> HostReading:
     """Build the reading for a host that did not answer, with the error in every fact."""
     source = f"ssh {host}"
     return HostReading(
@@ -155,35 +155,35 @@ def nothing_read(host: str, error: str | DriverError) -> HostReading:
     )
 
 
-def _one_word(lines: Lines) -> str:
+def _require_single_word(lines: Lines) -> str:
     if len(lines) != 1 or len(lines[0].split()) != 1:
         raise NotUnderstood(repr(lines)[:120])
     return lines[0]
 
 
-def _boot_id(lines: Lines) -> str:
-    word = _one_word(lines)
+def _parse_boot_id(lines: Lines) -> str:
+    word = _require_single_word(lines)
     try:
         return str(UUID(word))
     except ValueError:
         raise NotUnderstood(repr(word)) from None
 
 
-def _uptime(lines: Lines) -> float:
+def _parse_uptime(lines: Lines) -> float:
     try:
         return float(lines[0].split()[0])
     except (IndexError, ValueError):
         raise NotUnderstood(repr(lines)[:120]) from None
 
 
-def _state(lines: Lines) -> str:
-    word = _one_word(lines)
+def _parse_system_state(lines: Lines) -> str:
+    word = _require_single_word(lines)
     if word not in _STATES:
         raise NotUnderstood(repr(word))
     return word
 
 
-def read_failed(lines: Lines) -> Lines:
+def parse_failed_units(lines: Lines) -> Lines:
     """Parse the names of failed units from ``systemctl list-units --state=failed``."""
     units = []
     for line in lines:
@@ -194,7 +194,7 @@ def read_failed(lines: Lines) -> Lines:
     return tuple(sorted(units))
 
 
-def _memory(lines: Lines) -> int:
+def _parse_available_memory(lines: Lines) -> int:
     for line in lines:
         match line.split():
             case ["MemAvailable:", amount, "kB"] if amount.isdigit():
@@ -202,7 +202,7 @@ def _memory(lines: Lines) -> int:
     raise NotUnderstood("/proc/meminfo has no MemAvailable line")
 
 
-def _addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
+def _parse_addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
     """Parse the addresses of each interface, omitting the loopback and tunnels' peers.
 
     Link-local IPv6 addresses are left out, and so are interfaces without any other address.
@@ -220,7 +220,7 @@ def _addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
     return found
 
 
-def _mounts(lines: Lines) -> tuple[Mount, ...]:
+def _parse_mounts(lines: Lines) -> tuple[Mount, ...]:
     """Parse ``ANSWERS FSTYPE SOURCE TARGET`` lines, with the octal escapes of /proc/mounts."""
     found = []
     for line in lines:
@@ -249,13 +249,13 @@ def read_oom(lines: Lines, kills: int | None) -> Lines:
 
 def read_count(lines: Lines) -> int:
     """Parse output that consists of a single non-negative integer."""
-    word = _one_word(lines)
+    word = _require_single_word(lines)
     if not word.isdigit():
         raise NotUnderstood(repr(word))
     return int(word)
 
 
-def _count(lines: Lines, what: str) -> int:
+def _parse_quorum_number(lines: Lines, what: str) -> int:
     """Parse a number such as ``Total votes: 3`` from the output of corosync-quorumtool(8)."""
     for line in lines:
         name, colon, rest = line.partition(":")

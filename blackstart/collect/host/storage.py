@@ -66,7 +66,7 @@ def read_links(lines: Lines) -> dict[str, str]:
     }
 
 
-def read_room(line: str) -> Room:
+def parse_free_space(line: str) -> Room:
     """Parse a file system's size and free space from a line of ``stat -f``.
 
     The format is ``BLOCK-SIZE BLOCKS AVAILABLE INODES INODES-FREE PATH``.
@@ -81,7 +81,7 @@ def read_room(line: str) -> Room:
     )
 
 
-def read_device_name(line: str) -> Line:
+def parse_device_name_mention(line: str) -> Line:
     """Parse a mention of a disk's device name from grep's ``FILE:LINE:MATCH``."""
     file, number, text = line.split(":", 2)
     return Line(file=file, line=int(number), text=text)
@@ -120,7 +120,7 @@ def read_datasets(lines: Lines) -> tuple[Dataset, ...]:
     return tuple(found)
 
 
-def read_marked(lines: Lines, word: str) -> Lines:
+def zfs_names_marked(lines: Lines, word: str) -> Lines:
     """Return the names of the ZFS datasets or pools in the lines that start with ``word``.
 
     These are datasets with ``canmount=noauto``, or pools that are missing from the cache file
@@ -132,8 +132,8 @@ def read_marked(lines: Lines, word: str) -> Lines:
 def read_pool_import(lines: Lines) -> PoolImport:
     """Parse what limits the import of pools at boot."""
     return PoolImport(
-        scan_skipped=bool(read_marked(lines, "unscanned")),
-        not_in_proxmox=read_marked(lines, "unstored"),
+        scan_skipped=bool(zfs_names_marked(lines, "unscanned")),
+        not_in_proxmox=zfs_names_marked(lines, "unstored"),
     )
 
 
@@ -152,7 +152,7 @@ def read_thin_checks(lines: Lines) -> tuple[Line, ...]:
     for an unterminated value.
     """
     counting: tuple[Line, ...] = ()
-    for file, rows in _by_file(lines).items():
+    for file, rows in _group_by_file(lines).items():
         text = "\n".join(rows.values())
         found = [*_THIN_CHECK.finditer(text)]
         if len(found) != len(re.findall(r"""(?<![\w"'])thin_check_options\s*=""", text)):
@@ -174,12 +174,12 @@ def read_thin_checks(lines: Lines) -> tuple[Line, ...]:
 
 def read_active_volumes(lines: Lines) -> Lines:
     """Return LVM's ``auto_activation_volume_list``, or ``*`` if all volumes are activated."""
-    texts = ("\n".join(rows.values()) for rows in _by_file(lines).values())
+    texts = ("\n".join(rows.values()) for rows in _group_by_file(lines).values())
     lists = [match[1] for text in texts for match in _ACTIVE.finditer(text)]
     return tuple(re.findall(r"[^\s\[\],\"']+", lists[-1])) if lists else ("*",)
 
 
-def _by_file(lines: Lines) -> dict[str, dict[int, str]]:
+def _group_by_file(lines: Lines) -> dict[str, dict[int, str]]:
     """Group grep's ``FILE:LINE:TEXT`` output by file and line number, without comments."""
     found: dict[str, dict[int, str]] = {}
     for line in lines:
@@ -222,8 +222,10 @@ def read_exports(files: Mapping[str, Rows]) -> Exports:
     """Parse the active NFS exports (from etab) and the configured ones."""
     written = [path for path in files if path == EXPORTS or path.startswith(MORE_EXPORTS)]
     return Exports(
-        now=tuple(dict.fromkeys(_paths(files.get(ETAB, ())))),
-        written=tuple(dict.fromkeys(found for path in written for found in _paths(files[path]))),
+        now=tuple(dict.fromkeys(_exported_paths(files.get(ETAB, ())))),
+        written=tuple(
+            dict.fromkeys(found for path in written for found in _exported_paths(files[path]))
+        ),
     )
 
 
@@ -233,9 +235,12 @@ def read_export_links(lines: Lines) -> dict[str, str]:
     return {posixpath.normpath(unescape(written)): path for written, path in pairs}
 
 
-def _exports(reader: Reader) -> Observed[Exports]:
+def _resolved_exports(reader: Reader) -> Observed[Exports]:
     """Return the active and configured exports, with links resolved as exportfs does."""
-    seen, links = reader.of_all(ETAB, read_exports), reader.fact("export_links", read_export_links)
+    seen, links = (
+        reader.fact_from_files(ETAB, read_exports),
+        reader.fact("export_links", read_export_links),
+    )
     if seen.value is None:
         return seen
     if links.value is None:
@@ -244,7 +249,7 @@ def _exports(reader: Reader) -> Observed[Exports]:
     return Observed(source=seen.source, value=Exports(now=seen.value.now, written=tuple(written)))
 
 
-def _paths(rows: Rows) -> Iterator[str]:
+def _exported_paths(rows: Rows) -> Iterator[str]:
     """Yield the exported path, which may be quoted, of each entry in an exports file."""
     joined = ""
     for _, text in rows:
@@ -262,20 +267,20 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "devices": reader.fact("devices", read_devices),
         "links": reader.fact("links", read_links),
-        "rooms": reader.fact("rooms", lambda lines: tuple(map(read_room, lines))),
+        "rooms": reader.fact("rooms", lambda lines: tuple(map(parse_free_space, lines))),
         "device_names": reader.fact(
-            "device_names", lambda lines: tuple(map(read_device_name, lines))
+            "device_names", lambda lines: tuple(map(parse_device_name_mention, lines))
         ),
         "arrays": reader.fact("arrays", read_arrays),
-        "declared_arrays": reader.of_all(MDADM[0], read_declared_arrays),
+        "declared_arrays": reader.fact_from_files(MDADM[0], read_declared_arrays),
         "datasets": reader.fact("datasets", read_datasets),
-        "unmounted_datasets": reader.fact("datasets", lambda it: read_marked(it, "noauto")),
-        "uncached_pools": reader.fact("datasets", lambda it: read_marked(it, "uncached")),
+        "unmounted_datasets": reader.fact("datasets", lambda it: zfs_names_marked(it, "noauto")),
+        "uncached_pools": reader.fact("datasets", lambda it: zfs_names_marked(it, "uncached")),
         "pool_import": reader.fact("datasets", read_pool_import),
         "pools": reader.fact("pools", lambda lines: tuple(map(read_pool, lines))),
         "thin_checks": reader.fact("lvm", read_thin_checks),
         "active_volumes": reader.fact("lvm", read_active_volumes),
-        "exports": _exports(reader),
+        "exports": _resolved_exports(reader),
     }
 
 

@@ -29,12 +29,12 @@ HIDDEN_FILE = "hidden "
 _UNREADABLE = "cut: not readable"
 
 
-class NotWhole(ValueError):
+class IncompleteFile(ValueError):
     """A file was transferred incompletely, or was altered in transfer."""
 
 
 def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
-    """Parse the files in ``file NAME`` and ``NUMBER:LINE|`` lines. Raises ``NotWhole``.
+    """Parse the files in ``file NAME`` and ``NUMBER:LINE|`` lines. Raises ``IncompleteFile``.
 
     A marker ends each line, because readers of the stream treat a carriage return, and other
     Unicode line breaks, as the end of a line.
@@ -47,21 +47,21 @@ def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
             found[name] = []
             continue
         if not open_row and line.startswith("cut: "):
-            raise NotWhole(f"{name}: {line.removeprefix('cut: ')}")
+            raise IncompleteFile(f"{name}: {line.removeprefix('cut: ')}")
         whole = f"{open_row}\r{line}" if open_row else line
         match = _ROW.match(whole)
         if match is None or name not in found:
-            raise NotWhole(f"{name or 'the first line'}: {whole[:80]!r}")
+            raise IncompleteFile(f"{name or 'the first line'}: {whole[:80]!r}")
         if not whole.endswith("|"):
             open_row = whole
             continue
         open_row = ""
         found[name].append((int(match[1]), match[2][:-1]))
     if open_row:
-        raise NotWhole(f"{name}: the transfer of the file was cut off")
+        raise IncompleteFile(f"{name}: the transfer of the file was cut off")
     for path, rows in found.items():
         if [number for number, _ in rows] != list(range(1, len(rows) + 1)):
-            raise NotWhole(f"{path}: lines were lost in the transfer of the file")
+            raise IncompleteFile(f"{path}: lines were lost in the transfer of the file")
     return {path: tuple(rows) for path, rows in found.items()}
 
 
@@ -95,8 +95,8 @@ class _Unreadable(tuple[tuple[int, str], ...]):
     __iter__ = __len__ = __getitem__ = __contains__ = reject
 
 
-def _read_available(lines: Sequence[str]) -> Mapping[str, Rows]:
-    """Parse the files, with a placeholder for each unreadable one. Raises ``NotWhole``."""
+def _parse_available_files(lines: Sequence[str]) -> Mapping[str, Rows]:
+    """Parse the files, with a placeholder for each unreadable one. Raises ``IncompleteFile``."""
     readable, unreadable = split_unreadable(lines)
     files = dict(read_files(readable))
     for path in unreadable:
@@ -148,27 +148,31 @@ class Reader:
         kind = answers.get("container", Answer()).lines
         self._container = kind[0].removeprefix("container").strip() if kind else ""
         self._is_root = not any(it.startswith("user ") for it in kind) or "user 0" in kind
-        self._files = self.fact("files", _read_available) if "files" in self._sources else None
+        self._files = (
+            self.fact("files", _parse_available_files) if "files" in self._sources else None
+        )
 
     def fact(self, section: str, understand: Callable[[Lines], T]) -> Observed[T]:
         """Parse one section's output into a fact, using the parser ``understand``."""
         source = f"ssh {self._host}: {self._sources[section]}"
         answer = self._answers[section]
         if answer.error is not None:
-            return Observed(source=source, error=answer.error, because=self._behind(answer.error))
+            return Observed(
+                source=source, error=answer.error, because=self._shared_cause(answer.error)
+            )
         return observe(source, lambda: understand(answer.lines))
 
-    def _behind(self, error: str) -> Cause | None:
+    def _shared_cause(self, error: str) -> Cause | None:
         """Return the shared cause of an error, if it is the lack of systemd or of root access."""
         if _NO_SYSTEMD.search(error):
             return not_booted(self._host, self._container)
         return None if self._is_root or not _NO_RIGHT.search(error) else only_root(self._host)
 
-    def of_file(self, path: str, understand: Callable[[Rows], T]) -> Observed[T]:
+    def fact_from_file(self, path: str, understand: Callable[[Rows], T]) -> Observed[T]:
         """Derive a fact from one file; a missing file is treated as empty."""
-        return self.of_all(path, lambda found: understand(found.get(path, ())))
+        return self.fact_from_files(path, lambda found: understand(found.get(path, ())))
 
-    def of_all(self, named: str, understand: Callable[[Files], T]) -> Observed[T]:
+    def fact_from_files(self, named: str, understand: Callable[[Files], T]) -> Observed[T]:
         """Derive a fact from several files. It is unknown if it uses an unreadable one.
 
         Files whose path begins with ``named`` always count as used, such as those in ``NAMED.d``.
@@ -189,7 +193,7 @@ class Reader:
 
         fact = observe(source, derive)
         if fact.error is not None and NO_RIGHT in fact.error:
-            return fact.model_copy(update={"because": self._behind(fact.error)})
+            return fact.model_copy(update={"because": self._shared_cause(fact.error)})
         return fact
 
 

@@ -9,10 +9,10 @@ from typing import get_args
 from blackstart.collect.host.boot import SECTIONS as OF_BOOTS
 from blackstart.collect.host.docker import ACTIVE, read_engine
 from blackstart.collect.host.files import files_section
-from blackstart.collect.host.machine import read_container
+from blackstart.collect.host.machine import parse_container_type
 from blackstart.collect.host.mounts import FSTAB, read_fstab, read_mounted
-from blackstart.collect.host.names import BEHIND_STUB, STUB, read_own_name, read_search
-from blackstart.collect.host.network import read_cards
+from blackstart.collect.host.names import BEHIND_STUB, STUB, parse_search_domain, read_own_name
+from blackstart.collect.host.network import parse_interfaces
 from blackstart.collect.host.storage import ETAB, read_exports
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.collect.host.ups import read_power
@@ -71,16 +71,16 @@ def understand(host: str, answers: Mapping[str, Answer]) -> HostSurvey:
     reader = Reader(host, SECTIONS, answers)
     return HostSurvey(
         own_name=reader.fact("own_name", read_own_name),
-        domain=reader.of_all(STUB, read_search),
-        kinds=reader.fact("kinds", _kinds),
+        domain=reader.fact_from_files(STUB, parse_search_domain),
+        kinds=reader.fact("kinds", _parse_host_kinds),
         listeners=reader.fact("listeners", read_listeners),
-        cards=reader.fact("cards", read_cards),
+        cards=reader.fact("cards", parse_interfaces),
         mounted=reader.fact("mounted", lambda lines: tuple(read_mounted(lines))),
-        fstab=reader.of_file(FSTAB, lambda rows: read_fstab(rows)[0]),
-        exports=reader.of_all(ETAB, lambda files: read_exports(files).now),
+        fstab=reader.fact_from_file(FSTAB, lambda rows: read_fstab(rows)[0]),
+        exports=reader.fact_from_files(ETAB, lambda files: read_exports(files).now),
         # A first inventory does not need the current definitions in the Compose files.
         docker=reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))),
-        container=reader.fact("container", read_container),
+        container=reader.fact("container", parse_container_type),
         power=reader.fact("power", read_power),
     )
 
@@ -90,13 +90,13 @@ def read_listeners(lines: Lines) -> tuple[Listener, ...]:
     found = set()
     for line in lines[:MOST_LISTENERS]:
         text, _, port = line.partition(":")
-        address = _address(text)
+        address = _parse_proc_address(text)
         if not address.is_loopback:
             found.add(("" if address.is_unspecified else str(address), int(port, 16)))
     return tuple(Listener(address=address, port=port) for address, port in sorted(found))
 
 
-def _address(text: str) -> IPv4Address | IPv6Address:
+def _parse_proc_address(text: str) -> IPv4Address | IPv6Address:
     """Parse an address of /proc/net/tcp, which is in little-endian words of four bytes."""
     raw = bytes.fromhex(text)
     address = ip_address(b"".join(raw[at : at + 4][::-1] for at in range(0, len(raw), 4)))
@@ -104,5 +104,5 @@ def _address(text: str) -> IPv4Address | IPv6Address:
     return mapped or address
 
 
-def _kinds(lines: Lines) -> tuple[Kind, ...]:
+def _parse_host_kinds(lines: Lines) -> tuple[Kind, ...]:
     return tuple(kind for kind in get_args(Kind) if kind in lines)

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from blackstart.collect.host.state import FAILED, read_failed
+from blackstart.collect.host.state import FAILED, parse_failed_units
 from blackstart.collect.host.subject import Files, Reader, Subject
-from blackstart.drivers.sections import ShellFile, builtin, either, program
+from blackstart.drivers.sections import ShellFile, builtin, parse_yes_no, program
 from blackstart.model.host_boot import EmergencyShell
 from blackstart.model.host_units import ALWAYS_THERE, UNIT_FILES, Unit
 from blackstart.model.observed import Observed, missing_because
@@ -50,7 +50,7 @@ def read_units(lines: Sequence[str]) -> tuple[Unit, ...]:
     Raises ``ValueError`` or ``KeyError`` for invalid input, including empty output, since every
     systemd has units.
     """
-    units = {unit.name: unit for unit in map(_unit, _blocks(lines))}
+    units = {unit.name: unit for unit in map(_parse_unit, _split_property_blocks(lines))}
     if not units:
         raise ValueError("systemctl lists no units")
     return tuple(units.values())
@@ -67,7 +67,7 @@ def read_unit_files(lines: Sequence[str]) -> dict[str, str]:
     return found
 
 
-def read_forced(files: Files) -> bool:
+def is_emergency_login_forced(files: Files) -> bool:
     """Return whether the emergency shell is configured to open without a password."""
     return any(
         text == "forced"
@@ -77,7 +77,7 @@ def read_forced(files: Files) -> bool:
     )
 
 
-def _blocks(lines: Sequence[str]) -> Iterator[dict[str, str]]:
+def _split_property_blocks(lines: Sequence[str]) -> Iterator[dict[str, str]]:
     block: dict[str, str] = {}
     for line in (*lines, ""):
         if line:
@@ -88,7 +88,7 @@ def _blocks(lines: Sequence[str]) -> Iterator[dict[str, str]]:
             block = {}
 
 
-def _unit(block: dict[str, str]) -> Unit:
+def _parse_unit(block: dict[str, str]) -> Unit:
     options = block.get("Options", "") if block.get("Type") in ("nfs", "nfs4") else ""
     return Unit(
         name=block["Id"],
@@ -100,18 +100,18 @@ def _unit(block: dict[str, str]) -> Unit:
         source=block.get("SourcePath", ""),
         where=block.get("Where", ""),
         stale=block["NeedDaemonReload"] == "yes",
-        wanted_by=_named(block, *_STARTED_BY),
+        wanted_by=_units_in_properties(block, *_STARTED_BY),
         triggered_by=tuple(block.get("TriggeredBy", "").split()),
         bus_name=block.get("BusName", ""),
-        after=_named(block, "After"),
-        required_by=_named(block, *_REQUIRED_BY),
+        after=_units_in_properties(block, "After"),
+        required_by=_units_in_properties(block, *_REQUIRED_BY),
         since_s=int(block.get("ActiveEnterTimestampMonotonic") or 0) / 1e6,
-        retries=_retries(block),
+        retries=_restarts_indefinitely(block),
         nfs_options=tuple(filter(None, options.split(","))),
     )
 
 
-def _retries(block: dict[str, str]) -> bool:
+def _restarts_indefinitely(block: dict[str, str]) -> bool:
     """Return whether systemd keeps restarting a failing unit indefinitely.
 
     By default it waits 100 ms between starts, and gives up after five starts within 10 s.
@@ -122,7 +122,7 @@ def _retries(block: dict[str, str]) -> bool:
     return again and (slow or block.get("StartLimitIntervalUSec") == "0")
 
 
-def _named(block: dict[str, str], *keys: str) -> tuple[str, ...]:
+def _units_in_properties(block: dict[str, str], *keys: str) -> tuple[str, ...]:
     """Return the units listed in these properties; a name with a backslash is quoted."""
     found: set[str] = set()
     for text in (block.get(key, "") for key in keys):
@@ -130,10 +130,10 @@ def _named(block: dict[str, str], *keys: str) -> tuple[str, ...]:
     return tuple(sorted(found))
 
 
-def _emergency(reader: Reader) -> Observed[EmergencyShell]:
+def _emergency_shell_fact(reader: Reader) -> Observed[EmergencyShell]:
     """Return whether a person can log in to the emergency shell, as when a required mount fails."""
-    locked = reader.fact("root", lambda lines: either(lines, "locked", "open"))
-    forced = reader.of_all(_OVERRIDES, read_forced)
+    locked = reader.fact("root", lambda lines: parse_yes_no(lines, "locked", "open"))
+    forced = reader.fact_from_files(_OVERRIDES, is_emergency_login_forced)
     if locked.value is None or forced.value is None:
         return missing_because(locked if locked.value is None else forced)
     shell = EmergencyShell(root_locked=locked.value, forced=forced.value)
@@ -145,9 +145,9 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
         "units": reader.fact("units", read_units),
         "unit_files": reader.fact("unit_files", read_unit_files),
         "runtime_only": reader.fact("runtime", lambda lines: lines),
-        "failed": reader.fact("failed", read_failed),
-        "emergency": _emergency(reader),
-        "autostarted": reader.of_all("/etc/libvirt/*/autostart", read_autostarted),
+        "failed": reader.fact("failed", parse_failed_units),
+        "emergency": _emergency_shell_fact(reader),
+        "autostarted": reader.fact_from_files("/etc/libvirt/*/autostart", read_autostarted),
     }
 
 

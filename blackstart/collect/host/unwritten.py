@@ -12,7 +12,7 @@ from typing import Any
 
 from blackstart.collect.host.addresses import ADDRESSES
 from blackstart.collect.host.by_hand import PLACES
-from blackstart.collect.host.hooks import not_set_again
+from blackstart.collect.host.hooks import not_restored_at_boot
 from blackstart.collect.host.subject import Lines, Reader, Subject
 from blackstart.drivers.sections import NotUnderstood, ShellFile, shell, where_there_is
 from blackstart.model.host_by_hand import SETTINGS, Unwritten
@@ -24,7 +24,7 @@ _ZONE = re.compile(r"^(\S+)(?: \(.*\))?$")
 _OPENED = ("services", "ports", "forward-ports", "source-ports")
 
 
-def read_unwritten(lines: Lines) -> tuple[Unwritten, ...]:
+def parse_runtime_only_settings(lines: Lines) -> tuple[Unwritten, ...]:
     """Parse the non-persistent settings from ``KIND TEXT`` lines. Raises ``ValueError``."""
     found = []
     for line in lines:
@@ -35,7 +35,7 @@ def read_unwritten(lines: Lines) -> tuple[Unwritten, ...]:
     return tuple(found)
 
 
-def read_opened(lines: Lines) -> Lines:
+def parse_runtime_only_openings(lines: Lines) -> Lines:
     """Return what firewalld allows now but not permanently, as options of firewall-cmd.
 
     An example is ``--zone=public --add-port=80/tcp``. The input is the output of ``firewall-cmd
@@ -45,7 +45,7 @@ def read_opened(lines: Lines) -> Lines:
     if not lines:
         return ()
     end = lines.index("kept:")
-    now, kept = _zones(lines[:end]), _zones(lines[end + 1 :])
+    now, kept = _parse_zone_openings(lines[:end]), _parse_zone_openings(lines[end + 1 :])
     if now - kept and lines[-1] == "scripted":
         raise NotUnderstood("a script runs firewall-cmd, and may restore these rules at boot")
     return tuple(
@@ -54,7 +54,7 @@ def read_opened(lines: Lines) -> Lines:
     )
 
 
-def _zones(lines: Lines) -> set[tuple[str, str, str]]:
+def _parse_zone_openings(lines: Lines) -> set[tuple[str, str, str]]:
     found, zone = set(), ""
     for line in lines:
         if match := _ZONE.match(line):
@@ -67,8 +67,10 @@ def _zones(lines: Lines) -> set[tuple[str, str, str]]:
 
 def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
-        "unwritten": not_set_again(reader, reader.fact("unwritten", read_unwritten)),
-        "opened": reader.fact("firewalld", read_opened),
+        "unwritten": not_restored_at_boot(
+            reader, reader.fact("unwritten", parse_runtime_only_settings)
+        ),
+        "opened": reader.fact("firewalld", parse_runtime_only_openings),
     }
 
 

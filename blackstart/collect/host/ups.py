@@ -13,10 +13,10 @@ from blackstart.collect.host.timeouts import explain_timeout
 from blackstart.collect.host.ups_scripts import (
     SENDS_MESSAGES,
     Command,
-    action_of,
-    calls,
-    commands_for,
-    delay_of,
+    calls_program,
+    commands_for_event,
+    shutdown_action_of,
+    shutdown_delay_of,
 )
 from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellFile, shell, where_there_is
 from blackstart.model.host_boot import MonitoredUps
@@ -45,7 +45,7 @@ LAST_SHUTDOWNS = 5
 FEDORA_HOOK_TIMEOUT_S = 45.0
 _STARTS_A_TIMER = ("START-TIMER", "START-TIMER-SHARED")
 _VERSION = re.compile(r"\d+\.\d+\.\d+")
-_Said = Mapping[str, list[str]]
+_Grouped = Mapping[str, list[str]]
 """The script's output lines, grouped by their first word, which is removed."""
 
 
@@ -87,7 +87,7 @@ def read_power(lines: Lines) -> HostPower:
         elif kind == "wakes-after" and wakers:
             delays_s[next(reversed(wakers))] = sleep_seconds(rest)
         elif kind == "appliance":
-            appliance = _appliance(rest)
+            appliance = _parse_appliance(rest)
         elif kind == "software":
             blocks.append([line])
         elif blocks:
@@ -95,7 +95,7 @@ def read_power(lines: Lines) -> HostPower:
         else:
             raise NotUnderstood(line[:80])
     return HostPower(
-        software=tuple(map(_software, blocks)),
+        software=tuple(map(_parse_ups_software, blocks)),
         wakers=tuple(
             Waker(file=file, targets=tuple(targets), looks_after_s=delays_s.get(file))
             for file, targets in wakers.items()
@@ -106,7 +106,7 @@ def read_power(lines: Lines) -> HostPower:
     )
 
 
-def _appliance(line: str) -> Appliance:
+def _parse_appliance(line: str) -> Appliance:
     """Parse the UPS settings of DSM or OPNsense: ``SYSTEM FILE cabled|client yes|no [SECONDS]``."""
     system, file, role, cuts, *seconds = line.split()
     return Appliance(
@@ -118,21 +118,21 @@ def _appliance(line: str) -> Appliance:
     )
 
 
-def _pairs(lines: list[str]) -> dict[str, str]:
+def _parse_key_values(lines: list[str]) -> dict[str, str]:
     """Parse ``KEY VALUE`` lines into a dict; the last line of a key wins."""
     return {key: value.strip() for key, _, value in (line.partition(" ") for line in lines)}
 
 
-def _software(lines: list[str]) -> UpsSoftware:
+def _parse_ups_software(lines: list[str]) -> UpsSoftware:
     said: dict[str, list[str]] = defaultdict(list)
     for line in lines:
         kind, _, rest = line.partition(" ")
         said[kind].append(rest)
     program, directory = said["software"][0].split()
     state, _, flag = "".join(said["flag"]).partition(" ")
-    hooks = tuple(_hooks(said))
-    drivers = _drivers(lines)
-    watched = tuple(_watched(lines, drivers))
+    hooks = tuple(_shutdown_hooks(said))
+    drivers = _parse_driver_sections(lines)
+    watched = tuple(_parse_monitored_upses(lines, drivers))
     versions = [*said["version"], *(it.values.get("VERSION", "") for it in watched)]
     version = _VERSION.search(" ".join(versions))
     return UpsSoftware(
@@ -140,7 +140,7 @@ def _software(lines: list[str]) -> UpsSoftware:
         directory=directory,
         version=version[0] if version else "",
         running=bool(said["running"]),
-        settings=_pairs(said["set"]),
+        settings=_parse_key_values(said["set"]),
         watched=watched,
         drivers=drivers,
         flag=flag,
@@ -148,11 +148,15 @@ def _software(lines: list[str]) -> UpsSoftware:
         hooks=None if said["no-systemd"] else hooks,
         wrapped=bool(said["wrapped"]),
         hook_timeout_s=_hook_timeout(said),
-        **(_of_nut(said, directory) if program == "nut" else _of_apcupsd(said, directory)),
+        **(
+            _nut_shutdown_fields(said, directory)
+            if program == "nut"
+            else _apcupsd_shutdown_fields(said, directory)
+        ),
     )
 
 
-def _hook_timeout(said: _Said) -> float:
+def _hook_timeout(said: _Grouped) -> float:
     """Return systemd's compiled-in timeout, from the comments in system.conf and the distribution.
 
     An owner may have edited a comment in /etc, or kept that file from an older release.
@@ -163,19 +167,19 @@ def _hook_timeout(said: _Said) -> float:
             shown[file].append(seconds)
     if shipped := shown["/usr/lib/systemd/system.conf"]:
         return max(shipped)
-    system = _pairs(said["os"])
+    system = _parse_key_values(said["os"])
     fedora = system.get("ID") == "fedora" and at_least(system.get("VERSION_ID", "38"), "38")
     usual = FEDORA_HOOK_TIMEOUT_S if fedora else HOOK_TIMEOUT_S
     return min(usual, max(shown["/etc/systemd/system.conf"], default=usual))
 
 
-def _hooks(said: _Said) -> Iterator[ShutdownHook]:
+def _shutdown_hooks(said: _Grouped) -> Iterator[ShutdownHook]:
     """Yield the shutdown scripts that check the power-down flag or cut the UPS's power.
 
     A ``killpower`` script that exits with 99 replaces apcupsd's own cut.
     """
-    own_cut = commands_for(said["cut-does"])
-    disabled = ("exit", "99") in own_cut and action_of(own_cut) == "nothing"
+    own_cut = commands_for_event(said["cut-does"])
+    disabled = ("exit", "99") in own_cut and shutdown_action_of(own_cut) == "nothing"
     for path, *words in map(str.split, said["hook"]):
         cuts = bool({"upsdrvctl", "--killpower"} & {*words}) or (
             "apccontrol" in words and not disabled
@@ -192,7 +196,7 @@ def _hooks(said: _Said) -> Iterator[ShutdownHook]:
             )
 
 
-def _watched(lines: list[str], drivers: Iterable[str]) -> Iterator[WatchedUps]:
+def _parse_monitored_upses(lines: list[str], drivers: Iterable[str]) -> Iterator[WatchedUps]:
     spelled = {name.lower(): name for name in drivers}  # upsd ignores the case of a name
     starts = [at for at, line in enumerate(lines) if line.startswith("watch ")]
     for start, end in zip(starts, [*starts[1:], len(lines)], strict=False):
@@ -203,7 +207,9 @@ def _watched(lines: list[str], drivers: Iterable[str]) -> Iterator[WatchedUps]:
             name=spelled.get(name.lower(), name),
             server=_without_port("".join(server)),
             primary=role == "primary",
-            values=_pairs([it.removeprefix("value ") for it in own if it.startswith("value ")]),
+            values=_parse_key_values(
+                [it.removeprefix("value ") for it in own if it.startswith("value ")]
+            ),
             commands=tuple(listed[0]) if listed else None,
         )
 
@@ -214,7 +220,7 @@ def _without_port(server: str) -> str:
     return server.partition(":")[0] if server.count(":") == 1 else server
 
 
-def _drivers(lines: list[str]) -> dict[str, dict[str, str]]:
+def _parse_driver_sections(lines: list[str]) -> dict[str, dict[str, str]]:
     """Parse the driver sections of ups.conf; ``pollinterval`` is the only global option."""
     drivers: dict[str, dict[str, str]] = {}
     shared: dict[str, str] = {}
@@ -228,37 +234,40 @@ def _drivers(lines: list[str]) -> dict[str, dict[str, str]]:
     return drivers
 
 
-def _of_nut(said: _Said, directory: str) -> dict[str, Any]:
-    commands = commands_for(said["command"])
-    if said["command-does"] and action_of(commands[:1]) == "unknown":
-        commands = (*commands_for(said["command-does"]), *commands[1:])
+def _nut_shutdown_fields(said: _Grouped, directory: str) -> dict[str, Any]:
+    commands = commands_for_event(said["command"])
+    if said["command-does"] and shutdown_action_of(commands[:1]) == "unknown":
+        commands = (*commands_for_event(said["command-does"]), *commands[1:])
     when_low = (
         timer.name
-        for timer in _scheduled(said, directory, "LOWBATT")
+        for timer in _upssched_timers(said, directory, "LOWBATT")
         if timer.after_s == 0 and timer.action in ("force", "stop") and not said["handler-asks"]
     )
     return {
         "shutdown_command": " ".join(said["command"]),
-        "shutdown_action": action_of(commands) if said["running"] else "unknown",
-        "shutdown_delay_s": delay_of(commands),
-        "timers": (*_own_notifier(said, directory), *_scheduled(said, directory, "ONBATT")),
+        "shutdown_action": shutdown_action_of(commands) if said["running"] else "unknown",
+        "shutdown_delay_s": shutdown_delay_of(commands),
+        "timers": (
+            *_notifycmd_timers(said, directory),
+            *_upssched_timers(said, directory, "ONBATT"),
+        ),
         "stops_when_low": next(when_low, ""),
-        "timer_defect": _timer_defect(said, directory),
+        "timer_defect": _upssched_defect(said, directory),
         "supplies": int(said["supplies"][0]) if said["supplies"] else None,
         "verbatim_wait": " ".join(" ".join(said["wait-verbatim"]).split()),
     }
 
 
-def _notified(said: _Said, event: str) -> tuple[Command, ...]:
+def _notify_commands(said: _Grouped, event: str) -> tuple[Command, ...]:
     """Return the commands that upsmon runs for an event: NOTIFYCMD, if the event has EXEC."""
-    if _pairs([it.upper() for it in said["notify"]]).get(event) != "ON":
+    if _parse_key_values([it.upper() for it in said["notify"]]).get(event) != "ON":
         return ()
-    return commands_for(said["notifier-does"] or said["notifier"], event)
+    return commands_for_event(said["notifier-does"] or said["notifier"], event)
 
 
-def _own_notifier(said: _Said, directory: str) -> Iterator[BatteryTimer]:
+def _notifycmd_timers(said: _Grouped, directory: str) -> Iterator[BatteryTimer]:
     """Yield a timer of unknown delay if NOTIFYCMD itself shuts the host down on battery."""
-    if action_of(_notified(said, "ONBATT")) in ("force", "stop"):
+    if shutdown_action_of(_notify_commands(said, "ONBATT")) in ("force", "stop"):
         yield BatteryTimer(
             name="NOTIFYCMD",
             after_s=None,
@@ -269,21 +278,21 @@ def _own_notifier(said: _Said, directory: str) -> Iterator[BatteryTimer]:
         )
 
 
-def _rules(said: _Said, kind: str) -> list[list[str]]:
+def _upssched_rules(said: _Grouped, kind: str) -> list[list[str]]:
     """Return event, UPS, verb, name and seconds of the AT lines for which upssched is called."""
     rules = ([*row.split(), "", "", ""][:5] for row in said[kind])
     return [
         [event.upper(), *rest]
         for event, *rest in rules
-        if calls(_notified(said, event.upper()), "upssched")
+        if calls_program(_notify_commands(said, event.upper()), "upssched")
     ]
 
 
-def _timer_defect(said: _Said, directory: str) -> Defect | None:
+def _upssched_defect(said: _Grouped, directory: str) -> Defect | None:
     """Explain why upssched would not act on a rule for ONBATT."""
     file = f"{directory}/upssched.conf"
     matched, unmatched = (
-        [rule for rule in _rules(said, kind) if rule[0] == "ONBATT"]
+        [rule for rule in _upssched_rules(said, kind) if rule[0] == "ONBATT"]
         for kind in ("at", "at-unmatched")
     )
     if (matched or unmatched) and (lacking := said["upssched-lacks"]):
@@ -307,35 +316,35 @@ def _timer_defect(said: _Said, directory: str) -> Defect | None:
     return None
 
 
-def _scheduled(said: _Said, directory: str, event: str) -> Iterator[BatteryTimer]:
+def _upssched_timers(said: _Grouped, directory: str, event: str) -> Iterator[BatteryTimer]:
     """Yield what upssched starts at an event of a monitored UPS (upssched.conf(5))."""
-    rules = [] if said["upssched-lacks"] else _rules(said, "at")
+    rules = [] if said["upssched-lacks"] else _upssched_rules(said, "at")
     cancelled = {rule[3] for rule in rules if (rule[0], rule[2]) == ("ONLINE", "CANCEL-TIMER")}
     for when, _, verb, name, seconds in rules:
         at_once = verb == "EXECUTE"
         starts = verb in _STARTS_A_TIMER and seconds and not said["upssched-cannot-create"]
         if when != event or not (at_once or starts):
             continue
-        commands = commands_for(said["handler-does"], name)
+        commands = commands_for_event(said["handler-does"], name)
         start = "0" if at_once else seconds
         yield BatteryTimer(
             name=name,
-            after_s=float(start) + delay_of(commands) if start.isdigit() else None,
-            action=action_of(commands, SENDS_MESSAGES),
+            after_s=float(start) + shutdown_delay_of(commands) if start.isdigit() else None,
+            action=shutdown_action_of(commands, SENDS_MESSAGES),
             cancelled=at_once or name in cancelled,
             file=f"{directory}/upssched.conf",
             script="".join(said["handler"]),
         )
 
 
-def _of_apcupsd(said: _Said, directory: str) -> dict[str, Any]:
+def _apcupsd_shutdown_fields(said: _Grouped, directory: str) -> dict[str, Any]:
     """Return apcupsd's shutdown command, action, delay and timer.
 
     apccontrol(8) runs the user's ``doshutdown`` script, then shuts down unless that exits with 99.
     """
-    own = commands_for(said["command-does"])
+    own = commands_for_event(said["command-does"])
     replaced = ("exit", "99") in own or said["command-does"] == ["?"]
-    timeout = _pairs(said["set"]).get("TIMEOUT", "0")
+    timeout = _parse_key_values(said["set"]).get("TIMEOUT", "0")
     timer = BatteryTimer(
         name="TIMEOUT",
         after_s=float(timeout) if timeout.isdigit() else None,
@@ -345,8 +354,8 @@ def _of_apcupsd(said: _Said, directory: str) -> dict[str, Any]:
     )
     return {
         "shutdown_command": "".join(said["command"]) if replaced else "/sbin/shutdown -h now",
-        "shutdown_action": action_of(own) if replaced else "stop",
-        "shutdown_delay_s": delay_of(own),
+        "shutdown_action": shutdown_action_of(own) if replaced else "stop",
+        "shutdown_delay_s": shutdown_delay_of(own),
         "timers": () if timer.after_s == 0 else (timer,),
     }
 

@@ -37,54 +37,54 @@ class _Branch:
     by_name: bool = False
 
 
-def commands_for(outline: Iterable[str], name: str = "") -> tuple[Command, ...]:
+def commands_for_event(outline: Iterable[str], name: str = "") -> tuple[Command, ...]:
     """Return the commands that a script may run for the timer or event ``name``."""
     words = deque(word for line in outline for word in (*line.split(), ";"))
-    return tuple(_walk(words, name))
+    return tuple(_reachable_commands(words, name))
 
 
-def _until(words: deque[str], *ends: str) -> list[str]:
+def _take_until(words: deque[str], *ends: str) -> list[str]:
     taken = []
     while words and words[0] not in ends:
         taken.append(words.popleft())
     return taken
 
 
-def _is_about_the_name(condition: Iterable[str]) -> bool:
+def _tests_event_name(condition: Iterable[str]) -> bool:
     words = set(condition)
     return bool(words & _SELECTORS and words & {"=", "=="})
 
 
-def _walk(words: deque[str], name: str) -> Iterator[Command]:
+def _reachable_commands(words: deque[str], name: str) -> Iterator[Command]:
     open_: list[_Branch] = []
     while words:
         word = words[0]
         if word == "case":
-            open_.append(_Branch("case", by_name=bool(_SELECTORS & {*_until(words, "in")})))
-            yield from _next_label(words, open_[-1], name)
+            open_.append(_Branch("case", by_name=bool(_SELECTORS & {*_take_until(words, "in")})))
+            yield from _enter_case_branch(words, open_[-1], name)
         elif word == ";;" and open_:
-            yield from _next_label(words, open_[-1], name)
+            yield from _enter_case_branch(words, open_[-1], name)
         elif word in ("if", "elif", "else"):
             if word == "if" or not open_:
                 open_.append(_Branch("if"))
-            _next_condition(words, open_[-1], name)
+            _enter_if_branch(words, open_[-1], name)
         elif open_ and (word, open_[-1].kind) in (("esac", "case"), ("fi", "if"), ("}", "()")):
             words.popleft()
             open_.pop()
         elif word in _ENDS or word == "then":
             words.popleft()
         else:
-            command = tuple(_until(words, *_ENDS))
+            command = tuple(_take_until(words, *_ENDS))
             if command[1:3] == ("(", ")"):
                 open_.append(_Branch("()"))
-            elif _is_about_the_name(command) and name not in command:
-                _until(words, ";", ";;", "||")
+            elif _tests_event_name(command) and name not in command:
+                _take_until(words, ";", ";;", "||")
             elif all(branch.runs for branch in open_):
                 yield command
 
 
-def _next_label(words: deque[str], branch: _Branch, name: str) -> Iterator[Command]:
-    labels = _until(words, ")", "esac")
+def _enter_case_branch(words: deque[str], branch: _Branch, name: str) -> Iterator[Command]:
+    labels = _take_until(words, ")", "esac")
     if not words or words[0] == "esac":
         return
     words.popleft()
@@ -94,14 +94,14 @@ def _next_label(words: deque[str], branch: _Branch, name: str) -> Iterator[Comma
     branch.taken |= branch.runs
 
 
-def _next_condition(words: deque[str], branch: _Branch, name: str) -> None:
-    condition = [] if words.popleft() == "else" else _until(words, "then")
-    by_name = _is_about_the_name(condition)
+def _enter_if_branch(words: deque[str], branch: _Branch, name: str) -> None:
+    condition = [] if words.popleft() == "else" else _take_until(words, "then")
+    by_name = _tests_event_name(condition)
     branch.runs = not branch.taken and (not by_name or name in condition)
     branch.taken |= by_name and branch.runs
 
 
-def _plain(command: Command) -> Command:
+def _strip_prefixes(command: Command) -> Command:
     """Strip prefixes such as ``sudo``, and the program's directory, from a command."""
     words = list(command)
     while words and words[0].rpartition("/")[2] in _BEFORE_A_PROGRAM:
@@ -109,8 +109,8 @@ def _plain(command: Command) -> Command:
     return (words[0].rpartition("/")[2], *words[1:]) if words else (":",)
 
 
-def _action(command: Command, harmless: frozenset[str]) -> Action:
-    program, *words = _plain(command)
+def _classify_command(command: Command, harmless: frozenset[str]) -> Action:
+    program, *words = _strip_prefixes(command)
     if program in ("upsmon", "?") and words[-2:] == ["-c", "fsd"]:
         return "force"
     if program == "shutdown":
@@ -126,14 +126,16 @@ def _action(command: Command, harmless: frozenset[str]) -> Action:
     return "nothing" if program in _HARMLESS | harmless else "unknown"
 
 
-def action_of(commands: Iterable[Command], harmless: frozenset[str] = frozenset()) -> Action:
+def shutdown_action_of(
+    commands: Iterable[Command], harmless: frozenset[str] = frozenset()
+) -> Action:
     """Classify commands by the first one that shuts down, or else as unknown or harmless."""
-    actions = [_action(command, harmless) for command in commands]
+    actions = [_classify_command(command, harmless) for command in commands]
     acting = (action for action in actions if action in ("force", "stop"))
     return next(acting, "unknown" if "unknown" in actions else "nothing")
 
 
-def delay_of(commands: Iterable[Command]) -> float:
+def shutdown_delay_of(commands: Iterable[Command]) -> float:
     """Return the seconds until these commands shut the host down.
 
     This adds up each ``sleep`` and the time argument of shutdown(8), which is ``+N`` minutes, or
@@ -141,16 +143,16 @@ def delay_of(commands: Iterable[Command]) -> float:
     """
     seconds = 0.0
     for command in commands:
-        program, *words = _plain(command)
+        program, *words = _strip_prefixes(command)
         times = [word for word in words if not word.startswith("-")]
         if program == "sleep":
             seconds += sleep_seconds("".join(times)) or 0.0
-        elif _action(command, frozenset()) in ("force", "stop"):
+        elif _classify_command(command, frozenset()) in ("force", "stop"):
             minutes = (times or ["1"])[0].lstrip("+") if program == "shutdown" else ""
             return seconds + (60.0 * int(minutes) if minutes.isdigit() else 0.0)
     return seconds
 
 
-def calls(commands: Iterable[Command], program: str) -> bool:
+def calls_program(commands: Iterable[Command], program: str) -> bool:
     """Return whether one of the commands runs this program."""
-    return any(_plain(command)[0] == program for command in commands)
+    return any(_strip_prefixes(command)[0] == program for command in commands)

@@ -36,7 +36,7 @@ _BROADCAST = 0x8000
 _MOST_SECS = 0xFFFF
 _ETHERNET = 1
 _MAC_BYTES = 6
-_SMALLEST = 300
+_MIN_MESSAGE_BYTES = 300
 """The minimum size of a BOOTP message; servers and relays may drop shorter ones (RFC 1542)."""
 NOWHERE = IPv4Address(0)
 
@@ -106,7 +106,7 @@ def encode(message: Message) -> bytes:
     if message.server is not None:
         options.append((Option.SERVER_IDENTIFIER, message.server.packed))
     body = b"".join(bytes([code, len(value)]) + value for code, value in options)
-    return (fixed + body + bytes([Option.END])).ljust(_SMALLEST, b"\0")
+    return (fixed + body + bytes([Option.END])).ljust(_MIN_MESSAGE_BYTES, b"\0")
 
 
 def decode(data: bytes) -> Message:
@@ -122,7 +122,7 @@ def decode(data: bytes) -> Message:
         raise Malformed("the message is not a server's reply to an Ethernet client")
     if cookie != _COOKIE:
         raise Malformed("the message is BOOTP without the DHCP magic cookie")
-    options = _options(data[_FIXED.size :], name, file)
+    options = _parse_options(data[_FIXED.size :], name, file)
     kind = options.get(Option.MESSAGE_TYPE, b"")
     if len(kind) != 1 or kind[0] not in set(Kind):
         raise Malformed(f"invalid DHCP message type: {kind.hex() or 'missing'}")
@@ -135,37 +135,37 @@ def decode(data: bytes) -> Message:
         mac=chaddr[:_MAC_BYTES].hex(":"),
         given=IPv4Address(given),
         held=IPv4Address(held),
-        server=_address(options, Option.SERVER_IDENTIFIER),
+        server=_address_option(options, Option.SERVER_IDENTIFIER),
         lease_s=int.from_bytes(lease, "big") if lease is not None else None,
     )
 
 
-def _address(options: dict[int, bytes], option: Option) -> IPv4Address | None:
+def _address_option(options: dict[int, bytes], option: Option) -> IPv4Address | None:
     value = options.get(option)
     if value is not None and len(value) != 4:
         raise Malformed(f"option {option} has {len(value)} bytes, so it is not an IPv4 address")
     return IPv4Address(value) if value is not None else None
 
 
-def _options(body: bytes, name: bytes, file: bytes) -> dict[int, bytes]:
+def _parse_options(body: bytes, name: bytes, file: bytes) -> dict[int, bytes]:
     """Parse all options, including overloaded fields, and join repeated ones (RFC 3396)."""
     found: dict[int, bytes] = {}
-    _gather(found, body)
+    _merge_options(found, body)
     overload = found.get(Option.OVERLOAD, b"\0")
     if len(overload) != 1 or overload[0] > 3:
         raise Malformed(f"invalid value of the overload option: {overload.hex()}")
     for bit, field in ((1, file), (2, name)):
         if overload[0] & bit:
-            _gather(found, field)
+            _merge_options(found, field)
     return found
 
 
-def _gather(found: dict[int, bytes], field: bytes) -> None:
-    for code, value in _walk(field):
+def _merge_options(found: dict[int, bytes], field: bytes) -> None:
+    for code, value in _iter_options(field):
         found[code] = found.get(code, b"") + value
 
 
-def _walk(field: bytes) -> Iterator[tuple[int, bytes]]:
+def _iter_options(field: bytes) -> Iterator[tuple[int, bytes]]:
     at = 0
     while at < len(field):
         code = field[at]
@@ -266,9 +266,11 @@ class DhcpClient:
         ``OSError`` if this machine cannot send the request.
         """
         found: dict[IPv4Address, Lease] = {}
-        async with aclosing(self._answers(self._message(Kind.DISCOVER), window_s)) as answers:
+        async with aclosing(
+            self._send_and_receive(self._new_message(Kind.DISCOVER), window_s)
+        ) as answers:
             async for answer in answers:
-                offered = _lease(answer, Kind.OFFER)
+                offered = _lease_from_reply(answer, Kind.OFFER)
                 if offered is not None:
                     found.setdefault(offered.server, offered)
                 if until in found:
@@ -278,11 +280,11 @@ class DhcpClient:
     async def take(self, offered: Lease, timeout_s: float) -> Lease:
         """Accept an offer and return the lease. Raises the same errors as ``keep``."""
         accept = replace(
-            self._message(Kind.REQUEST, requested=offered.address, server=offered.server),
+            self._new_message(Kind.REQUEST, requested=offered.address, server=offered.server),
             xid=offered.xid,
             secs=offered.secs,
         )
-        return await self._request(offered, accept, timeout_s)
+        return await self._request_lease(offered, accept, timeout_s)
 
     async def keep(self, lease: Lease, timeout_s: float) -> Lease:
         """Confirm that a lease is still valid, as a rebooted client does (INIT-REBOOT).
@@ -291,23 +293,23 @@ class DhcpClient:
         have. Raises ``Rejected`` for a NAK or a different address, and ``TimedOut`` without a
         reply.
         """
-        ask = self._message(Kind.REQUEST, requested=lease.address)
-        return await self._request(lease, ask, timeout_s)
+        ask = self._new_message(Kind.REQUEST, requested=lease.address)
+        return await self._request_lease(lease, ask, timeout_s)
 
     def give_back(self, lease: Lease) -> None:
         """Release a lease; servers do not reply to this. Raises ``OSError``."""
-        release = self._message(Kind.RELEASE, held=lease.address, server=lease.server)
+        release = self._new_message(Kind.RELEASE, held=lease.address, server=lease.server)
         with self._wire.open() as sock:
             sock.sendto(encode(release), (str(lease.server), self._wire.server[1]))
 
-    async def _request(self, lease: Lease, message: Message, timeout_s: float) -> Lease:
-        async with aclosing(self._answers(message, timeout_s)) as answers:
+    async def _request_lease(self, lease: Lease, message: Message, timeout_s: float) -> Lease:
+        async with aclosing(self._send_and_receive(message, timeout_s)) as answers:
             async for answer in answers:
                 if answer.server != lease.server:
                     continue
                 if answer.kind is Kind.NAK:
                     raise Rejected(f"{lease.server} refused the request for {lease.address} (NAK)")
-                given = _lease(answer, Kind.ACK)
+                given = _lease_from_reply(answer, Kind.ACK)
                 if given is not None and given.address != lease.address:
                     raise Rejected(
                         f"{lease.server} assigned {given.address} instead of {lease.address}"
@@ -316,7 +318,7 @@ class DhcpClient:
                     return given
         raise TimedOut(f"{lease.server} did not answer within {timeout_s:g} s")
 
-    async def _answers(self, message: Message, window_s: float) -> AsyncGenerator[Message]:
+    async def _send_and_receive(self, message: Message, window_s: float) -> AsyncGenerator[Message]:
         """Send a message every 2 s, and yield every reply until the window closes.
 
         A single request is not enough: while a server pings an address before offering it, it drops
@@ -340,11 +342,11 @@ class DhcpClient:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(min(again, until) - now):
                         data = await loop.sock_recv(sock, MOST_BYTES)
-                    answer = _own(data, message)
+                    answer = _decode_own_reply(data, message)
                     if answer is not None:
                         yield replace(answer, secs=message.secs)
 
-    def _message(
+    def _new_message(
         self,
         kind: Kind,
         *,
@@ -356,7 +358,7 @@ class DhcpClient:
         return Message(kind, xid, self._mac, held=held, requested=requested, server=server)
 
 
-def _own(data: bytes, asked: Message) -> Message | None:
+def _decode_own_reply(data: bytes, asked: Message) -> Message | None:
     """Decode a reply to this request; return ``None`` for invalid or other clients' replies."""
     try:
         answer = decode(data)
@@ -365,7 +367,7 @@ def _own(data: bytes, asked: Message) -> Message | None:
     return answer if (answer.xid, answer.mac) == (asked.xid, asked.mac) else None
 
 
-def _lease(answer: Message, kind: Kind) -> Lease | None:
+def _lease_from_reply(answer: Message, kind: Kind) -> Lease | None:
     """Extract the lease from a reply of the given type; ``None`` if a field is missing."""
     if answer.kind is not kind or answer.server is None or answer.lease_s is None:
         return None
@@ -397,7 +399,7 @@ class DhcpLeases:
         try:
             # Run in a thread, so that an interrupted drill still releases the lease.
             trial = call_with_timeout(
-                lambda: asyncio.run(self._attempt(client, server)),
+                lambda: asyncio.run(self._try_lease(client, server)),
                 timeout_s=3 * self._answer_s + GRACE_S,
                 what=f"dhcp {interface}",
             )
@@ -409,18 +411,18 @@ class DhcpLeases:
             )
         return Observed(source=source, value=trial)
 
-    async def _attempt(self, client: DhcpClient, server: IPv4Address) -> LeaseTrial:
+    async def _try_lease(self, client: DhcpClient, server: IPv4Address) -> LeaseTrial:
         offers = await client.offers(self._answer_s, until=server)
         offered = next((offer for offer in offers if offer.server == server), None)
         if offered is None:
             return LeaseTrial(refused=f"made no DHCP offer within {self._answer_s:g} s")
         try:
-            return await self._keep(client, offered)
+            return await self._take_and_renew(client, offered)
         finally:
             # Release even without an acknowledgement, which may only have been lost.
             client.give_back(offered)
 
-    async def _keep(self, client: DhcpClient, offered: Lease) -> LeaseTrial:
+    async def _take_and_renew(self, client: DhcpClient, offered: Lease) -> LeaseTrial:
         address = str(offered.address)
         try:
             taken = await client.take(offered, self._answer_s)

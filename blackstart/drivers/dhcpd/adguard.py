@@ -30,8 +30,8 @@ def read_adguard(config: str, leases: str, files: Files) -> Configuration | None
 
     Returns ``None`` if a file has not been fetched yet, or if DHCP is disabled.
     """
-    settings = dict(_settings("".join(text for _, text in files.at(config))))
-    records = _records("".join(text for _, text in files.at(leases)))
+    settings = dict(_dhcp_settings("".join(text for _, text in files.at(config))))
+    records = _parse_lease_records("".join(text for _, text in files.at(leases)))
     if files.wanted or settings.get("enabled") != "true":
         return None
     first, last = (settings.get(name, "") for name in ("range_start", "range_end"))
@@ -67,14 +67,14 @@ def read_adguard_leases(text: str) -> tuple[Lease, ...]:
                 ends=datetime.fromisoformat(item["expires"]).timestamp(),
                 state="active",
             )
-            for item in _records(text)
+            for item in _parse_lease_records(text)
             if not item.get("static")
         )
     except ValueError:
         raise Malformed(1, "a lease has an invalid expiry time") from None
 
 
-def _settings(text: str) -> Iterator[tuple[str, str]]:
+def _dhcp_settings(text: str) -> Iterator[tuple[str, str]]:
     """Yield the settings under ``dhcp:``, up to the IPv6 ones, which reuse the same names."""
     within = False
     for line in text.splitlines():
@@ -86,7 +86,7 @@ def _settings(text: str) -> Iterator[tuple[str, str]]:
             yield found[1], found[2]
 
 
-def _records(text: str) -> list[Mapping[str, Any]]:
+def _parse_lease_records(text: str) -> list[Mapping[str, Any]]:
     """Parse the records of ``leases.json``; an empty file has none."""
     try:
         found = json.loads(text or "{}").get("leases") or []

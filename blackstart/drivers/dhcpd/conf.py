@@ -12,12 +12,12 @@ from ipaddress import IPv4Address, IPv4Network
 
 from blackstart.drivers.dhcpd import values
 from blackstart.drivers.dhcpd.files import Files
-from blackstart.drivers.dhcpd.grammar import MAX_DEPTH, Statement, statements
+from blackstart.drivers.dhcpd.grammar import MAX_DEPTH, Statement, parse_statements
 from blackstart.drivers.dhcpd.words import PARAMETERS
 from blackstart.errors import Malformed
 from blackstart.model.dhcp_facts import AddressRange, HostEntry
 
-_HOLD_OTHERS = frozenset({"group", "pool", "shared-network", "subnet"})
+_CONTAINER_BLOCKS = frozenset({"group", "pool", "shared-network", "subnet"})
 # Blocks that cannot contain a host or an IPv4 range.
 _OPAQUE = frozenset(
     {"class", "else", "elsif", "failover", "if", "key", "on", "pool6"}
@@ -48,7 +48,7 @@ class Configuration:
 
 
 @dataclass(slots=True)
-class _Found:
+class _ParserState:
     """The parser's state: ``files`` can be included, and ``path`` is being parsed."""
 
     files: Files | None = None
@@ -72,11 +72,11 @@ def read_configuration(text: str, files: Files | None = None) -> Configuration:
 
     An ``include`` without ``files`` is an error too, as the other file may have hosts and ranges.
     """
-    found = _Found(files)
-    for statement in statements(text):
-        _read(statement, found)
+    found = _ParserState(files)
+    for statement in parse_statements(text):
+        _parse_statement(statement, found)
     for item, line in found.ranges:
-        _check_range(item, line, found.networks)
+        _require_range_in_subnet(item, line, found.networks)
     return Configuration(
         hosts=tuple(found.hosts.values()),
         ranges=tuple(item for item, _ in found.ranges),
@@ -85,7 +85,7 @@ def read_configuration(text: str, files: Files | None = None) -> Configuration:
     )
 
 
-def _longest_lease(found: _Found) -> int:
+def _longest_lease(found: _ParserState) -> int:
     """Return the longest lease time; dhcpd's default applies to ranges that set none.
 
     That default is capped by ``max-lease-time``.
@@ -96,37 +96,37 @@ def _longest_lease(found: _Found) -> int:
     return max([min(_DEFAULT_S, limit), *found.lease_times])
 
 
-def _read(statement: Statement, found: _Found) -> None:
+def _parse_statement(statement: Statement, found: _ParserState) -> None:
     keyword = statement.keyword
     if keyword == "host":
-        _host(statement, found)
+        _parse_host(statement, found)
     elif keyword == "failover":
-        _failover(statement, found)
+        _parse_failover(statement, found)
     elif keyword == "range":
-        found.ranges.append((_range(statement), statement.line))
+        found.ranges.append((_parse_range(statement), statement.line))
         found.untimed_ranges += 1
     elif keyword == "default-lease-time":
-        found.lease_times.append(values.seconds(statement))
+        found.lease_times.append(values.parse_seconds(statement))
         found.timed = True
     elif keyword == "max-lease-time" and statement.block is None:
         with suppress(Malformed):  # such as -1, for no limit
-            found.lease_limits.append(values.seconds(statement))
+            found.lease_limits.append(values.parse_seconds(statement))
     elif keyword == "include":
-        _include(statement, found)
-    elif statement.block is not None and keyword in _HOLD_OTHERS:
-        _block(statement, found)
+        _parse_include(statement, found)
+    elif statement.block is not None and keyword in _CONTAINER_BLOCKS:
+        _parse_block(statement, found)
     elif keyword not in (_OPAQUE if statement.block is not None else PARAMETERS):
         raise Malformed(statement.line, "unknown dhcpd statement")
 
 
-def _block(statement: Statement, found: _Found) -> None:
+def _parse_block(statement: Statement, found: _ParserState) -> None:
     """Parse a block of statements; its lease time applies to all ranges in it."""
     if statement.keyword == "subnet":
-        found.networks.append(_network(statement))
+        found.networks.append(_parse_subnet(statement))
     timed, untimed, limits = found.timed, found.untimed_ranges, len(found.lease_limits)
     found.timed = False
     for inner in statement.block or ():
-        _read(inner, found)
+        _parse_statement(inner, found)
     if found.timed:
         found.untimed_ranges = untimed
     found.timed = timed
@@ -134,11 +134,11 @@ def _block(statement: Statement, found: _Found) -> None:
         found.lease_limits.clear()
 
 
-def _include(statement: Statement, found: _Found) -> None:
+def _parse_include(statement: Statement, found: _ParserState) -> None:
     """Parse an included file. A relative path starts at ``/``, where systemd starts dhcpd."""
     if found.files is None:
         raise Malformed(statement.line, "the statement includes another file, which was not read")
-    (given,) = values.words(statement, 1)
+    (given,) = values.require_arguments(statement, 1)
     path = f"/{given.strip(_QUOTE).lstrip('/')}"
     if found.depth >= MAX_DEPTH:
         raise Malformed(statement.line, f"includes are nested more than {MAX_DEPTH} levels deep")
@@ -149,15 +149,15 @@ def _include(statement: Statement, found: _Found) -> None:
     for name, text in there:
         found.path = name
         try:
-            for inner in statements(text):
-                _read(inner, found)
+            for inner in parse_statements(text):
+                _parse_statement(inner, found)
         except Malformed as error:
             raise Malformed(error.line, error.message, path=error.path or name) from None
     found.path, found.depth = before, found.depth - 1
 
 
-def _host(statement: Statement, found: _Found) -> None:
-    entry = values.host_entry(statement, other=PARAMETERS, names=True)
+def _parse_host(statement: Statement, found: _ParserState) -> None:
+    entry = values.parse_host_entry(statement, other=PARAMETERS, names=True)
     entry = entry.model_copy(update={"file": found.path})
     if entry.dynamic or entry.deleted:
         raise Malformed(
@@ -168,7 +168,7 @@ def _host(statement: Statement, found: _Found) -> None:
     found.hosts[entry.name] = entry
 
 
-def _failover(statement: Statement, found: _Found) -> None:
+def _parse_failover(statement: Statement, found: _ParserState) -> None:
     """Record a failover peer: a block declares it, and a plain statement in a pool uses it."""
     given = statement.arguments
     if len(given) != 2 or given[0].lower() != "peer":
@@ -176,23 +176,23 @@ def _failover(statement: Statement, found: _Found) -> None:
     (found.used_peers if statement.block is None else found.peers).add(given[1].strip('"'))
 
 
-def _range(statement: Statement) -> AddressRange:
+def _parse_range(statement: Statement) -> AddressRange:
     """Parse ``range [dynamic-bootp] first [last];``."""
     given = statement.arguments
     given = given[1:] if given[:1] == ("dynamic-bootp",) else given
     if len(given) not in (1, 2) or statement.block is not None:
         raise Malformed(statement.line, "`range` takes one or two addresses")
-    first, last = (values.address(item, statement.line) for item in (given[0], given[-1]))
+    first, last = (values.parse_ipv4(item, statement.line) for item in (given[0], given[-1]))
     if IPv4Address(first) > IPv4Address(last):
         raise Malformed(statement.line, "the address range ends before it begins")
     return AddressRange(first=first, last=last)
 
 
-def _network(statement: Statement) -> IPv4Network:
+def _parse_subnet(statement: Statement) -> IPv4Network:
     given = statement.arguments
     if len(given) != 3 or given[1].lower() != "netmask":
         raise Malformed(statement.line, "expected `subnet ADDRESS netmask MASK`")
-    network, mask = (values.address(item, statement.line) for item in (given[0], given[2]))
+    network, mask = (values.parse_ipv4(item, statement.line) for item in (given[0], given[2]))
     try:
         return IPv4Network(f"{network}/{mask}")
     except ValueError:
@@ -201,7 +201,7 @@ def _network(statement: Statement) -> IPv4Network:
         ) from None
 
 
-def _check_range(item: AddressRange, line: int, networks: list[IPv4Network]) -> None:
+def _require_range_in_subnet(item: AddressRange, line: int, networks: list[IPv4Network]) -> None:
     first, last = IPv4Address(item.first), IPv4Address(item.last)
     if not any(first in network and last in network for network in networks):
         raise Malformed(line, "the address range is outside every declared subnet")

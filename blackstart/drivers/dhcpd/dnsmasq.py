@@ -35,7 +35,7 @@ _FLAGS = {"-9": "leasefile-ro", "-Z": "read-ethers", "-h": "no-hosts"}
 
 
 @dataclass(slots=True)
-class _Found:
+class _ParserState:
     files: Files
     hosts: list[HostEntry] = field(default_factory=list)
     ranges: list[AddressRange] = field(default_factory=list)
@@ -46,7 +46,7 @@ class _Found:
     names_in: list[str] = field(default_factory=lambda: ["/etc/hosts"])
 
 
-def options(words: Sequence[str]) -> str:
+def arguments_as_config(words: Sequence[str]) -> str:
     """Convert dnsmasq's arguments to configuration lines, adding its default ``conf-file``."""
     lines: list[str] = []
     rest = iter(words)
@@ -72,12 +72,12 @@ def read_dnsmasq(text: str, files: Files) -> Configuration | None:
 
     Raises ``Malformed`` for an invalid reservation.
     """
-    found = _Found(files)
-    _read(text, found, "", 0)
+    found = _ParserState(files)
+    _parse_config(text, found, "", 0)
     if not found.serves:
         return None
     return Configuration(
-        hosts=tuple(_with_address(found)),
+        hosts=tuple(_resolve_host_addresses(found)),
         ranges=tuple(found.ranges),
         partners=(),
         lease_s=max(found.lease_times, default=_DEFAULT_S),
@@ -88,31 +88,31 @@ def read_dnsmasq(text: str, files: Files) -> Configuration | None:
     )
 
 
-def _read(text: str, found: _Found, path: str, depth: int) -> None:
+def _parse_config(text: str, found: _ParserState, path: str, depth: int) -> None:
     if depth > MAX_DEPTH:
         raise Malformed(1, f"includes are nested more than {MAX_DEPTH} levels deep", path=path)
     for number, line in enumerate(text.splitlines(), 1):
         name, _, value = _COMMENT.sub("", line).partition("=")
         name, value = name.strip(), value.strip().replace('"', "")
         if name == "dhcp-host":
-            found.hosts += _hosts(value, number, path)
+            found.hosts += _parse_dhcp_host(value, number, path)
         elif name in ("conf-file", "conf-dir"):
             directory, *suffixes = (part.strip() for part in value.split(","))
             for at, more in found.files.at(directory) if directory else ():
-                if name == "conf-file" or _is_read(at, suffixes):
-                    _read(more, found, at, depth + 1)
+                if name == "conf-file" or _conf_dir_includes(at, suffixes):
+                    _parse_config(more, found, at, depth + 1)
         elif name in ("dhcp-hostsfile", "dhcp-hostsdir"):
             for at, hosts in found.files.at(value):
                 for count, host in enumerate(hosts.splitlines(), 1):
-                    found.hosts += _hosts(_COMMENT.sub("", host).strip(), count, at)
+                    found.hosts += _parse_dhcp_host(_COMMENT.sub("", host).strip(), count, at)
         else:
-            _set(name, value, found)
+            _apply_option(name, value, found)
 
 
-def _set(name: str, value: str, found: _Found) -> None:
+def _apply_option(name: str, value: str, found: _ParserState) -> None:
     """Apply a server-wide option; ignore those that do not affect addresses."""
     if name == "dhcp-range":
-        _range(value, found)
+        _parse_dhcp_range(value, found)
     elif name == "dhcp-leasefile":
         found.leases = value
     elif name == "leasefile-ro":
@@ -122,10 +122,10 @@ def _set(name: str, value: str, found: _Found) -> None:
     elif name == "no-hosts":
         found.names_in = [place for place in found.names_in if place != "/etc/hosts"]
     elif name == "read-ethers":
-        _ethers(found)
+        _read_ethers(found)
 
 
-def _is_read(path: str, suffixes: Sequence[str]) -> bool:
+def _conf_dir_includes(path: str, suffixes: Sequence[str]) -> bool:
     """Return whether ``conf-dir`` loads a file: ``.old`` excludes, ``*.conf`` selects."""
     name = path.rpartition("/")[2]
     if name.endswith("~") or name.startswith(".") or (name[0] == name[-1] == "#"):
@@ -135,7 +135,7 @@ def _is_read(path: str, suffixes: Sequence[str]) -> bool:
     return not name.endswith(never) and (not only or name.endswith(only))
 
 
-def _hosts(value: str, line: int, path: str) -> Iterator[HostEntry]:
+def _parse_dhcp_host(value: str, line: int, path: str) -> Iterator[HostEntry]:
     """Yield an entry per MAC address of a ``dhcp-host``, or one entry if it names none."""
     macs: list[str] = []
     addresses: list[str] = []
@@ -150,8 +150,8 @@ def _hosts(value: str, line: int, path: str) -> Iterator[HostEntry]:
             if found is None:
                 raise Malformed(line, "invalid MAC address", path=path)
             if int(found[1] or "1", 16) == _ETHERNET:
-                macs.append(_mac(found[2]))
-        elif (address := _address(part)) is not None:
+                macs.append(_normalize_mac(found[2]))
+        elif (address := _parse_ipv4(part)) is not None:
             addresses.append(address)
         elif part != "infinite" and not _TIME.fullmatch(part):
             name = part.lower()
@@ -161,25 +161,25 @@ def _hosts(value: str, line: int, path: str) -> Iterator[HostEntry]:
         yield HostEntry(name=called, mac=mac, addresses=tuple(addresses), line=line, file=path)
 
 
-def _mac(text: str) -> str:
+def _normalize_mac(text: str) -> str:
     return ":".join(octet.zfill(2) for octet in text.lower().replace("-", ":").split(":"))
 
 
-def _address(text: str) -> str | None:
+def _parse_ipv4(text: str) -> str | None:
     try:
         return str(IPv4Address(text))
     except AddressValueError:
         return None
 
 
-def _range(value: str, found: _Found) -> None:
+def _parse_dhcp_range(value: str, found: _ParserState) -> None:
     """Parse ``[tag:…,][set:…,]FIRST,LAST|static|proxy[,MASK[,BROADCAST]][,TIME]``."""
     given = [part.strip() for part in value.split(",")]
-    start = next((turn for turn, part in enumerate(given) if _address(part)), None)
+    start = next((turn for turn, part in enumerate(given) if _parse_ipv4(part)), None)
     if start is None or given[start + 1 : start + 2] == ["proxy"]:
         return  # IPv6, or another server assigns the addresses
     found.serves = True
-    first, last = given[start], _address(given[start + 1]) if given[start + 1 :] else None
+    first, last = given[start], _parse_ipv4(given[start + 1]) if given[start + 1 :] else None
     if last is not None:
         first, last = sorted((first, last), key=IPv4Address)
         found.ranges.append(AddressRange(first=first, last=last))
@@ -192,16 +192,16 @@ def _range(value: str, found: _Found) -> None:
         found.lease_times.append(_DEFAULT_S)
 
 
-def _ethers(found: _Found) -> None:
+def _read_ethers(found: _ParserState) -> None:
     """Add the reservations in ``/etc/ethers``: ``MAC ADDRESS`` or ``MAC NAME`` on each line."""
     for path, text in found.files.at("/etc/ethers"):
         for number, line in enumerate(text.splitlines(), 1):
             words = line.partition("#")[0].split()
             if len(words) > 1:
-                found.hosts += _hosts(",".join(words[:2]), number, path)
+                found.hosts += _parse_dhcp_host(",".join(words[:2]), number, path)
 
 
-def _with_address(found: _Found) -> Iterator[HostEntry]:
+def _resolve_host_addresses(found: _ParserState) -> Iterator[HostEntry]:
     """Yield the host entries, resolving those with only a name from dnsmasq's hosts files."""
     known: dict[str, str] = {}
     if any(host.name and not host.addresses for host in found.hosts):
@@ -209,7 +209,7 @@ def _with_address(found: _Found) -> Iterator[HostEntry]:
             for _, text in found.files.at(place):
                 for line in text.splitlines():
                     address, *names = line.partition("#")[0].split() or [""]
-                    if _address(address) is not None:
+                    if _parse_ipv4(address) is not None:
                         known = {**dict.fromkeys(map(str.lower, names), address), **known}
     for host in found.hosts:
         if host.addresses or host.name not in known:
@@ -230,13 +230,13 @@ def read_dnsmasq_leases(text: str) -> tuple[Lease, ...]:
             break
         if not words:
             continue
-        if len(words) < _LEASE_FIELDS or not words[0].isdigit() or _address(words[2]) is None:
+        if len(words) < _LEASE_FIELDS or not words[0].isdigit() or _parse_ipv4(words[2]) is None:
             raise Malformed(number, "invalid lease record")
         mac = _MAC.fullmatch(words[1])
         found.append(
             Lease(
                 address=words[2],
-                mac=_mac(mac[2]) if mac else None,
+                mac=_normalize_mac(mac[2]) if mac else None,
                 hostname=None if words[3] == "*" else words[3],
                 ends=float(words[0]) or None,
                 state="active",

@@ -50,7 +50,7 @@ class Statement:
 
 
 @dataclass(slots=True)
-class _Open:
+class _OpenBlock:
     """A block whose closing brace has not been reached: its heading and its statements so far."""
 
     head: tuple[str, ...]
@@ -64,7 +64,7 @@ class _Token(NamedTuple):  # created for every word; a frozen dataclass is much 
     is_mark: bool
 
 
-def statements(text: str) -> tuple[Statement, ...]:
+def parse_statements(text: str) -> tuple[Statement, ...]:
     """Parse a file into statements. Raises ``Malformed`` with the line of an invalid one.
 
     Errors never quote the text, because ``dhcpd.conf`` contains keys.
@@ -73,18 +73,18 @@ def statements(text: str) -> tuple[Statement, ...]:
         raise Malformed(
             1, f"the file is larger than {MAX_CHARACTERS // 1024 // 1024} Mi characters"
         )
-    blocks = [_Open((), 0)]
+    blocks = [_OpenBlock((), 0)]
     words: list[_Token] = []
     after_block = False
-    for token in _joined(_tokens(text)):
+    for token in _inline_option_braces(_tokenize(text)):
         if not token.is_mark:
             words.append(token)
         elif token.text == "{":
-            _open(blocks, words, token)
+            _open_block(blocks, words, token)
         elif token.text == "}":
-            _close(blocks, words, token)
+            _close_block(blocks, words, token)
         elif words:
-            blocks[-1].inside.append(_statement(words))
+            blocks[-1].inside.append(_make_statement(words))
         elif not after_block:
             # `key k { … };` is common; any other empty statement is a mistyped one.
             raise Malformed(token.line, "a semicolon without a statement")
@@ -98,7 +98,7 @@ def statements(text: str) -> tuple[Statement, ...]:
     return tuple(blocks[0].inside)
 
 
-def _tokens(text: str) -> Iterator[_Token]:
+def _tokenize(text: str) -> Iterator[_Token]:
     position, line = 0, 1
     while position < len(text):
         found = _TOKEN.match(text, position)
@@ -114,7 +114,7 @@ def _tokens(text: str) -> Iterator[_Token]:
         position = found.end()
 
 
-def _joined(tokens: Iterator[_Token]) -> Iterator[_Token]:
+def _inline_option_braces(tokens: Iterator[_Token]) -> Iterator[_Token]:
     """Mark the braces in an option definition as ordinary words, so they open no block.
 
     An example is ``option space.name code 1 = array of { ip-address, text };`` (dhcp-options(5)).
@@ -135,7 +135,7 @@ def _joined(tokens: Iterator[_Token]) -> Iterator[_Token]:
         yield _Token(token.text, token.line, is_mark=False) if inline else token
 
 
-def _texts(words: list[_Token]) -> tuple[str, ...]:
+def _token_texts(words: list[_Token]) -> tuple[str, ...]:
     """Return the words of a statement. Raises ``Malformed`` for unbalanced parentheses."""
     depth = 0
     for word in words:
@@ -147,19 +147,19 @@ def _texts(words: list[_Token]) -> tuple[str, ...]:
     return tuple(word.text for word in words)
 
 
-def _statement(words: list[_Token]) -> Statement:
-    return Statement(_texts(words), words[0].line)
+def _make_statement(words: list[_Token]) -> Statement:
+    return Statement(_token_texts(words), words[0].line)
 
 
-def _open(blocks: list[_Open], words: list[_Token], brace: _Token) -> None:
+def _open_block(blocks: list[_OpenBlock], words: list[_Token], brace: _Token) -> None:
     if not words:
         raise Malformed(brace.line, "an opening brace without a statement before it")
     if len(blocks) > MAX_DEPTH:
         raise Malformed(brace.line, f"blocks are nested more than {MAX_DEPTH} levels deep")
-    blocks.append(_Open(_texts(words), words[0].line))
+    blocks.append(_OpenBlock(_token_texts(words), words[0].line))
 
 
-def _close(blocks: list[_Open], words: list[_Token], brace: _Token) -> None:
+def _close_block(blocks: list[_OpenBlock], words: list[_Token], brace: _Token) -> None:
     if words:
         raise Malformed(words[0].line, "no semicolon after the statement that begins here")
     if len(blocks) == 1:

@@ -36,50 +36,50 @@ def read_kea(path: str, files: Files, data: str = DATA) -> Configuration | None:
 
     ``data`` is the directory for a lease file with a relative name. Raises ``Malformed``.
     """
-    text = _plain(path, files, 0)
+    text = _expand_includes(path, files, 0)
     if files.wanted:
         return None
     try:
         # Trailing commas can be recognised only after the comments are gone.
-        server = json.loads(_TOKEN.sub(_cleaned, text))["Dhcp4"]
-        return _configuration(server, data)
+        server = json.loads(_TOKEN.sub(_keep_only_strings, text))["Dhcp4"]
+        return _build_configuration(server, data)
     except json.JSONDecodeError as error:
         raise Malformed(error.lineno, "the Kea configuration is not valid JSON") from None
     except (AttributeError, KeyError, TypeError, ValueError):
         raise Malformed(1, "the file is not a valid configuration of Kea's DHCPv4 server") from None
 
 
-def _cleaned(found: re.Match[str]) -> str:
+def _keep_only_strings(found: re.Match[str]) -> str:
     return found["string"] or ""
 
 
-def _plain(path: str, files: Files, depth: int) -> str:
+def _expand_includes(path: str, files: Files, depth: int) -> str:
     """Return a file's text with comments removed and includes expanded."""
     if depth > MAX_DEPTH:
         raise Malformed(1, f"includes are nested more than {MAX_DEPTH} levels deep", path=path)
 
     def plain(found: re.Match[str]) -> str:
         if found["include"]:
-            return _plain(found["path"], files, depth + 1)
+            return _expand_includes(found["path"], files, depth + 1)
         return found["string"] or ("," if found["comma"] else "\n" * found[0].count("\n"))
 
     return "".join(_TOKEN.sub(plain, text) for _, text in files.at(path))
 
 
-def _configuration(server: Part, data: str) -> Configuration:
-    hosts = [*_hosts(server, "global")] if _modes(server)["global"] else []
+def _build_configuration(server: Part, data: str) -> Configuration:
+    hosts = [*_parse_reservations(server, "global")] if _reservation_modes(server)["global"] else []
     ranges, times = [], []
     default_s = server.get("valid-lifetime", _DEFAULT_S)
-    for network, modes in _networks(server):
-        ranges += [_range(pool["pool"]) for pool in network.get("pools", ())]
+    for network, modes in _iter_subnets(server):
+        ranges += [_parse_pool(pool["pool"]) for pool in network.get("pools", ())]
         times.append(network.get("valid-lifetime") or default_s)
         if modes["subnet"]:
-            hosts += _hosts(network, network["subnet"])
+            hosts += _parse_reservations(network, network["subnet"])
     lease_files, without = _lease_files(server.get("lease-database") or {}, data)
     return Configuration(
         hosts=tuple(hosts),
         ranges=tuple(ranges),
-        partners=tuple(_partners(server)),
+        partners=tuple(_failover_partners(server)),
         lease_s=int(max(times, default=default_s)),
         lease_files=lease_files,
         without_lease_file=without,
@@ -101,7 +101,7 @@ def _lease_files(database: Part, data: str) -> tuple[tuple[str, ...], str]:
     return tuple(f"{path}{ending}" for ending in _OLDER), without
 
 
-def _modes(part: Part, above: Mapping[str, bool] | None = None) -> dict[str, bool]:
+def _reservation_modes(part: Part, above: Mapping[str, bool] | None = None) -> dict[str, bool]:
     """Return whether global and subnet reservations apply in a scope; both are inherited."""
     modes = dict(above or {"global": False, "subnet": True})
     old = part.get("reservation-mode")  # until Kea 1.9
@@ -112,36 +112,39 @@ def _modes(part: Part, above: Mapping[str, bool] | None = None) -> dict[str, boo
     return modes
 
 
-def _networks(server: Part) -> Iterator[tuple[Part, Mapping[str, bool]]]:
-    modes = _modes(server)
-    yield from ((subnet, _modes(subnet, modes)) for subnet in server.get("subnet4", ()))
+def _iter_subnets(server: Part) -> Iterator[tuple[Part, Mapping[str, bool]]]:
+    modes = _reservation_modes(server)
+    yield from ((subnet, _reservation_modes(subnet, modes)) for subnet in server.get("subnet4", ()))
     for shared in server.get("shared-networks", ()):
-        within = _modes(shared, modes)
+        within = _reservation_modes(shared, modes)
         for subnet in shared.get("subnet4", ()):
-            yield {"valid-lifetime": shared.get("valid-lifetime"), **subnet}, _modes(subnet, within)
+            yield (
+                {"valid-lifetime": shared.get("valid-lifetime"), **subnet},
+                _reservation_modes(subnet, within),
+            )
 
 
-def _hosts(part: Part, where: str) -> Iterator[HostEntry]:
+def _parse_reservations(part: Part, where: str) -> Iterator[HostEntry]:
     """Yield a scope's reservations; those by client id or switch port have no MAC address."""
     for item in part.get("reservations", ()):
         mac = item.get("hw-address")
         address = item.get("ip-address")
         yield HostEntry(
             name=f"{mac or address} in {where}",
-            mac=_mac(mac) if mac else None,
+            mac=_normalize_mac(mac) if mac else None,
             addresses=(address,) if address else (),
             line=0,
         )
 
 
-def _mac(text: str) -> str:
+def _normalize_mac(text: str) -> str:
     """Normalize a MAC address; Kea accepts colons, spaces or nothing between the octets."""
     parts = re.split("[: ]", text.lower().removeprefix("0x"))
     digits = "".join(part.zfill(2) for part in parts)
     return ":".join(digits[turn : turn + 2] for turn in range(0, len(digits), 2))
 
 
-def _range(text: str) -> AddressRange:
+def _parse_pool(text: str) -> AddressRange:
     """Parse a pool, given as ``FIRST - LAST`` or as a network."""
     first, dash, last = (part.strip() for part in text.partition("-"))
     if dash:
@@ -150,7 +153,7 @@ def _range(text: str) -> AddressRange:
     return AddressRange(first=str(network[0]), last=str(network[-1]))
 
 
-def _partners(server: Part) -> Iterator[str]:
+def _failover_partners(server: Part) -> Iterator[str]:
     for hook in server.get("hooks-libraries", ()):
         for group in (hook.get("parameters") or {}).get("high-availability", ()):
             own = group.get("this-server-name")

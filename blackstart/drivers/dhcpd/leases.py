@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from blackstart.drivers.dhcpd import values
-from blackstart.drivers.dhcpd.grammar import Statement, statements
+from blackstart.drivers.dhcpd.grammar import Statement, parse_statements
 from blackstart.drivers.dhcpd.words import EXECUTABLE
 from blackstart.errors import Malformed
 from blackstart.model.dhcp_facts import FailoverState, HostEntry, Lease
@@ -60,23 +60,23 @@ def read_leases(text: str) -> LeaseFile:
     leases: dict[str, Lease] = {}
     hosts: dict[str, HostEntry] = {}
     peers: dict[str, FailoverState] = {}
-    for record in statements(_without_earlier(text)):
+    for record in parse_statements(_drop_superseded_leases(text)):
         if record.keyword == "lease":
-            lease = _lease(record)
+            lease = _parse_lease(record)
             leases[lease.address] = lease
         elif record.keyword == "host":
-            host = _host(record)
-            _check_update(hosts.get(host.name), host)
+            host = _parse_host(record)
+            _validate_host_update(hosts.get(host.name), host)
             hosts[host.name] = host
         elif record.keyword == "failover":
-            name, state = _failover(record)
+            name, state = _parse_failover(record)
             peers[name] = state
         elif record.keyword not in _OTHER_RECORDS:
             raise Malformed(record.line, "unknown record type in the lease file")
     return LeaseFile(tuple(leases.values()), tuple(hosts.values()), peers)
 
 
-def _without_earlier(text: str) -> str:
+def _drop_superseded_leases(text: str) -> str:
     """Blank out the lease records that later ones supersede, keeping the line numbers.
 
     Clients that renew every few minutes leave thousands of them, and each is slow to parse.
@@ -88,8 +88,8 @@ def _without_earlier(text: str) -> str:
     )
 
 
-def _host(record: Statement) -> HostEntry:
-    host = values.host_entry(record, other=_OTHERS_OF_HOST, names=False)
+def _parse_host(record: Statement) -> HostEntry:
+    host = values.parse_host_entry(record, other=_OTHERS_OF_HOST, names=False)
     identified = host.mac is not None or any(
         item.keyword in ("uid", "hardware") for item in record.block or ()
     )
@@ -102,7 +102,7 @@ def _host(record: Statement) -> HostEntry:
     return host
 
 
-def _check_update(was: HostEntry | None, now: HostEntry) -> None:
+def _validate_host_update(was: HostEntry | None, now: HostEntry) -> None:
     """Raise ``Malformed`` if a host record contradicts the previous one with its name.
 
     dhcpd reuses the name of an entry that it created only after deleting it. Of two entries with
@@ -121,34 +121,36 @@ def _check_update(was: HostEntry | None, now: HostEntry) -> None:
         )
 
 
-def _lease(record: Statement) -> Lease:
+def _parse_lease(record: Statement) -> Lease:
     if record.block is None or len(record.arguments) != 1:
         raise Malformed(record.line, "expected `lease ADDRESS` and a block")
     found: dict[str, Statement] = {}
     for item in record.block:
         if item.keyword in _TAKEN:
-            found[item.keyword] = values.once(found.get(item.keyword), item)
+            found[item.keyword] = values.reject_duplicate(found.get(item.keyword), item)
         elif item.keyword not in _OTHERS_OF_LEASE:
             raise Malformed(item.line, "unknown dhcpd statement in a lease block")
         elif item.keyword == "set":
-            _check_set(item)
-    times = {name: values.moment(found[name]) for name in _TIMES & found.keys()}
-    states = {name: _state(found[name]) for name in _BINDINGS & found.keys()}
+            _validate_set_statement(item)
+    times = {name: values.parse_timestamp(found[name]) for name in _TIMES & found.keys()}
+    states = {name: _parse_binding_state(found[name]) for name in _BINDINGS & found.keys()}
     if "binding" not in states:
         raise Malformed(record.line, "the lease has no binding state")
     if states["binding"] == "active" and not ("ends" in times and {"hardware", "uid"} & {*found}):
         raise Malformed(record.line, "an active lease has no end time or no client")
     return Lease(
-        address=values.address(record.arguments[0], record.line),
-        mac=values.hardware(found["hardware"]) if "hardware" in found else None,
-        hostname=_text(found["client-hostname"]) if "client-hostname" in found else None,
+        address=values.parse_ipv4(record.arguments[0], record.line),
+        mac=values.parse_hardware_address(found["hardware"]) if "hardware" in found else None,
+        hostname=_parse_string_argument(found["client-hostname"])
+        if "client-hostname" in found
+        else None,
         starts=times.get("starts"),
         ends=times.get("ends"),
         state=states["binding"],
     )
 
 
-def _failover(record: Statement) -> tuple[str, FailoverState]:
+def _parse_failover(record: Statement) -> tuple[str, FailoverState]:
     """Parse ``failover peer "NAME" state { my state S at TIME; partner state S at TIME; }``."""
     given = record.arguments
     if len(given) != 3 or (given[0].lower(), given[2].lower()) != ("peer", "state"):
@@ -166,14 +168,14 @@ def _failover(record: Statement) -> tuple[str, FailoverState]:
     return given[1].strip('"'), FailoverState(mine=states["my"], partner=states["partner"])
 
 
-def _check_set(statement: Statement) -> None:
+def _validate_set_statement(statement: Statement) -> None:
     """Validate a ``set`` statement; dhcpd discards the whole lease if one is damaged."""
     given = statement.arguments
     if len(given) != 3 or not _SET.fullmatch(" ".join(given)):
         raise Malformed(statement.line, "expected `set NAME = VALUE`")
 
 
-def _state(statement: Statement) -> str:
+def _parse_binding_state(statement: Statement) -> str:
     before = ("state",) if statement.keyword == "binding" else ("binding", "state")
     given = tuple(word.lower() for word in statement.arguments)
     if given[:-1] != before or given[-1] not in STATES or statement.block is not None:
@@ -181,6 +183,6 @@ def _state(statement: Statement) -> str:
     return given[-1]
 
 
-def _text(statement: Statement) -> str:
-    (text,) = values.words(statement, 1)
+def _parse_string_argument(statement: Statement) -> str:
+    (text,) = values.require_arguments(statement, 1)
     return text.strip('"')

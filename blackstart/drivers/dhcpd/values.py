@@ -22,30 +22,30 @@ WITHOUT_END_S = 2**32 - 1
 """The duration of an infinite lease, also written as -1 (parse.c, parse_lease_time)."""
 
 
-def once(found: Statement | None, statement: Statement) -> Statement:
+def reject_duplicate(found: Statement | None, statement: Statement) -> Statement:
     """Return ``statement``, or raise ``Malformed`` if its block already had one (``found``)."""
     if found is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` appears twice in one block")
     return statement
 
 
-def alone(statement: Statement) -> Statement:
+def require_no_arguments(statement: Statement) -> Statement:
     """Return a statement that must be a single keyword, or raise ``Malformed``."""
     if statement.arguments or statement.block is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` takes no value")
     return statement
 
 
-def words(statement: Statement, count: int) -> tuple[str, ...]:
+def require_arguments(statement: Statement, count: int) -> tuple[str, ...]:
     """Return a statement's arguments. Raises ``Malformed`` unless there are ``count``."""
     if len(statement.arguments) != count or statement.block is not None:
         raise Malformed(statement.line, f"`{statement.keyword}` takes {count} argument(s)")
     return statement.arguments
 
 
-def seconds(statement: Statement) -> int:
+def parse_seconds(statement: Statement) -> int:
     """Parse a statement's argument as a duration in seconds. Raises ``Malformed``."""
-    (text,) = words(statement, 1)
+    (text,) = require_arguments(statement, 1)
     if text in ("-1", "infinite"):
         return WITHOUT_END_S
     if not re.fullmatch(r"[1-9][0-9]{0,9}", text):
@@ -53,7 +53,7 @@ def seconds(statement: Statement) -> int:
     return int(text)
 
 
-def address(text: str, line: int) -> str:
+def parse_ipv4(text: str, line: int) -> str:
     """Parse a dotted-decimal IPv4 address. Raises ``Malformed``."""
     try:
         return str(IPv4Address(text))
@@ -61,9 +61,9 @@ def address(text: str, line: int) -> str:
         raise Malformed(line, "invalid IPv4 address") from None
 
 
-def hardware(statement: Statement) -> str | None:
+def parse_hardware_address(statement: Statement) -> str | None:
     """Return the lower-case MAC address of a ``hardware`` statement; ``None`` unless Ethernet."""
-    kind, octets = words(statement, 2)
+    kind, octets = require_arguments(statement, 2)
     # db.c writes unknown types as unknown-N.
     if kind.lower() not in _HARDWARE_TYPES and not re.fullmatch(r"unknown-[0-9]{1,3}", kind):
         raise Malformed(statement.line, "unknown hardware type")
@@ -77,7 +77,7 @@ def hardware(statement: Statement) -> str | None:
     return ":".join(parts)
 
 
-def fixed_addresses(statement: Statement, *, names: bool) -> tuple[str, ...]:
+def parse_fixed_addresses(statement: Statement, *, names: bool) -> tuple[str, ...]:
     """Parse the addresses of ``fixed-address``; host names are accepted only with ``names``."""
     given = statement.arguments
     if not given or statement.block is not None or any(item != "," for item in given[1::2]):
@@ -85,12 +85,12 @@ def fixed_addresses(statement: Statement, *, names: bool) -> tuple[str, ...]:
     if len(given) % 2 == 0:
         raise Malformed(statement.line, "`fixed-address` ends with a comma")
     return tuple(
-        item.lower() if names and _HOST.fullmatch(item) else address(item, statement.line)
+        item.lower() if names and _HOST.fullmatch(item) else parse_ipv4(item, statement.line)
         for item in given[::2]
     )
 
 
-def entry_name(statement: Statement) -> str:
+def parse_host_name(statement: Statement) -> str:
     """Return the name of a ``host`` block. Raises ``Malformed`` if it is invalid."""
     given = statement.arguments
     if len(given) != 1:
@@ -101,7 +101,7 @@ def entry_name(statement: Statement) -> str:
     return name
 
 
-def moment(statement: Statement) -> float | None:
+def parse_timestamp(statement: Statement) -> float | None:
     """Parse a time of dhcpd.leases(5) into seconds since the epoch; ``None`` for ``never``.
 
     ``W YYYY/MM/DD HH:MM:SS`` is always UTC; ``epoch N`` comes from ``db-time-format local``.
@@ -126,28 +126,28 @@ def moment(statement: Statement) -> float | None:
     return when.timestamp()
 
 
-def host_entry(statement: Statement, *, other: frozenset[str], names: bool) -> HostEntry:
+def parse_host_entry(statement: Statement, *, other: frozenset[str], names: bool) -> HostEntry:
     """Parse a ``host`` block. ``other`` lists the allowed keywords that set no address.
 
     Raises ``Malformed`` for any other keyword, so that a typo cannot hide an address.
     """
     if statement.block is None:
         raise Malformed(statement.line, "the `host` statement has no block")
-    name = entry_name(statement)
+    name = parse_host_name(statement)
     found: dict[str, Statement] = {}
     for inner in statement.block:
         if inner.keyword in ("hardware", "fixed-address", "dynamic", "deleted"):
-            found[inner.keyword] = once(found.get(inner.keyword), inner)
+            found[inner.keyword] = reject_duplicate(found.get(inner.keyword), inner)
         elif inner.keyword not in other:
             raise Malformed(inner.line, "unknown dhcpd statement in a host block")
     for flag in ("dynamic", "deleted"):
         if flag in found:
-            alone(found[flag])
+            require_no_arguments(found[flag])
     mac, fixed = found.get("hardware"), found.get("fixed-address")
     return HostEntry(
         name=name,
-        mac=hardware(mac) if mac else None,
-        addresses=fixed_addresses(fixed, names=names) if fixed else (),
+        mac=parse_hardware_address(mac) if mac else None,
+        addresses=parse_fixed_addresses(fixed, names=names) if fixed else (),
         dynamic="dynamic" in found,
         deleted="deleted" in found,
         line=statement.line,

@@ -8,11 +8,11 @@ other word is a typo that may hide a declaration. Sources: confpars.c (``parse_s
 from __future__ import annotations
 
 
-def _words(text: str) -> frozenset[str]:
+def _word_set(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
-EXECUTABLE = _words(
+EXECUTABLE = _word_set(
     """
     add allow append break case db-time-format default define deny eval execute if elsif else
     ignore let log on option parse-vendor-option prepend return send set supersede switch unset
@@ -20,7 +20,7 @@ EXECUTABLE = _words(
 )
 """Keywords of the statements that dhcpd evaluates per client; allowed in every block."""
 
-_SERVER_OPTIONS = _words(
+_SERVER_OPTIONS = _word_set(
     """
     abandon-lease-time adaptive-lease-time-threshold allow-booting allow-bootp always-broadcast
     always-reply-rfc1048 authoritative bind-local-address6 boot-unknown-clients
@@ -49,7 +49,7 @@ _SERVER_OPTIONS = _words(
 PARAMETERS = (
     EXECUTABLE
     | _SERVER_OPTIONS
-    | _words(
+    | _word_set(
         """
         failover fixed-address6 fixed-prefix6 group host-identifier interface lease-id-format no
         not prefix6

@@ -98,16 +98,16 @@ class IncusDriver(SshHypervisor[IncusFacts]):
         return guests.IncusGuests(runner, inventory)
 
     def ask(self, runner: CommandRunner, _: Inventory, host: str, /) -> Mapping[str, Answer]:
-        return incus_host.ask(runner, host)
+        return incus_host.query_host(runner, host)
 
     def read(self, runner: CommandRunner, _: Inventory, host: str, /) -> IncusFacts:
         try:
-            return incus_host.understand(host, incus_host.ask(runner, host))
+            return incus_host.understand(host, incus_host.query_host(runner, host))
         except DriverError as error:
             return unread(IncusFacts, f"ssh {host}: incus", error)
 
     def greet(self, runner: CommandRunner, _: Inventory, host: str, /) -> str:
-        answers = incus_host.reduced(
+        answers = incus_host.reduce_to_records(
             run(runner, host, incus_host.OF_GUESTS, timeout_s=guests.STEP_S)
         )
         answers["instances"].raise_for_error(f"incus on {host}")
@@ -123,13 +123,16 @@ class IncusDriver(SshHypervisor[IncusFacts]):
     def private_names(self, answers: Mapping[str, Answer], generic: frozenset[str]) -> set[str]:
         """Return the names of instances, projects, devices, volumes, pools and networks."""
         names: set[str] = set()
-        for instance in incus_host.records("", answers, "instances", Instance).value or ():
+        for instance in incus_host.parse_records("", answers, "instances", Instance).value or ():
             names |= {instance.name, instance.project, instance.id, *instance.devices}
             names |= {it.get("source", "") for it in instance.devices.values() if "pool" in it}
         names |= {
-            it.name for it in incus_host.records("", answers, "pools", StoragePool).value or ()
+            it.name
+            for it in incus_host.parse_records("", answers, "pools", StoragePool).value or ()
         }
-        for network in incus_host.records("", answers, "networks", ManagedNetwork).value or ():
+        for network in (
+            incus_host.parse_records("", answers, "networks", ManagedNetwork).value or ()
+        ):
             names |= {network.name, network.project}
         kept = generic | _OWN_WORDS
         return {

@@ -20,7 +20,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.guest_agent import addresses_by_mac
 from blackstart.drivers.incus import host as incus_host
-from blackstart.drivers.incus.host import SURPRISES, not_understood, status_of
+from blackstart.drivers.incus.host import SURPRISES, describe_parse_error, normalize_status
 from blackstart.drivers.sections import Answer, ShellFile, run, shell
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.circumstances import Vitals
@@ -90,7 +90,10 @@ class IncusGuests:
     def observe(self) -> Mapping[str, GuestFacts]:
         """Read the facts of every declared Incus guest in parallel, within about 40 s."""
         listings = gather(
-            {node: partial(_list, self._runner, node) for node, _ in self._places.values()},
+            {
+                node: partial(_list_instances, self._runner, node)
+                for node, _ in self._places.values()
+            },
             workers=WORKERS,
             timeout_s=STEP_S,
         )
@@ -108,15 +111,17 @@ class IncusGuests:
                 facts[name] = unread(GuestFacts, instances.source, why)
             else:
                 listed[name] = node, instance, listing
-        return facts | {name: it.facts for name, it in _read(self._runner, listed).items()}
+        return facts | {
+            name: it.facts for name, it in _read_instances(self._runner, listed).items()
+        }
 
     def status(self, guest: str) -> str:
         """Return ``running``, ``stopped`` or another Incus state. Raises ``DriverError``."""
-        return self._state(guest).status
+        return self._query_state(guest).status
 
     def vitals(self, guest: str) -> Vitals:
         """Return the uptime and memory use of the instance. Raises ``DriverError``."""
-        state = self._state(guest)
+        state = self._query_state(guest)
         running = state.status == "running"
         return Vitals(running=running, uptime_s=float(state.uptime_s), memory=state.memory)
 
@@ -125,7 +130,7 @@ class IncusGuests:
 
         Raises ``Rejected`` if it fails, and ``TimedOut`` after ``timeout_s`` seconds.
         """
-        node, instance = self._place(guest)
+        node, instance = self._node_and_id(guest)
         line = f"{MAY_ASK}\n{INCUS_CLI} restart --timeout {START_BOUND_S} {as_arguments(instance)}"
         result = self._runner.run(node, line, timeout_s=timeout_s)
         if not result.ok:
@@ -145,18 +150,18 @@ class IncusGuests:
         why = answer.error or " ".join(answer.lines)
         raise Rejected(f"{node}: cannot tell whether Incus has finished starting its guests: {why}")
 
-    def _place(self, guest: str) -> tuple[str, str]:
+    def _node_and_id(self, guest: str) -> tuple[str, str]:
         try:
             return self._places[guest]
         except KeyError:
             raise Rejected(f"{guest}: the inventory has no Incus guest with this name") from None
 
-    def _state(self, guest: str) -> _State:
-        node, instance = self._place(guest)
+    def _query_state(self, guest: str) -> _State:
+        node, instance = self._node_and_id(guest)
         arguments = split_id(instance)[::-1]
         answers = run(self._runner, node, (STATE,), arguments=arguments, timeout_s=LOOK_S)
         try:
-            return _state(answers[STATE.name])
+            return _parse_state(answers[STATE.name])
         except Rejected as error:
             raise Rejected(f"{guest}: {error}") from None
 
@@ -164,27 +169,29 @@ class IncusGuests:
 def survey(runner: CommandRunner, host: str, skip: Collection[object] = ()) -> Domains:
     """Read every instance whose id is not in ``skip``; never raises ``DriverError``."""
     try:
-        listing = _list(runner, host)
+        listing = _list_instances(runner, host)
     except DriverError as error:
         return lost(f"ssh {host}: incus", error)
     instances = listing.instances
     if instances.value is None:
         return missing_because(instances)
-    seen = _read(
+    seen = _read_instances(
         runner, {it.id: (host, it, listing) for it in instances.value if it.id not in skip}
     )
     return Observed(source=instances.source, value=tuple(seen.values()))
 
 
-def _list(runner: CommandRunner, host: str) -> _Listing:
-    answers = incus_host.reduced(run(runner, host, incus_host.OF_GUESTS, timeout_s=STEP_S))
+def _list_instances(runner: CommandRunner, host: str) -> _Listing:
+    answers = incus_host.reduce_to_records(
+        run(runner, host, incus_host.OF_GUESTS, timeout_s=STEP_S)
+    )
     return _Listing(
-        incus_host.records(host, answers, "instances", Instance),
-        incus_host.records(host, answers, "pools", StoragePool),
+        incus_host.parse_records(host, answers, "instances", Instance),
+        incus_host.parse_records(host, answers, "pools", StoragePool),
     )
 
 
-def _read(
+def _read_instances(
     runner: CommandRunner, listed: Mapping[str, tuple[str, Instance, _Listing]]
 ) -> dict[str, DomainSeen]:
     """Describe the listed instances, querying the state of those that are running."""
@@ -204,10 +211,10 @@ def _read(
         workers=WORKERS,
         timeout_s=STEP_S,
     )
-    return {key: _seen(*place, answers.get(key)) for key, place in listed.items()}
+    return {key: _describe_instance(*place, answers.get(key)) for key, place in listed.items()}
 
 
-def _seen(
+def _describe_instance(
     node: str,
     instance: Instance,
     listing: _Listing,
@@ -227,8 +234,10 @@ def _seen(
         booted = interfaces = lost(inside, answers)
     else:
         try:
-            outside = _state(answers[STATE.name]).addresses
-            booted, interfaces = _inside(inside, instance, answers[INSIDE.name], outside)
+            outside = _parse_state(answers[STATE.name]).addresses
+            booted, interfaces = _boot_state_and_addresses(
+                inside, instance, answers[INSIDE.name], outside
+            )
         except Rejected as error:
             booted = interfaces = lost(inside, error)
     pools = listing.pools
@@ -238,7 +247,7 @@ def _seen(
         onboot=Observed[bool](source=source, value=instance.autostarts and not instance.ephemeral),
         config=missing_because(pools)
         if pools.value is None
-        else Observed(source=source, value=_config(instance, pools.value)),
+        else Observed(source=source, value=_guest_config(instance, pools.value)),
         booted=booted,
         interfaces=interfaces,
     )
@@ -247,7 +256,7 @@ def _seen(
     )
 
 
-def _state(answer: Answer) -> _State:
+def _parse_state(answer: Answer) -> _State:
     """Parse an instance's status, uptime, memory and addresses. Raises ``Rejected``."""
     if answer.error is not None:
         raise Rejected(answer.error)
@@ -266,13 +275,13 @@ def _state(answer: Answer) -> _State:
         ]
         memory = max(int(state["memory"]["usage"]), 0)
         return _State(
-            status_of(state["status"]), int(answer.lines[0]), memory, addresses_by_mac(cards)
+            normalize_status(state["status"]), int(answer.lines[0]), memory, addresses_by_mac(cards)
         )
     except SURPRISES as error:
-        raise Rejected(not_understood(error)) from None
+        raise Rejected(describe_parse_error(error)) from None
 
 
-def _inside(
+def _boot_state_and_addresses(
     source: str, instance: Instance, answer: Answer, addresses: Addresses
 ) -> tuple[Observed[bool], Observed[Addresses]]:
     """Return whether an instance has booted, and its addresses.
@@ -295,7 +304,7 @@ def _inside(
     return unknown, interfaces if instance.kind == "lxc" else unknown
 
 
-def _config(instance: Instance, pools: Iterable[StoragePool]) -> dict[str, str]:
+def _guest_config(instance: Instance, pools: Iterable[StoragePool]) -> dict[str, str]:
     """Return the configuration of an instance's next start, with Proxmox-style keys.
 
     A volume is identified by its pool's directory, or as ``DRIVER:POOL`` if the pool is remote.

@@ -88,11 +88,11 @@ def paths_section(paths: Iterable[str]) -> Section:
     return shell("paths", 6, HIDDEN + _SH("paths", PATHS=shlex.join(sorted(paths))))
 
 
-def ask(runner: CommandRunner, host: str) -> Mapping[str, Answer]:
+def query_host(runner: CommandRunner, host: str) -> Mapping[str, Answer]:
     """Fetch the Incus definitions, then test the paths in them. Raises ``DriverError``."""
-    answers = reduced(run(runner, host, SECTIONS, timeout_s=HOST_S))
-    instances = records(host, answers, "instances", Instance).value or ()
-    pools = records(host, answers, "pools", StoragePool).value or ()
+    answers = reduce_to_records(run(runner, host, SECTIONS, timeout_s=HOST_S))
+    instances = parse_records(host, answers, "instances", Instance).value or ()
+    pools = parse_records(host, answers, "pools", StoragePool).value or ()
     paths = {path for it in instances for path in it.required_paths.values()}
     paths |= {pool.directory for pool in pools if pool.directory}
     if not paths:
@@ -104,61 +104,71 @@ def ask(runner: CommandRunner, host: str) -> Mapping[str, Answer]:
 
 
 def understand(host: str, answers: Mapping[str, Answer]) -> IncusFacts:
-    """Parse the output of ``ask`` into facts; an unreadable fact has an error."""
+    """Parse the output of ``query_host`` into facts; an unreadable fact has an error."""
     return IncusFacts(
-        instances=records(host, answers, "instances", Instance),
-        pools=records(host, answers, "pools", StoragePool),
-        networks=records(host, answers, "networks", ManagedNetwork),
-        interfaces=_fact(f"ssh {host}: /proc/net/dev", answers["interfaces"], tuple),
-        paths=_fact(f"ssh {host}: test -e", answers["paths"], _paths),
-        units=_fact(f"ssh {host}: systemctl show", answers["units"], lambda it: (*_units(it),)),
-        listens=_fact(
+        instances=parse_records(host, answers, "instances", Instance),
+        pools=parse_records(host, answers, "pools", StoragePool),
+        networks=parse_records(host, answers, "networks", ManagedNetwork),
+        interfaces=_parse_as_fact(f"ssh {host}: /proc/net/dev", answers["interfaces"], tuple),
+        paths=_parse_as_fact(f"ssh {host}: test -e", answers["paths"], _parse_path_states),
+        units=_parse_as_fact(
+            f"ssh {host}: systemctl show", answers["units"], lambda it: (*_parse_units(it),)
+        ),
+        listens=_parse_as_fact(
             f"ssh {host}: incus query /1.0", answers["server"], lambda it: _LISTENS in it
         ),
-        dumped_at=_fact(f"ssh {host}: stat {_DUMP}", answers["dump"], lambda it: float(it[0])),
+        dumped_at=_parse_as_fact(
+            f"ssh {host}: stat {_DUMP}", answers["dump"], lambda it: float(it[0])
+        ),
     )
 
 
-def records(
+def parse_records(
     host: str, answers: Mapping[str, Answer], section: str, kind: type[R]
 ) -> Observed[tuple[R, ...]]:
     """Parse one section of reduced output into records of the type ``kind``."""
     source = f"ssh {host}: incus query {_QUERIES[section].partition('?')[0]}"
-    return _fact(source, answers[section], lambda lines: (*map(kind.model_validate_json, lines),))
+    return _parse_as_fact(
+        source, answers[section], lambda lines: (*map(kind.model_validate_json, lines),)
+    )
 
 
-def _fact(source: str, answer: Answer, read: Callable[[Lines], T]) -> Observed[T]:
+def _parse_as_fact(source: str, answer: Answer, read: Callable[[Lines], T]) -> Observed[T]:
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
     try:
         return Observed(source=source, value=read(answer.lines))
     except SURPRISES as error:
-        return Observed(source=source, error=not_understood(error))
+        return Observed(source=source, error=describe_parse_error(error))
 
 
-def not_understood(error: Exception) -> str:
+def describe_parse_error(error: Exception) -> str:
     """Describe a parse error by its first line only, since later ones may quote secrets."""
     first_line = str(error).partition("\n")[0]
     return f"the output could not be parsed: {type(error).__name__}: {first_line}"
 
 
-def reduced(answers: Mapping[str, Answer]) -> dict[str, Answer]:
+def reduce_to_records(answers: Mapping[str, Answer]) -> dict[str, Answer]:
     """Replace Incus' JSON with secret-free records, and the ``server`` output with its version."""
-    server = _reduce(answers["server"], _server)
-    in_turn = server.error is None and _starts_all_in_turn(server.lines[0])
+    server = _reduce_json(answers["server"], _parse_server)
+    in_turn = server.error is None and _starts_all_sequentially(server.lines[0])
     readers: Mapping[str, Callable[[Any], Iterable[str]]] = {
-        "instances": lambda rows: _dumped(_instance(row, in_turn=in_turn) for row in rows),
-        "pools": lambda rows: _dumped(map(_pool, rows)),
-        "networks": lambda rows: _dumped(_network(row) for row in rows if row["managed"]),
+        "instances": lambda rows: _to_json_lines(
+            _parse_instance(row, in_turn=in_turn) for row in rows
+        ),
+        "pools": lambda rows: _to_json_lines(map(_parse_pool, rows)),
+        "networks": lambda rows: _to_json_lines(
+            _parse_network(row) for row in rows if row["managed"]
+        ),
     }
     return {**answers, "server": server} | {
-        name: _reduce(answers[name], read) if server.error is None else server
+        name: _reduce_json(answers[name], read) if server.error is None else server
         for name, read in readers.items()
         if name in answers
     }
 
 
-def _reduce(answer: Answer, read: Callable[[Any], Iterable[str]]) -> Answer:
+def _reduce_json(answer: Answer, read: Callable[[Any], Iterable[str]]) -> Answer:
     if answer.error is not None:
         return answer
     try:
@@ -166,14 +176,14 @@ def _reduce(answer: Answer, read: Callable[[Any], Iterable[str]]) -> Answer:
     except NotImplementedError as error:
         return Answer(error=str(error))
     except SURPRISES as error:
-        return Answer(error=not_understood(error))
+        return Answer(error=describe_parse_error(error))
 
 
-def _dumped(items: Iterable[Record]) -> Iterator[str]:
+def _to_json_lines(items: Iterable[Record]) -> Iterator[str]:
     return (item.model_dump_json(exclude_defaults=True) for item in items)
 
 
-def _server(server: Any) -> Lines:
+def _parse_server(server: Any) -> Lines:
     """Return the server's version, and a marker if it listens on the network.
 
     An Incus cluster is rejected, because it lists the instances of all of its members.
@@ -184,7 +194,7 @@ def _server(server: Any) -> Lines:
     return (version, _LISTENS) if server["config"].get("core.https_address") else (version,)
 
 
-def _starts_all_in_turn(version: str) -> bool:
+def _starts_all_sequentially(version: str) -> bool:
     """Return whether this Incus version starts all instances one after another.
 
     From 6.0.6 and 6.21 on, instances without priority and delay start first, in no order.
@@ -192,7 +202,7 @@ def _starts_all_in_turn(version: str) -> bool:
     return not at_least(version, "6.21" if at_least(version, "6.1") else "6.0.6")
 
 
-def _instance(row: Any, *, in_turn: bool) -> Instance:
+def _parse_instance(row: Any, *, in_turn: bool) -> Instance:
     config = row["expanded_config"]
     boot = {PRIORITY: "0"} if in_turn else {}
     boot |= {
@@ -207,7 +217,7 @@ def _instance(row: Any, *, in_turn: bool) -> Instance:
         name=row["name"],
         project=row["project"],
         kind="qemu" if row["type"] == "virtual-machine" else "lxc",
-        status=status_of(row["status"]),
+        status=normalize_status(row["status"]),
         ephemeral=row["ephemeral"],
         created_at=datetime.fromisoformat(row["created_at"]).timestamp(),
         boot=boot,
@@ -215,19 +225,19 @@ def _instance(row: Any, *, in_turn: bool) -> Instance:
     )
 
 
-def status_of(status: str) -> str:
+def normalize_status(status: str) -> str:
     """Convert an Incus status to ``running``, ``stopped`` or another, such as ``frozen``."""
     return "running" if status == "Ready" else status.lower()
 
 
-def _pool(row: Any) -> StoragePool:
+def _parse_pool(row: Any) -> StoragePool:
     directory = row["config"].get("source", "") if row["driver"] == "dir" else ""
     return StoragePool(
         name=row["name"], driver=row["driver"], status=row["status"], directory=directory
     )
 
 
-def _network(row: Any) -> ManagedNetwork:
+def _parse_network(row: Any) -> ManagedNetwork:
     return ManagedNetwork(
         name=row["name"],
         project=row.get("project") or DEFAULT_PROJECT,
@@ -237,12 +247,12 @@ def _network(row: Any) -> ManagedNetwork:
     )
 
 
-def _paths(lines: Lines) -> dict[str, bool | None]:
+def _parse_path_states(lines: Lines) -> dict[str, bool | None]:
     states = {"yes": True, "no": False, "hidden": None}
     return {path: states[state] for state, _, path in (line.partition(" ") for line in lines)}
 
 
-def _units(lines: Lines) -> Iterator[IncusUnit]:
+def _parse_units(lines: Lines) -> Iterator[IncusUnit]:
     """Parse Incus' systemd units; one may start at boot through a target link, unenabled."""
     for block in "\n".join(lines).strip().split("\n\n"):
         unit = dict(line.split("=", 1) for line in block.splitlines())

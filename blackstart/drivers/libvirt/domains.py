@@ -10,16 +10,16 @@ from functools import partial
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.bounded import gather
-from blackstart.drivers.libvirt.guests import addresses_outside, read_domain
-from blackstart.drivers.libvirt.hooks import asked_hooks, hooks, hooks_of
+from blackstart.drivers.libvirt.guests import addresses_seen_by_host, read_domain
+from blackstart.drivers.libvirt.hooks import hook_path, hooks_section, parse_hooks
 from blackstart.drivers.libvirt.needs import (
     Named,
     Seen,
-    documents,
-    named_by,
+    bridge_created_by,
     need_sections,
-    own_bridge,
-    reduced,
+    parse_xml_documents,
+    required_resources,
+    strip_definitions,
 )
 from blackstart.drivers.sections import Answer, Section, ShellFile, run, shell
 from blackstart.errors import DriverError
@@ -53,7 +53,7 @@ _MAC = re.compile(r"\s*<mac address='([^']+)'/>")
 _NETWORK = re.compile(r"\s*<source network='([^']*)'.*")
 
 
-def read_cards(source: str, answer: Answer) -> Observed[tuple[GuestCard, ...]]:
+def parse_guest_nics(source: str, answer: Answer) -> Observed[tuple[GuestCard, ...]]:
     """Parse guest NICs and their VLANs from the XML lines after each ``domain UUID`` line.
 
     Lines of the form ``port NAME MAC`` name the host ports of containers' NICs.
@@ -62,10 +62,10 @@ def read_cards(source: str, answer: Answer) -> Observed[tuple[GuestCard, ...]]:
         return Observed(source=source, error=answer.error)
     told = (line.split() for line in answer.lines if line.startswith("port "))
     ports = {mac.lower(): port for _, port, mac in told}
-    return Observed(source=source, value=tuple(_cards(answer.lines, ports)))
+    return Observed(source=source, value=tuple(_parse_nics(answer.lines, ports)))
 
 
-def _cards(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[GuestCard]:
+def _parse_nics(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[GuestCard]:
     domain = mac = network = ""
     tags: list[tuple[int, bool]] = []
     for line in lines:
@@ -92,7 +92,7 @@ def _cards(lines: Iterable[str], ports: Mapping[str, str]) -> Iterator[GuestCard
             )
 
 
-def read_scripts(source: str, answer: Answer) -> Observed[tuple[str, ...]]:
+def parse_vlan_scripts(source: str, answer: Answer) -> Observed[tuple[str, ...]]:
     """Return the paths of the host's scripts that may set VLANs."""
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
@@ -110,7 +110,7 @@ def logs_of(connection: Connection) -> str:
 
 
 ENDS = {it: shell("guest_ends", 8, _SH("ends", LOGS=logs_of(it))) for it in CONNECTIONS.values()}
-"""The section that reads the guests' logs, by connection; ``read_ends`` parses its output."""
+"""The section that reads the guests' logs, by connection."""
 
 
 def read_ends(source: str, answer: Answer) -> Observed[GuestEnds]:
@@ -149,14 +149,14 @@ _DRIVES = "drives() { every 'domblklist --inactive --details' Type; }"
 _USED = re.compile(r"\s*<source (network|pool)='([^']*)'.*")
 
 
-def _sections(connection: Connection) -> tuple[Section, ...]:
+def _build_sections(connection: Connection) -> tuple[Section, ...]:
     virsh, of_containers = connection.virsh, connection == LXC
     start = f"{connection.has_started}\n{_SH('every', VIRSH=virsh)}"
     drives = f"{TREES}\n{_SH('file_systems')}" if of_containers else f"{_DRIVES}\n"
     networks = start + _SH("networks", VIRSH=virsh)
     needed = _SH("needed", VIRSH=virsh, LINES=LINES, PORTS=_SH("ports") if of_containers else "")
     return (
-        asked_hooks(connection),
+        hooks_section(connection),
         shell("domains", 10, start + _DOMAINS),
         shell("domain_xml", 10, networks + _SH("definitions", VIRSH=virsh)),
         shell("disks", 10, start + drives + _SH("disks", VIRSH=virsh)),
@@ -167,10 +167,10 @@ def _sections(connection: Connection) -> tuple[Section, ...]:
 
 
 NO_VIRSH = "virsh is not installed"
-_VIRSH_IS_THERE = f'command -v virsh >/dev/null || {{ echo "{NO_VIRSH}" >&2; exit 1; }}'
-SECTIONS = {it: _sections(it) for it in CONNECTIONS.values()}
+_REQUIRE_VIRSH = f'command -v virsh >/dev/null || {{ echo "{NO_VIRSH}" >&2; exit 1; }}'
+SECTIONS = {it: _build_sections(it) for it in CONNECTIONS.values()}
 LISTED = {
-    it: shell("listed", 8, f"{_VIRSH_IS_THERE}\n{it.has_started}\n{it.virsh} list --all --uuid")
+    it: shell("listed", 8, f"{_REQUIRE_VIRSH}\n{it.has_started}\n{it.virsh} list --all --uuid")
     for it in CONNECTIONS.values()
 }
 
@@ -187,19 +187,19 @@ def list_domains(
 def look_at_domains(runner: CommandRunner, host: str, connection: Connection = QEMU) -> DomainFacts:
     """Read all domains of a host, running or not. Never raises ``DriverError``."""
     try:
-        return understand_domains(host, ask_domains(runner, host, connection), connection)
+        return understand_domains(host, query_domains(runner, host, connection), connection)
     except DriverError as error:
         return unread(DomainFacts, f"ssh {host}: virsh", error)
 
 
-def ask_domains(runner: CommandRunner, host: str, connection: Connection) -> Mapping[str, Answer]:
+def query_domains(runner: CommandRunner, host: str, connection: Connection) -> Mapping[str, Answer]:
     """Fetch the domain definitions, then test what they refer to. Raises ``DriverError``."""
     answers = dict(run(runner, host, SECTIONS[connection], timeout_s=TIMEOUT_S))
     named: list[Named] = []
     if answers["domain_xml"].error is None:
         try:
-            answers["domain_xml"] = Answer(reduced(answers["domain_xml"].lines))
-            named = [item for items in _named(answers).values() for item in items]
+            answers["domain_xml"] = Answer(strip_definitions(answers["domain_xml"].lines))
+            named = [item for items in _resources_by_domain(answers).values() for item in items]
         except ValueError as error:
             answers["domain_xml"] = Answer(error=f"the output could not be parsed: {error}")
     sections = need_sections(named, connection)
@@ -214,54 +214,62 @@ def ask_domains(runner: CommandRunner, host: str, connection: Connection) -> Map
 def understand_domains(
     host: str, answers: Mapping[str, Answer], connection: Connection
 ) -> DomainFacts:
-    """Parse the output of ``ask_domains`` into facts; an unreadable fact has an error."""
+    """Parse the output of ``query_domains`` into facts; an unreadable fact has an error."""
     source = f"ssh {host}: virsh"
     return DomainFacts(
-        domains=_domains(f"{source} dominfo", answers["domains"]),
-        disks=_disks(
+        domains=_parse_domains(f"{source} dominfo", answers["domains"]),
+        disks=_parse_disks(
             f"{source} {'dumpxml' if connection == LXC else 'domblklist'}", answers["disks"]
         ),
-        needed=_needed(f"{source} net-info, pool-info, dumpxml", answers["needed"]),
-        hooks=hooks(f"ssh {host}: {hooks_of(connection)}", answers["hooks"]),
-        cards=read_cards(f"{source} dumpxml --inactive", answers["needed"]),
+        needed=_parse_networks_and_pools(
+            f"{source} net-info, pool-info, dumpxml", answers["needed"]
+        ),
+        hooks=parse_hooks(f"ssh {host}: {hook_path(connection)}", answers["hooks"]),
+        cards=parse_guest_nics(f"{source} dumpxml --inactive", answers["needed"]),
         ends=read_ends(f"ssh {host}: {logs_of(connection)}", answers["guest_ends"]),
-        vlan_scripts=read_scripts(f"ssh {host}: grep vlan", answers["vlan_scripts"]),
-        needs=_needs(
+        vlan_scripts=parse_vlan_scripts(f"ssh {host}: grep vlan", answers["vlan_scripts"]),
+        needs=_parse_needs(
             f"{source} dumpxml --inactive, and the files and devices named there", answers
         ),
     )
 
 
-def _named(answers: Mapping[str, Answer]) -> dict[str, list[Named]]:
+def _resources_by_domain(answers: Mapping[str, Answer]) -> dict[str, list[Named]]:
     """Return the host resources that each domain refers to, by UUID. Raises ``ValueError``."""
-    found = documents(answers["domain_xml"].lines)
+    found = parse_xml_documents(answers["domain_xml"].lines)
     networks = [it for it in found if it.tag == "network"]
-    disks = _disks("", answers["disks"]).value or ()
+    disks = _parse_disks("", answers["disks"]).value or ()
     return {
-        uuid: [*named_by(root, networks, {it.target: it.path for it in disks if it.domain == uuid})]
+        uuid: [
+            *required_resources(
+                root, networks, {it.target: it.path for it in disks if it.domain == uuid}
+            )
+        ]
         for root in found
         if root.tag == "domain"
         for uuid in (root.findtext("uuid", ""),)
     }
 
 
-def _needs(source: str, answers: Mapping[str, Answer]) -> Observed[tuple[Need, ...]]:
+def _parse_needs(source: str, answers: Mapping[str, Answer]) -> Observed[tuple[Need, ...]]:
     for name in ("domain_xml", "disks", "needs", "need_makers"):
         if answers[name].error is not None:
             return Observed(source=source, error=answers[name].error)
     try:
-        named = _named(answers)
+        named = _resources_by_domain(answers)
     except ValueError as error:
         return Observed(source=source, error=f"the output could not be parsed: {error}")
-    for domain in _domains("", answers["domains"]).value or ():
+    for domain in _parse_domains("", answers["domains"]).value or ():
         if domain.uuid not in named:
             return Observed(
                 source=source, error=f"the XML definition of {domain.name} could not be read"
             )
-    networks = (it for it in documents(answers["domain_xml"].lines) if it.tag == "network")
+    networks = (
+        it for it in parse_xml_documents(answers["domain_xml"].lines) if it.tag == "network"
+    )
     seen = Seen.of(
         (line for it in ("needs", "need_makers", "needs_in_libvirt") for line in answers[it].lines),
-        {own_bridge(it): it.findtext("name", "") for it in networks},
+        {bridge_created_by(it): it.findtext("name", "") for it in networks},
     )
     found = (need for uuid, items in named.items() for need in seen.needs(uuid, items))
     return Observed(source=source, value=tuple(found))
@@ -274,35 +282,37 @@ def survey_domains(
     source = f"ssh {host}: virsh dominfo"
     asked = [it for it in SECTIONS[connection] if it.name == "domains"]
     try:
-        seen = _domains(source, run(runner, host, asked, timeout_s=TIMEOUT_S)["domains"])
+        seen = _parse_domains(source, run(runner, host, asked, timeout_s=TIMEOUT_S)["domains"])
     except DriverError as error:
         return lost(source, error)
     if seen.value is None:
         return missing_because(seen)
     wanted = [item for item in seen.value if item.name not in skip and item.uuid not in skip]
     answers = gather(
-        {item.uuid: partial(_seen, runner, host, item, connection) for item in wanted},
+        {item.uuid: partial(_describe_domain, runner, host, item, connection) for item in wanted},
         workers=WORKERS,
         timeout_s=EACH_S,
     )
     found = [
-        _unseen(item, seen.source, answer) if isinstance(answer, DriverError) else answer
+        _unreadable_domain(item, seen.source, answer) if isinstance(answer, DriverError) else answer
         for item in wanted
         for answer in (answers[item.uuid],)
     ]
     return Observed(source=seen.source, value=tuple(found))
 
 
-def _unseen(item: Domain, source: str, why: DriverError) -> DomainSeen:
+def _unreadable_domain(item: Domain, source: str, why: DriverError) -> DomainSeen:
     facts = unread(GuestFacts, source, why)
     return DomainSeen(name=item.name, id=domain_id(item.name, item.uuid), facts=facts, outside={})
 
 
-def _seen(runner: CommandRunner, host: str, item: Domain, connection: Connection) -> DomainSeen:
+def _describe_domain(
+    runner: CommandRunner, host: str, item: Domain, connection: Connection
+) -> DomainSeen:
     facts = read_domain(runner, host, item.uuid, connection)
     outside: Mapping[str, tuple[str, ...]] = {}
     if item.running and not any((facts.interfaces.value or {}).values()):
-        outside = addresses_outside(runner, host, item.uuid, connection)
+        outside = addresses_seen_by_host(runner, host, item.uuid, connection)
     return DomainSeen(
         name=item.name,
         id=domain_id(item.name, item.uuid),
@@ -312,7 +322,7 @@ def _seen(runner: CommandRunner, host: str, item: Domain, connection: Connection
     )
 
 
-def _blocks(lines: Iterable[str], first: str) -> list[dict[str, str]]:
+def _split_blocks(lines: Iterable[str], first: str) -> list[dict[str, str]]:
     """Split ``KEY: VALUE`` lines into blocks, each starting at the key ``first``."""
     blocks: list[dict[str, str]] = []
     for line in lines:
@@ -324,10 +334,10 @@ def _blocks(lines: Iterable[str], first: str) -> list[dict[str, str]]:
     return blocks
 
 
-def _domains(source: str, answer: Answer) -> Observed[tuple[Domain, ...]]:
+def _parse_domains(source: str, answer: Answer) -> Observed[tuple[Domain, ...]]:
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
-    blocks = _blocks(answer.lines, "Id")
+    blocks = _split_blocks(answer.lines, "Id")
     try:
         found = tuple(
             Domain(
@@ -344,7 +354,7 @@ def _domains(source: str, answer: Answer) -> Observed[tuple[Domain, ...]]:
     return Observed(source=source, value=found)
 
 
-def _disks(source: str, answer: Answer) -> Observed[tuple[Disk, ...]]:
+def _parse_disks(source: str, answer: Answer) -> Observed[tuple[Disk, ...]]:
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
     rows = [line.split(" ", 5) for line in answer.lines if line.strip()]
@@ -365,7 +375,7 @@ def _disks(source: str, answer: Answer) -> Observed[tuple[Disk, ...]]:
     return Observed(source=source, value=found)
 
 
-def _needed(source: str, answer: Answer) -> Observed[tuple[Needed, ...]]:
+def _parse_networks_and_pools(source: str, answer: Answer) -> Observed[tuple[Needed, ...]]:
     """Parse the networks and pools, including undefined ones that a domain refers to."""
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
@@ -383,7 +393,7 @@ def _needed(source: str, answer: Answer) -> Observed[tuple[Needed, ...]]:
                 block["Autostart"] == "yes",
                 (block["State"] == "running" if "State" in block else block["Active"] == "yes"),
             )
-            for block in _blocks(answer.lines, "Name")
+            for block in _split_blocks(answer.lines, "Name")
         }
     except KeyError as error:
         return Observed(source=source, error=f"the output of virsh has no field {error}")

@@ -52,7 +52,7 @@ class LibvirtDriver(SshHypervisor[DomainFacts]):
         return LibvirtGuests(runner, inventory)
 
     def ask(self, runner: CommandRunner, inventory: Inventory, host: str) -> Mapping[str, Answer]:
-        return domains.ask_domains(runner, host, connection_of(inventory, host))
+        return domains.query_domains(runner, host, connection_of(inventory, host))
 
     def read(self, runner: CommandRunner, inventory: Inventory, host: str) -> DomainFacts:
         return domains.look_at_domains(runner, host, connection_of(inventory, host))

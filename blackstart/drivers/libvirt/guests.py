@@ -49,7 +49,7 @@ Told = tuple[bool, dict[str, tuple[str, ...]]]
 
 
 @dataclass(frozen=True, slots=True)
-class Inside:
+class GuestCommands:
     """The commands that query and shut down one kind of libvirt guest from the inside.
 
     ``question`` is shell text that queries the guest ``$1``, and ``name`` identifies it in reports.
@@ -66,11 +66,11 @@ class Inside:
     shutdown: str
 
 
-def _of_agent(output: str) -> Told:
+def _parse_agent_reply(output: str) -> Told:
     return True, addresses_by_mac(json.loads(output)["return"])
 
 
-def _of_namespaces(output: str) -> Told:
+def _parse_container_state(output: str) -> Told:
     state, _, addresses = output.partition("\n")
     cards = [
         {
@@ -87,16 +87,16 @@ def _of_namespaces(output: str) -> Told:
 
 
 _ASK_AGENT = '{"execute":"guest-network-get-interfaces"}'
-_AGENT = Inside(
+_AGENT = GuestCommands(
     name="qemu-agent-command",
     question=f"""exec {QEMU.virsh} qemu-agent-command --timeout 4 "$1" '{_ASK_AGENT}'""",
-    read=_of_agent,
+    read=_parse_agent_reply,
     process='ps -o etimes=,rss= -p "$pid"',
     shutdown=f"{QEMU.virsh} shutdown {{domain}}",
 )
 # The process that libvirt starts has one child, the container's init. If systemctl reports no
 # state, that is an error: another init does not show whether it has booted.
-_NAMESPACES = Inside(
+_NAMESPACES = GuestCommands(
     name="systemctl is-system-running",
     question=f"""\
 name=$({LXC.virsh} dominfo "$1" | sed -n 's/^Name: *//p')
@@ -112,13 +112,13 @@ initializing | starting | running | degraded | maintenance | stopping) echo "$st
 *) echo "cannot tell whether the container has booted: ${{state:-no answer}}" >&2; exit 1 ;;
 esac
 exec nsenter --net --target "$first" ip -json address show""",
-    read=_of_namespaces,
+    read=_parse_container_state,
     process=r"""echo $(ps -o etimes= -p "$pid") \
         $(echo "$info" | sed -n 's/^Used memory: *\([0-9]*\) KiB/\1/p')""",
     # `virsh shutdown` sends SIGTERM to a system without /run/initctl, which systemd survives.
     shutdown=f"{LXC.virsh} lxc-enter-namespace --noseclabel {{domain}} /bin/kill -s RTMIN+4 1",
 )
-INSIDES: Mapping[Connection, Inside] = {QEMU: _AGENT, LXC: _NAMESPACES}
+INSIDES: Mapping[Connection, GuestCommands] = {QEMU: _AGENT, LXC: _NAMESPACES}
 
 
 # --- Guest control
@@ -129,9 +129,9 @@ LOOK_S = paced(15.0)
 STATES = {"idle": "running", "in shutdown": "running", "shut off": "stopped", "crashed": "stopped"}
 """Maps states of ``virsh domstate`` to those of ``GuestControl``; others are unchanged."""
 # A configured agent that does not answer is a fact about the guest, not a failed query.
-_SILENT_INSIDE = re.compile(r"agent is not (connected|responding)|agent command timed out")
+_AGENT_SILENT = re.compile(r"agent is not (connected|responding)|agent command timed out")
 # A row of ``domiflist``: a network's name may have spaces.
-_CARD = re.compile(
+_NIC_ROW = re.compile(
     r"\s*\S+\s+\S+\s+(?P<source>.*\S)\s+(?P<model>\S+)\s+"
     r"(?P<mac>(?:[0-9a-f]{2}:){5}[0-9a-f]{2})\s*"
 )
@@ -140,7 +140,7 @@ _TARGET = re.compile(r"(vd|sd|hd|xvd)([a-z]+)")
 
 
 @cache
-def _sections(connection: Connection) -> tuple[Section, ...]:
+def _build_sections(connection: Connection) -> tuple[Section, ...]:
     def asking(question: str) -> str:
         return f"{connection.has_started}\nexec {connection.virsh} {question}"
 
@@ -157,7 +157,7 @@ def _sections(connection: Connection) -> tuple[Section, ...]:
 
 
 @cache
-def _networked(connection: Connection) -> Section:
+def _addresses_section(connection: Connection) -> Section:
     """Build the section that lists a guest's addresses from libvirt's leases and from ARP."""
     return shell(
         "addresses",
@@ -176,7 +176,7 @@ _ADDRESS = re.compile(
 )
 
 
-def _vitals(connection: Connection, domain: GuestId) -> str:
+def _vitals_script(connection: Connection, domain: GuestId) -> str:
     """Build a script that prints a guest's state and, if it runs, its uptime and memory.
 
     libvirt does not report the uptime, so the age of the process is used. ``domname`` takes no name
@@ -195,7 +195,7 @@ name=$(printf '%s\n' "$info" | sed -n 's/^Name: *//p')
 true"""
 
 
-def _reboot(connection: Connection, domain: GuestId, unit: str) -> str:
+def _reboot_script(connection: Connection, domain: GuestId, unit: str) -> str:
     """Build a script that shuts a guest down and starts it again.
 
     It runs in its own systemd unit, so that the guest is started even if the harness disappears or
@@ -217,7 +217,7 @@ while ! {virsh} domstate {domain} | grep -q "shut off"; do sleep 1; done && \
 }}"""
 
 
-def _starts(connection: Connection) -> str:
+def _autostart_finished_script(connection: Connection) -> str:
     """Build a script that prints the host's boot time and whether autostart has finished.
 
     libvirt answers only after it has tried to start every guest. libvirt-guests.service starts the
@@ -245,7 +245,7 @@ class LibvirtGuests:
         """Read the facts of every declared libvirt guest in parallel, within about 30 s."""
         readings = gather(
             {
-                name: partial(read_domain, self._runner, *place, self._connection(place[0]))
+                name: partial(read_domain, self._runner, *place, self._connection_for(place[0]))
                 for name, place in self._domains.items()
             },
             workers=WORKERS,
@@ -260,11 +260,11 @@ class LibvirtGuests:
 
     def status(self, guest: str) -> str:
         """Return ``running``, ``stopped`` or another virsh state. Raises ``DriverError``."""
-        return self._vitals(guest)[0]
+        return self._query_vitals(guest)[0]
 
     def vitals(self, guest: str) -> Vitals:
         """Return the uptime and memory use of the guest's process. Raises ``DriverError``."""
-        return self._vitals(guest)[1]
+        return self._query_vitals(guest)[1]
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         """Shut the guest down and start it again, even if the harness disappears meanwhile.
@@ -272,8 +272,10 @@ class LibvirtGuests:
         Raises ``Rejected`` with the last log lines if that fails, and ``TimedOut`` after
         ``timeout_s`` seconds; the guest is then still started once it has shut down.
         """
-        node, domain = self._place(guest)
-        line = _reboot(self._connection(node), domain, f"blackstart-reboot-{domain}.service")
+        node, domain = self._node_and_domain(guest)
+        line = _reboot_script(
+            self._connection_for(node), domain, f"blackstart-reboot-{domain}.service"
+        )
         result = self._runner.run(node, line, timeout_s=timeout_s)
         if not result.ok:
             raise Rejected(f"{guest}: reboot failed: {result.stderr.strip()}")
@@ -284,7 +286,9 @@ class LibvirtGuests:
 
         The time is compared with the node's own clock. Raises ``DriverError``.
         """
-        result = self._runner.run(node, _starts(self._connection(node)), timeout_s=LOOK_S)
+        result = self._runner.run(
+            node, _autostart_finished_script(self._connection_for(node)), timeout_s=LOOK_S
+        )
         match result.stdout.split():
             case [booted, ("yes" | "no") as tried] if booted.isdigit():
                 return tried == "yes" and int(booted) >= since_wall
@@ -292,18 +296,18 @@ class LibvirtGuests:
             f"{node}: cannot tell whether libvirt has finished starting its guests: {result.stderr}"
         )
 
-    def _connection(self, node: str) -> Connection:
+    def _connection_for(self, node: str) -> Connection:
         return connection_of(self._inventory, node)
 
-    def _place(self, guest: str) -> tuple[str, GuestId]:
+    def _node_and_domain(self, guest: str) -> tuple[str, GuestId]:
         try:
             return self._domains[guest]
         except KeyError:
             raise Rejected(f"{guest}: the inventory has no libvirt guest with this name") from None
 
-    def _vitals(self, guest: str) -> tuple[str, Vitals]:
-        node, domain = self._place(guest)
-        line = _vitals(self._connection(node), domain)
+    def _query_vitals(self, guest: str) -> tuple[str, Vitals]:
+        node, domain = self._node_and_domain(guest)
+        line = _vitals_script(self._connection_for(node), domain)
         result = self._runner.run(node, line, timeout_s=LOOK_S)
         if not result.ok:
             raise Rejected(f"{guest}: {result.stderr.strip() or f'exit {result.exit_code}'}")
@@ -326,35 +330,37 @@ def read_domain(
     runner: CommandRunner, node: str, domain: GuestId, connection: Connection = QEMU
 ) -> GuestFacts:
     """Read the facts of one guest. Raises ``DriverError`` if its host cannot be queried."""
-    sections = _sections(connection)
+    sections = _build_sections(connection)
     answers = run(runner, node, sections, arguments=(str(domain), ""), timeout_s=OBSERVE_S)
     source = f"ssh {node}: virsh"
-    info = _observed(f"{source} dominfo {domain}", answers["info"])
-    status = _field(info, "State")
+    info = _lines_as_fact(f"{source} dominfo {domain}", answers["info"])
+    status = _dominfo_field(info, "State")
     if status.value is not None:
         state = STATES.get(status.value, status.value)
         status = Observed[str](source=status.source, value=state)
-    autostart = _field(info, "Autostart")
+    autostart = _dominfo_field(info, "Autostart")
     onboot = missing_because(autostart)
     if autostart.value is not None:
         onboot = Observed[bool](source=autostart.source, value=autostart.value == "enable")
     inside = INSIDES[connection]
-    booted, interfaces = _inside(f"{source} {inside.name} {domain}", inside, answers, status)
+    booted, interfaces = _boot_state_and_addresses(
+        f"{source} {inside.name} {domain}", inside, answers, status
+    )
     return GuestFacts(
         node=Observed[str](source=info.source, value=node) if info.known else missing_because(info),
         status=status,
         onboot=onboot,
-        config=_config(source, domain, info, answers),
+        config=_guest_config(source, domain, info, answers),
         booted=booted,
         interfaces=interfaces,
     )
 
 
-def addresses_outside(
+def addresses_seen_by_host(
     runner: CommandRunner, node: str, domain: GuestId, connection: Connection = QEMU
 ) -> Mapping[str, tuple[str, ...]]:
     """Return a guest's addresses by MAC as its host sees them. Raises ``DriverError``."""
-    asked = (_networked(connection),)
+    asked = (_addresses_section(connection),)
     answer = run(runner, node, asked, arguments=(str(domain),), timeout_s=LOOK_S)
     found: dict[str, tuple[str, ...]] = {}
     for line in answer["addresses"].lines:
@@ -364,13 +370,13 @@ def addresses_outside(
     return found
 
 
-def _observed(source: str, answer: Answer) -> Observed[tuple[str, ...]]:
+def _lines_as_fact(source: str, answer: Answer) -> Observed[tuple[str, ...]]:
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
     return Observed(source=source, value=answer.lines)
 
 
-def _field(info: Observed[tuple[str, ...]], name: str) -> Observed[str]:
+def _dominfo_field(info: Observed[tuple[str, ...]], name: str) -> Observed[str]:
     """Extract one field of ``dominfo``, such as ``Autostart: enable``."""
     if info.value is None:
         return missing_because(info)
@@ -381,27 +387,29 @@ def _field(info: Observed[tuple[str, ...]], name: str) -> Observed[str]:
     return Observed(source=info.source, error=f"the output of virsh has no field {name}")
 
 
-def _config(
+def _guest_config(
     source: str, domain: GuestId, info: Observed[tuple[str, ...]], answers: Mapping[str, Answer]
 ) -> Observed[dict[str, str]]:
     """Return the configuration of a domain's next start, with Proxmox-style keys.
 
     An image is identified by its path, and a volume by its name in its pool.
     """
-    cards = _observed(f"{source} domiflist {domain}", answers["cards"])
-    disks = _observed(f"{source} domblklist {domain}", answers["disks"])
-    name = _field(info, "Name")
+    cards = _lines_as_fact(f"{source} domiflist {domain}", answers["cards"])
+    disks = _lines_as_fact(f"{source} domblklist {domain}", answers["disks"])
+    name = _dominfo_field(info, "Name")
     if name.value is None or cards.value is None or disks.value is None:
         return missing_because(next(it for it in (name, cards, disks) if it.value is None))
     config = {"name": name.value}
-    for number, row in enumerate(filter(None, map(_CARD.fullmatch, cards.value))):
+    for number, row in enumerate(filter(None, map(_NIC_ROW.fullmatch, cards.value))):
         config[f"net{number}"] = f"{row['model']}={row['mac']},bridge={row['source']}"
     mounts = count()
-    for kind, device, target, path in rows(disks.value, columns=4):
+    for kind, device, target, path in parse_table(disks.value, columns=4):
         if path != "-":
             media = ",media=cdrom" if device == "cdrom" else ""
             key = (
-                f"mp{next(mounts)}" if target.startswith("/") and target != "/" else key_of(target)
+                f"mp{next(mounts)}"
+                if target.startswith("/") and target != "/"
+                else disk_config_key(target)
             )
             config[key] = f"{path if kind in LOCAL else f'{kind}:{path}'}{media}"
     return Observed(source=f"{source} domblklist {domain}, domiflist {domain}", value=config)
@@ -411,13 +419,13 @@ LOCAL = ("file", "block", "dir")
 """The disk types whose source is a path on the host."""
 
 
-def rows(table: tuple[str, ...], *, columns: int) -> list[list[str]]:
+def parse_table(table: tuple[str, ...], *, columns: int) -> list[list[str]]:
     """Split a virsh table into rows; only the last column may contain spaces."""
     body = [line for line in table if line.strip() and not line.startswith("---")][1:]
     return [row for line in body if len(row := line.split(None, columns - 1)) == columns]
 
 
-def key_of(target: str) -> str:
+def disk_config_key(target: str) -> str:
     """Convert a disk target to a Proxmox-style key: ``vda`` to ``virtio0``, ``/`` to ``rootfs``."""
     if target == "/":
         return "rootfs"
@@ -430,8 +438,8 @@ def key_of(target: str) -> str:
     return f"{_BUSES[found[1]]}{number - 1}"
 
 
-def _inside(
-    source: str, inside: Inside, answers: Mapping[str, Answer], status: Observed[str]
+def _boot_state_and_addresses(
+    source: str, inside: GuestCommands, answers: Mapping[str, Answer], status: Observed[str]
 ) -> tuple[Observed[bool], Observed[dict[str, tuple[str, ...]]]]:
     """Return whether a guest has booted, and its addresses, as reported from inside it."""
     answer = answers["inside"]
@@ -439,7 +447,7 @@ def _inside(
         interfaces = Observed[dict[str, tuple[str, ...]]](source=source, error=answer.error)
         if status.value == "stopped":
             return Observed[bool](source=status.source, value=False), interfaces
-        if _SILENT_INSIDE.search(answer.error):
+        if _AGENT_SILENT.search(answer.error):
             return Observed[bool](source=f"{source}: {answer.error}", value=False), interfaces
         return missing_because(interfaces), interfaces
     try:

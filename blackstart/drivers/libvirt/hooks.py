@@ -20,17 +20,17 @@ from blackstart.pace import paced
 LOOK_S = paced(10.0)
 
 
-def hooks_of(connection: Connection) -> str:
+def hook_path(connection: Connection) -> str:
     """Return the path of a connection's hook script; further ones are in ``PATH.d``."""
     return f"/etc/libvirt/hooks/{connection.driver}"
 
 
 @cache
-def asked_hooks(connection: Connection) -> Section:
-    """Build the script section that inspects the hooks; ``hooks`` parses its output."""
+def hooks_section(connection: Connection) -> Section:
+    """Build the script section that inspects the hooks; ``parse_hooks`` reads its output."""
     # `-x` would show what the login user may execute, so the mode is read instead. A file that is
     # neither executable nor a script is ignored. `^` stands for a Windows line ending.
-    return shell("hooks", 4, f"{_LOOK}\n{_EACH.format(hook=hooks_of(connection))}")
+    return shell("hooks", 4, f"{_LOOK}\n{_EACH.format(hook=hook_path(connection))}")
 
 
 _LOOK = r"""
@@ -60,7 +60,7 @@ for hook in {hook} {hook}.d/*; do
 done"""
 
 
-def hooks(source: str, answer: Answer) -> Observed[tuple[Hook, ...]]:
+def parse_hooks(source: str, answer: Answer) -> Observed[tuple[Hook, ...]]:
     """Parse the hook scripts, in the order in which libvirt runs them."""
     if answer.error is not None:
         return Observed(source=source, error=answer.error)
@@ -74,8 +74,8 @@ def hooks(source: str, answer: Answer) -> Observed[tuple[Hook, ...]]:
 
 def must_survive_a_restart(runner: CommandRunner, host: str, connection: Connection = QEMU) -> None:
     """Raise ``DriverError`` if restarting libvirt would, or might, stop the running guests."""
-    answer = run(runner, host, (asked_hooks(connection),), timeout_s=LOOK_S)["hooks"]
-    seen = hooks(f"ssh {host}: {hooks_of(connection)}", answer)
+    answer = run(runner, host, (hooks_section(connection),), timeout_s=LOOK_S)["hooks"]
+    seen = parse_hooks(f"ssh {host}: {hook_path(connection)}", answer)
     if seen.value is None:
         raise Rejected(
             f"{host}: cannot tell whether libvirt can run its hook scripts: {seen.error}"

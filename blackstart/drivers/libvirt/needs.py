@@ -87,7 +87,12 @@ _WRITTEN = (
     ("devices/graphics/listen", "socket"),
 )
 """XPaths and attributes of files that a start creates in a directory that must exist."""
-_LIBVIRTS = ("/var/lib/libvirt/qemu/", "/run/libvirt/", "/var/run/libvirt/", "/var/log/libvirt/")
+_LIBVIRT_DIRECTORIES = (
+    "/var/lib/libvirt/qemu/",
+    "/run/libvirt/",
+    "/var/run/libvirt/",
+    "/var/log/libvirt/",
+)
 _QEMU = "{http://libvirt.org/schemas/domain/qemu/1.0}"
 _READ_BY_QEMU = re.compile(r"(?:^-(?:drive|fw_cfg|acpitable)\b.*?\bfile|,romfile|,evdev)=(/[^,]+)")
 _PARTS = {
@@ -119,7 +124,7 @@ class Named:
     asked: tuple[str, ...] = ()
 
 
-def documents(lines: Iterable[str]) -> list[Element]:
+def parse_xml_documents(lines: Iterable[str]) -> list[Element]:
     """Parse the XML of the domains and networks that virsh printed. Raises ``ValueError``."""
     try:
         # Each begins with its root element, so none can declare an entity.
@@ -128,13 +133,13 @@ def documents(lines: Iterable[str]) -> list[Element]:
         raise NotUnderstood(f"XML: {error}") from error
 
 
-def reduced(lines: Iterable[str]) -> tuple[str, ...]:
+def strip_definitions(lines: Iterable[str]) -> tuple[str, ...]:
     """Strip XML definitions down to the parts that are needed. Raises ``ValueError``.
 
     Descriptions, metadata, command lines and variables may hold passwords.
     """
     kept: list[str] = []
-    for root in documents(lines):
+    for root in parse_xml_documents(lines):
         words = [it.get("value", "") for it in root.iterfind(f"{_QEMU}commandline/{_QEMU}arg")]
         root[:] = [it for it in root if it.tag in _PARTS[root.tag]]
         for pair in pairwise(words):
@@ -142,18 +147,18 @@ def reduced(lines: Iterable[str]) -> tuple[str, ...]:
                 SubElement(SubElement(root, "commandline"), "arg", file=path)
         for key in root.iterfind("devices/tpm/backend/encryption[@secret]"):
             SubElement(key, "secret", uuid=key.attrib["secret"])
-        _reduce(root)
+        _strip_element(root)
         indent(root)
         kept += tostring(root, "unicode").splitlines()
     return tuple(kept)
 
 
-def _reduce(element: Element) -> None:
+def _strip_element(element: Element) -> None:
     if element.tag not in ("bridge", "adapter"):
         element.attrib = {key: it for key, it in element.items() if key in _KEYS}
     element.text = (element.text or "").strip() if element.tag in _TEXTS else ""
     for child in element:
-        _reduce(child)
+        _strip_element(child)
     element[:] = [
         it
         for it in element
@@ -163,7 +168,7 @@ def _reduce(element: Element) -> None:
     ]
 
 
-def named_by(
+def required_resources(
     domain: Element, networks: Iterable[Element], volumes: Mapping[str, str]
 ) -> Iterator[Named]:
     """Yield every host resource that a domain needs in order to start.
@@ -172,7 +177,7 @@ def named_by(
     number.
     """
     for disk in domain.iterfind("devices/disk"):
-        yield from _images(disk, volumes)
+        yield from _image_needs(disk, volumes)
     for where, key, kind, role in _NAMED:
         for element in domain.iterfind(where):
             name = element.get(key, "") if key else (element.text or "").strip()
@@ -184,56 +189,59 @@ def named_by(
     for where, kind, name, role in _IMPLIED:
         if domain.find(where) is not None:
             yield Named(kind, name, role)
-    yield from _system(domain)
-    yield from _channels(domain)
-    yield from _devices(domain)
+    yield from _machine_and_init_needs(domain)
+    yield from _channel_needs(domain)
+    yield from _host_device_needs(domain)
     used = {it.get("network") for it in domain.iterfind("devices/interface/source")}
     for network in networks:
-        if network.findtext("name") in used and not own_bridge(network):
-            yield from _uplinks(network)
+        if network.findtext("name") in used and not bridge_created_by(network):
+            yield from _uplink_needs(network)
 
 
-def own_bridge(network: Element) -> str:
+def bridge_created_by(network: Element) -> str:
     """Return the bridge that a network creates itself; empty if it uses host interfaces."""
-    makes = _value(network, "forward", "mode") in ("", "nat", "route", "open")
-    return _value(network, "bridge", "name") if makes else ""
+    makes = _attribute(network, "forward", "mode") in ("", "nat", "route", "open")
+    return _attribute(network, "bridge", "name") if makes else ""
 
 
-def _uplinks(network: Element) -> Iterator[Named]:
-    if bridge := _value(network, "bridge", "name"):
+def _uplink_needs(network: Element) -> Iterator[Named]:
+    if bridge := _attribute(network, "bridge", "name"):
         yield Named("interface", bridge, "bridge")
     for card in network.findall("forward/pf") or network.findall("forward/interface"):
         yield Named("interface", card.get("dev", ""), "interface")
 
 
-def _value(element: Element, where: str, key: str) -> str:
+def _attribute(element: Element, where: str, key: str) -> str:
     found = element.find(where)
     return "" if found is None else found.get(key, "")
 
 
-def _images(disk: Element, volumes: Mapping[str, str]) -> Iterator[Named]:
+def _image_needs(disk: Element, volumes: Mapping[str, str]) -> Iterator[Named]:
     """Yield the image files of a disk.
 
     If the definition does not end with an empty ``<backingStore/>``, the image's header names the
     next backing file.
     """
-    if _value(disk, "source", "startupPolicy") == "optional":
+    if _attribute(disk, "source", "startupPolicy") == "optional":
         return
     for layer in (disk, *disk.iter("backingStore"), *disk.iter("dataStore")):
-        path = "".join(_value(layer, "source", key) for key in ("file", "dev", "dir"))
+        path = "".join(_attribute(layer, "source", key) for key in ("file", "dev", "dir"))
         if layer is disk and disk.get("type") == "volume":
-            path = volumes.get(_value(disk, "target", "dev"), "")
-        form = _value(layer, "driver" if layer is disk else "format", "type")
+            path = volumes.get(_attribute(disk, "target", "dev"), "")
+        form = _attribute(layer, "driver" if layer is disk else "format", "type")
         goes_on = form in ("qcow", "qcow2") and layer.find("backingStore") is None
         role = {"disk": "image", "dataStore": "data file"}.get(layer.tag, "backing file")
         if path.startswith("/"):
             yield Named("path", path, role, of_drive=True, asked=("chain",) if goes_on else ())
 
 
-def _system(domain: Element) -> Iterator[Named]:
-    machine, emulator = _value(domain, "os/type", "machine"), domain.findtext("devices/emulator")
+def _machine_and_init_needs(domain: Element) -> Iterator[Named]:
+    machine, emulator = (
+        _attribute(domain, "os/type", "machine"),
+        domain.findtext("devices/emulator"),
+    )
     if machine and emulator:
-        asked = (emulator, _value(domain, "os/type", "arch"), domain.get("type", ""))
+        asked = (emulator, _attribute(domain, "os/type", "arch"), domain.get("type", ""))
         yield Named("machine", machine, "machine type", asked=asked)
     init = domain.findtext("os/init") or ""
     covered = (it.get("dir", "").rstrip("/") for it in domain.iterfind("devices/filesystem/target"))
@@ -241,14 +249,14 @@ def _system(domain: Element) -> Iterator[Named]:
         yield Named("program", init, "init program")
 
 
-def _channels(domain: Element) -> Iterator[Named]:
+def _channel_needs(domain: Element) -> Iterator[Named]:
     for where, key in _WRITTEN:
         for path in (it.get(key, "") for it in domain.iterfind(where)):
-            if path.startswith("/") and not path.startswith(_LIBVIRTS):
+            if path.startswith("/") and not path.startswith(_LIBVIRT_DIRECTORIES):
                 yield Named("path", dirname(path), "output directory")
     ends = [it for it in domain.iter("source") if it.get("mode") in ("connect", "client")]
     for end in (*ends, *domain.iterfind("devices/disk[@type='vhostuser']/source")):
-        if end.get("path", "").startswith("/") and _value(end, "reconnect", "enabled") != "yes":
+        if end.get("path", "").startswith("/") and _attribute(end, "reconnect", "enabled") != "yes":
             yield Named("socket", end.get("path", ""), "socket")
     for listen in domain.iterfind("devices/graphics/listen[@type='address']"):
         address = listen.get("address", "")
@@ -256,23 +264,23 @@ def _channels(domain: Element) -> Iterator[Named]:
             yield Named("address", address, "display address")
 
 
-def _devices(domain: Element) -> Iterator[Named]:
+def _host_device_needs(domain: Element) -> Iterator[Named]:
     cards = domain.iterfind("devices/interface[@type='hostdev']")
     for device in (*domain.iterfind("devices/hostdev"), *cards):
-        kind = _value(device, "source/address", "type") or device.get("type")
+        kind = _attribute(device, "source/address", "type") or device.get("type")
         address = device.find("source/address")
         at = {} if address is None else address.attrib
         if kind == "pci":
             numbers = (int(at.get(key, "0"), 0) for key in ("domain", "bus", "slot", "function"))
             name = "{:04x}:{:02x}:{:02x}.{:x}".format(*numbers)
             yield Named("pci", name, "PCI device", asked=(device.get("managed", "no"),))
-        elif kind == "usb" and _value(device, "source", "startupPolicy") != "optional":
-            ids = (_value(device, f"source/{it}", "id")[2:] for it in ("vendor", "product"))
+        elif kind == "usb" and _attribute(device, "source", "startupPolicy") != "optional":
+            ids = (_attribute(device, f"source/{it}", "id")[2:] for it in ("vendor", "product"))
             place = " ".join(f"{key} {at[key]}" for key in ("bus", "device", "port") if key in at)
             model = ":".join(filter(None, ids))
             name = f"{model} at {place}".strip() if place else model
             yield Named("usb", name, "USB device", asked=(model, place))
-        elif kind == "scsi" and (adapter := _value(device, "source/adapter", "name")):
+        elif kind == "scsi" and (adapter := _attribute(device, "source/adapter", "name")):
             unit = ":".join(at.get(key, "0") for key in ("bus", "target", "unit"))
             path = f"/sys/bus/scsi/devices/{adapter.removeprefix('scsi_host')}:{unit}"
             yield Named("path", path, "SCSI device")
@@ -307,7 +315,7 @@ def need_sections(named: Iterable[Named], connection: Connection) -> tuple[Secti
     calls = {shlex.join((it.kind, it.name, *it.asked)): it for it in named}
     of_libvirt = [call for call, it in calls.items() if it.kind in _ASKED_OF_LIBVIRT]
     of_host = [call for call, it in calls.items() if it.kind not in _ASKED_OF_LIBVIRT]
-    words = sorted({word for it in calls.values() for word in _signs(it)})
+    words = sorted({word for it in calls.values() for word in _search_terms(it)})
     virsh = (connection.has_started, _SH("say"), _SH("of_libvirt", VIRSH=connection.virsh))
     host = (HIDDEN, _SH("say"), _SH("of_host", DEEPEST=DEEPEST))
     makers = _SH("say") + _SH("makers", WORDS=shlex.join(words))
@@ -318,7 +326,7 @@ def need_sections(named: Iterable[Named], connection: Connection) -> tuple[Secti
     )
 
 
-def _signs(item: Named) -> tuple[str, ...]:
+def _search_terms(item: Named) -> tuple[str, ...]:
     """Return the strings that a script which creates this resource would contain.
 
     A script may use a variable for part of a path, as in ``/run/guests/$1``.
@@ -352,7 +360,9 @@ class Seen:
 
     def needs(self, domain: str, named: Iterable[Named]) -> list[Need]:
         """Return the state of one domain's resources, including its images' backing files."""
-        found = [need for item in dict.fromkeys(named) for need in self._chain(domain, item)]
+        found = [
+            need for item in dict.fromkeys(named) for need in self._with_backing_chain(domain, item)
+        ]
         nvram = next((it for it in found if it.role == NVRAM), None)
         template = next((it for it in found if it.role == TEMPLATE), None)
         if nvram is None:
@@ -364,26 +374,26 @@ class Seen:
         lost = {"there": None, "why": "is missing, and the domain names no template for it"}
         return [*rest, template or nvram.model_copy(update=lost)]
 
-    def _chain(self, domain: str, item: Named) -> Iterator[Need]:
-        yield self._need(domain, item)
+    def _with_backing_chain(self, domain: str, item: Named) -> Iterator[Need]:
+        yield self._resolve_need(domain, item)
         for _ in range(DEEPEST + 1 if item.of_drive and item.asked else 0):
             if ("unread", item.name) in self.rows:
                 unread = {"role": "header of", "there": None, "why": "cannot be read"}
-                yield self._need(domain, item).model_copy(update=unread)
+                yield self._resolve_need(domain, item).model_copy(update=unread)
                 return
             for path, _real in self.rows.get(("data", item.name), [])[:1]:
-                yield self._need(domain, Named("path", path, "data file", of_drive=True))
+                yield self._resolve_need(domain, Named("path", path, "data file", of_drive=True))
             if ("backing", item.name) not in self.rows:
                 return
             path = self.rows["backing", item.name][0][0]
             item = Named("path", path, "backing file", of_drive=True)
-            yield self._need(domain, item)
+            yield self._resolve_need(domain, item)
 
-    def _need(self, domain: str, item: Named) -> Need:
+    def _resolve_need(self, domain: str, item: Named) -> Need:
         key = f"{item.name} {item.asked[0]}" if item.kind == "machine" else item.name
         state, real = self.rows.get((item.kind, key), [("", "")])[0]
         there, why = STATES.get(state, (None, "could not be checked"))
-        signs = _signs(item)
+        signs = _search_terms(item)
         if item.kind == "pci":
             # A hook that names a device may bind it to a driver, but does not create it.
             signs = tuple(it for it in signs if (it in _VIRTUAL_FUNCTIONS) != (state == "unbound"))

@@ -37,7 +37,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def understood(read: Callable[P, T]) -> Callable[P, T]:
+def reject_malformed(read: Callable[P, T]) -> Callable[P, T]:
     """Decorate a parser so that it raises ``Rejected`` for a response that violates the schema."""
 
     @wraps(read)
@@ -57,15 +57,15 @@ def understood(read: Callable[P, T]) -> Callable[P, T]:
     return reader
 
 
-def records(answer: object) -> list[Json]:
+def require_object_list(answer: object) -> list[Json]:
     """Return a response that must be a list of objects, or raise ``TypeError``."""
     if not isinstance(answer, list) or not all(isinstance(item, Mapping) for item in answer):
         raise TypeError(f"expected a list of objects, got {type(answer).__name__}")
     return answer
 
 
-@understood
-def version(answer: Json) -> MaasVersion:
+@reject_malformed
+def parse_version(answer: Json) -> MaasVersion:
     """Parse ``version/``. Raises ``Rejected`` for an unsupported release series."""
     text = str(answer["version"])
     match = re.match(r"(\d+\.\d+)\b", text)
@@ -76,26 +76,26 @@ def version(answer: Json) -> MaasVersion:
     return MaasVersion(text=text, series=match[1])
 
 
-@understood
+@reject_malformed
 def administrator(answer: Json) -> bool:
     """Parse from ``users/?op=whoami`` whether the user is an administrator, who sees all."""
-    return flag(answer["is_superuser"])
+    return require_boolean(answer["is_superuser"])
 
 
-@understood
-def boolean(answer: object) -> bool:
+@reject_malformed
+def parse_boolean(answer: object) -> bool:
     """Parse a response that is only true or false."""
-    return flag(answer)
+    return require_boolean(answer)
 
 
-def flag(value: object) -> bool:
+def require_boolean(value: object) -> bool:
     """Return a value that must be a boolean, or raise ``TypeError``."""
     if not isinstance(value, bool):
         raise TypeError(f"expected true or false, got {type(value).__name__}")
     return value
 
 
-@understood
+@reject_malformed
 def rack_controllers(answer: object) -> tuple[RackController, ...]:
     """Parse the rack controllers and their services from ``rackcontrollers/``."""
     return tuple(
@@ -104,21 +104,21 @@ def rack_controllers(answer: object) -> tuple[RackController, ...]:
             hostname=entry["hostname"],
             services={
                 service["name"]: RackService(status=service["status"], info=service["status_info"])
-                for service in records(entry["service_set"])
+                for service in require_object_list(entry["service_set"])
             },
         )
-        for entry in records(answer)
+        for entry in require_object_list(answer)
     )
 
 
-@understood
-def image_ids(answer: object) -> tuple[int, ...]:
+@reject_malformed
+def parse_image_ids(answer: object) -> tuple[int, ...]:
     """Parse the ids of the boot images from ``boot-resources/``."""
-    return tuple(int(entry["id"]) for entry in records(answer))
+    return tuple(int(entry["id"]) for entry in require_object_list(answer))
 
 
-@understood
-def image(answer: Json) -> BootImage:
+@reject_malformed
+def parse_image(answer: Json) -> BootImage:
     """Parse the newest version of ``boot-resources/{id}/``; versions are sortable dates."""
     versions: Json = answer["sets"]
     newest = max(versions, default=None)
@@ -129,16 +129,16 @@ def image(answer: Json) -> BootImage:
         architecture=answer["architecture"],
         version=newest,
         size=held["size"],
-        complete=flag(held["complete"]),
+        complete=require_boolean(held["complete"]),
     )
 
 
-@understood
-def events(answer: Json) -> tuple[MaasEvent, ...]:
+@reject_malformed
+def parse_events(answer: Json) -> tuple[MaasEvent, ...]:
     """Parse ``events/?op=query``, omitting the user who caused each event."""
     return tuple(
         MaasEvent.model_validate({name: entry[name] for name in MaasEvent.model_fields})
-        for entry in records(answer["events"])
+        for entry in require_object_list(answer["events"])
     )
 
 
@@ -150,27 +150,27 @@ _KINDS: dict[int, ReservationKind] = {0: "auto-link", 1: "static-link", 4: "ipad
 _SEEN_ONLY = frozenset({5, 6})
 
 
-@understood
-def reserved_ips(answer: object, source: str) -> tuple[Reservation, ...]:
+@reject_malformed
+def parse_reserved_ips(answer: object, source: str) -> tuple[Reservation, ...]:
     """Parse the reservations in ``reservedips/``, which exists from MAAS 3.6 on."""
     return tuple(
         Reservation(
-            ip=str(_address(entry["ip"])),
+            ip=str(_parse_address(entry["ip"])),
             kind="reservedip",
-            mac=_mac(entry["mac_address"]),
+            mac=_normalize_mac(entry["mac_address"]),
             hostname=None,
-            subnet=_id(entry["subnet"]),
+            subnet=_subnet_id(entry["subnet"]),
             source=source,
         )
-        for entry in records(answer)
+        for entry in require_object_list(answer)
     )
 
 
-@understood
-def ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
+@reject_malformed
+def parse_ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
     """Parse ``ipaddresses/?all=true`` into one reservation per interface of each address."""
     found = []
-    for entry in records(answer):
+    for entry in require_object_list(answer):
         kind = entry["alloc_type"]
         if kind in _SEEN_ONLY:
             continue
@@ -178,14 +178,17 @@ def ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
             continue  # an interface without an address, or an automatic link of a released machine
         if kind not in _KINDS:
             raise ValueError(f"unknown alloc_type {kind!r} of the address {entry['ip']}")
-        macs = [_mac(card["mac_address"]) for card in records(entry["interface_set"])]
+        macs = [
+            _normalize_mac(card["mac_address"])
+            for card in require_object_list(entry["interface_set"])
+        ]
         found += [
             Reservation(
-                ip=str(_address(entry["ip"])),
+                ip=str(_parse_address(entry["ip"])),
                 kind=_KINDS[kind],
                 mac=mac,
                 hostname=None,
-                subnet=_id(entry["subnet"]),
+                subnet=_subnet_id(entry["subnet"]),
                 source=source,
             )
             for mac in macs or [None]
@@ -193,7 +196,7 @@ def ip_addresses(answer: object, source: str) -> tuple[Reservation, ...]:
     return tuple(found)
 
 
-def named(
+def add_hostnames(
     reservations: Iterable[Reservation], nodes: Iterable[MaasNode]
 ) -> tuple[Reservation, ...]:
     """Add to each reservation the host name of the machine or device with its MAC address."""
@@ -209,57 +212,59 @@ def named(
     )
 
 
-@understood
-def machines(answer: object) -> tuple[MaasNode, ...]:
+@reject_malformed
+def parse_machines(answer: object) -> tuple[MaasNode, ...]:
     """Parse the machines and their interfaces from ``machines/``."""
-    return tuple(_node(entry, "machine") for entry in records(answer))
+    return tuple(_parse_node(entry, "machine") for entry in require_object_list(answer))
 
 
-@understood
-def devices(answer: object) -> tuple[MaasNode, ...]:
+@reject_malformed
+def parse_devices(answer: object) -> tuple[MaasNode, ...]:
     """Parse the devices and their interfaces from ``devices/``."""
-    return tuple(_node(entry, "device") for entry in records(answer))
+    return tuple(_parse_node(entry, "device") for entry in require_object_list(answer))
 
 
-def _node(entry: Json, kind: str) -> MaasNode:
+def _parse_node(entry: Json, kind: str) -> MaasNode:
     return MaasNode.model_validate(
         {
             "system_id": entry["system_id"],
             "kind": kind,
             "hostname": entry["hostname"],
             "fqdn": entry["fqdn"],
-            "interfaces": tuple(_interface(card) for card in records(entry["interface_set"])),
+            "interfaces": tuple(
+                _parse_interface(card) for card in require_object_list(entry["interface_set"])
+            ),
             "power": entry.get("power_type"),
             "pod": (entry.get("pod") or {}).get("name"),
         }
     )
 
 
-def _interface(entry: Json) -> Interface:
+def _parse_interface(entry: Json) -> Interface:
     return Interface(
         name=entry["name"],
-        mac=_mac(entry["mac_address"]),
+        mac=_normalize_mac(entry["mac_address"]),
         links=tuple(
             Link(
                 mode=link["mode"],
-                address=str(_address(link["ip_address"])) if link.get("ip_address") else None,
-                subnet=_id(link.get("subnet")),
+                address=str(_parse_address(link["ip_address"])) if link.get("ip_address") else None,
+                subnet=_subnet_id(link.get("subnet")),
             )
-            for link in records(entry["links"])
+            for link in require_object_list(entry["links"])
         ),
     )
 
 
-@understood
-def subnets(answer: object) -> tuple[Subnet, ...]:
+@reject_malformed
+def parse_subnets(answer: object) -> tuple[Subnet, ...]:
     """Parse ``subnets/``. Raises ``Rejected`` for an empty list, as MAAS itself is in a subnet."""
     found = tuple(
         Subnet(
             id=entry["id"],
             name=entry["name"],
             cidr=entry["cidr"],
-            managed=flag(entry["managed"]),
-            dhcp_on=flag(entry["vlan"]["dhcp_on"]),
+            managed=require_boolean(entry["managed"]),
+            dhcp_on=require_boolean(entry["vlan"]["dhcp_on"]),
             racks=tuple(
                 str(entry["vlan"][role])
                 for role in ("primary_rack", "secondary_rack")
@@ -268,23 +273,23 @@ def subnets(answer: object) -> tuple[Subnet, ...]:
             gateway=entry["gateway_ip"],
             dns_servers=tuple(entry["dns_servers"] or ()),
         )
-        for entry in records(answer)
+        for entry in require_object_list(answer)
     )
     if not found:
         raise Rejected("MAAS lists no subnets")
     return found
 
 
-@understood
-def dynamic_ranges(subnet: int, answer: object) -> tuple[DynamicRange, ...]:
+@reject_malformed
+def parse_dynamic_ranges(subnet: int, answer: object) -> tuple[DynamicRange, ...]:
     """Parse a subnet's dynamic ranges from ``subnets/{id}/?op=reserved_ip_ranges``.
 
     MAAS splits a range at every address in it that also has another purpose; adjacent pieces are
     joined again here.
     """
     pieces = sorted(
-        (_address(entry["start"]), _address(entry["end"]))
-        for entry in records(answer)
+        (_parse_address(entry["start"]), _parse_address(entry["end"]))
+        for entry in require_object_list(answer)
         if "dynamic" in entry["purpose"]
     )
     whole: list[tuple[Any, Any]] = []
@@ -298,22 +303,22 @@ def dynamic_ranges(subnet: int, answer: object) -> tuple[DynamicRange, ...]:
     )
 
 
-@understood
-def dns_records(answer: object) -> tuple[DnsRecord, ...]:
+@reject_malformed
+def parse_dns_records(answer: object) -> tuple[DnsRecord, ...]:
     """Parse ``dnsresources/?all=true`` into DNS records without duplicates.
 
     A record that a user created appears twice: as itself, and among the implicit ones with id -1.
     """
     found: dict[tuple[str, str, str], DnsRecord] = {}
-    for entry in records(answer):
-        for record in _records_of(entry):
+    for entry in require_object_list(answer):
+        for record in _parse_dns_resource(entry):
             found.setdefault((record.fqdn, record.rrtype, record.value), record)
     return tuple(found.values())
 
 
-def _records_of(entry: Json) -> Iterator[DnsRecord]:
+def _parse_dns_resource(entry: Json) -> Iterator[DnsRecord]:
     own = entry["id"] if entry["id"] > 0 else None
-    for record in records(entry["resource_records"]):
+    for record in require_object_list(entry["resource_records"]):
         yield DnsRecord(
             fqdn=entry["fqdn"],
             rrtype=record["rrtype"],
@@ -321,9 +326,9 @@ def _records_of(entry: Json) -> Iterator[DnsRecord]:
             node=record.get("system_id"),
             resource=record.get("dnsresource_id") or own,
         )
-    for held in records(entry["ip_addresses"] or []):
+    for held in require_object_list(entry["ip_addresses"] or []):
         if held["ip"]:
-            address = _address(held["ip"])
+            address = _parse_address(held["ip"])
             yield DnsRecord(
                 fqdn=entry["fqdn"],
                 rrtype="A" if address.version == 4 else "AAAA",
@@ -334,16 +339,16 @@ def _records_of(entry: Json) -> Iterator[DnsRecord]:
             )
 
 
-def _id(subnet: Json | None) -> int | None:
+def _subnet_id(subnet: Json | None) -> int | None:
     return int(subnet["id"]) if subnet is not None else None
 
 
-def _address(text: object) -> IPv4Address | IPv6Address:
+def _parse_address(text: object) -> IPv4Address | IPv6Address:
     """Parse an IP address, rejecting numbers, which ``ip_address`` would accept."""
     if not isinstance(text, str):
         raise TypeError(f"expected an address, got {type(text).__name__}")
     return ip_address(text)
 
 
-def _mac(text: str | None) -> str | None:
+def _normalize_mac(text: str | None) -> str | None:
     return text.lower() if text else None

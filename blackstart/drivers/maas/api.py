@@ -39,7 +39,7 @@ NO_SUCH_ENDPOINT = "Unknown API endpoint"
 
 # MAAS' authentication errors (maasserver/api/auth.py, piston3/oauth.py), and their meaning.
 _EXPIRED = re.compile(r"Expired timestamp: given (\d+) and now (\d+)")
-_LOGINS = (
+_AUTH_ERRORS = (
     ("Invalid API key", "MAAS does not know the consumer key (the first part of the API key)"),
     ("Invalid consumer", "MAAS does not know the consumer key (the first part of the API key)"),
     (
@@ -120,21 +120,25 @@ class MaasApi:
         Raises ``Unreachable`` or ``TimedOut`` if there is no response or a gateway error (502 to
         504), and ``Rejected`` with MAAS' own message if MAAS refuses.
         """
-        answer = self._ask("GET", path, query)
+        answer = self._request("GET", path, query)
         try:
             return answer.json()
         except ValueError:  # such as a portal's page
-            raise Rejected(f"MAAS did not respond with JSON: {_shortened(answer.text)}") from None
+            raise Rejected(
+                f"MAAS did not respond with JSON: {_summarize_body(answer.text)}"
+            ) from None
 
     def post(self, path: str, /, **query: Any) -> None:
         """Send ``POST path`` without a body, never twice. Raises the same errors as ``get``."""
-        self._ask("POST", path, query)
+        self._request("POST", path, query)
 
     def close(self) -> None:
         """Close all idle connections."""
         self._api.close()
 
-    def _ask(self, method: Literal["GET", "POST"], path: str, query: Mapping[str, Any]) -> Answer:
+    def _request(
+        self, method: Literal["GET", "POST"], path: str, query: Mapping[str, Any]
+    ) -> Answer:
         bounds = Bounds(CONNECT_S, READ_S, CALL_S)
         try:
             answer = self._api.ask(method, f"/{path}", bounds, query=query)
@@ -143,15 +147,15 @@ class MaasApi:
                 f"{error}, or set the URL to {self._url.replace('https', 'http', 1)}"
             ) from None
         except ConnectionBroken:
-            self._require_no_tls()
+            self._reject_http_on_tls_port()
             raise
         if answer.status == HTTPStatus.BAD_REQUEST:
-            self._require_no_tls()
+            self._reject_http_on_tls_port()
         if answer.status != HTTPStatus.OK:
-            raise refused(answer.status, answer.text)
+            raise error_for_status(answer.status, answer.text)
         return answer
 
-    def _require_no_tls(self) -> None:
+    def _reject_http_on_tls_port(self) -> None:
         """Raise ``Rejected`` if an ``http://`` URL points to a port that speaks TLS.
 
         Some servers answer such a request with status 400; others close the connection.
@@ -164,21 +168,21 @@ class MaasApi:
                 raise Rejected(f"MAAS: this port accepts only TLS; set the URL to {right}")
 
 
-def refused(status: int, text: str) -> DriverError:
+def error_for_status(status: int, text: str) -> DriverError:
     """Convert a response with a status other than 200 to a ``DriverError``."""
     if status == HTTPStatus.UNAUTHORIZED:
-        return Rejected(f"401 {_login(text)}")
+        return Rejected(f"401 {_explain_auth_error(text)}")
     if status in GATEWAY:
-        return Unreachable(f"MAAS responded with status {status}: {_shortened(text)}")
+        return Unreachable(f"MAAS responded with status {status}: {_summarize_body(text)}")
     if HTTPStatus.MULTIPLE_CHOICES <= status < HTTPStatus.BAD_REQUEST:
         return Rejected(
             f"{status} the server redirects, and blackstart does not send the API key to a "
             "redirect target; correct `url:`"
         )
-    return Rejected(f"{status} {_shortened(text)}")
+    return Rejected(f"{status} {_summarize_body(text)}")
 
 
-def _login(text: str) -> str:
+def _explain_auth_error(text: str) -> str:
     expired = _EXPIRED.search(text)
     if expired:
         ahead = int(expired[1]) - int(expired[2])
@@ -188,12 +192,12 @@ def _login(text: str) -> str:
             "difference of at most 300 s"
         )
     return next(
-        (meaning for words, meaning in _LOGINS if words in text),
+        (meaning for words, meaning in _AUTH_ERRORS if words in text),
         "MAAS did not accept the API key",
     )
 
 
-def _shortened(text: str) -> str:
+def _summarize_body(text: str) -> str:
     """Shorten a response body to one line; for an HTML page, use only its title."""
     title = _TITLE.search(text)
     words = " ".join((title[1] if title else text).split())

@@ -82,33 +82,35 @@ class Maas:
         ask = self._api.get
         first = gather(
             {
-                VERSION: lambda: answers.version(ask(VERSION)),
+                VERSION: lambda: answers.parse_version(ask(VERSION)),
                 WHOAMI: lambda: answers.administrator(ask("users/", op="whoami")),
             },
             workers=WORKERS,
             timeout_s=CALL_S + 1,
         )
-        version: Observed[MaasVersion] = _seen(VERSION, first)
-        administrator = _with_cause(_seen(WHOAMI, first))
-        calls = self._calls(version)
+        version: Observed[MaasVersion] = _result_as_fact(VERSION, first)
+        administrator = _attach_failure_cause(_result_as_fact(WHOAMI, first))
+        calls = self._fact_requests(version)
         found = gather(
-            {name: _allowed(name, administrator, call) for name, call in calls.items()},
+            {name: _unless_filtered(name, administrator, call) for name, call in calls.items()},
             workers=WORKERS,
             timeout_s=OBSERVE_S,
         )
         return MaasFacts(
             version=version,
             administrator=administrator,
-            reservations=_named(_seen(HELD, found), _seen(NODES, found)),
-            nodes=_seen(NODES, found),
-            subnets=_seen(SUBNETS, found),
-            dynamic_ranges=_seen(RANGES, found),
-            dns_records=_seen(DNS, found),
-            racks=_seen(RACKS, found),
-            images=_seen(IMAGES, found),
-            importing=_seen(IMPORTING, found),
-            syncs_by_itself=_seen(SYNC, found),
-            events=_seen(LOG, found),
+            reservations=_with_hostnames(
+                _result_as_fact(HELD, found), _result_as_fact(NODES, found)
+            ),
+            nodes=_result_as_fact(NODES, found),
+            subnets=_result_as_fact(SUBNETS, found),
+            dynamic_ranges=_result_as_fact(RANGES, found),
+            dns_records=_result_as_fact(DNS, found),
+            racks=_result_as_fact(RACKS, found),
+            images=_result_as_fact(IMAGES, found),
+            importing=_result_as_fact(IMPORTING, found),
+            syncs_by_itself=_result_as_fact(SYNC, found),
+            events=_result_as_fact(LOG, found),
         )
 
     def start_import(self) -> None:
@@ -127,56 +129,62 @@ class Maas:
 
         MAAS tests a database lock, which a poll may never find held.
         """
-        return answers.boolean(self._api.get("boot-resources/", op="is_importing"))
+        return answers.parse_boolean(self._api.get("boot-resources/", op="is_importing"))
 
     def last_import(self) -> int:
         """Return the id of the event for the start of the last import, or 0 if there is none.
 
         Raises ``DriverError``.
         """
-        began = (event.id for event in self._events() if IMPORT_BEGAN in event.description)
+        began = (
+            event.id for event in self._fetch_recent_events() if IMPORT_BEGAN in event.description
+        )
         return max(began, default=0)
 
     def incomplete(self) -> tuple[str, ...]:
         """Name the images whose newest version is incomplete. Raises ``DriverError``."""
         return tuple(
-            f"{image.name} {image.architecture}" for image in self._images() if not image.complete
+            f"{image.name} {image.architecture}"
+            for image in self._fetch_images()
+            if not image.complete
         )
 
-    def _calls(self, version: Observed[MaasVersion]) -> Mapping[str, Callable[[], Any]]:
+    def _fact_requests(self, version: Observed[MaasVersion]) -> Mapping[str, Callable[[], Any]]:
         ask = self._api.get
         return {
-            HELD: lambda: self._held(version),
-            NODES: self._nodes,
-            SUBNETS: lambda: self._read(SUBNETS, answers.subnets),
-            RANGES: self._ranges,
-            DNS: lambda: answers.dns_records(ask("dnsresources/", all="true")),
-            RACKS: lambda: self._read(RACKS, answers.rack_controllers),
-            IMAGES: self._images,
+            HELD: lambda: self._fetch_reservations(version),
+            NODES: self._fetch_nodes,
+            SUBNETS: lambda: self._get_and_parse(SUBNETS, answers.parse_subnets),
+            RANGES: self._fetch_dynamic_ranges,
+            DNS: lambda: answers.parse_dns_records(ask("dnsresources/", all="true")),
+            RACKS: lambda: self._get_and_parse(RACKS, answers.rack_controllers),
+            IMAGES: self._fetch_images,
             IMPORTING: self.importing,
-            SYNC: lambda: answers.boolean(
+            SYNC: lambda: answers.parse_boolean(
                 ask("maas/", op="get_config", name="boot_images_auto_import")
             ),
-            LOG: self._events,
+            LOG: self._fetch_recent_events,
         }
 
-    def _events(self) -> tuple[MaasEvent, ...]:
-        return answers.events(self._api.get("events/", op="query", level="DEBUG", limit=EVENTS))
+    def _fetch_recent_events(self) -> tuple[MaasEvent, ...]:
+        return answers.parse_events(
+            self._api.get("events/", op="query", level="DEBUG", limit=EVENTS)
+        )
 
-    def _read(self, path: str, read: Callable[[Any], T]) -> T:
+    def _get_and_parse(self, path: str, read: Callable[[Any], T]) -> T:
         return read(self._api.get(path))
 
-    def _held(self, version: Observed[MaasVersion]) -> tuple[Reservation, ...]:
+    def _fetch_reservations(self, version: Observed[MaasVersion]) -> tuple[Reservation, ...]:
         """Fetch all kinds of address reservation, and fail if any of the lists fails.
 
         A single list would show reserved addresses as free.
         """
         series = version.value.series if version.value else None
-        held = () if series == WITHOUT_RESERVED_IPS else self._reserved_ips(series)
+        held = () if series == WITHOUT_RESERVED_IPS else self._fetch_reserved_ips(series)
         answer = self._api.get("ipaddresses/", all="true")
-        return held + answers.ip_addresses(answer, f"maas GET {IP_ADDRESSES}")
+        return held + answers.parse_ip_addresses(answer, f"maas GET {IP_ADDRESSES}")
 
-    def _reserved_ips(self, series: str | None) -> tuple[Reservation, ...]:
+    def _fetch_reserved_ips(self, series: str | None) -> tuple[Reservation, ...]:
         """Fetch ``reservedips/`` (MAAS 3.6 and later), tolerating 404 if the version is unknown."""
         try:
             answer = self._api.get(RESERVED_IPS)
@@ -184,27 +192,33 @@ class Maas:
             if series is None and str(error).startswith(f"404 {NO_SUCH_ENDPOINT}"):
                 return ()
             raise
-        return answers.reserved_ips(answer, f"maas GET {RESERVED_IPS}")
+        return answers.parse_reserved_ips(answer, f"maas GET {RESERVED_IPS}")
 
-    def _nodes(self) -> tuple[MaasNode, ...]:
-        return self._read("machines/", answers.machines) + self._read("devices/", answers.devices)
+    def _fetch_nodes(self) -> tuple[MaasNode, ...]:
+        return self._get_and_parse("machines/", answers.parse_machines) + self._get_and_parse(
+            "devices/", answers.parse_devices
+        )
 
-    def _ranges(self) -> tuple[DynamicRange, ...]:
+    def _fetch_dynamic_ranges(self) -> tuple[DynamicRange, ...]:
         """Fetch the dynamic ranges of every subnet."""
         return tuple(
             found
-            for subnet in self._read(SUBNETS, answers.subnets)
-            for found in answers.dynamic_ranges(
+            for subnet in self._get_and_parse(SUBNETS, answers.parse_subnets)
+            for found in answers.parse_dynamic_ranges(
                 subnet.id, self._api.get(f"subnets/{subnet.id}/", op="reserved_ip_ranges")
             )
         )
 
-    def _images(self) -> tuple[BootImage, ...]:
-        ids = self._read("boot-resources/", answers.image_ids)
-        return tuple(self._read(f"boot-resources/{number}/", answers.image) for number in ids)
+    def _fetch_images(self) -> tuple[BootImage, ...]:
+        ids = self._get_and_parse("boot-resources/", answers.parse_image_ids)
+        return tuple(
+            self._get_and_parse(f"boot-resources/{number}/", answers.parse_image) for number in ids
+        )
 
 
-def _allowed(name: str, administrator: Observed[bool], call: Callable[[], T]) -> Callable[[], T]:
+def _unless_filtered(
+    name: str, administrator: Observed[bool], call: Callable[[], T]
+) -> Callable[[], T]:
     """Return ``call``, or a call that raises if MAAS would filter the response for this user."""
 
     def refuse() -> T:
@@ -217,14 +231,14 @@ def _allowed(name: str, administrator: Observed[bool], call: Callable[[], T]) ->
     return refuse if name in FILTERED and not administrator.value else call
 
 
-def _seen(what: str, found: Mapping[str, Any]) -> Observed[Any]:
+def _result_as_fact(what: str, found: Mapping[str, Any]) -> Observed[Any]:
     source = f"maas GET {what}"
     if isinstance(found[what], DriverError):
         return lost(source, found[what])
     return Observed(source=source, value=found[what])
 
 
-def _with_cause(administrator: Observed[bool]) -> Observed[bool]:
+def _attach_failure_cause(administrator: Observed[bool]) -> Observed[bool]:
     """Attach a cause to a failed ``whoami``, so that all skipped requests are reported as one."""
     if administrator.value is not None:
         return administrator
@@ -234,10 +248,10 @@ def _with_cause(administrator: Observed[bool]) -> Observed[bool]:
     return administrator.model_copy(update={"because": cause})
 
 
-def _named(
+def _with_hostnames(
     held: Observed[tuple[Reservation, ...]], nodes: Observed[tuple[MaasNode, ...]]
 ) -> Observed[tuple[Reservation, ...]]:
     """Add host names to the reservations, if the nodes could be read."""
     if held.value is None or nodes.value is None:
         return held
-    return Observed(source=held.source, value=answers.named(held.value, nodes.value))
+    return Observed(source=held.source, value=answers.add_hostnames(held.value, nodes.value))

@@ -44,13 +44,13 @@ ONE_CLUSTER = (
 T = TypeVar("T")
 
 
-def whole_cluster(api: Client) -> list[Json]:
+def fetch_cluster_status(api: Client) -> list[Json]:
     """Fetch ``cluster/status`` and verify that it lists every declared node.
 
     A standalone node answers only for itself, so each of two such nodes lacks the other. Raises
     ``Rejected`` if a declared node is not a member, and other ``DriverError``s from the request.
     """
-    status = answers.records(api.get(STATUS), STATUS)
+    status = answers.require_object_list(api.get(STATUS), STATUS)
     members = {str(it.get("name")) for it in status if it.get("type") == "node"}
     strangers = sorted(set(api.nodes) - members)
     if members and strangers:
@@ -62,46 +62,45 @@ def whole_cluster(api: Client) -> list[Json]:
     return status
 
 
-def rights_on(api: Client, path: str, *, below: bool = False) -> tuple[str, ...]:
+def fetch_privileges(api: Client, path: str, *, below: bool = False) -> tuple[str, ...]:
     """Return the token's privileges on a path; with ``below``, only those that propagate.
 
     Raises ``DriverError``.
     """
     if api.who == ROOT:
         return tuple(sorted(PRIVILEGES))
-    granted = answers.record(api.get("access/permissions", path=path), path).get(path)
+    granted = answers.require_object(api.get("access/permissions", path=path), path).get(path)
     if not isinstance(granted, dict):
         return ()
     return tuple(sorted(name for name, down in granted.items() if not below or str(down) == "1"))
 
 
-def must_see(api: Client, path: str, privilege: str) -> None:
+def require_privilege(api: Client, path: str, privilege: str) -> None:
     """Raise ``Rejected``, with the command to fix it, if the token lacks a privilege on a path."""
-    if api.who != ROOT and privilege not in rights_on(api, path, below=True):
-        raise Rejected(
-            f"the API token lacks {privilege} on {path}; grant it with: {remedy_at(api, path)}"
-        )
+    if api.who != ROOT and privilege not in fetch_privileges(api, path, below=True):
+        command = grant_command_for(api, path)
+        raise Rejected(f"the API token lacks {privilege} on {path}; grant it with: {command}")
 
 
-def observed(api: Client, source: str, ask: Callable[[], T]) -> Observed[T]:
+def request_as_fact(api: Client, source: str, ask: Callable[[], T]) -> Observed[T]:
     """Call ``ask`` and wrap the result in a fact; a permission error names the fixing command.
 
     A response that violates the vendor's schema becomes the fact's error too.
     """
     try:
-        with answers.understood(source):
+        with answers.reject_malformed(source):
             return Observed(source=source, value=ask())
     except DriverError as error:
-        why = with_grant(api, str(error))
+        why = append_grant_command(api, str(error))
         return Observed(source=source, error=why, because=error.because)
 
 
-def with_grant(api: Client, words: str) -> str:
+def append_grant_command(api: Client, words: str) -> str:
     """Append the command that grants the privilege to a "Permission check failed" message."""
     forbidden = _FORBIDDEN.search(words)
     if forbidden is None:
         return words
-    return f"{words}: {remedy_at(api, forbidden[1])}"
+    return f"{words}: {grant_command_for(api, forbidden[1])}"
 
 
 PERMISSIONS = "access/permissions"
@@ -156,39 +155,39 @@ SNIPPETS = Need(("Datastore.Allocate",), "/storage", True, "verify: hook scripts
 REBOOTS = Need(("VM.PowerMgmt",), "/vms", True, "drill: guest-reboot")
 
 
-def needs(release: str) -> tuple[Need, ...]:
+def required_permissions(release: str) -> tuple[Need, ...]:
     """Return the permissions for reading a Proxmox VE of the given version, such as ``9.1.7``."""
-    return (*_ALWAYS, _agent(release))
+    return (*_ALWAYS, _guest_agent_need(release))
 
 
-def _agent(release: str) -> Need:
+def _guest_agent_need(release: str) -> Need:
     major = release.partition(".")[0]
     return _AGENT if not major.isdigit() or int(major) >= OWN_PRIVILEGES_SINCE else _MONITOR
 
 
-def release_of(api: Client) -> str:
+def fetch_version(api: Client) -> str:
     """Return the node's version, which needs no privilege. Raises ``DriverError``."""
-    return str(answers.record(api.get("version"), "version").get("version"))
+    return str(answers.require_object(api.get("version"), "version").get("version"))
 
 
-def missing(granted: Mapping[str, Any], wanted: Iterable[Need]) -> tuple[Need, ...]:
+def missing_permissions(granted: Mapping[str, Any], wanted: Iterable[Need]) -> tuple[Need, ...]:
     """Return the wanted permissions that a response of ``access/permissions`` lacks."""
-    return tuple(need for need in wanted if not _holds(granted.get(need.path), need))
+    return tuple(need for need in wanted if not _is_granted(granted.get(need.path), need))
 
 
-def _holds(there: object, need: Need) -> bool:
+def _is_granted(there: object, need: Need) -> bool:
     if not isinstance(there, Mapping):
         return False
     levels = {str(there[name]) for name in need.privileges if name in there}
     return "1" in levels if need.below else bool(levels)
 
 
-def lacking(api: Client, release: str) -> tuple[Need, ...]:
+def fetch_missing_permissions(api: Client, release: str) -> tuple[Need, ...]:
     """Return the read permissions that the token lacks. Raises ``DriverError``."""
     if api.who == ROOT:
         return ()
-    granted = answers.record(api.get(PERMISSIONS), PERMISSIONS)
-    return missing(granted, needs(release))
+    granted = answers.require_object(api.get(PERMISSIONS), PERMISSIONS)
+    return missing_permissions(granted, required_permissions(release))
 
 
 ACL = "access/acl"
@@ -215,8 +214,12 @@ class Rights:
     @classmethod
     def of(cls, api: Client) -> Rights:
         """Fetch the token's current privileges and the access list. Raises ``DriverError``."""
-        granted = answers.record(api.get(PERMISSIONS), PERMISSIONS)
-        entries = () if missing(granted, (_ENTRIES,)) else answers.records(api.get(ACL), ACL)
+        granted = answers.require_object(api.get(PERMISSIONS), PERMISSIONS)
+        entries = (
+            ()
+            if missing_permissions(granted, (_ENTRIES,))
+            else answers.require_object_list(api.get(ACL), ACL)
+        )
         return cls(api.who, granted, tuple(entries))
 
     def for_guests(self, paths: Collection[str]) -> Rights:
@@ -234,12 +237,12 @@ class Rights:
         Each is reported on the highest paths where it is missing.
         """
         found: list[Need] = []
-        for need in self._wanted(release):
+        for need in self._required_needs(release):
             # The response has /mapping only if there is an entry on it or below it.
-            if need is not _MAPPINGS and missing(self.granted, (need,)):
+            if need is not _MAPPINGS and missing_permissions(self.granted, (need,)):
                 found.append(need)
                 continue
-            paths = [path for path in sorted(self.granted) if self._lacks(need, path)]
+            paths = [path for path in sorted(self.granted) if self._lacks_on_path(need, path)]
             found += [replace(need, path=", ".join(paths))] if paths else []
         return tuple(found)
 
@@ -248,14 +251,14 @@ class Rights:
 
         A single guest, storage or pool that was hidden with ``NoAccess`` stays hidden.
         """
-        wanted = self._wanted(release)
-        steps = [grant(self.who, "/", _agent(release).privileges[0])]
-        for path in sorted({*self.granted, *self._listed()} - {"/"}):
-            if not any(self._lacks(need, path) for need in wanted):
+        wanted = self._required_needs(release)
+        steps = [grant(self.who, "/", _guest_agent_need(release).privileges[0])]
+        for path in sorted({*self.granted, *self._acl_paths()} - {"/"}):
+            if not any(self._lacks_on_path(need, path) for need in wanted):
                 continue
-            if dirname(path) == "/" and (barred := self._own(path, barred=True)):
+            if dirname(path) == "/" and (barred := self._holders_of_entry(path, barred=True)):
                 steps.append(unbar(path, barred))
-            if holders := self._replaced_for(path):
+            if holders := self._holders_without_inheritance(path):
                 steps.append(assign(path, holders))
         return " && ".join(steps)
 
@@ -264,31 +267,38 @@ class Rights:
 
         A pool is included if its guests and storage are hidden with it.
         """
-        for path in sorted(self._listed()):
+        for path in sorted(self._acl_paths()):
             kind, _, name = path.strip("/").partition("/")
             has = self.granted.get(path) or {}
             if name and ((kind == "pool" and not has) or _SHOWN_BY.get(kind, "") not in ("", *has)):
                 yield path
 
-    def reveal(self, path: str, release: Callable[[], str]) -> str:
+    def reveal_command(self, path: str, release: Callable[[], str]) -> str:
         """Build the command that gives the token access to a hidden path."""
-        if barred := self._own(path, barred=True):
+        if barred := self._holders_of_entry(path, barred=True):
             return unbar(path, barred)
-        role = define(_agent(release()).privileges[0])
-        return f"{role} && {assign(path, self._replaced_for(path) or with_user(self.who))}"
+        role = define(_guest_agent_need(release()).privileges[0])
+        holders = self._holders_without_inheritance(path) or with_user(self.who)
+        return f"{role} && {assign(path, holders)}"
 
-    def _wanted(self, release: str) -> tuple[Need, ...]:
-        hides = any(self._lacks(SNIPPETS, path) for path in (SNIPPETS.path, *self.granted))
-        return (*needs(release), _MAPPINGS, *(_VOLUMES if hides else ()), SNIPPETS, REBOOTS)
+    def _required_needs(self, release: str) -> tuple[Need, ...]:
+        hides = any(self._lacks_on_path(SNIPPETS, path) for path in (SNIPPETS.path, *self.granted))
+        return (
+            *required_permissions(release),
+            _MAPPINGS,
+            *(_VOLUMES if hides else ()),
+            SNIPPETS,
+            REBOOTS,
+        )
 
-    def _lacks(self, need: Need, path: str) -> bool:
+    def _lacks_on_path(self, need: Need, path: str) -> bool:
         here = need if path == need.path else replace(need, below=False)
-        return need.applies_to(path) and not _holds(self.granted.get(path), here)
+        return need.applies_to(path) and not _is_granted(self.granted.get(path), here)
 
-    def _listed(self) -> set[str]:
+    def _acl_paths(self) -> set[str]:
         return {str(entry.get("path")) for entry in self.entries}
 
-    def _own(self, path: str, *, barred: bool) -> tuple[str, ...]:
+    def _holders_of_entry(self, path: str, *, barred: bool) -> tuple[str, ...]:
         """Return which of the token and its user have an entry on a path.
 
         With ``barred``, only ``NoAccess`` entries count; otherwise only other roles.
@@ -300,13 +310,13 @@ class Rights:
         }
         return tuple(it for it in with_user(self.who) if it in named)
 
-    def _replaced_for(self, path: str) -> tuple[str, ...]:
+    def _holders_without_inheritance(self, path: str) -> tuple[str, ...]:
         """Return which of the token and its user inherit no privileges on a path.
 
         Only these can get a new entry: it would take the inherited privileges from the other. An
         entry of a group, or one that the token may not read, shows only by its effect.
         """
-        both, own = with_user(self.who), self._own(path, barred=False)
+        both, own = with_user(self.who), self._holders_of_entry(path, barred=False)
         here = self.granted.get(path)
         differs = (here or dirname(path) == "/") and here != self.granted.get(dirname(path))
         if not self.entries:
@@ -315,31 +325,33 @@ class Rights:
         return tuple(dict.fromkeys((both[0], *own))) if grouped and differs else own
 
 
-def hidden(api: Client) -> dict[str, str]:
+def fetch_hidden_paths(api: Client) -> dict[str, str]:
     """Return the paths that are hidden from the token, each with the command to reveal it.
 
     Raises ``DriverError``.
     """
     if api.who == ROOT:
         return {}
-    rights, release = Rights.of(api), cache(partial(release_of, api))
-    if missing(rights.granted, (_ENTRIES,)):
-        raise Rejected(f"the API token lacks {_ENTRIES.words}; grant it with: {granting(api)}")
-    return {path: rights.reveal(path, release) for path in rights.hidden()}
+    rights, release = Rights.of(api), cache(partial(fetch_version, api))
+    if missing_permissions(rights.granted, (_ENTRIES,)):
+        raise Rejected(
+            f"the API token lacks {_ENTRIES.words}; grant it with: {grant_all_command(api)}"
+        )
+    return {path: rights.reveal_command(path, release) for path in rights.hidden()}
 
 
-def granting(api: Client) -> str:
+def grant_all_command(api: Client) -> str:
     """Build the command that grants the token all it needs; a generic one if the API fails."""
-    return remedy_at(api, "/")
+    return grant_command_for(api, "/")
 
 
-def remedy_at(api: Client, path: str) -> str:
+def grant_command_for(api: Client, path: str) -> str:
     """Build the command that reveals ``path`` if it is hidden, or else grants all permissions."""
     with suppress(DriverError):
         rights = Rights.of(api)
         if path in rights.hidden():
-            return rights.reveal(path, partial(release_of, api))
-        return rights.command(release_of(api))
+            return rights.reveal_command(path, partial(fetch_version, api))
+        return rights.command(fetch_version(api))
     return grant(api.who, "/")
 
 

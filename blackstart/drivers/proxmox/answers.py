@@ -38,14 +38,14 @@ _NEVER_KEPT = frozenset(
 Json = Mapping[str, Any]
 
 
-def records(answer: object, what: str) -> list[Json]:
+def require_object_list(answer: object, what: str) -> list[Json]:
     """Return a response that must be a list of objects, or raise ``Rejected``."""
     if not isinstance(answer, list) or not all(isinstance(item, Mapping) for item in answer):
         raise Rejected(f"{what}: expected a list of objects, got {type(answer).__name__}")
     return answer
 
 
-def record(answer: object, what: str) -> Json:
+def require_object(answer: object, what: str) -> Json:
     """Return a response that must be a single object, or raise ``Rejected``."""
     if not isinstance(answer, Mapping):
         raise Rejected(f"{what}: expected an object, got {type(answer).__name__}")
@@ -53,7 +53,7 @@ def record(answer: object, what: str) -> Json:
 
 
 @contextmanager
-def understood(what: str) -> Iterator[None]:
+def reject_malformed(what: str) -> Iterator[None]:
     """Turn errors from a missing field or a wrong type in a response into ``Rejected``.
 
     Responses cannot be trusted: root in a guest controls what its agent returns.
@@ -73,7 +73,7 @@ def node_states(resources: Iterable[Json]) -> dict[str, str]:
     }
 
 
-def placements(resources: Iterable[Json]) -> dict[tuple[str, int], str]:
+def parse_guest_nodes(resources: Iterable[Json]) -> dict[tuple[str, int], str]:
     """Map the kind and vmid of each guest in ``/cluster/resources`` to its node."""
     return {
         (str(item["type"]), int(item["vmid"])): str(item["node"])
@@ -82,7 +82,7 @@ def placements(resources: Iterable[Json]) -> dict[tuple[str, int], str]:
     }
 
 
-def vitals(status: Json, what: str) -> Vitals:
+def parse_vitals(status: Json, what: str) -> Vitals:
     """Parse a guest's uptime and memory from ``status/current``; both are 0 if it is stopped.
 
     Raises ``Rejected`` if they are missing for a running guest.
@@ -124,8 +124,8 @@ def starts_on_boot(config: Json) -> bool:
 
 def agent_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
     """Parse IP addresses by MAC address from QEMU's ``agent/network-get-interfaces``."""
-    outer = record(answer, "network-get-interfaces")
-    return addresses_by_mac(records(outer.get("result"), "network-get-interfaces"))
+    outer = require_object(answer, "network-get-interfaces")
+    return addresses_by_mac(require_object_list(outer.get("result"), "network-get-interfaces"))
 
 
 def container_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
@@ -135,10 +135,10 @@ def container_interfaces(answer: object) -> dict[str, tuple[str, ...]]:
     """
     if answer is None:
         raise Rejected("the container is stopped")
-    return addresses_by_mac(records(answer, "interfaces"))
+    return addresses_by_mac(require_object_list(answer, "interfaces"))
 
 
-def quorate(status: Iterable[Json]) -> bool | None:
+def parse_quorate(status: Iterable[Json]) -> bool | None:
     """Parse from ``/cluster/status`` whether there is quorum; a standalone node always has it.
 
     Returns ``None`` if the response has neither a cluster nor a node.
@@ -150,7 +150,7 @@ def quorate(status: Iterable[Json]) -> bool | None:
     return True if any(item.get("type") == "node" for item in entries) else None
 
 
-def standalone(status: Iterable[Json]) -> bool | None:
+def parse_standalone(status: Iterable[Json]) -> bool | None:
     """Return whether ``/cluster/status`` has a node but no cluster; ``None`` if it has neither."""
     kinds = {str(item.get("type")) for item in status}
     return None if not kinds & {"cluster", "node"} else "cluster" not in kinds
@@ -162,22 +162,22 @@ def online_nodes(status: Iterable[Json]) -> tuple[str, ...]:
         sorted(
             str(item["name"])
             for item in status
-            if item.get("type") == "node" and "name" in item and flag(item.get("online"))
+            if item.get("type") == "node" and "name" in item and parse_boolean(item.get("online"))
         )
     )
 
 
-def succeeded(exitstatus: str) -> bool:
+def is_task_success(exitstatus: str) -> bool:
     """Return whether a task's exit status means success: ``OK`` or ``WARNINGS: N``."""
     return exitstatus == "OK" or exitstatus.startswith("WARNINGS:")
 
 
-def flag(value: object) -> bool:
+def parse_boolean(value: object) -> bool:
     """Parse a Proxmox boolean: 1, ``"1"``, true, ``yes`` and ``on`` are true, all else false."""
     return value is True or str(value).lower() in ("1", "yes", "on", "true")
 
 
-def number(value: object) -> int | None:
+def parse_integer(value: object) -> int | None:
     """Parse an integer that may be given as text or as a float; return ``None`` if invalid."""
     try:
         return None if value is None or isinstance(value, bool) else int(float(str(value)))
@@ -199,7 +199,7 @@ _WHOLE_DEVICES = frozenset({"lvm", "iscsi", "iscsidirect"})
 _OFF = ("", "0", "no", "off", "false")
 
 
-def words(value: object) -> tuple[str, ...]:
+def split_list(value: object) -> tuple[str, ...]:
     """Split a list such as ``images,rootdir`` or ``a b; c`` into sorted words.
 
     ``none`` is kept as a word: it means that a storage allows no content, whereas an empty value
@@ -213,52 +213,52 @@ def definition(entry: Json) -> StoreDefinition:
     kind = str(entry.get("type", ""))
     path = str(entry["path"]) if "path" in entry else None
     hosts = [entry.get("server"), entry.get("server2"), entry.get("portal"), entry.get("monhost")]
-    servers = [_host(word) for text in hosts for word in words(text)]
+    servers = [_strip_port(word) for text in hosts for word in split_list(text)]
     return StoreDefinition(
         name=str(entry["storage"]),
         kind=kind,
-        content=words(entry.get("content")),
-        nodes=words(entry.get("nodes")),
-        disabled=flag(entry.get("disable")),
-        shared=flag(entry.get("shared")) or kind in _SHARED_KINDS,
+        content=split_list(entry.get("content")),
+        nodes=split_list(entry.get("nodes")),
+        disabled=parse_boolean(entry.get("disable")),
+        shared=parse_boolean(entry.get("shared")) or kind in _SHARED_KINDS,
         path=path,
         servers=tuple(servers),
-        mountpoint=_mountpoint(str(entry.get("is_mountpoint", "")), path),
+        mountpoint=_resolve_mountpoint(str(entry.get("is_mountpoint", "")), path),
         key=bool(entry.get("encryption-key")),
-        grows=flag(entry.get("sparse"))
+        grows=parse_boolean(entry.get("sparse"))
         if kind in ("zfspool", "zfs")
         else kind not in _WHOLE_DEVICES,
     )
 
 
-def _host(text: str) -> str:
+def _strip_port(text: str) -> str:
     """Strip the port from a server address; an IPv6 address with a port is in brackets."""
     found = _HOST.fullmatch(text)
     return text if found is None else found[1] or found[2]
 
 
-def _mountpoint(value: str, path: str | None) -> str | None:
+def _resolve_mountpoint(value: str, path: str | None) -> str | None:
     """Resolve ``is_mountpoint``: a path, or ``yes`` for the storage's own path (DirPlugin)."""
     if value.startswith("/"):
         return value
     return None if value.lower() in _OFF else path
 
 
-def store_state(entry: Json) -> StoreState:
+def parse_storage_state(entry: Json) -> StoreState:
     """Parse the state and usage of one entry of ``/nodes/NODE/storage``."""
     return StoreState(
         name=str(entry["storage"]),
         kind=str(entry.get("type", "")),
-        content=words(entry.get("content")),
-        enabled=flag(entry.get("enabled", 1)),
-        active=flag(entry.get("active")),
-        total=number(entry.get("total")) or 0,
-        used=number(entry.get("used")) or 0,
-        available=number(entry.get("avail")) or 0,
+        content=split_list(entry.get("content")),
+        enabled=parse_boolean(entry.get("enabled", 1)),
+        active=parse_boolean(entry.get("active")),
+        total=parse_integer(entry.get("total")) or 0,
+        used=parse_integer(entry.get("used")) or 0,
+        available=parse_integer(entry.get("avail")) or 0,
     )
 
 
-def last_told(entries: Iterable[Json], node: str) -> tuple[StoreState, ...]:
+def infer_storage_from_cluster(entries: Iterable[Json], node: str) -> tuple[StoreState, ...]:
     """Infer the state of a node's storage from ``/cluster/resources``, if the node times out.
 
     One dead server delays the node's response by 10 s per storage. The cluster gets a report for
@@ -268,19 +268,19 @@ def last_told(entries: Iterable[Json], node: str) -> tuple[StoreState, ...]:
     """
     here = [it for it in entries if it.get("type") == "storage" and it.get("node") == node]
     heard = [it for it in here if it.get("status") == "available"]
-    remote = [it for it in here if flag(it.get("shared"))]
+    remote = [it for it in here if parse_boolean(it.get("shared"))]
     if not heard or (len(heard) == len(here) and not remote):
         return ()
     doubted = remote if len(heard) == len(here) else []
-    return tuple(_told(it, None if it in doubted else it in heard) for it in here)
+    return tuple(_storage_from_resource(it, None if it in doubted else it in heard) for it in here)
 
 
-def _told(entry: Json, active: bool | None) -> StoreState:
-    total, used = number(entry.get("maxdisk")) or 0, number(entry.get("disk")) or 0
+def _storage_from_resource(entry: Json, active: bool | None) -> StoreState:
+    total, used = parse_integer(entry.get("maxdisk")) or 0, parse_integer(entry.get("disk")) or 0
     return StoreState(
         name=str(entry["storage"]),
         kind=str(entry.get("plugintype", "")),
-        content=words(entry.get("content")),
+        content=split_list(entry.get("content")),
         enabled=True,  # disabled storage is not in the list
         active=active,
         total=total,
@@ -289,9 +289,9 @@ def _told(entry: Json, active: bool | None) -> StoreState:
     )
 
 
-def volume(entry: Json) -> Volume:
+def parse_volume(entry: Json) -> Volume:
     """Parse one volume of ``/nodes/NODE/storage/STORE/content``."""
-    vmid, made = number(entry.get("vmid")), number(entry.get("ctime"))
+    vmid, made = parse_integer(entry.get("vmid")), parse_integer(entry.get("ctime"))
     checked = entry.get("verification")
     return Volume(
         volid=str(entry["volid"]),
@@ -299,16 +299,16 @@ def volume(entry: Json) -> Volume:
         vmid=vmid,
         made_at=None if made is None else float(made),
         verified=str(checked.get("state")) if isinstance(checked, dict) else None,
-        size=number(entry.get("size")),
+        size=parse_integer(entry.get("size")),
     )
 
 
-def pool(entry: Json) -> Pool:
+def parse_zfs_pool(entry: Json) -> Pool:
     """Parse one ZFS pool of ``/nodes/NODE/disks/zfs``."""
     return Pool(name=str(entry["name"]), health=str(entry.get("health", "unknown")))
 
 
-def thin_pools(entries: Iterable[Json]) -> tuple[ThinPool, ...]:
+def parse_thin_pools(entries: Iterable[Json]) -> tuple[ThinPool, ...]:
     """Parse the LVM thin pools of ``/nodes/NODE/disks/lvmthin``.
 
     A pool without a size counts as full, so that it cannot pass a check.
@@ -316,15 +316,15 @@ def thin_pools(entries: Iterable[Json]) -> tuple[ThinPool, ...]:
     return tuple(
         ThinPool(
             name=f"{entry.get('vg', '?')}/{entry['lv']}",
-            used=_share(entry.get("used"), entry.get("lv_size")),
-            metadata_used=_share(entry.get("metadata_used"), entry.get("metadata_size")),
+            used=_used_fraction(entry.get("used"), entry.get("lv_size")),
+            metadata_used=_used_fraction(entry.get("metadata_used"), entry.get("metadata_size")),
         )
         for entry in entries
     )
 
 
-def _share(part: object, whole: object) -> float:
-    used, size = number(part), number(whole)
+def _used_fraction(part: object, whole: object) -> float:
+    used, size = parse_integer(part), parse_integer(whole)
     return 1.0 if used is None or not size else used / size
 
 
@@ -343,9 +343,9 @@ def guest_rows(entries: Iterable[Json]) -> tuple[GuestRow, ...]:
             vmid=int(entry["vmid"]),
             node=str(entry["node"]),
             running=entry.get("status") == "running",
-            template=flag(entry.get("template")),
+            template=parse_boolean(entry.get("template")),
             pool=str(entry["pool"]) if entry.get("pool") else None,
-            used=number(entry.get("mem")),
+            used=parse_integer(entry.get("mem")),
         )
         for entry in entries
         if entry.get("type") in ("qemu", "lxc") and {"vmid", "node"} <= set(entry)
@@ -355,14 +355,14 @@ def guest_rows(entries: Iterable[Json]) -> tuple[GuestRow, ...]:
 
 def pending(entries: Iterable[Json]) -> tuple[PendingChange, ...]:
     """Parse the pending changes in ``/nodes/NODE/qemu/VMID/pending``, hiding passwords."""
-    return tuple(sorted(_pending(entries), key=lambda change: change.key))
+    return tuple(sorted(_iter_pending_changes(entries), key=lambda change: change.key))
 
 
-def _pending(entries: Iterable[Json]) -> Iterator[PendingChange]:
+def _iter_pending_changes(entries: Iterable[Json]) -> Iterator[PendingChange]:
     for entry in entries:
         key = str(entry.get("key"))
         # 2 is a forced deletion (PVE::QemuConfig, vmconfig_delete_pending_option).
-        if "pending" not in entry and not number(entry.get("delete")):
+        if "pending" not in entry and not parse_integer(entry.get("delete")):
             continue
         hidden = key in _NEVER_SHOWN
         now, then = entry.get("value"), entry.get("pending")
@@ -373,22 +373,22 @@ def _pending(entries: Iterable[Json]) -> Iterator[PendingChange]:
         )
 
 
-def memory(status: Json) -> NodeMemory:
+def parse_node_memory(status: Json) -> NodeMemory:
     """Parse a node's memory from ``/nodes/NODE/status``. Raises ``Rejected`` if it is missing."""
     figures = status.get("memory")
-    total = number(figures.get("total")) if isinstance(figures, dict) else None
+    total = parse_integer(figures.get("total")) if isinstance(figures, dict) else None
     if not isinstance(figures, dict) or total is None:
         raise Rejected("the node does not report its memory size")
     merged = status.get("ksm")
-    shared = number(merged.get("shared")) if isinstance(merged, dict) else None
-    return NodeMemory(total=total, used=number(figures.get("used")) or 0, merged=shared or 0)
+    shared = parse_integer(merged.get("shared")) if isinstance(merged, dict) else None
+    return NodeMemory(total=total, used=parse_integer(figures.get("used")) or 0, merged=shared or 0)
 
 
-def certificates(entries: Iterable[Json]) -> tuple[NodeCertificate, ...]:
+def parse_certificates(entries: Iterable[Json]) -> tuple[NodeCertificate, ...]:
     """Parse ``/nodes/NODE/certificates/info``. Raises ``Rejected`` for an empty list."""
     found = []
     for entry in entries:
-        end = number(entry.get("notafter"))
+        end = parse_integer(entry.get("notafter"))
         name = str(entry.get("filename", "?"))
         found.append(NodeCertificate(file=name, expires_at=None if end is None else float(end)))
     if not found:
@@ -396,7 +396,7 @@ def certificates(entries: Iterable[Json]) -> tuple[NodeCertificate, ...]:
     return tuple(found)
 
 
-def services(entries: Iterable[Json]) -> tuple[NodeService, ...]:
+def parse_services(entries: Iterable[Json]) -> tuple[NodeService, ...]:
     """Parse ``/nodes/NODE/services``. Raises ``Rejected`` for an empty list."""
     found = tuple(
         NodeService(
@@ -411,12 +411,12 @@ def services(entries: Iterable[Json]) -> tuple[NodeService, ...]:
     return found
 
 
-def replication(entry: Json) -> Replication:
+def parse_replication_job(entry: Json) -> Replication:
     """Parse one replication job of ``/nodes/NODE/replication``."""
     return Replication(
         id=str(entry["id"]),
         last_sync=float(entry.get("last_sync") or 0),
-        failures=number(entry.get("fail_count")) or 0,
+        failures=parse_integer(entry.get("fail_count")) or 0,
         error=str(entry.get("error") or ""),
         next_sync=float(entry.get("next_sync") or 0),
     )
@@ -430,16 +430,16 @@ def mapping(entry: Json) -> DeviceMapping:
     places = _NODE.findall(" ".join(map(str, entry.get("map") or ())))
     return DeviceMapping(
         id=str(entry["id"]),
-        problems=tuple(_problem(item) for item in checks),
+        problems=tuple(_problem_text(item) for item in checks),
         nodes=tuple(sorted({*places})),
     )
 
 
-def _problem(item: Any) -> str:
+def _problem_text(item: Any) -> str:
     return str(item.get("message", item)) if isinstance(item, dict) else str(item)
 
 
-def machines(entries: Iterable[Json]) -> tuple[str, ...]:
+def parse_machine_types(entries: Iterable[Json]) -> tuple[str, ...]:
     """Parse the supported QEMU machine types. Raises ``Rejected`` for an empty list."""
     found = tuple(str(entry["id"]) for entry in entries)
     if not found:
@@ -447,16 +447,16 @@ def machines(entries: Iterable[Json]) -> tuple[str, ...]:
     return found
 
 
-def votes(entries: Iterable[Json]) -> dict[str, int]:
+def parse_votes(entries: Iterable[Json]) -> dict[str, int]:
     """Parse each node's quorum votes from ``/cluster/config/nodes``; the default is 1."""
     found = {}
     for entry in entries:
-        count = number(entry.get("quorum_votes"))
+        count = parse_integer(entry.get("quorum_votes"))
         found[str(entry.get("name") or entry["node"])] = 1 if count is None else count
     return found
 
 
-def links(entries: Iterable[Json]) -> dict[str, tuple[str, ...]]:
+def parse_corosync_links(entries: Iterable[Json]) -> dict[str, tuple[str, ...]]:
     """Parse each node's corosync addresses, ``ring0_addr`` to ``ring7_addr``."""
     return {
         str(entry.get("name") or entry["node"]): tuple(
@@ -492,19 +492,19 @@ def backup_job(entry: Json) -> BackupJob:
     """Parse one job of ``/cluster/backup``; a job is enabled by default."""
     return BackupJob(
         id=str(entry["id"]),
-        enabled=flag(entry.get("enabled", 1)),
-        everything=flag(entry.get("all")),
-        vmids=_vmids(entry.get("vmid")),
-        excluded=_vmids(entry.get("exclude")),
+        enabled=parse_boolean(entry.get("enabled", 1)),
+        everything=parse_boolean(entry.get("all")),
+        vmids=_parse_vmids(entry.get("vmid")),
+        excluded=_parse_vmids(entry.get("exclude")),
         pool=str(entry.get("pool") or ""),
         node=str(entry.get("node") or ""),
         store=str(entry.get("storage") or ""),
-        repeats_missed=flag(entry.get("repeat-missed")),
+        repeats_missed=parse_boolean(entry.get("repeat-missed")),
     )
 
 
-def _vmids(value: object) -> tuple[int, ...]:
-    return tuple(int(word) for word in words(value) if word.isdigit())
+def _parse_vmids(value: object) -> tuple[int, ...]:
+    return tuple(int(word) for word in split_list(value) if word.isdigit())
 
 
 def host_names(answer: Json) -> tuple[str, ...]:

@@ -24,15 +24,15 @@ from proxmoxer import ProxmoxResource, ResourceException
 from proxmoxer.backends.https import Backend
 from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ReadTimeoutError
 
-from blackstart.drivers.bounded import call_with_timeout, combine_errors, first
+from blackstart.drivers.bounded import call_with_timeout, combine_errors, first_success
 from blackstart.drivers.https import (
     TooLarge,
     Trust,
+    describe_tls_failure,
     header_word,
-    limit,
-    pin,
+    limit_response_size,
+    pin_certificate,
     root_cause,
-    tls_failure,
     trust_store,
     unanswered,
 )
@@ -110,7 +110,7 @@ class _Endpoint:
         try:
             backend, session = self._idle.get_nowait()
         except queue.Empty:
-            backend, session = self._session()
+            backend, session = self._new_session()
         backend.auth.timeout = (min(CONNECT_S, timeout_s), min(READ_S, timeout_s))
         root = ProxmoxResource(
             base_url=backend.get_base_url(), session=session, serializer=backend.get_serializer()
@@ -132,7 +132,7 @@ class _Endpoint:
             while True:
                 self._idle.get_nowait()[1].close()
 
-    def _session(self) -> tuple[Backend, requests.Session]:
+    def _new_session(self) -> tuple[Backend, requests.Session]:
         (address, port), token, fingerprint = self._url, self._token, self._trust.fingerprint
         backend = Backend(
             address,
@@ -143,9 +143,9 @@ class _Endpoint:
             verify_ssl=False if fingerprint else trust_store(self._trust.ca),
         )
         session = backend.get_session()
-        limit(session)
+        limit_response_size(session)
         if fingerprint:
-            pin(session, fingerprint)
+            pin_certificate(session, fingerprint)
         session.max_redirects = 0  # the token is not sent to other servers
         # Take no proxy and no credentials from the environment: the token goes only to the node.
         session.trust_env = False
@@ -193,11 +193,11 @@ class ProxmoxApi:
         Raises ``Unreachable`` or ``TimedOut`` if no node answered, and ``Rejected`` with the
         vendor's message if one refused.
         """
-        return self._bounded("GET", path, fields)
+        return self._request_with_timeout("GET", path, fields)
 
     def post(self, path: str, **fields: Any) -> Any:
         """Return the ``data`` of ``POST path``. A request that may have arrived is not repeated."""
-        return self._bounded("POST", path, fields)
+        return self._request_with_timeout("POST", path, fields)
 
     def greet(self, *nodes: str) -> None:
         """Test that at least one of the given nodes (default: all) answers within 14 s.
@@ -206,57 +206,64 @@ class ProxmoxApi:
         answers.
         """
         asked = [it for it in self._endpoints if not nodes or it.node in nodes]
-        first({it.node: partial(_version, it) for it in asked}, timeout_s=READ_S + CONNECT_S)
+        first_success(
+            {it.node: partial(_probe_endpoint, it) for it in asked}, timeout_s=READ_S + CONNECT_S
+        )
 
     def close(self) -> None:
         """Close all idle connections."""
         for endpoint in self._endpoints:
             endpoint.close()
 
-    def _bounded(self, method: Literal["GET", "POST"], path: str, fields: Mapping[str, Any]) -> Any:
+    def _request_with_timeout(
+        self, method: Literal["GET", "POST"], path: str, fields: Mapping[str, Any]
+    ) -> Any:
         self.reachability.raise_if_down(NAME)
-        self.reachability.raise_if_down(name_of(node_of(path)))
+        self.reachability.raise_if_down(endpoint_name(node_in_path(path)))
         # requests limits each read, not their sum, so a total timeout is needed too.
         return call_with_timeout(
-            lambda: self._ask_around(method, path, fields),
+            lambda: self._try_endpoints(method, path, fields),
             timeout_s=CALL_S + READ_S,
             what=f"api {method} {path}",
         )
 
-    def _ask_around(self, method: str, path: str, fields: Mapping[str, Any]) -> Any:
+    def _try_endpoints(self, method: str, path: str, fields: Mapping[str, Any]) -> Any:
         deadline = time.monotonic() + CALL_S
         failures: list[DriverError] = []
-        for endpoint in self._in_order(path):
+        for endpoint in self._endpoints_for(path):
             left = deadline - time.monotonic()
             if left <= 0:
                 break
             try:
-                answer = _ask_again_if_cut(endpoint, method, path, fields, left)
+                answer = _request_with_retry(endpoint, method, path, fields, left)
             except (ResourceException, requests.RequestException, KeyError, TypeError) as error:
-                failure = explain(endpoint, path, error)
+                failure = to_driver_error(endpoint, path, error)
                 if isinstance(failure, Rejected) or (method != "GET" and _may_have_arrived(error)):
                     raise failure from error
                 failures.append(failure)
-                if isinstance(failure, TimedOut) and endpoint.node == node_of(path):
+                if isinstance(failure, TimedOut) and endpoint.node == node_in_path(path):
                     break  # any other endpoint would wait for the same node
                 continue
-            self._prefer(endpoint)
+            self._move_to_front(endpoint)
             return answer
         raise combine_errors(failures)
 
-    def _in_order(self, path: str) -> list[_Endpoint]:
+    def _endpoints_for(self, path: str) -> list[_Endpoint]:
         """Order the endpoints: the node in the path first, since any other would forward to it.
 
         Nodes that are known to be down come last.
         """
-        about = node_of(path)
+        about = node_in_path(path)
         with self._lock:
             return sorted(
                 self._endpoints,
-                key=lambda it: (self.reachability.is_down(name_of(it.node)), it.node != about),
+                key=lambda it: (
+                    self.reachability.is_down(endpoint_name(it.node)),
+                    it.node != about,
+                ),
             )
 
-    def _prefer(self, endpoint: _Endpoint) -> None:
+    def _move_to_front(self, endpoint: _Endpoint) -> None:
         """Move an endpoint that answered to the front, so a dead node costs only one timeout."""
         with self._lock:
             if self._endpoints[0] is not endpoint:
@@ -264,12 +271,12 @@ class ProxmoxApi:
                 self._endpoints.insert(0, endpoint)
 
 
-def name_of(node: str) -> str:
+def endpoint_name(node: str) -> str:
     """Return the name of one node's API endpoint in ``Reachability``."""
     return f"{NAME} of {node}"
 
 
-def _ask_again_if_cut(
+def _request_with_retry(
     endpoint: _Endpoint, method: str, path: str, fields: Mapping[str, Any], timeout_s: float
 ) -> Any:
     """Repeat a GET once if the proxy lost its connection to pvedaemon, as it may under load."""
@@ -281,11 +288,11 @@ def _ask_again_if_cut(
     return endpoint.ask(method, path, dict(fields), timeout_s)
 
 
-def _version(endpoint: _Endpoint) -> None:
+def _probe_endpoint(endpoint: _Endpoint) -> None:
     try:
         endpoint.ask("GET", "version", {}, READ_S)
     except (ResourceException, requests.RequestException, KeyError, TypeError) as error:
-        failure = explain(endpoint, "version", error)
+        failure = to_driver_error(endpoint, "version", error)
         if not isinstance(failure, Rejected):
             raise failure from error
 
@@ -297,7 +304,7 @@ def _may_have_arrived(error: Exception) -> bool:
     return not isinstance(cause, NewConnectionError | ConnectTimeoutError)
 
 
-def explain(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
+def to_driver_error(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
     """Convert an endpoint's exception to a ``DriverError``, with the vendor's message if any."""
     kind: type[DriverError] = Unreachable
     node = endpoint.node
@@ -305,13 +312,13 @@ def explain(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
         case ResourceException() if error.status_code in PROXY_FAILED:
             words = f"via {node}: {error.status_code} {error.content}"
             if error.status_code == PEER_FAILED and "refused" in str(error.content):
-                words += f"; {_not_running(node, node_of(path) or node)}"
+                words += f"; {_describe_stopped_services(node, node_in_path(path) or node)}"
         case ResourceException():
-            kind, words = Rejected, f"{error.status_code} {_own_words(error)}"
+            kind, words = Rejected, f"{error.status_code} {_api_error_message(error)}"
         case requests.exceptions.SSLError():
             cause = root_cause(error)
             kind = unanswered(cause)
-            words = f"{node}: {tls_failure(error, endpoint.declared)}"
+            words = f"{node}: {describe_tls_failure(error, endpoint.declared)}"
             words += _DENIED if cause.code == "closed" else ""
         case TooLarge():
             kind, words = Rejected, f"{node}: {error}"
@@ -332,7 +339,7 @@ def explain(endpoint: _Endpoint, path: str, error: Exception) -> DriverError:
     return kind(words)
 
 
-def _not_running(asked: str, about: str) -> str:
+def _describe_stopped_services(asked: str, about: str) -> str:
     """Name the services that may be down when a node's proxy gets "connection refused".
 
     For the node itself that is pvedaemon. For another node it is that node's pveproxy or pvedaemon,
@@ -343,7 +350,7 @@ def _not_running(asked: str, about: str) -> str:
     return f"{units} is not running on {about}: systemctl status {names}; systemctl start {names}"
 
 
-def _own_words(error: ResourceException) -> str:
+def _api_error_message(error: ResourceException) -> str:
     """Return the API's reason phrase and, for status 400, the error of each parameter."""
     words = [str(error.content).strip()]
     if error.status_code == 400 and isinstance(error.errors, Mapping):
@@ -355,7 +362,7 @@ T = TypeVar("T")
 _NODES = "nodes/"
 
 
-def node_of(path: str) -> str:
+def node_in_path(path: str) -> str:
     """Return the node that an API path refers to; empty for cluster-wide paths."""
     return path.removeprefix(_NODES).split("/")[0] if path.startswith(_NODES) else ""
 
@@ -369,17 +376,17 @@ class CircuitBreaker:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._heard = {""}
+        self._answered = {""}
         self._silent: dict[str, DriverError] = {}
 
     def asking(self, path: str, ask: Callable[[], T]) -> Callable[[], T]:
         """Wrap a request so that it raises the node's first error once the node counts as down."""
-        node = node_of(path)
+        node = node_in_path(path)
         about_disks = path.startswith((f"{_NODES}{node}/storage", f"{_NODES}{node}/disks/"))
 
         def asked() -> T:
             with self._lock:
-                if node in self._silent and node not in self._heard:
+                if node in self._silent and node not in self._answered:
                     raise self._silent[node]
             try:
                 answer = ask()
@@ -389,21 +396,21 @@ class CircuitBreaker:
                         self._silent.setdefault(node, error)
                 raise
             except DriverError:
-                self._hear(node)
+                self._record_answer(node)
                 raise
-            self._hear(node)
+            self._record_answer(node)
             return answer
 
         return asked
 
-    def _hear(self, node: str) -> None:
+    def _record_answer(self, node: str) -> None:
         with self._lock:
-            self._heard.add(node)
+            self._answered.add(node)
 
 
-def by_turns(paths: Iterable[tuple[str, str]]) -> Iterator[str]:
+def interleave_by_node(paths: Iterable[tuple[str, str]]) -> Iterator[str]:
     """Order the keys of (key, path) pairs round-robin by node, to spread the load."""
     lines: dict[str, list[str]] = {}
     for key, path in paths:
-        lines.setdefault(node_of(path), []).append(key)
+        lines.setdefault(node_in_path(path), []).append(key)
     return (key for key in chain.from_iterable(zip_longest(*lines.values())) if key is not None)

@@ -10,7 +10,7 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.bounded import gather
-from blackstart.drivers.proxmox.access import observed
+from blackstart.drivers.proxmox.access import request_as_fact
 from blackstart.drivers.proxmox.answers import config_strings
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import workers_for
@@ -36,27 +36,27 @@ class ProxmoxBackups:
         """List the volumes on every active backup storage, within 20 s in total."""
         until = time.monotonic() + DEADLINE_S
         asked = self._questions.of_cluster()
-        cluster = self._ask({name: asked[name] for name in ("online", "stores")}, until)
+        cluster = self._run_requests({name: asked[name] for name in ("online", "stores")}, until)
         online: Observed[dict[str, bool]] = cluster["online"]
         if online.value is None:
             return {"cluster": missing_because(online)}
         up = [node for node, alive in online.value.items() if alive]
-        states = self._ask({it: self._questions.of_node(it)["stores"] for it in up}, until)
+        states = self._run_requests({it: self._questions.of_node(it)["stores"] for it in up}, until)
         shared = {store.name for store in cluster["stores"].value or () if store.shared}
         places = {
             store.name if store.name in shared else f"{node}/{store.name}": (node, store.name)
             for node, seen in states.items()
-            for store in _readable(seen)
+            for store in _active_backup_storage(seen)
         }
         lists = {place: self._questions.of_store(*found) for place, found in places.items()}
         unread = {node: seen for node, seen in states.items() if not seen.known}
-        return {**unread, **self._ask(lists, until)}
+        return {**unread, **self._run_requests(lists, until)}
 
-    def _ask(self, questions: Questions, until: float) -> dict[str, Observed[Any]]:
+    def _run_requests(self, questions: Questions, until: float) -> dict[str, Observed[Any]]:
         sources = {key: f"api GET {path}" for key, (path, _) in questions.items()}
         found = gather(
             {
-                key: partial(observed, self._api, sources[key], ask)
+                key: partial(request_as_fact, self._api, sources[key], ask)
                 for key, (_, ask) in questions.items()
             },
             workers=workers_for(self._api, WORKERS),
@@ -68,7 +68,7 @@ class ProxmoxBackups:
         }
 
 
-def _readable(seen: Observed[tuple[StoreState, ...]]) -> tuple[StoreState, ...]:
+def _active_backup_storage(seen: Observed[tuple[StoreState, ...]]) -> tuple[StoreState, ...]:
     """Return the active storage that holds backups; listing an inactive one would mount it."""
     return tuple(it for it in seen.value or () if it.active and "backup" in it.content)
 
@@ -97,7 +97,8 @@ class ProxmoxArchives:
             for guest, (node, archive) in wanted.items()
         }
         asking: dict[str, Callable[[], ArchivedConfig]] = {
-            guest: partial(self._read, node, archive) for guest, (node, archive) in wanted.items()
+            guest: partial(self._fetch_archived_config, node, archive)
+            for guest, (node, archive) in wanted.items()
         }
         found = gather(
             asking, workers=workers_for(self._api, ARCHIVE_WORKERS), timeout_s=ARCHIVE_DEADLINE_S
@@ -109,7 +110,7 @@ class ProxmoxArchives:
             for guest, answer in found.items()
         }
 
-    def _read(self, node: str, archive: str) -> ArchivedConfig:
+    def _fetch_archived_config(self, node: str, archive: str) -> ArchivedConfig:
         answer = self._api.get(f"nodes/{node}/vzdump/extractconfig", volume=archive)
         if not isinstance(answer, str):
             raise Rejected(f"{archive}: expected a configuration, got {type(answer).__name__}")

@@ -9,7 +9,11 @@ from typing import Any
 
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox import answers
-from blackstart.drivers.proxmox.access import hidden, must_see, whole_cluster
+from blackstart.drivers.proxmox.access import (
+    fetch_cluster_status,
+    fetch_hidden_paths,
+    require_privilege,
+)
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.cluster import HA, RESOURCES, high_availability
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
@@ -35,14 +39,14 @@ class Omitted:
     hidden: Mapping[str, str]
 
 
-def omitted(api: Client, inventory: Inventory) -> Omitted:
+def find_undeclared(api: Client, inventory: Inventory) -> Omitted:
     """Find the guests and nodes that the inventory omits. Raises ``DriverError``."""
     calls: dict[str, Callable[[], Any]] = {
-        "status": partial(whole_cluster, api),
-        "allowed": partial(must_see, api, "/vms", "VM.Audit"),
+        "status": partial(fetch_cluster_status, api),
+        "allowed": partial(require_privilege, api, "/vms", "VM.Audit"),
         "resources": partial(api.get, RESOURCES),
         "ha": partial(api.get, HA),
-        "hidden": partial(hidden, api),
+        "hidden": partial(fetch_hidden_paths, api),
     }
     results: dict[str, Any] = gather(calls, workers=len(calls), timeout_s=LISTS_S)
     for name in ("status", "allowed", "resources", "hidden"):
@@ -50,12 +54,12 @@ def omitted(api: Client, inventory: Inventory) -> Omitted:
             raise results[name]
     declared = {(guest.kind, guest.vmid) for guest in inventory.guests.values()}
     known = {f"/vms/{vmid}" for _, vmid in declared}
-    listed, _ = list_guests(answers.records(results["resources"], RESOURCES))
+    listed, _ = list_guests(answers.require_object_list(results["resources"], RESOURCES))
     wanted = [it for it in listed if it.node in api.nodes and (it.kind, it.vmid) not in declared]
     members = {str(it.get("name")) for it in results["status"] if it.get("type") == "node"}
     return Omitted(
         guests=read_guests(api, wanted),
-        managed=_managed(results["ha"]) if wanted else frozenset(),
+        managed=_ha_started_vmids(results["ha"]) if wanted else frozenset(),
         members=tuple(sorted(members - {*api.nodes})),
         hidden={
             path: fix
@@ -65,8 +69,8 @@ def omitted(api: Client, inventory: Inventory) -> Omitted:
     )
 
 
-def _managed(answer: object) -> frozenset[str]:
+def _ha_started_vmids(answer: object) -> frozenset[str]:
     if isinstance(answer, DriverError):
         raise answer
-    services = high_availability(answers.records(answer, HA)).managed
+    services = high_availability(answers.require_object_list(answer, HA)).managed
     return frozenset(str(it.vmid) for it in services if it.requested == "started")

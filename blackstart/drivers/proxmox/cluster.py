@@ -12,8 +12,13 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from blackstart.drivers.proxmox import answers
-from blackstart.drivers.proxmox.access import STATUS, must_see, observed, whole_cluster
-from blackstart.drivers.proxmox.answers import Json, last_told, shutdown_policy
+from blackstart.drivers.proxmox.access import (
+    STATUS,
+    fetch_cluster_status,
+    request_as_fact,
+    require_privilege,
+)
+from blackstart.drivers.proxmox.answers import Json, infer_storage_from_cluster, shutdown_policy
 from blackstart.drivers.proxmox.api import Client
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.circumstances import (
@@ -45,69 +50,81 @@ class ProxmoxCluster:
 
     def quorate(self) -> Observed[bool]:
         """Return whether the part of the cluster that answers has quorum."""
-        return self._of_status(answers.quorate)
+        return self._from_cluster_status(answers.parse_quorate)
 
     def online(self) -> Observed[tuple[str, ...]]:
         """Return the names of the online nodes; an empty list counts as unknown."""
-        return self._of_status(lambda status: answers.online_nodes(status) or None)
+        return self._from_cluster_status(lambda status: answers.online_nodes(status) or None)
 
     def standalone(self) -> Observed[bool]:
         """Return whether this is a single node without a cluster."""
-        return self._of_status(answers.standalone)
+        return self._from_cluster_status(answers.parse_standalone)
 
     def tasks(self) -> Observed[tuple[RunningTask, ...]]:
         """Return the unfinished tasks of all nodes; unknown while a node is offline."""
 
         def ask() -> tuple[RunningTask, ...]:
-            for node in self._nodes():
-                must_see(self._api, f"/nodes/{node}", "Sys.Audit")
-            return tuple(running_tasks(self._list("cluster/tasks")))
+            for node in self._require_all_nodes_online():
+                require_privilege(self._api, f"/nodes/{node}", "Sys.Audit")
+            return tuple(running_tasks(self._get_list("cluster/tasks")))
 
-        return observed(self._api, "api GET cluster/tasks", ask)
+        return request_as_fact(self._api, "api GET cluster/tasks", ask)
 
     def stores(self) -> Observed[tuple[Store, ...]]:
         """Return the enabled storage of every node; unknown while a node is offline."""
 
         def ask() -> tuple[Store, ...]:
-            must_see(self._api, "/storage", "Datastore.Audit")
-            return tuple(store for node in self._nodes() for store in self._stores_of(node))
+            require_privilege(self._api, "/storage", "Datastore.Audit")
+            return tuple(
+                store
+                for node in self._require_all_nodes_online()
+                for store in self._fetch_storage(node)
+            )
 
-        return observed(self._api, "api GET nodes/NODE/storage", ask)
+        return request_as_fact(self._api, "api GET nodes/NODE/storage", ask)
 
     def high_availability(self) -> Observed[HighAvailability]:
         """Return the guests that high availability manages; the API never filters this list."""
 
         def ask() -> HighAvailability:
-            found = high_availability(self._list(HA))
+            found = high_availability(self._get_list(HA))
             if found.managed and found.idle:
                 with suppress(DriverError):
-                    policy = shutdown_policy(answers.record(self._api.get(OPTIONS), OPTIONS))
+                    policy = shutdown_policy(
+                        answers.require_object(self._api.get(OPTIONS), OPTIONS)
+                    )
                     return found.model_copy(update={"shutdown_policy": policy})
             return found
 
-        return observed(self._api, f"api GET {HA}", ask)
+        return request_as_fact(self._api, f"api GET {HA}", ask)
 
     def memory(self) -> Observed[Memory]:
         """Return the memory of the online nodes, and of the guests that the token may see."""
-        return observed(self._api, f"api GET {RESOURCES}", lambda: memory_of(self._list(RESOURCES)))
+        return request_as_fact(
+            self._api,
+            f"api GET {RESOURCES}",
+            lambda: parse_cluster_memory(self._get_list(RESOURCES)),
+        )
 
-    def _stores_of(self, node: str) -> list[Store]:
+    def _fetch_storage(self, node: str) -> list[Store]:
         """List a node's storage; if the node times out, infer the dead one from cluster data."""
         path = f"nodes/{node}/storage"
         try:
-            return stores_of(node, answers.records(self._api.get(path, enabled=1), path))
+            return parse_node_storage(
+                node, answers.require_object_list(self._api.get(path, enabled=1), path)
+            )
         except (TimedOut, Unreachable):
-            told = last_told(self._list(RESOURCES, type="storage"), node)
+            told = infer_storage_from_cluster(self._get_list(RESOURCES, type="storage"), node)
             if all(store.active is not False for store in told):
                 raise
             return [Store(node=node, name=it.name, active=bool(it.active)) for it in told]
 
-    def _list(self, path: str, **fields: Any) -> list[Json]:
-        return answers.records(self._api.get(path, **fields), path)
+    def _get_list(self, path: str, **fields: Any) -> list[Json]:
+        return answers.require_object_list(self._api.get(path, **fields), path)
 
-    def _nodes(self) -> tuple[str, ...]:
+    def _require_all_nodes_online(self) -> tuple[str, ...]:
         """Return the names of all nodes. Raises ``Rejected`` if one is offline."""
-        status = whole_cluster(self._api)
+        status = fetch_cluster_status(self._api)
         online = answers.online_nodes(status)
         away = {str(it.get("name")) for it in status if it.get("type") == "node"} - set(online)
         if away:
@@ -116,14 +133,14 @@ class ProxmoxCluster:
             raise Rejected(f"{STATUS} lists no nodes")
         return online
 
-    def _of_status(self, read: Callable[[list[Json]], T | None]) -> Observed[T]:
+    def _from_cluster_status(self, read: Callable[[list[Json]], T | None]) -> Observed[T]:
         def ask() -> T:
-            value = read(whole_cluster(self._api))
+            value = read(fetch_cluster_status(self._api))
             if value is None:
                 raise Rejected("the API response lists no nodes")
             return value
 
-        return observed(self._api, f"api GET {STATUS}", ask)
+        return request_as_fact(self._api, f"api GET {STATUS}", ask)
 
 
 def running_tasks(entries: Iterable[Json]) -> Iterator[RunningTask]:
@@ -138,13 +155,13 @@ def running_tasks(entries: Iterable[Json]) -> Iterator[RunningTask]:
             )
 
 
-def stores_of(node: str, entries: Iterable[Json]) -> list[Store]:
+def parse_node_storage(node: str, entries: Iterable[Json]) -> list[Store]:
     """Parse one node's storage. Raises ``Rejected`` for an empty list: every node has some."""
     found = [
         Store(
             node=node,
             name=str(entry.get("storage")),
-            active=answers.flag(entry.get("active")),
+            active=answers.parse_boolean(entry.get("active")),
         )
         for entry in entries
     ]
@@ -188,8 +205,8 @@ def high_availability(entries: Iterable[Json]) -> HighAvailability:
     )
 
 
-@answers.understood(RESOURCES)
-def memory_of(entries: Iterable[Json]) -> Memory:
+@answers.reject_malformed(RESOURCES)
+def parse_cluster_memory(entries: Iterable[Json]) -> Memory:
     """Parse the memory of nodes and guests from ``cluster/resources``.
 
     A node without figures is left out, so no guest is assumed to fit there.

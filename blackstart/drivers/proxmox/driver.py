@@ -14,11 +14,11 @@ from blackstart.drivers.proxmox.access import (
     STATUS,
     Need,
     Rights,
-    release_of,
+    fetch_cluster_status,
+    fetch_version,
     remedy,
-    whole_cluster,
 )
-from blackstart.drivers.proxmox.api import NAME, Client, ProxmoxApi, name_of, parse_token
+from blackstart.drivers.proxmox.api import NAME, Client, ProxmoxApi, endpoint_name, parse_token
 from blackstart.drivers.proxmox.backups import ProxmoxArchives, ProxmoxBackups
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.guests import ProxmoxGuests
@@ -45,13 +45,13 @@ class ProxmoxDriver(HypervisorDriver):
         access, clock = wires.inventory.proxmox, wires.clock
         if access is None:
             return None
-        api = client_of(wires, access)
+        api = create_client(wires, access)
         cluster = Cluster(
             view=ProxmoxCluster(api),
             facts=ProxmoxLook(api, clock, reachability=wires.reachability),
             archives=ProxmoxArchives(api),
             backups=ProxmoxBackups(api, clock),
-            greetings=_greetings(api) if isinstance(api, ProxmoxApi) else {},
+            greetings=_reachability_tests(api) if isinstance(api, ProxmoxApi) else {},
         )
         guests = ProxmoxGuests(api, guests_under(wires.inventory, self.api), clock)
         return Connected(guests, cluster)
@@ -69,25 +69,29 @@ class ProxmoxDriver(HypervisorDriver):
                 if inventory.ssh_of(node) is not None
             }
         questions: dict[str, Question] = {
-            f"api {node}": partial(examine_node, inventory, api_of(wires, access, (node,)), node)
+            f"api {node}": partial(
+                examine_node, inventory, create_https_client(wires, access, (node,)), node
+            )
             for node in nodes
         }
-        questions["token"] = partial(examine_token, inventory, api_of(wires, access, nodes))
+        questions["token"] = partial(
+            examine_token, inventory, create_https_client(wires, access, nodes)
+        )
         return questions
 
 
-def client_of(wires: Wires, access: ProxmoxAccess) -> Client:
+def create_client(wires: Wires, access: ProxmoxAccess) -> Client:
     """Return the cluster's client: HTTPS with a token, pvesh over ssh without one."""
     inventory = wires.inventory
     nodes = cluster_members(inventory)
     if access.token is None:
         return Pvesh(wires.runner, nodes, filter(inventory.ssh_of, nodes))
-    api = api_of(wires, access, nodes)
+    api = create_https_client(wires, access, nodes)
     api.reachability = wires.reachability
     return api
 
 
-def api_of(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, ...]) -> ProxmoxApi:
+def create_https_client(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, ...]) -> ProxmoxApi:
     """Create an HTTPS client for these nodes, which is closed together with the site."""
     declared = wires.inventory.nodes
     pinned = {name: node.fingerprint or access.fingerprint for name, node in declared.items()}
@@ -104,17 +108,20 @@ def api_of(wires: Wires, access: ProxmoxAccess, nodes: tuple[str, ...]) -> Proxm
     return api
 
 
-def _greetings(api: ProxmoxApi) -> Mapping[str, Callable[[], object]]:
+def _reachability_tests(api: ProxmoxApi) -> Mapping[str, Callable[[], object]]:
     """Return the reachability tests for the whole API and for each node.
 
     A silent node must not delay the others. A node that only this machine cannot reach, because of
     a firewall, is queried through the others.
     """
     several = api.nodes if len(api.nodes) > 1 else ()
-    return {NAME: api.greet, **{name_of(node): partial(_is_silent, api, node) for node in several}}
+    return {
+        NAME: api.greet,
+        **{endpoint_name(node): partial(_raise_if_hanging, api, node) for node in several},
+    }
 
 
-def _is_silent(api: ProxmoxApi, node: str) -> None:
+def _raise_if_hanging(api: ProxmoxApi, node: str) -> None:
     """Raise ``TimedOut`` if a node's API accepts connections but does not answer."""
     with suppress(Unreachable):
         api.greet(node)
@@ -124,8 +131,8 @@ def examine_node(inventory: Inventory, api: Client, node: str) -> tuple[Reach, .
     """Test that one node's API answers, and that it really is that node."""
     thing = f"api {node}"
     try:
-        version = release_of(api)
-        other = _answers_as(api)
+        version = fetch_version(api)
+        other = _responding_node(api)
     except Rejected as error:
         return (failed(thing, error, remedy(api.who, str(error))),)
     except DriverError as error:
@@ -146,12 +153,12 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
     declared = {f"/vms/{guest.vmid}" for guest in inventory.guests.values()}
     declared |= {f"/nodes/{node}" for node in inventory.nodes}
     try:
-        release, everywhere = release_of(api), Rights.of(api)
+        release, everywhere = fetch_version(api), Rights.of(api)
         rights = everywhere.for_guests(declared)
         lacked = rights.lacked(release)
         needed = any(_is_needed(need, inventory) for need in lacked)
         if not needed:
-            whole_cluster(api)
+            fetch_cluster_status(api)
     except DriverError as error:
         return (failed(thing, error, remedy(api.who, str(error))),)
     unseen = [*everywhere.hidden()]
@@ -159,7 +166,7 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
     lacks = "; ".join(need.words for need in lacked)
     if needed or wanted:
         said = [f"the token has no access to {', '.join(wanted)}"] if wanted else []
-        fixes = [rights.reveal(path, lambda: release) for path in wanted]
+        fixes = [rights.reveal_command(path, lambda: release) for path in wanted]
         if lacked:
             said += [f"the token lacks {lacks}", _NOT_READ_ONLY]
             fixes.append(rights.command(release))
@@ -182,12 +189,14 @@ def _is_needed(need: Need, inventory: Inventory) -> bool:
     return need.privileges != SNIPPETS.privileges
 
 
-def _answers_as(api: Client) -> str | None:
+def _responding_node(api: Client) -> str | None:
     """Return the name of the node that answered; ``None`` if the token may not see it."""
     try:
-        status = answers.records(api.get(STATUS), STATUS)
+        status = answers.require_object_list(api.get(STATUS), STATUS)
     except Rejected as error:
         if str(error).startswith("403"):
             return None
         raise
-    return next((str(it.get("name")) for it in status if answers.flag(it.get("local"))), None)
+    return next(
+        (str(it.get("name")) for it in status if answers.parse_boolean(it.get("local"))), None
+    )

@@ -19,7 +19,7 @@ from typing import Any, Literal, Protocol, TypeVar
 from blackstart.drivers.base import Clock
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox import answers
-from blackstart.drivers.proxmox.access import ONE_CLUSTER, with_grant
+from blackstart.drivers.proxmox.access import ONE_CLUSTER, append_grant_command
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.pvesh import prefetch, workers_for
 from blackstart.drivers.time import wait_for
@@ -37,7 +37,7 @@ from blackstart.pace import paced
 RESOURCES = "cluster/resources"
 # The error for a guest that is off or whose agent does not answer (qemu-server, Agent.pm,
 # QMPClient.pm). It is a fact about the guest, not a failed request.
-_SILENT_INSIDE = re.compile(r"^500 .*(is not running|'guest-[a-z-]+' failed - got timeout)$")
+_AGENT_SILENT = re.compile(r"^500 .*(is not running|'guest-[a-z-]+' failed - got timeout)$")
 
 T = TypeVar("T")
 
@@ -71,10 +71,10 @@ class _Cluster:
     """A snapshot of ``cluster/resources``: the state of each node and the node of each guest."""
 
     def __init__(self, api: Client) -> None:
-        resources = answers.records(api.get(RESOURCES), RESOURCES)
-        with answers.understood(RESOURCES):
+        resources = answers.require_object_list(api.get(RESOURCES), RESOURCES)
+        with answers.reject_malformed(RESOURCES):
             self.nodes = answers.node_states(resources)
-            self.places = answers.placements(resources)
+            self.places = answers.parse_guest_nodes(resources)
 
 
 class GuestReader:
@@ -91,7 +91,7 @@ class GuestReader:
 
         Raises ``Unreachable`` if that node is offline, and any error of the request.
         """
-        cluster = self._look()
+        cluster = self._cached_cluster()
         shown = cluster.places.get((guest.kind or "", guest.vmid or 0))
         node = shown or guest.node
         state = cluster.nodes.get(node)
@@ -117,19 +117,21 @@ class GuestReader:
             return unread(GuestFacts, f"api GET {RESOURCES}", error)
         inside = "agent/network-get-interfaces" if guest.kind == "qemu" else "interfaces"
         prefetch(self._api, *(f"{place.path}/{it}" for it in ("status/current", "config", inside)))
-        status = self._observe(place, "status/current", _status)
-        config = self._observe(place, "config", lambda answer: answers.record(answer, "config"))
-        booted, interfaces = self._inside(place, guest, status)
+        status = self._fetch_fact(place, "status/current", _parse_status)
+        config = self._fetch_fact(
+            place, "config", lambda answer: answers.require_object(answer, "config")
+        )
+        booted, interfaces = self._boot_state_and_addresses(place, guest, status)
         return GuestFacts(
-            node=self._node(place, guest, status),
+            node=self._node_fact(place, guest, status),
             status=status,
-            onboot=_derived(config, answers.starts_on_boot),
-            config=_derived(config, answers.config_strings),
+            onboot=_derive_fact(config, answers.starts_on_boot),
+            config=_derive_fact(config, answers.config_strings),
             booted=booted,
             interfaces=interfaces,
         )
 
-    def _look(self) -> _Cluster:
+    def _cached_cluster(self) -> _Cluster:
         with self._lock:
             if self._cluster is None:
                 try:
@@ -140,7 +142,7 @@ class GuestReader:
                 raise self._cluster
             return self._cluster
 
-    def _observe(self, place: Place, what: str, read: Callable[[Any], T]) -> Observed[T]:
+    def _fetch_fact(self, place: Place, what: str, read: Callable[[Any], T]) -> Observed[T]:
         path = f"{place.path}/{what}"
         source = f"api GET {path}"
         try:
@@ -148,7 +150,7 @@ class GuestReader:
                 if subject in self._silent:
                     raise self._silent[subject]
             answer = self._api.get(path)
-            with answers.understood(what):
+            with answers.reject_malformed(what):
                 return Observed(source=source, value=read(answer))
         except Unreachable as error:
             self._silent[place.node] = error
@@ -158,10 +160,10 @@ class GuestReader:
             self._silent[place.path] = error
             return lost(source, error)
         except DriverError as error:
-            why = with_grant(self._api, str(error))
+            why = append_grant_command(self._api, str(error))
             return Observed(source=source, error=why, because=error.because)
 
-    def _inside(
+    def _boot_state_and_addresses(
         self, place: Place, guest: Listed, status: Observed[str]
     ) -> tuple[Observed[bool], Observed[dict[str, tuple[str, ...]]]]:
         """Return whether a guest has booted, and its addresses, from its agent or init.
@@ -169,14 +171,14 @@ class GuestReader:
         Only GET is used, so that a read-only token suffices; the agent's ``ping`` is a POST.
         """
         if guest.kind == "qemu":
-            seen = self._observe(place, "agent/network-get-interfaces", answers.agent_interfaces)
-            return _answered(seen), seen
-        seen = self._observe(place, "interfaces", answers.container_interfaces)
+            seen = self._fetch_fact(place, "agent/network-get-interfaces", answers.agent_interfaces)
+            return _booted_from_agent(seen), seen
+        seen = self._fetch_fact(place, "interfaces", answers.container_interfaces)
         if status.value == "stopped":
             return Observed[bool](source=status.source, value=False), seen
-        return _derived(seen, lambda macs: any(macs.values())), seen
+        return _derive_fact(seen, lambda macs: any(macs.values())), seen
 
-    def _node(self, place: Place, guest: Listed, status: Observed[str]) -> Observed[str]:
+    def _node_fact(self, place: Place, guest: Listed, status: Observed[str]) -> Observed[str]:
         if place.seen:
             return Observed[str](source=f"api GET {RESOURCES}", value=place.node)
         if status.known:
@@ -188,23 +190,23 @@ class GuestReader:
         )
 
 
-def _status(answer: object) -> str:
-    status = answers.record(answer, "status/current").get("status")
+def _parse_status(answer: object) -> str:
+    status = answers.require_object(answer, "status/current").get("status")
     if status not in ("running", "stopped"):
         raise Rejected(f"status/current reports the unexpected status {status!r}")
     return str(status)
 
 
-def _answered(seen: Observed[dict[str, tuple[str, ...]]]) -> Observed[bool]:
+def _booted_from_agent(seen: Observed[dict[str, tuple[str, ...]]]) -> Observed[bool]:
     """Infer whether a guest has booted from whether its agent answers or is known to be silent."""
     if seen.known:
         return Observed[bool](source=seen.source, value=True)
-    if seen.error is not None and _SILENT_INSIDE.match(seen.error):
+    if seen.error is not None and _AGENT_SILENT.match(seen.error):
         return Observed[bool](source=f"{seen.source}: {seen.error}", value=False)
     return missing_because(seen)
 
 
-def _derived(seen: Observed[Any], read: Callable[[Any], T]) -> Observed[T]:
+def _derive_fact(seen: Observed[Any], read: Callable[[Any], T]) -> Observed[T]:
     if not seen.known:
         return missing_because(seen)
     return Observed(source=seen.source, value=read(seen.value))
@@ -232,7 +234,7 @@ class ProxmoxGuests:
         """Read the facts of every declared guest in parallel, within about 40 s."""
         reader = GuestReader(self._api)
         readings = gather(
-            {name: _read(reader, guest) for name, guest in self._guests.items()},
+            {name: _deferred_read(reader, guest) for name, guest in self._guests.items()},
             workers=workers_for(self._api, WORKERS),
             timeout_s=OBSERVE_S,
         )
@@ -244,12 +246,12 @@ class ProxmoxGuests:
     def status(self, guest: str) -> str:
         """Ask the guest's node whether it is ``running`` or ``stopped``. Raises ``DriverError``."""
         # Callers query the guests of a node one after another, so prefetch them all.
-        node = self._declared(guest).node
+        node = self._declared_guest(guest).node
         near = (it for it in self._guests.values() if it.node == node)
         paths = (f"nodes/{node}/{it.kind}/{it.vmid}/status/current" for it in near)
         prefetch(self._api, RESOURCES, *paths)
-        current = self._current(guest)
-        with answers.understood(f"status/current of {guest}"):
+        current = self._fetch_current_status(guest)
+        with answers.reject_malformed(f"status/current of {guest}"):
             return str(current["status"])
 
     def start(self, guest: str, *, timeout_s: float) -> str:
@@ -258,26 +260,28 @@ class ProxmoxGuests:
         Raises ``Rejected`` with the task's message if it fails, and ``TimedOut`` if it does not
         end. ``WARNINGS: N`` counts as success.
         """
-        return self._act(guest, "start", timeout_s)
+        return self._run_guest_task(guest, "start", timeout_s)
 
     def stop(self, guest: str, *, timeout_s: float) -> str:
         """Stop a guest forcibly. Waits, returns and raises like ``start``."""
-        return self._act(guest, "stop", timeout_s)
+        return self._run_guest_task(guest, "stop", timeout_s)
 
     def shutdown(self, guest: str, *, timeout_s: float) -> str:
         """Shut a guest down gracefully. Waits, returns and raises like ``start``."""
-        return self._act(guest, "shutdown", timeout_s, timeout=max(int(timeout_s) - 2, 1))
+        return self._run_guest_task(
+            guest, "shutdown", timeout_s, timeout=max(int(timeout_s) - 2, 1)
+        )
 
     def reboot(self, guest: str, *, timeout_s: float) -> str:
         """Shut a guest down and start it again. Waits, returns and raises like ``start``.
 
         The node completes both steps even if the harness disappears meanwhile.
         """
-        return self._act(guest, "reboot", timeout_s, timeout=max(int(timeout_s) - 2, 1))
+        return self._run_guest_task(guest, "reboot", timeout_s, timeout=max(int(timeout_s) - 2, 1))
 
     def vitals(self, guest: str) -> Vitals:
         """Return a guest's uptime and memory use, from its node. Raises ``DriverError``."""
-        return answers.vitals(self._current(guest), guest)
+        return answers.parse_vitals(self._fetch_current_status(guest), guest)
 
     def starts_finished(self, node: str, since_wall: float) -> bool:
         """Return whether a ``startall`` task that began on the node since then has ended.
@@ -285,10 +289,10 @@ class ProxmoxGuests:
         The time is compared with the node's own clock. Raises ``DriverError``.
         """
         path = f"nodes/{node}/tasks"
-        tasks = answers.records(
+        tasks = answers.require_object_list(
             self._api.get(path, typefilter="startall", source="all", limit=TASKS_LOOKED_AT), path
         )
-        with answers.understood(path):
+        with answers.reject_malformed(path):
             return any(
                 task.get("type") == "startall"
                 and float(task.get("starttime", 0)) >= since_wall
@@ -296,20 +300,20 @@ class ProxmoxGuests:
                 for task in tasks
             )
 
-    def _declared(self, name: str) -> Guest:
+    def _declared_guest(self, name: str) -> Guest:
         try:
             return self._guests[name]
         except KeyError:
             raise Rejected(f"{name}: the inventory has no guest with this name") from None
 
-    def _current(self, name: str) -> answers.Json:
+    def _fetch_current_status(self, name: str) -> answers.Json:
         reader = GuestReader(self._api)
-        path = f"{reader.place(self._declared(name)).path}/status/current"
-        return answers.record(self._api.get(path), path)
+        path = f"{reader.place(self._declared_guest(name)).path}/status/current"
+        return answers.require_object(self._api.get(path), path)
 
-    def _act(self, name: str, act: Act, timeout_s: float, **fields: Any) -> str:
+    def _run_guest_task(self, name: str, act: Act, timeout_s: float, **fields: Any) -> str:
         deadline = self._clock.monotonic() + timeout_s
-        place = GuestReader(self._api).place(self._declared(name))
+        place = GuestReader(self._api).place(self._declared_guest(name))
         upid = str(self._api.post(f"{place.path}/status/{act}", **fields))
         exitstatus = wait_for(
             self._clock,
@@ -319,7 +323,7 @@ class ProxmoxGuests:
         )
         if exitstatus is None:
             raise TimedOut(f"{name}: the {act} task timed out after {timeout_s:.0f} s ({upid})")
-        if not answers.succeeded(exitstatus):
+        if not answers.is_task_success(exitstatus):
             raise Rejected(f"{name}: {act} failed: {exitstatus}")
         return exitstatus
 
@@ -329,11 +333,13 @@ class ProxmoxGuests:
         if len(parts) < 3 or parts[0] != "UPID":
             raise Rejected(f"Proxmox VE started no task: its response was {upid!r}")
         try:
-            task = answers.record(self._api.get(f"nodes/{parts[1]}/tasks/{upid}/status"), upid)
+            task = answers.require_object(
+                self._api.get(f"nodes/{parts[1]}/tasks/{upid}/status"), upid
+            )
         except (Unreachable, TimedOut):
             return None  # the task continues while its node is briefly unreachable
         return str(task.get("exitstatus")) if task.get("status") == "stopped" else None
 
 
-def _read(reader: GuestReader, guest: Guest) -> Callable[[], GuestFacts]:
+def _deferred_read(reader: GuestReader, guest: Guest) -> Callable[[], GuestFacts]:
     return lambda: reader.read(guest)

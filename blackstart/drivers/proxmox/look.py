@@ -15,9 +15,9 @@ from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.bounded import gather
-from blackstart.drivers.proxmox.access import PERMISSIONS, granting, observed
-from blackstart.drivers.proxmox.answers import Json, last_told
-from blackstart.drivers.proxmox.api import CircuitBreaker, Client, by_turns
+from blackstart.drivers.proxmox.access import PERMISSIONS, grant_all_command, request_as_fact
+from blackstart.drivers.proxmox.answers import Json, infer_storage_from_cluster
+from blackstart.drivers.proxmox.api import CircuitBreaker, Client, interleave_by_node
 from blackstart.drivers.proxmox.pvesh import workers_for
 from blackstart.drivers.proxmox.questions import ProxmoxQuestions, Questions
 from blackstart.drivers.reachability import Reachability
@@ -73,7 +73,7 @@ class ProxmoxLook:
     def __call__(self) -> ProxmoxFacts:
         """Read all facts within ``deadline_s`` seconds; an unreadable fact has an error."""
         until = time.monotonic() + self._reachability.bound(self._deadline_s)
-        ask = partial(self._round, until=until, breaker=CircuitBreaker())
+        ask = partial(self._run_round, until=until, breaker=CircuitBreaker())
         taken_at = self._clock.wall()
         cluster = ask(self._questions.of_cluster())
         online: Observed[dict[str, bool]] = cluster["online"]
@@ -81,15 +81,15 @@ class ProxmoxLook:
             why = online.error or "no answer"
             return nothing_of(self._api.who, taken_at, online.source, why, online.because)
         up = tuple(node for node, alive in online.value.items() if alive)
-        nodes = self._nodes(up, ask)
-        content, plans = self._inside(up, nodes, cluster, ask)
-        late = ask(self._doubts(up, cluster, plans, content))
+        nodes = self._read_nodes(up, ask)
+        content, plans = self._read_content_and_configs(up, nodes, cluster, ask)
+        late = ask(self._follow_up_requests(up, cluster, plans, content))
         return ProxmoxFacts(
-            grant=self._grant(late, ask),
+            grant=self._grant_command(late, ask),
             who=self._api.who,
             taken_at=taken_at,
             hypervisors={
-                node: _hypervisor(node, nodes, late)
+                node: _assemble_node_facts(node, nodes, late)
                 if alive
                 else silent_hypervisor(online.source, node)
                 for node, alive in online.value.items()
@@ -104,23 +104,26 @@ class ProxmoxLook:
             **cluster,
         )
 
-    def _grant(self, late: Asked, ask: Ask) -> str:
+    def _grant_command(self, late: Asked, ask: Ask) -> str:
         """Return the command that grants the token's missing privileges; empty if it has all."""
         rights = (seen.value for key, seen in late.items() if key.startswith("rights "))
         if all(has is None or PRIVILEGES.issubset(has) for has in rights):
             return ""
-        return ask({"grant": (PERMISSIONS, partial(granting, self._api))})["grant"].value or ""
+        return (
+            ask({"grant": (PERMISSIONS, partial(grant_all_command, self._api))})["grant"].value
+            or ""
+        )
 
-    def _round(self, questions: Questions, until: float, breaker: CircuitBreaker) -> Asked:
+    def _run_round(self, questions: Questions, until: float, breaker: CircuitBreaker) -> Asked:
         """Run requests in parallel, alternating between nodes; a timeout becomes an error."""
         sources = {key: f"api GET {path}" for key, (path, _) in questions.items()}
         asking = {
-            key: partial(observed, self._api, sources[key], breaker.asking(path, ask))
+            key: partial(request_as_fact, self._api, sources[key], breaker.asking(path, ask))
             for key, (path, ask) in questions.items()
         }
         paths = ((key, path) for key, (path, _) in questions.items())
         found = gather(
-            {key: asking[key] for key in by_turns(paths)},
+            {key: asking[key] for key in interleave_by_node(paths)},
             workers=workers_for(self._api, WORKERS),
             timeout_s=max(until - time.monotonic(), 0.01),
         )
@@ -129,7 +132,7 @@ class ProxmoxLook:
             for key, answer in found.items()
         }
 
-    def _nodes(self, up: tuple[str, ...], ask: Ask) -> dict[str, Asked]:
+    def _read_nodes(self, up: tuple[str, ...], ask: Ask) -> dict[str, Asked]:
         """Read the facts of all online nodes in one round, and return them by node."""
         asked = ask(
             {
@@ -149,10 +152,10 @@ class ProxmoxLook:
         if any(facts["stores"].value is None for facts in found.values()):
             heard = ask({"stores": self._questions.of_all_stores()})["stores"]
             for node, facts in found.items():
-                facts["stores"] = _or_last_told(facts["stores"], heard, node)
+                facts["stores"] = _storage_with_fallback(facts["stores"], heard, node)
         return found
 
-    def _inside(
+    def _read_content_and_configs(
         self, up: tuple[str, ...], nodes: dict[str, Asked], cluster: Asked, ask: Ask
     ) -> tuple[Content, Plans]:
         """Read the content of active storage and the configurations of guests.
@@ -187,15 +190,17 @@ class ProxmoxLook:
         }
         return content, plans
 
-    def _doubts(
+    def _follow_up_requests(
         self, up: tuple[str, ...], cluster: Asked, plans: Plans, content: Content
     ) -> Questions:
         """Build the follow-up requests that earlier responses made necessary."""
         rows: tuple[GuestRow, ...] = cluster["guests"].value or ()
-        paths = _hidden(rows, plans, content) | _pools(cluster["jobs"].value or (), rows)
+        paths = _paths_to_check_privileges(rows, plans, content) | _backup_pool_paths(
+            cluster["jobs"].value or (), rows
+        )
         questions = dict(self._questions.of_rights(sorted(paths)))
         definitions: tuple[StoreDefinition, ...] = cluster["stores"].value or ()
-        by_name = any(_is_name(server) for store in definitions for server in store.servers)
+        by_name = any(_is_hostname(server) for store in definitions for server in store.servers)
         for node in up:
             here = [plans[row.path] for row in rows if row.node == node and row.path in plans]
             used = (mapped_devices(plan.config.value or {}) for plan in here)
@@ -209,7 +214,7 @@ class ProxmoxLook:
         return questions
 
 
-def _hypervisor(node: str, nodes: dict[str, Asked], late: Asked) -> HypervisorFacts:
+def _assemble_node_facts(node: str, nodes: dict[str, Asked], late: Asked) -> HypervisorFacts:
     """Assemble a node's facts, with empty values for follow-ups that were not needed."""
     no_names: Observed[tuple[str, ...]] = Observed(
         source="no storage server is given by host name", value=()
@@ -228,17 +233,19 @@ def _hypervisor(node: str, nodes: dict[str, Asked], late: Asked) -> HypervisorFa
     )
 
 
-def _or_last_told(
+def _storage_with_fallback(
     stores: Observed[tuple[StoreState, ...]], heard: Observed[list[Json]], node: str
 ) -> Observed[tuple[StoreState, ...]]:
     """Return the node's own storage list or, if that failed, what the cluster knows of it."""
-    told = last_told(heard.value or (), node) if stores.value is None else ()
+    told = infer_storage_from_cluster(heard.value or (), node) if stores.value is None else ()
     if not told:
         return stores
     return Observed(source=f"{heard.source}; {stores.source}: {stores.error}", value=told)
 
 
-def _hidden(rows: Iterable[GuestRow], plans: Plans, content: Content) -> set[str]:
+def _paths_to_check_privileges(
+    rows: Iterable[GuestRow], plans: Plans, content: Content
+) -> set[str]:
     """Return the paths whose privileges decide whether a volume is missing or only hidden."""
     found: set[str] = set()
     stores = {place.partition("/")[2] for place in content}
@@ -253,7 +260,9 @@ def _hidden(rows: Iterable[GuestRow], plans: Plans, content: Content) -> set[str
         if plan is None:
             continue
         missing = {
-            item.store for item in opened(plan.config.value or {}) if _missing(item, row, content)
+            item.store
+            for item in opened(plan.config.value or {})
+            if _is_volume_missing(item, row, content)
         }
         if missing or row.vmid not in saved:
             found.add(f"/vms/{row.vmid}")
@@ -263,21 +272,21 @@ def _hidden(rows: Iterable[GuestRow], plans: Plans, content: Content) -> set[str
     return found
 
 
-def _pools(jobs: Iterable[BackupJob], rows: Iterable[GuestRow]) -> set[str]:
+def _backup_pool_paths(jobs: Iterable[BackupJob], rows: Iterable[GuestRow]) -> set[str]:
     """Return the paths of backup jobs' pools, if a guest may be in one that is hidden."""
     if all(row.pool for row in rows):
         return set()
     return {f"/pool/{job.pool}" for job in jobs if job.enabled and job.pool}
 
 
-def _missing(item: Opened, row: GuestRow, content: Content) -> bool:
+def _is_volume_missing(item: Opened, row: GuestRow, content: Content) -> bool:
     seen = content.get(f"{row.node}/{item.store}")
     if item.store is None or seen is None or seen.value is None:
         return False
     return own_name(item.volid) not in {own_name(volume.volid) for volume in seen.value}
 
 
-def _is_name(server: str) -> bool:
+def _is_hostname(server: str) -> bool:
     try:
         ip_address(server)
     except ValueError:

@@ -23,7 +23,7 @@ from urllib.parse import quote, unquote
 
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.bounded import combine_errors, gather
-from blackstart.drivers.proxmox.api import READ_S, Client, node_of
+from blackstart.drivers.proxmox.api import READ_S, Client, node_in_path
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.cause import Cause, only_root
 from blackstart.pace import paced
@@ -89,14 +89,14 @@ class Pvesh:
             self._recent.update({path: (time.monotonic(), it) for path, it in answers.items()})
 
     def _get(self, path: str, fields: Mapping[str, Any]) -> Any:
-        command = _command("get", path, fields)
+        command = _build_command("get", path, fields)
         failures: list[DriverError] = []
         for host in self._hosts_for(path):
             try:
-                answer = _parse(host, self._batches[host].run(command))
+                answer = _parse_result(host, self._batches[host].run(command))
             except (Unreachable, TimedOut) as error:
                 failures.append(error)
-                if isinstance(error, TimedOut) and host == node_of(path):
+                if isinstance(error, TimedOut) and host == node_in_path(path):
                     break  # any other node would wait for the same one
             else:
                 self._preferred = host
@@ -107,17 +107,19 @@ class Pvesh:
         """Return the result of ``pvesh create``, once its task has ended. Never sent twice."""
         host = self._hosts_for(path)[0]
         timeout_s = TASK_S + float(fields.get("timeout", 0))
-        (result,) = self._batches[host].send([_command("create", path, fields)], timeout_s)
+        (result,) = self._batches[host].send([_build_command("create", path, fields)], timeout_s)
         self._recent.clear()
         if isinstance(result, DriverError):
             raise result
-        return _parse(host, result)
+        return _parse_result(host, result)
 
     def _hosts_for(self, path: str) -> list[str]:
         """Order the hosts: the node in the path, then the one that answered last."""
         if not self._batches:
             raise Unreachable("pvesh needs an ssh login on a node with `api: proxmox`")
-        return sorted(self._batches, key=lambda it: (it != node_of(path), it != self._preferred))
+        return sorted(
+            self._batches, key=lambda it: (it != node_in_path(path), it != self._preferred)
+        )
 
 
 class _Batcher:
@@ -135,10 +137,10 @@ class _Batcher:
             first = not self._waiting
             future = self._waiting.setdefault(command, Future())
         if first:
-            self._flush()
+            self._send_batch()
         return future.result()
 
-    def _flush(self) -> None:
+    def _send_batch(self) -> None:
         batch: dict[Command, Future[CommandResult]] = {}
         try:
             try:
@@ -161,7 +163,9 @@ class _Batcher:
     ) -> list[CommandResult | DriverError]:
         """Run commands in one round trip, each within ``timeout_s`` seconds."""
         host = self._host
-        script = shlex.join(["perl", "-e", _program(), str(math.ceil(timeout_s)), str(PARALLEL)])
+        script = shlex.join(
+            ["perl", "-e", _perl_program(), str(math.ceil(timeout_s)), str(PARALLEL)]
+        )
         lines = ("\t".join(quote(word) for word in command) + "\n" for command in commands)
         whole_s = START_S + timeout_s + paced(len(commands) / 2)
         failure: DriverError
@@ -170,7 +174,7 @@ class _Batcher:
         except DriverError as error:
             output, failure = error.stdout if isinstance(error, TimedOut) else "", error
         else:
-            reason = _message(done.stderr) or f"exit status {done.exit_code}"
+            reason = _extract_error(done.stderr) or f"exit status {done.exit_code}"
             output, failure = done.stdout, Unreachable(f"{host}: pvesh did not run: {reason}")
         results: dict[str, CommandResult | DriverError] = {}
         for line in output.split("\n")[:-1]:
@@ -183,7 +187,7 @@ class _Batcher:
 
 
 @cache
-def _program() -> str:
+def _perl_program() -> str:
     return Path(__file__).with_suffix(".pl").read_text("utf-8")
 
 
@@ -198,21 +202,21 @@ def workers_for(api: Client, default: int) -> int:
     return WORKERS if isinstance(api, Pvesh) else default
 
 
-def _command(verb: str, path: str, fields: Mapping[str, Any]) -> Command:
+def _build_command(verb: str, path: str, fields: Mapping[str, Any]) -> Command:
     options = (word for name, value in fields.items() for word in (f"--{name}", str(value)))
     return (verb, f"/{path}", *options, "--output-format", "json")
 
 
-def _parse(host: str, result: CommandResult) -> Any:
+def _parse_result(host: str, result: CommandResult) -> Any:
     """Return the JSON on the last line of stdout. Raises ``DriverError`` without it."""
     if result.ok and result.stdout.strip():
         with suppress(ValueError):
             return json.loads(result.stdout.strip().rpartition("\n")[2])
-    message = _message(result.stderr)
+    message = _extract_error(result.stderr)
     if result.ok and not message and not result.stdout.strip():
         return None  # an optional result, such as the interfaces of a stopped container
     if "please run as root" in result.stderr or _NO_CLUSTER_FS in result.stderr:
-        raise _unusable(host, message)
+        raise _cluster_fs_error(host, message)
     if "proxy handler failed" in result.stderr and (peer := _NO_PEER.search(result.stderr)):
         raise Unreachable(f"via {host}: {peer[0].strip()}")
     if not message:
@@ -222,7 +226,7 @@ def _parse(host: str, result: CommandResult) -> Any:
     raise Rejected(message if _STATUS.match(message) else f"{status} {message}")
 
 
-def _unusable(host: str, message: str) -> Unreachable:
+def _cluster_fs_error(host: str, message: str) -> Unreachable:
     """Explain why pvesh cannot reach the cluster file system."""
     error = Unreachable(f"{host}: pvesh: {message}")
     error.because = only_root(host)
@@ -232,7 +236,7 @@ def _unusable(host: str, message: str) -> Unreachable:
     return error
 
 
-def _message(stderr: str) -> str:
+def _extract_error(stderr: str) -> str:
     """Extract the error: from the line with a status onwards, else the last line."""
     lines = [line for line in stderr.splitlines() if line and not _NOISE.match(line)]
     for number, line in enumerate(lines):

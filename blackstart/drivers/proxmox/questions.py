@@ -11,10 +11,10 @@ from blackstart.drivers.proxmox import answers
 from blackstart.drivers.proxmox.access import (
     ACL,
     STATUS,
-    hidden,
-    must_see,
-    rights_on,
-    whole_cluster,
+    fetch_cluster_status,
+    fetch_hidden_paths,
+    fetch_privileges,
+    require_privilege,
 )
 from blackstart.drivers.proxmox.answers import Json
 from blackstart.drivers.proxmox.api import Client
@@ -50,18 +50,27 @@ class ProxmoxQuestions:
     def of_cluster(self) -> Questions:
         """Build the requests for cluster-wide facts, keyed by the fields of ``ProxmoxFacts``."""
         return {
-            "online": (STATUS, lambda: _online(whole_cluster(self._api))),
-            "guests": (RESOURCES, lambda: answers.guest_rows(self._of_all_guests(RESOURCES))),
-            "stores": (DEFINITIONS, lambda: tuple(map(answers.definition, self._definitions()))),
-            "votes": (VOTES, self._votes),
-            "high_availability": (HA, lambda: high_availability(self._list(HA))),
-            "shutdown_policy": (OPTIONS, lambda: answers.shutdown_policy(self._object(OPTIONS))),
-            "jobs": (BACKUP, lambda: tuple(map(answers.backup_job, self._list(BACKUP)))),
-            "uncovered": (UNCOVERED, lambda: _vmids(self._list(UNCOVERED))),
-            "hidden": (ACL, lambda: hidden(self._api)),
+            "online": (STATUS, lambda: _parse_online_states(fetch_cluster_status(self._api))),
+            "guests": (
+                RESOURCES,
+                lambda: answers.guest_rows(self._get_unfiltered_guest_list(RESOURCES)),
+            ),
+            "stores": (
+                DEFINITIONS,
+                lambda: tuple(map(answers.definition, self._fetch_storage_definitions())),
+            ),
+            "votes": (VOTES, self._fetch_votes),
+            "high_availability": (HA, lambda: high_availability(self._get_list(HA))),
+            "shutdown_policy": (
+                OPTIONS,
+                lambda: answers.shutdown_policy(self._get_object(OPTIONS)),
+            ),
+            "jobs": (BACKUP, lambda: tuple(map(answers.backup_job, self._get_list(BACKUP)))),
+            "uncovered": (UNCOVERED, lambda: _parse_vmids(self._get_list(UNCOVERED))),
+            "hidden": (ACL, lambda: fetch_hidden_paths(self._api)),
             "disabled_replication": (
                 REPLICATION,
-                lambda: _disabled(self._of_all_guests(REPLICATION)),
+                lambda: _disabled_job_ids(self._get_unfiltered_guest_list(REPLICATION)),
             ),
         }
 
@@ -69,29 +78,37 @@ class ProxmoxQuestions:
         """Build the requests for one node's facts, keyed by the fields of ``HypervisorFacts``."""
         root = f"nodes/{node}"
         reads: dict[str, tuple[str, Callable[[list[Json]], Any]]] = {
-            "stores": ("storage", lambda found: tuple(map(answers.store_state, found))),
-            "certificates": ("certificates/info", answers.certificates),
-            "services": ("services", answers.services),
-            "thin_pools": ("disks/lvmthin", answers.thin_pools),
-            "replication": ("replication", lambda found: tuple(map(answers.replication, found))),
+            "stores": ("storage", lambda found: tuple(map(answers.parse_storage_state, found))),
+            "certificates": ("certificates/info", answers.parse_certificates),
+            "services": ("services", answers.parse_services),
+            "thin_pools": ("disks/lvmthin", answers.parse_thin_pools),
+            "replication": (
+                "replication",
+                lambda found: tuple(map(answers.parse_replication_job, found)),
+            ),
         }
         asked: dict[str, tuple[str, Ask]] = {
-            name: (f"{root}/{path}", self._reading(f"{root}/{path}", read))
+            name: (f"{root}/{path}", self._deferred_list_request(f"{root}/{path}", read))
             for name, (path, read) in reads.items()
         }
-        asked["pools"] = (f"{root}/disks/zfs", lambda: self._pools(f"{root}/disks/zfs"))
-        asked["memory"] = (f"{root}/status", lambda: answers.memory(self._object(f"{root}/status")))
+        asked["pools"] = (f"{root}/disks/zfs", lambda: self._fetch_zfs_pools(f"{root}/disks/zfs"))
+        asked["memory"] = (
+            f"{root}/status",
+            lambda: answers.parse_node_memory(self._get_object(f"{root}/status")),
+        )
         asked["clock_ahead_s"] = (f"{root}/time", lambda: self._clock_ahead_s(f"{root}/time"))
         return asked
 
     def of_all_stores(self) -> tuple[str, Ask]:
         """Build the request for the cluster's cached storage states; fast even if a node hangs."""
-        return f"{RESOURCES}?type=storage", lambda: self._list(RESOURCES, type="storage")
+        return f"{RESOURCES}?type=storage", lambda: self._get_list(RESOURCES, type="storage")
 
     def of_store(self, node: str, store: str) -> tuple[str, Ask]:
         """Build the request for the volumes on a storage that the token may see."""
         path = f"nodes/{node}/storage/{store}/content"
-        return path, self._reading(path, lambda found: tuple(map(answers.volume, found)))
+        return path, self._deferred_list_request(
+            path, lambda found: tuple(map(answers.parse_volume, found))
+        )
 
     def of_guest(self, guest: GuestRow) -> Questions:
         """Build the requests for a guest's configuration and its pending changes."""
@@ -99,11 +116,11 @@ class ProxmoxQuestions:
         return {
             f"config {guest.path}": (
                 f"{root}/config",
-                lambda: answers.config_strings(self._object(f"{root}/config")),
+                lambda: answers.config_strings(self._get_object(f"{root}/config")),
             ),
             f"pending {guest.path}": (
                 f"{root}/pending",
-                self._reading(f"{root}/pending", answers.pending),
+                self._deferred_list_request(f"{root}/pending", answers.pending),
             ),
         }
 
@@ -112,7 +129,7 @@ class ProxmoxQuestions:
         return {
             f"rights {path}": (
                 f"access/permissions?path={path}",
-                partial(rights_on, self._api, path),
+                partial(fetch_privileges, self._api, path),
             )
             for path in paths
         }
@@ -122,59 +139,64 @@ class ProxmoxQuestions:
         wanted = sorted(kinds)
         paths = ", ".join(MAPPINGS[kind] for kind in wanted)
         return f"{paths}?check-node={node}", lambda: {
-            kind: tuple(map(answers.mapping, self._mapped(MAPPINGS[kind], node))) for kind in wanted
+            kind: tuple(map(answers.mapping, self._fetch_mappings(MAPPINGS[kind], node)))
+            for kind in wanted
         }
 
     def of_host_names(self, node: str) -> tuple[str, Ask]:
         """Build the request for the names in a node's ``/etc/hosts``."""
         path = f"nodes/{node}/hosts"
-        return path, lambda: answers.host_names(self._object(path))
+        return path, lambda: answers.host_names(self._get_object(path))
 
     def of_machines(self, node: str) -> tuple[str, Ask]:
         """Build the request for the machine types that a node's QEMU supports."""
         path = f"nodes/{node}/capabilities/qemu/machines"
-        return path, self._reading(path, answers.machines)
+        return path, self._deferred_list_request(path, answers.parse_machine_types)
 
-    def _list(self, path: str, **fields: Any) -> list[Json]:
-        return answers.records(self._api.get(path, **fields), path)
+    def _get_list(self, path: str, **fields: Any) -> list[Json]:
+        return answers.require_object_list(self._api.get(path, **fields), path)
 
-    def _object(self, path: str) -> Json:
-        return answers.record(self._api.get(path), path)
+    def _get_object(self, path: str) -> Json:
+        return answers.require_object(self._api.get(path), path)
 
-    def _reading(self, path: str, read: Callable[[list[Json]], Any]) -> Ask:
-        return lambda: read(self._list(path))
+    def _deferred_list_request(self, path: str, read: Callable[[list[Json]], Any]) -> Ask:
+        return lambda: read(self._get_list(path))
 
-    def _of_all_guests(self, path: str) -> list[Json]:
-        must_see(self._api, "/vms", "VM.Audit")
-        return self._list(path)
+    def _get_unfiltered_guest_list(self, path: str) -> list[Json]:
+        require_privilege(self._api, "/vms", "VM.Audit")
+        return self._get_list(path)
 
-    def _definitions(self) -> list[Json]:
-        must_see(self._api, "/storage", "Datastore.Audit")
-        return self._list(DEFINITIONS)
+    def _fetch_storage_definitions(self) -> list[Json]:
+        require_privilege(self._api, "/storage", "Datastore.Audit")
+        return self._get_list(DEFINITIONS)
 
-    def _mapped(self, path: str, node: str) -> list[Json]:
-        must_see(self._api, "/mapping", "Mapping.Audit")
-        return self._list(path, **{"check-node": node})
+    def _fetch_mappings(self, path: str, node: str) -> list[Json]:
+        require_privilege(self._api, "/mapping", "Mapping.Audit")
+        return self._get_list(path, **{"check-node": node})
 
-    def _pools(self, path: str) -> tuple[Pool, ...]:
+    def _fetch_zfs_pools(self, path: str) -> tuple[Pool, ...]:
         """Fetch the ZFS pools; there are none without the ZFS tools, which import them."""
         try:
-            return tuple(map(answers.pool, self._list(path)))
+            return tuple(map(answers.parse_zfs_pool, self._get_list(path)))
         except Rejected as error:
             if NO_ZFS in str(error):
                 return ()
             raise
 
-    def _votes(self) -> Votes:
+    def _fetch_votes(self) -> Votes:
         prefetch(self._api, DEVICE, VOTES)
-        device = answers.quorum_device(self._object(DEVICE))
-        nodes = self._list(VOTES)
-        return Votes(nodes=answers.votes(nodes), device=device, links=answers.links(nodes))
+        device = answers.quorum_device(self._get_object(DEVICE))
+        nodes = self._get_list(VOTES)
+        return Votes(
+            nodes=answers.parse_votes(nodes),
+            device=device,
+            links=answers.parse_corosync_links(nodes),
+        )
 
     def _clock_ahead_s(self, path: str) -> float:
         """Return how many seconds the node's clock is ahead of this machine's."""
         before = self._clock.wall()
-        there = answers.number(self._object(path).get("time"))
+        there = answers.parse_integer(self._get_object(path).get("time"))
         if there is None:
             raise Rejected(f"{path}: the API response has no `time` field")
         after = self._clock.wall()
@@ -184,9 +206,9 @@ class ProxmoxQuestions:
         return there - (before - 1) if there < before - 1 else there - after
 
 
-def _online(status: list[Json]) -> dict[str, bool]:
+def _parse_online_states(status: list[Json]) -> dict[str, bool]:
     found = {
-        str(entry["name"]): answers.flag(entry.get("online"))
+        str(entry["name"]): answers.parse_boolean(entry.get("online"))
         for entry in status
         if entry.get("type") == "node" and "name" in entry
     }
@@ -195,9 +217,11 @@ def _online(status: list[Json]) -> dict[str, bool]:
     return found
 
 
-def _vmids(entries: list[Json]) -> tuple[int, ...]:
+def _parse_vmids(entries: list[Json]) -> tuple[int, ...]:
     return tuple(int(entry["vmid"]) for entry in entries)
 
 
-def _disabled(entries: list[Json]) -> tuple[str, ...]:
-    return tuple(str(entry["id"]) for entry in entries if answers.flag(entry.get("disable")))
+def _disabled_job_ids(entries: list[Json]) -> tuple[str, ...]:
+    return tuple(
+        str(entry["id"]) for entry in entries if answers.parse_boolean(entry.get("disable"))
+    )

@@ -13,7 +13,13 @@ from typing import Any, Literal, TypeVar
 
 from blackstart.drivers.bounded import gather
 from blackstart.drivers.proxmox import answers
-from blackstart.drivers.proxmox.access import ACL, granting, hidden, lacking, observed
+from blackstart.drivers.proxmox.access import (
+    ACL,
+    fetch_hidden_paths,
+    fetch_missing_permissions,
+    grant_all_command,
+    request_as_fact,
+)
 from blackstart.drivers.proxmox.answers import Json, backup_job, guest_rows
 from blackstart.drivers.proxmox.api import Client
 from blackstart.drivers.proxmox.guests import GuestReader
@@ -51,53 +57,53 @@ def survey(api: Client) -> Survey:
     Raises ``Unreachable`` or ``TimedOut`` if there is no response.
     """
     prefetch(api, "version", STATUS, "nodes", RESOURCES)
-    version = str(answers.record(api.get("version"), "version").get("version", "unknown"))
-    lacked = lacking(api, version)
+    version = str(answers.require_object(api.get("version"), "version").get("version", "unknown"))
+    lacked = fetch_missing_permissions(api, version)
     if lacked:
         words = "; ".join(need.words for need in lacked)
-        fix = granting(api)
+        fix = grant_all_command(api)
         raise Rejected(f"the API token cannot see the whole cluster: it lacks {words}; run: {fix}")
-    status = answers.records(api.get(STATUS), STATUS)
-    members = _nodes(status, answers.records(api.get("nodes"), "nodes"))
-    entries = answers.records(api.get(RESOURCES), RESOURCES)
+    status = answers.require_object_list(api.get(STATUS), STATUS)
+    members = _parse_nodes(status, answers.require_object_list(api.get("nodes"), "nodes"))
+    entries = answers.require_object_list(api.get(RESOURCES), RESOURCES)
     listed, templates = list_guests(entries)
-    with answers.understood(RESOURCES):
+    with answers.reject_malformed(RESOURCES):
         rows = [row for row in guest_rows(entries) if not row.template]
-    rest = _rest(api, [node.name for node in members if node.online], rows)
+    rest = _read_cluster_settings(api, [node.name for node in members if node.online], rows)
     return Survey(
-        name=_name(status, members),
+        name=_cluster_name(status, members),
         version=version,
         nodes=members,
         guests=read_guests(api, listed),
         templates=templates,
-        hidden=observed(api, f"api GET {ACL}", lambda: hidden(api)),
+        hidden=request_as_fact(api, f"api GET {ACL}", lambda: fetch_hidden_paths(api)),
         **rest,
     )
 
 
 def list_guests(resources: Iterable[Json]) -> tuple[list[ListedGuest], tuple[int, ...]]:
     """Return the guests in ``cluster/resources``, and the vmids of its templates."""
-    with answers.understood(RESOURCES):
-        listed = [_listed(entry) for entry in resources if _is_guest(entry)]
+    with answers.reject_malformed(RESOURCES):
+        listed = [_parse_listed_guest(entry) for entry in resources if _is_guest(entry)]
     templates = sorted(guest.vmid for guest, template in listed if template)
     return [guest for guest, template in listed if not template], tuple(templates)
 
 
-def _name(status: Iterable[Json], members: tuple[NodeSeen, ...]) -> str:
+def _cluster_name(status: Iterable[Json], members: tuple[NodeSeen, ...]) -> str:
     cluster = next((str(it.get("name")) for it in status if it.get("type") == "cluster"), None)
     if cluster is None and not members:
         raise Rejected(f"{STATUS} lists neither a cluster nor a node")
     return cluster or members[0].name
 
 
-def _nodes(status: Iterable[Json], listed: Iterable[Json]) -> tuple[NodeSeen, ...]:
+def _parse_nodes(status: Iterable[Json], listed: Iterable[Json]) -> tuple[NodeSeen, ...]:
     pins = {str(it.get("node")): it.get("ssl_fingerprint") for it in listed}
     found = [
         NodeSeen(
             name=str(it["name"]),
             address=str(it["ip"]) if it.get("ip") else None,
-            online=answers.flag(it.get("online")),
-            local=answers.flag(it.get("local")),
+            online=answers.parse_boolean(it.get("online")),
+            local=answers.parse_boolean(it.get("local")),
             fingerprint=str(pins[str(it["name"])]) if pins.get(str(it["name"])) else None,
         )
         for it in status
@@ -110,12 +116,12 @@ def _is_guest(entry: Json) -> bool:
     return entry.get("type") in ("qemu", "lxc") and {"vmid", "node"} <= set(entry)
 
 
-def _listed(entry: Json) -> tuple[ListedGuest, bool]:
+def _parse_listed_guest(entry: Json) -> tuple[ListedGuest, bool]:
     """Parse a guest of ``cluster/resources``, and whether it is a template."""
     kind: Literal["qemu", "lxc"] = "lxc" if entry["type"] == "lxc" else "qemu"
     name = str(entry.get("name") or "")  # guests of an offline node have none
     listed = ListedGuest(kind, int(entry["vmid"]), str(entry["node"]), name)
-    return listed, answers.flag(entry.get("template"))
+    return listed, answers.parse_boolean(entry.get("template"))
 
 
 def read_guests(api: Client, listed: Iterable[ListedGuest]) -> tuple[GuestSeen, ...]:
@@ -124,29 +130,46 @@ def read_guests(api: Client, listed: Iterable[ListedGuest]) -> tuple[GuestSeen, 
     by_vmid = {guest.vmid: guest for guest in listed}
     calls = {vmid: partial(reader.read, guest) for vmid, guest in sorted(by_vmid.items())}
     facts = gather(calls, workers=workers_for(api, WORKERS), timeout_s=GUESTS_S)
-    return tuple(_guest(by_vmid[vmid], answer) for vmid, answer in facts.items())
+    return tuple(_describe_guest(by_vmid[vmid], answer) for vmid, answer in facts.items())
 
 
-def _guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> GuestSeen:
+def _describe_guest(listed: ListedGuest, answer: GuestFacts | DriverError) -> GuestSeen:
     known = answer if isinstance(answer, GuestFacts) else unread(GuestFacts, "api", str(answer))
     name = listed.name or (known.config.value or {}).get("name", "")
     return GuestSeen(vmid=listed.vmid, kind=listed.kind, name=name, node=listed.node, facts=known)
 
 
-def _rest(api: Client, online: list[str], rows: list[GuestRow]) -> Mapping[str, Any]:
+def _read_cluster_settings(
+    api: Client, online: list[str], rows: list[GuestRow]
+) -> Mapping[str, Any]:
     """Read storage, backup jobs, high availability and the DNS domain; each may fail alone."""
     jobs, uncovered = "cluster/backup", "cluster/backup-info/not-backed-up"
     managed, domain = "cluster/ha/resources", f"nodes/{online[0]}/dns" if online else ""
     calls: dict[str, tuple[str, Callable[[Any], Any]]] = {
-        "stores": ("storage", lambda answer: _stores(answers.records(answer, "storage"))),
-        "backup_jobs": (jobs, lambda answer: _jobs(answers.records(answer, jobs), rows)),
-        "uncovered": (uncovered, lambda answer: _vmids(answers.records(answer, uncovered))),
-        "managed": (managed, lambda answer: _managed(answers.records(answer, managed))),
+        "stores": (
+            "storage",
+            lambda answer: _parse_storage(answers.require_object_list(answer, "storage")),
+        ),
+        "backup_jobs": (
+            jobs,
+            lambda answer: _parse_backup_jobs(answers.require_object_list(answer, jobs), rows),
+        ),
+        "uncovered": (
+            uncovered,
+            lambda answer: _parse_vmids(answers.require_object_list(answer, uncovered)),
+        ),
+        "managed": (
+            managed,
+            lambda answer: _parse_ha_resources(answers.require_object_list(answer, managed)),
+        ),
     }
     if domain:
-        calls["domain"] = (domain, lambda answer: _domain(answers.record(answer, domain)))
+        calls["domain"] = (
+            domain,
+            lambda answer: _parse_search_domain(answers.require_object(answer, domain)),
+        )
     found = gather(
-        {key: partial(_observed, api, path, read) for key, (path, read) in calls.items()},
+        {key: partial(_get_as_fact, api, path, read) for key, (path, read) in calls.items()},
         workers=workers_for(api, WORKERS),
         timeout_s=REST_S,
     )
@@ -160,29 +183,29 @@ def _rest(api: Client, online: list[str], rows: list[GuestRow]) -> Mapping[str, 
     return {"domain": nobody, **said}
 
 
-def _observed(api: Client, path: str, read: Callable[[Any], T]) -> Observed[T]:
+def _get_as_fact(api: Client, path: str, read: Callable[[Any], T]) -> Observed[T]:
     source = f"api GET {path}"
     try:
         answer = api.get(path)
-        with answers.understood(path):
+        with answers.reject_malformed(path):
             return Observed(source=source, value=read(answer))
     except DriverError as error:
         return Observed(source=source, error=str(error))
 
 
-def _domain(answer: Json) -> str:
+def _parse_search_domain(answer: Json) -> str:
     domain = str(answer.get("search") or "").split()[:1]
     if not domain:
         raise Rejected("the node has no DNS search domain")
     return domain[0]
 
 
-def _stores(entries: Iterable[Json]) -> tuple[StoreSeen, ...]:
+def _parse_storage(entries: Iterable[Json]) -> tuple[StoreSeen, ...]:
     found = [
         StoreSeen(
             name=str(entry.get("storage")),
             kind=str(entry.get("type")),
-            place=_place(entry),
+            place=_storage_location(entry),
             nodes=tuple(sorted(filter(None, str(entry.get("nodes") or "").split(",")))),
             enabled=str(entry.get("disable") or 0) == "0",
         )
@@ -191,7 +214,7 @@ def _stores(entries: Iterable[Json]) -> tuple[StoreSeen, ...]:
     return tuple(sorted(found, key=lambda store: store.name))
 
 
-def _place(entry: Json) -> str:
+def _storage_location(entry: Json) -> str:
     """Describe where a storage keeps its data: a path, a share, a pool or a volume group."""
     server = next((str(entry[key]) for key in ("server", "portal", "monhost") if key in entry), "")
     keys = ("export", "share", "datastore", "target", "pool", "thinpool", "vgname", "path")
@@ -199,11 +222,11 @@ def _place(entry: Json) -> str:
     return f"{server}:{inside}" if server else inside
 
 
-def _jobs(entries: Iterable[Json], rows: Iterable[GuestRow]) -> tuple[BackupJob, ...]:
+def _parse_backup_jobs(entries: Iterable[Json], rows: Iterable[GuestRow]) -> tuple[BackupJob, ...]:
     return tuple(
         BackupJob(
             name=str(entry.get("id")),
-            covers=_covers(entry),
+            covers=_describe_job_selection(entry),
             schedule=str(entry.get("schedule") or "no schedule"),
             store=str(entry.get("storage") or "the default storage"),
             enabled=job.enabled,
@@ -214,7 +237,7 @@ def _jobs(entries: Iterable[Json], rows: Iterable[GuestRow]) -> tuple[BackupJob,
     )
 
 
-def _covers(entry: Json) -> str:
+def _describe_job_selection(entry: Json) -> str:
     if str(entry.get("all") or 0) == "1":
         without = entry.get("exclude")
         return f"all guests except {without}" if without else "all guests"
@@ -223,9 +246,9 @@ def _covers(entry: Json) -> str:
     return f"guests {entry.get('vmid') or 'none'}"
 
 
-def _vmids(entries: Iterable[Json]) -> tuple[int, ...]:
+def _parse_vmids(entries: Iterable[Json]) -> tuple[int, ...]:
     return tuple(sorted(int(entry["vmid"]) for entry in entries if "vmid" in entry))
 
 
-def _managed(entries: Iterable[Json]) -> dict[str, str]:
+def _parse_ha_resources(entries: Iterable[Json]) -> dict[str, str]:
     return {str(it.get("sid")): str(it.get("state") or "started") for it in entries}

@@ -60,31 +60,37 @@ def resolve(host: str, user: str = "", port: int | None = None) -> HostConfig | 
 def _resolve(host: str, user: str, port: int | None, jumps_left: int | None) -> HostConfig:
     """Resolve one host, and its own jump hosts unless ``jumps_left`` is ``None``."""
     login = [*(["-l", user] if user else []), *(["-p", str(port)] if port else [])]
-    options = _ask(*_config_file(), *login, "--", host)
+    options = _run_ssh_g(*_config_file_arguments(), *login, "--", host)
     config = HostConfig(options["hostname"][0], options["user"][0], int(options["port"][0]))
     config = replace(config, host_key_alias=next(iter(options["hostkeyalias"]), None))
-    changed = {key: values for key, values in options.items() if values != _defaults().get(key)}
+    changed = {
+        key: values for key, values in options.items() if values != _default_options().get(key)
+    }
     known = changed.get("userknownhostsfile", [""])[0]
     agent = next(iter(options["identityagent"]), "none")
     agent = os.environ.get(agent[1:], "none") if re.fullmatch(r"\$\w+", agent) else agent
     config = replace(
         config,
-        identity_files=tuple(_path(it, host, config) for it in changed.get("identityfile", ())),
+        identity_files=tuple(
+            _expand_path(it, host, config) for it in changed.get("identityfile", ())
+        ),
         identities_only=options["identitiesonly"] == ["yes"],
-        agent=None if agent in ("none", "SSH_AUTH_SOCK") else _path(agent, host, config),
+        agent=None if agent in ("none", "SSH_AUTH_SOCK") else _expand_path(agent, host, config),
         # ssh prints the names unquoted, so only a space before a new path separates two.
-        known_hosts=tuple(_path(it, host, config) for it in re.split(r" (?=[/~])", known) if it),
+        known_hosts=tuple(
+            _expand_path(it, host, config) for it in re.split(r" (?=[/~])", known) if it
+        ),
     )
     if jumps_left is None:
         return config
     hops = [hop for line in options["proxyjump"] for hop in line.split(",")]
-    hops += map(_as_jump, options["proxycommand"])
+    hops += map(_jump_host_of_proxy_command, options["proxycommand"])
     if "" in hops:
         return replace(config, has_proxy_command=True)
-    return replace(config, jumps=tuple(_jumps(host, hops, jumps_left)))
+    return replace(config, jumps=tuple(_resolve_jump_hosts(host, hops, jumps_left)))
 
 
-def _jumps(host: str, hops: list[str], jumps_left: int) -> Iterator[HostConfig]:
+def _resolve_jump_hosts(host: str, hops: list[str], jumps_left: int) -> Iterator[HostConfig]:
     if hops and not jumps_left:
         raise UsageError(f"{host}: its jump hosts form a loop; correct ProxyJump in ~/.ssh/config")
     for number, hop in enumerate(hops):
@@ -98,7 +104,7 @@ def _jumps(host: str, hops: list[str], jumps_left: int) -> Iterator[HostConfig]:
         yield replace(config, jumps=())
 
 
-def _as_jump(command: str) -> str:
+def _jump_host_of_proxy_command(command: str) -> str:
     """Return the jump host of ``ssh -W %h:%p JUMP``, the older form of ProxyJump; else ``""``."""
     try:
         words = [it for it in shlex.split(command) if it not in ("exec", "-q", "-T", "-x", "-a")]
@@ -115,7 +121,7 @@ def _as_jump(command: str) -> str:
     return ""
 
 
-def _config_file() -> list[str]:
+def _config_file_arguments() -> list[str]:
     """Prefer the file below ``$HOME``; ssh itself goes by the home directory in passwd."""
     file = Path.home() / ".ssh/config"
     try:
@@ -126,11 +132,11 @@ def _config_file() -> list[str]:
 
 
 @cache
-def _defaults() -> _Options:
-    return dict(_ask("-F", os.devnull, "--", "host"))
+def _default_options() -> _Options:
+    return dict(_run_ssh_g("-F", os.devnull, "--", "host"))
 
 
-def _ask(*arguments: str) -> _Options:
+def _run_ssh_g(*arguments: str) -> _Options:
     try:
         done = subprocess.run(
             ["ssh", "-G", "-T", *arguments],
@@ -153,7 +159,7 @@ def _ask(*arguments: str) -> _Options:
     return options
 
 
-def _path(text: str, host: str, config: HostConfig) -> Path:
+def _expand_path(text: str, host: str, config: HostConfig) -> Path:
     """Expand ``~``, ``${NAME}`` and the tokens of ssh_config(5) in a file name."""
     tokens = {
         "%": "%",
@@ -166,7 +172,7 @@ def _path(text: str, host: str, config: HostConfig) -> Path:
         "n": host,
         "p": str(config.port),
         "r": config.user,
-        "u": _defaults()["user"][0],
+        "u": _default_options()["user"][0],
     }
     text = re.sub(r"%(.)", lambda it: tokens.get(it[1], it[0]), text)
     return Path(os.path.expanduser(os.path.expandvars(text))).absolute()  # noqa: PTH111

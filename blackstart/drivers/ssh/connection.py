@@ -81,16 +81,20 @@ class SshTarget:
     @property
     def place(self) -> str:
         """Return the host's address in the notation of known_hosts."""
-        return self._as_known(self.address)
+        return self._known_hosts_name(self.address)
 
     def keys_in(self, known: KnownHosts) -> list[PKey]:
         """Return the keys of the alias and the address, else of the first name that has any."""
         # OpenSSH stores an alias without the port.
-        aliases = dict.fromkeys([self.alias, self._as_known(self.alias)]) if self.alias else ()
+        aliases = (
+            dict.fromkeys([self.alias, self._known_hosts_name(self.alias)]) if self.alias else ()
+        )
         own = [key for name in (*aliases, self.place) for key in known.keys_of(name)]
-        return own or next(filter(None, map(known.keys_of, map(self._as_known, self.names))), [])
+        return own or next(
+            filter(None, map(known.keys_of, map(self._known_hosts_name, self.names))), []
+        )
 
-    def _as_known(self, name: str) -> str:
+    def _known_hosts_name(self, name: str) -> str:
         return name if self.port == 22 else f"[{name}]:{self.port}"
 
 
@@ -128,38 +132,40 @@ def dial(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
             "banner_timeout": timeout_s,
             "auth_timeout": timeout_s,
             "channel_timeout": timeout_s,
-            "transport_factory": _transport,
+            "transport_factory": _create_transport,
         },
     )
-    known = _known_hosts(host, target)
+    known = _load_known_hosts(host, target)
     name, keys = target.place, target.keys_in(known)
     try:
         try:
-            _open(connection, _client(name, keys), target, timeout_s)
+            _open_connection(connection, _client_trusting(name, keys), target, timeout_s)
         except BadHostKeyException as error:
             if error.key not in keys:
                 raise
             # paramiko keeps one key of a type for a host; any line counts (sshd(8)).
             connection.client.close()
-            _open(connection, _client(name, [error.key]), target, timeout_s)
+            _open_connection(connection, _client_trusting(name, [error.key]), target, timeout_s)
         if connection.transport.get_remote_server_key().get_base64() in known.revoked:
             raise LoginRefused(f"{host}: its host key is marked @revoked in {target.known_hosts}")
     except Exception as error:
         connection.client.close()
-        raise explain(host, target, error) from error
-    _notice_dead_peer(connection)
+        raise to_driver_error(host, target, error) from error
+    _enable_dead_peer_detection(connection)
     return connection
 
 
-def _open(connection: Connection, client: SSHClient, target: SshTarget, timeout_s: float) -> None:
+def _open_connection(
+    connection: Connection, client: SSHClient, target: SshTarget, timeout_s: float
+) -> None:
     connection.client = client
     # Connect the socket here: paramiko has one timeout for that and the whole key exchange, which
     # takes more than 10 s on a busy emulated processor.
-    connection.connect_kwargs["sock"] = _reach(target, min(timeout_s, CONNECT_S))
+    connection.connect_kwargs["sock"] = _open_socket(target, min(timeout_s, CONNECT_S))
     connection.open()
 
 
-def _transport(sock: socket.socket, **settings: Any) -> Transport:
+def _create_transport(sock: socket.socket, **settings: Any) -> Transport:
     """Create a transport that prefers AES-GCM.
 
     With any other cipher, paramiko compares the MAC of each packet byte by byte in Python, and a
@@ -171,23 +177,23 @@ def _transport(sock: socket.socket, **settings: Any) -> Transport:
     return transport
 
 
-def _reach(target: SshTarget, timeout_s: float) -> socket.socket:
+def _open_socket(target: SshTarget, timeout_s: float) -> socket.socket:
     if target.connect is not None:
         return target.connect(timeout_s)
     return socket.create_connection((target.address, target.port), timeout_s)
 
 
-def _known_hosts(host: str, target: SshTarget) -> KnownHosts:
+def _load_known_hosts(host: str, target: SshTarget) -> KnownHosts:
     try:
         return known_hosts.read(target.known_hosts)
     except OSError as error:
         words = f"known_hosts file {target.known_hosts} cannot be read ({error.strerror})"
-        refused = LoginRefused(f"{host}: {words}; {_how_to_know(target)}")
-        refused.because = silent(host, words, _how_to_know(target), refused=True)
+        refused = LoginRefused(f"{host}: {words}; {_add_host_key_advice(target)}")
+        refused.because = silent(host, words, _add_host_key_advice(target), refused=True)
         raise refused from error
 
 
-def _client(name: str, keys: Iterable[PKey]) -> SSHClient:
+def _client_trusting(name: str, keys: Iterable[PKey]) -> SSHClient:
     client = SSHClient()
     client.set_missing_host_key_policy(RejectPolicy())
     client.set_log_channel(LOG)
@@ -200,7 +206,7 @@ def _client(name: str, keys: Iterable[PKey]) -> SSHClient:
     return client
 
 
-def _notice_dead_peer(connection: Connection) -> None:
+def _enable_dead_peer_detection(connection: Connection) -> None:
     """Break the connection when the peer acknowledges nothing for ``PEER_SILENCE_S`` seconds.
 
     paramiko's keepalive only sends; TCP_USER_TIMEOUT (tcp(7)) makes an unacknowledged keepalive an
@@ -213,7 +219,7 @@ def _notice_dead_peer(connection: Connection) -> None:
         raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, PEER_SILENCE_S * 1000)
 
 
-def _how_to_know(target: SshTarget) -> str:
+def _add_host_key_advice(target: SshTarget) -> str:
     port = f"-p {target.port} " if target.port != 22 else ""
     return (
         f"read the host key on the host's own console, then add it to {target.known_hosts} "
@@ -222,7 +228,7 @@ def _how_to_know(target: SshTarget) -> str:
     )
 
 
-def explain(host: str, target: SshTarget, error: Exception) -> DriverError:
+def to_driver_error(host: str, target: SshTarget, error: Exception) -> DriverError:
     """Convert a connection error to a ``DriverError`` with a readable reason and a fix."""
     if isinstance(error, DriverError):
         return error
@@ -234,7 +240,7 @@ def explain(host: str, target: SshTarget, error: Exception) -> DriverError:
                 f"its host key differs from the one in {target.known_hosts}: the host was "
                 "reinstalled, or this is an impostor"
             )
-            fix = f"{_how_to_know(target)} and remove the old line"
+            fix = f"{_add_host_key_advice(target)} and remove the old line"
         case PasswordRequiredException():
             words = f"the key {error} has a passphrase, and blackstart cannot prompt for it"
             fix = f"load it into ssh-agent: ssh-add {shlex.quote(str(error))}"
@@ -252,14 +258,16 @@ def explain(host: str, target: SshTarget, error: Exception) -> DriverError:
             kind, words = Unreachable, error.strerror or str(error)
         case SSHException() if "not found in known_hosts" in str(error):
             words = f"its host key is not in {target.known_hosts}"
-            fix = _how_to_know(target)
+            fix = _add_host_key_advice(target)
         case SSHException() if _handshake_timed_out(error):
             kind, words = TimedOut, "the port is open, but the ssh handshake timed out"
         case _:
             kind, words = Unreachable, str(error) or type(error).__name__
     told = f"{host} ({target.address}:{target.port}): {words}"
     failure = kind(f"{told}; {fix}" if fix else told)
-    failure.because = silent(host, words, fix or _usual(error, host, target), kind is LoginRefused)
+    failure.because = silent(
+        host, words, fix or _default_fix(error, host, target), kind is LoginRefused
+    )
     return failure
 
 
@@ -275,7 +283,7 @@ def silent(host: str, words: str, fix: str = "", refused: bool = False) -> Cause
     return Cause(host, f"{host} {what} (ssh: {said})", fix, SSH_FAILED)
 
 
-def _usual(error: Exception, host: str, target: SshTarget) -> str:
+def _default_fix(error: Exception, host: str, target: SshTarget) -> str:
     """Return the usual fix for a refused connection or login; empty for other errors."""
     match error:
         case ConnectionRefusedError():

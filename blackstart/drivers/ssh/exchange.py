@@ -77,7 +77,9 @@ class _Input:
             self.ended = True
 
 
-def exchange(channel: Channel, command: str, stdin: str | None, deadline: float) -> CommandResult:
+def run_on_channel(
+    channel: Channel, command: str, stdin: str | None, deadline: float
+) -> CommandResult:
     """Run ``command`` until ``deadline`` (of ``time.monotonic``), plus one second of grace.
 
     Input and output alternate, so that a command which prints before it has read all its input
@@ -102,17 +104,17 @@ def exchange(channel: Channel, command: str, stdin: str | None, deadline: float)
         if now > deadline + GRACE_S:
             raise TimedOut(
                 "the command timed out",
-                stdout=_text(output.stdout),
-                stderr=_text(output.stderr),
+                stdout=_decode(output.stdout),
+                stderr=_decode(output.stderr),
             )
     if channel.exit_status < 0:
         raise Unreachable("the connection was lost while the command was running")
     return CommandResult(
         exit_code=channel.exit_status,
-        stdout=_text(output.stdout),
-        stderr=_text(output.stderr),
+        stdout=_decode(output.stdout),
+        stderr=_decode(output.stderr),
     )
 
 
-def _text(data: bytearray) -> str:
+def _decode(data: bytearray) -> str:
     return data.decode(errors="replace")

@@ -64,7 +64,7 @@ class KeyLogin:
         locked: list[Path] = []
         refusal: SSHException | None = None
         try:
-            for key in self._keys(agent.get_keys(), locked):
+            for key in self._candidate_keys(agent.get_keys(), locked):
                 try:
                     further = transport.auth_publickey(self.user, key)
                 except BadAuthenticationType:
@@ -83,26 +83,28 @@ class KeyLogin:
             raise PasswordRequiredException(str(locked[0]))
         raise AuthenticationException(str(refusal or "no usable key in the agent or in a key file"))
 
-    def _keys(self, in_agent: Sequence[PKey], locked: list[Path]) -> Iterator[PKey]:
+    def _candidate_keys(self, in_agent: Sequence[PKey], locked: list[Path]) -> Iterator[PKey]:
         """Yield each key once, and add the files that need a passphrase to ``locked``."""
         unused = {key.asbytes(): key for key in in_agent}
         for path in self.files:
-            if key := unused.pop(_public_half(path), None):
+            if key := unused.pop(_read_public_key(path), None):
                 if not path.with_name(f"{path.name}-cert.pub").exists():
                     yield key
                     continue
                 unused[key.asbytes()] = key
-            yield from _load(path, locked)
+            yield from _load_private_key(path, locked)
         if not self.any_key:
             return
         yield from unused.values()
         for name in () if self.files else DEFAULT_KEYS:
             path = Path(name).expanduser()
             with suppress(OSError):
-                yield from (key for key in _load(path, locked) if key.asbytes() not in unused)
+                yield from (
+                    key for key in _load_private_key(path, locked) if key.asbytes() not in unused
+                )
 
 
-def _load(path: Path, locked: list[Path]) -> list[PKey]:
+def _load_private_key(path: Path, locked: list[Path]) -> list[PKey]:
     """Return the private key in a file, or nothing if paramiko cannot use it."""
     try:
         return [PKey.from_path(path)]
@@ -112,7 +114,7 @@ def _load(path: Path, locked: list[Path]) -> list[PKey]:
         return []
 
 
-def _public_half(path: Path) -> bytes:
+def _read_public_key(path: Path) -> bytes:
     """Return the public key of a key file, which needs no passphrase; empty if there is none.
 
     ``path`` may itself be a public key, which selects a key in the agent (ssh_config(5)).

@@ -29,24 +29,28 @@ class KnownHosts:
 
         Keys of other hosts are not decoded, because that would be slow on a large site.
         """
-        own = (line for line in self.lines if _is_for(host, line.partition(" ")[0].split(",")))
-        return [entry.key for line in own if (entry := _entry(line)) is not None]
+        own = (
+            line
+            for line in self.lines
+            if _patterns_match_host(host, line.partition(" ")[0].split(","))
+        )
+        return [entry.key for line in own if (entry := _parse_entry(line)) is not None]
 
 
-def _is_for(host: str, patterns: Iterable[str]) -> bool:
+def _patterns_match_host(host: str, patterns: Iterable[str]) -> bool:
     """Return whether a line's patterns match a host: hashed, with ``*`` or ``?``, or ``!``."""
     found = False
     for pattern in patterns:
         if pattern.startswith("|"):
             found |= HostKeys.hash_host(host, pattern) == pattern
-        elif _matches(host.lower(), pattern.removeprefix("!").lower()):
+        elif _matches_wildcard(host.lower(), pattern.removeprefix("!").lower()):
             if pattern.startswith("!"):
                 return False
             found = True
     return found
 
 
-def _matches(host: str, pattern: str) -> bool:
+def _matches_wildcard(host: str, pattern: str) -> bool:
     if "*" not in pattern and "?" not in pattern:
         return host == pattern
     # A bracket, as around a host with a port, is literal here, but starts a set in fnmatch.
@@ -68,7 +72,7 @@ def read(path: Path) -> KnownHosts:
     return KnownHosts(tuple(lines), frozenset(revoked))
 
 
-def _entry(line: str) -> HostKeyEntry | None:
+def _parse_entry(line: str) -> HostKeyEntry | None:
     try:
         return HostKeyEntry.from_line(line)
     except (InvalidHostKey, SSHException):

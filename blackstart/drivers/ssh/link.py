@@ -61,15 +61,19 @@ class Link:
                 "commands are running there already"
             )
         try:
-            connection, fresh = self._connected(deadline)
+            connection, fresh = self._ensure_connected(deadline)
             left = self.left(deadline)
             try:
-                channel = self._open(connection, left if fresh else min(left, OPEN_CHANNEL_S))
+                channel = self._open_session(
+                    connection, left if fresh else min(left, OPEN_CHANNEL_S)
+                )
             except (Unreachable, TimedOut):
                 self.drop(connection)
                 if fresh:
                     raise
-                channel = self._open(self._connected(deadline)[0], self.left(deadline))
+                channel = self._open_session(
+                    self._ensure_connected(deadline)[0], self.left(deadline)
+                )
             with closing(channel):
                 yield channel
         finally:
@@ -81,7 +85,7 @@ class Link:
         Raises ``OSError`` if the destination is at fault, and ``DriverError`` if this host is.
         """
         deadline = time.monotonic() + timeout_s
-        transport = self._connected(deadline)[0].transport
+        transport = self._ensure_connected(deadline)[0].transport
         opened: Future[Channel] = Future()
 
         def open_channel() -> None:
@@ -102,7 +106,7 @@ class Link:
             return as_socket(opened.result(max(deadline - time.monotonic(), 0)), timeout_s)
         except TimeoutError:
             # A late connection must not stay open: sshd penalises one that never logs in.
-            opened.add_done_callback(_close_late)
+            opened.add_done_callback(_close_late_channel)
             raise
         except (SSHException, EOFError) as error:
             if getattr(error, "code", None) == OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED:
@@ -112,7 +116,7 @@ class Link:
                 ) from error
             raise ConnectionError(f"{self.host} cannot connect to {address} port {port}") from error
 
-    def _open(self, connection: Connection, timeout_s: float) -> Channel:
+    def _open_session(self, connection: Connection, timeout_s: float) -> Channel:
         again = Retrying(
             retry=retry_if_exception_type(ChannelException),  # refused, so nothing has run
             stop=stop_after_delay(min(timeout_s, FREED_WITHIN_S)),
@@ -134,7 +138,7 @@ class Link:
             raise Unreachable(f"{self.host}: the ssh connection was lost: {error}") from error
         return channel
 
-    def _connected(self, deadline: float) -> tuple[Connection, bool]:
+    def _ensure_connected(self, deadline: float) -> tuple[Connection, bool]:
         if not self._lock.acquire(timeout=self.left(deadline)):
             raise TimedOut(
                 f"{self.host}: timed out waiting for the ssh connection that another command is "
@@ -172,7 +176,7 @@ class Link:
         threading.Thread(target=current.client.close, daemon=True).start()
 
 
-def _close_late(opened: Future[Channel]) -> None:
+def _close_late_channel(opened: Future[Channel]) -> None:
     if opened.exception() is None:
         with suppress(OSError, EOFError):
             opened.result().close()

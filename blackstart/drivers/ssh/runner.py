@@ -20,10 +20,15 @@ from paramiko import Channel
 from paramiko.ssh_exception import SSHException
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.bounded import TIMEOUT_EXITS, Abandoned, bounded, call_with_timeout
+from blackstart.drivers.bounded import (
+    TIMEOUT_EXITS,
+    Abandoned,
+    call_with_timeout,
+    with_remote_timeout,
+)
 from blackstart.drivers.reachability import Reachability
-from blackstart.drivers.ssh.connection import SshTarget, explain, silent
-from blackstart.drivers.ssh.exchange import exchange
+from blackstart.drivers.ssh.connection import SshTarget, silent, to_driver_error
+from blackstart.drivers.ssh.exchange import run_on_channel
 from blackstart.drivers.ssh.link import Link
 from blackstart.drivers.sudo import STARTED, Privilege
 from blackstart.errors import DriverError, TimedOut, Unreachable
@@ -72,21 +77,23 @@ class SshRunner:
         login is refused), ``TimedOut``, and ``DriverError`` if the command prints more than 8 MiB.
         If the host itself is at fault, the error's ``because`` names it as the cause.
         """
-        link = self._link(host)
+        link = self._link_for(host)
         if link.target.sudo is None:
-            return self._as_user(link, command, timeout_s, stdin)
-        return link.target.sudo.run(partial(self._as_user, link), host, command, timeout_s, stdin)
+            return self._run_as_user(link, command, timeout_s, stdin)
+        return link.target.sudo.run(
+            partial(self._run_as_user, link), host, command, timeout_s, stdin
+        )
 
     def target(self, host: str) -> SshTarget:
         """Return how a host is reached. Raises ``Unreachable`` for one without a login."""
-        return self._link(host).target
+        return self._link_for(host).target
 
     def privilege(self, host: str, *, timeout_s: float) -> Privilege:
         """Return how the login on a host becomes root. Raises as ``run`` does."""
-        link = self._link(host)
+        link = self._link_for(host)
         if link.target.sudo is None:
             return Privilege.ROOT if link.target.user == "root" else Privilege.NONE
-        return link.target.sudo.privilege(partial(self._as_user, link), timeout_s)
+        return link.target.sudo.privilege(partial(self._run_as_user, link), timeout_s)
 
     @contextmanager
     def stream(self, host: str, command: str, *, timeout_s: float) -> Iterator[Channel]:
@@ -95,7 +102,7 @@ class SshRunner:
         ``timeout_s`` limits the start, and each later read and write on the channel. The command
         itself has no time limit, so it must end when its standard input is closed.
         """
-        link, privilege = self._link(host), self.privilege(host, timeout_s=timeout_s)
+        link, privilege = self._link_for(host), self.privilege(host, timeout_s=timeout_s)
         sudo = link.target.sudo if privilege.uses_sudo else None
         line, first = sudo.wrap(command, privilege) if sudo else (command, "")
         with link.channel(time.monotonic() + timeout_s) as channel:
@@ -106,7 +113,7 @@ class SshRunner:
                 if sudo and not _skip_to_start(channel):
                     raise sudo.refused(host, channel.recv_stderr(4096).decode(errors="replace"))
             except (SSHException, EOFError, OSError) as error:
-                raise explain(host, link.target, error) from error
+                raise to_driver_error(host, link.target, error) from error
             yield channel
 
     def tunnel(self, host: str, address: str, port: int, timeout_s: float) -> socket.socket:
@@ -115,7 +122,7 @@ class SshRunner:
         assert jump is not None
         return self._jumps[jump].forward(address, port, timeout_s)
 
-    def _link(self, host: str) -> Link:
+    def _link_for(self, host: str) -> Link:
         link = self._links.get(host)
         if host in self._closed:
             refused = Unreachable(f"{host}: {WITHOUT_SSH}")
@@ -126,13 +133,13 @@ class SshRunner:
         self._reachability.raise_if_down(host)
         return link
 
-    def _as_user(
+    def _run_as_user(
         self, link: Link, command: str, timeout_s: float, stdin: str | None
     ) -> CommandResult:
         deadline = time.monotonic() + timeout_s
         try:
             return call_with_timeout(
-                lambda: self._converse(link, command, stdin, deadline),
+                lambda: self._run_on_link(link, command, stdin, deadline),
                 timeout_s=timeout_s + 2 * LOCAL_GRACE_S,
                 what=f"ssh {link.host}",
             )
@@ -140,14 +147,14 @@ class SshRunner:
             link.drop()
             raise
 
-    def _converse(
+    def _run_on_link(
         self, link: Link, command: str, stdin: str | None, deadline: float
     ) -> CommandResult:
         reached = False
         try:
             with link.channel(deadline) as channel:
                 reached = True
-                return _run(link, channel, command, stdin, deadline)
+                return _run_with_timeout(link, channel, command, stdin, deadline)
         except (Unreachable, TimedOut) as error:
             # A command that hangs says nothing about its host.
             if error.because is None and not (reached and isinstance(error, TimedOut)):
@@ -176,18 +183,18 @@ def _skip_to_start(channel: Channel) -> bool:
     return True
 
 
-def _run(
+def _run_with_timeout(
     link: Link, channel: Channel, command: str, stdin: str | None, deadline: float
 ) -> CommandResult:
     bound_s = math.ceil(max(link.left(deadline), 1))
     began = time.monotonic()
     try:
-        result = exchange(channel, bounded(command, bound_s), stdin, deadline)
+        result = run_on_channel(channel, with_remote_timeout(command, bound_s), stdin, deadline)
     except DriverError as error:
         error.args = (f"{link.host}: {error}",)
         raise
     except (SSHException, EOFError, OSError) as error:
-        raise explain(link.host, link.target, error) from error
+        raise to_driver_error(link.host, link.target, error) from error
     if result.exit_code in TIMEOUT_EXITS and time.monotonic() - began >= bound_s - 0.1:
         raise TimedOut(
             f"{link.host}: the command timed out after {bound_s} s",

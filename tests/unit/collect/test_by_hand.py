@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.by_hand import read_left
+from blackstart.collect.host.by_hand import parse_leftover_programs
 from blackstart.collect.host.network import read_ssh_addresses
 from blackstart.model.host_by_hand import IscsiSession, LeftRunning
 from blackstart.model.host_podman import PodmanContainer
@@ -107,7 +107,7 @@ echo 'LISTEN 0 64 [::]:2049 [::]:*'""",
 
 def test_what_ss_says_otherwise_is_not_understood() -> None:
     with pytest.raises(ValueError, match="State"):
-        read_left(("left 1", "State Recv-Q"))
+        parse_leftover_programs(("left 1", "State Recv-Q"))
 
 
 @pytest.mark.parametrize(

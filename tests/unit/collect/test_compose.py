@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.compose import look_at_project
+from blackstart.collect.compose import collect_compose_project
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import TimedOut
 from blackstart.model.facts import ABSENT, Container
@@ -61,7 +61,7 @@ def test_containers_of_this_project_only(project: ComposeProject, engine: Path) 
         (home, "True", "web", "exited", "web:1", "no"),
         ("/opt/other", "False", "web", "running", "other:1", "always"),
     )
-    facts = look_at_project(LocalRunner(engine), project, timeout_s=30)
+    facts = collect_compose_project(LocalRunner(engine), project, timeout_s=30)
     assert facts.containers.value == (
         Container(service="db", state="exited", image="db:2", restart_policy="no"),
         Container(service="web", state="running", image="web:1", restart_policy="unless-stopped"),
@@ -75,13 +75,15 @@ def test_a_project_reached_by_a_link_is_found(
     (tmp_path / "link").symlink_to(project.directory)
     holding(engine, (project.directory, "False", "web", "running", "web:1", "always"))
     linked = project.model_copy(update={"directory": f"{tmp_path}/link/"})
-    facts = look_at_project(LocalRunner(engine), linked, timeout_s=30)
+    facts = collect_compose_project(LocalRunner(engine), linked, timeout_s=30)
     assert facts.containers.value is not None
     assert len(facts.containers.value) == 1
 
 
 def test_an_engine_without_containers_says_so(project: ComposeProject, engine: Path) -> None:
-    assert look_at_project(LocalRunner(engine), project, timeout_s=30).containers.value == ()
+    assert (
+        collect_compose_project(LocalRunner(engine), project, timeout_s=30).containers.value == ()
+    )
 
 
 def test_an_engine_that_is_down_is_not_asked(
@@ -89,7 +91,7 @@ def test_an_engine_that_is_down_is_not_asked(
 ) -> None:
     tool(engine, "systemctl", "exit 3")
     tool(engine, "docker", f"touch {tmp_path}/started")
-    facts = look_at_project(LocalRunner(engine), project, timeout_s=30)
+    facts = collect_compose_project(LocalRunner(engine), project, timeout_s=30)
     assert facts.containers.error == "exit 1: docker.service is not active"
     assert not (tmp_path / "started").exists()
     assert facts.sentinel_sha256.known
@@ -97,19 +99,19 @@ def test_an_engine_that_is_down_is_not_asked(
 
 def test_an_engine_that_fails_is_an_error(project: ComposeProject, engine: Path) -> None:
     tool(engine, "docker", "echo 'Cannot connect to the Docker daemon' >&2; exit 1")
-    facts = look_at_project(LocalRunner(engine), project, timeout_s=30)
+    facts = collect_compose_project(LocalRunner(engine), project, timeout_s=30)
     assert facts.containers.error == "exit 1: Cannot connect to the Docker daemon"
 
 
 def test_a_surprise_is_not_a_container(project: ComposeProject, engine: Path) -> None:
     holding(engine, (project.directory, "False", "web"))
-    facts = look_at_project(LocalRunner(engine), project, timeout_s=30)
+    facts = collect_compose_project(LocalRunner(engine), project, timeout_s=30)
     assert "not understood" in str(facts.containers.error)
 
 
 def test_a_wiped_volume_is_seen(project: ComposeProject, engine: Path) -> None:
     (Path(project.directory) / "data" / "sentinel.txt").unlink()
-    facts = look_at_project(LocalRunner(engine), project, timeout_s=30)
+    facts = collect_compose_project(LocalRunner(engine), project, timeout_s=30)
     assert facts.sentinel_sha256.value == ABSENT
     assert facts.sentinel_sha256.known
 
@@ -118,5 +120,5 @@ def test_a_guest_that_does_not_answer_is_an_error(project: ComposeProject) -> No
     def late(_: str) -> CommandResult:
         raise TimedOut("docker1: no answer")
 
-    facts = look_at_project(ScriptedRunner({"docker1": late}), project, timeout_s=5)
+    facts = collect_compose_project(ScriptedRunner({"docker1": late}), project, timeout_s=5)
     assert facts.containers.error == facts.sentinel_sha256.error == "docker1: no answer"

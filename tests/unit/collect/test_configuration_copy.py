@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.configuration_copy import below, look_at_copy
+from blackstart.collect.configuration_copy import collect_config_backup, relative_to_etc_pve
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.inventory import Backup
@@ -45,7 +45,9 @@ def archive(root: Path, file: Path, *words: str) -> None:
 
 def look(directory: Path) -> Observed[ConfigurationCopy]:
     declared = Backup.model_validate({"host": "nas", "path": "/srv"})
-    return look_at_copy(LocalRunner(), declared.model_copy(update={"path": str(directory)}))
+    return collect_config_backup(
+        LocalRunner(), declared.model_copy(update={"path": str(directory)})
+    )
 
 
 @pytest.mark.parametrize("name", ["etc-pve.tar", "etc-pve.tar.gz", "etc-pve.tgz"])
@@ -104,7 +106,7 @@ def test_a_file_that_is_empty_inside_is_told_as_such(tmp_path: Path) -> None:
 
 def test_names_are_told_below_the_directory() -> None:
     names = ("etc/pve/a", "./etc/pve/a", "pve/a", "./a", "a", "/etc/pve/a")
-    assert {below(name) for name in names} == {"a"}
+    assert {relative_to_etc_pve(name) for name in names} == {"a"}
 
 
 def test_no_answer() -> None:
@@ -112,7 +114,7 @@ def test_no_answer() -> None:
         raise Unreachable("no route to host")
 
     declared = Backup.model_validate({"host": "nas", "path": "/srv"})
-    seen = look_at_copy(ScriptedRunner({"nas": unreachable}), declared)
+    seen = collect_config_backup(ScriptedRunner({"nas": unreachable}), declared)
     assert seen.error == "no route to host"
 
 
@@ -123,4 +125,6 @@ def test_an_answer_that_is_not_understood() -> None:
         mark = script.partition("mark=")[2].partition("\n")[0].strip("'")
         return CommandResult(0, f"{mark} begin copy\nwhat\n\n{mark} end copy 0\n", "")
 
-    assert "not understood" in str(look_at_copy(ScriptedRunner({"nas": odd}), declared).error)
+    assert "not understood" in str(
+        collect_config_backup(ScriptedRunner({"nas": odd}), declared).error
+    )

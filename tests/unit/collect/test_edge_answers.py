@@ -5,14 +5,17 @@ from __future__ import annotations
 import pytest
 
 from blackstart.collect.circumstances import HostCircumstances
-from blackstart.collect.host.machine import read_virtual
+from blackstart.collect.host.machine import parse_is_virtual
 from blackstart.collect.host.storage import read_declared_arrays
 from blackstart.collect.host.units import _retries
 from blackstart.drivers.base import CommandResult
 
 
 def test_a_machine_without_a_hypervisor_is_not_virtual() -> None:
-    assert (read_virtual(("container ",)), read_virtual(("container ", "virtual"))) == (False, True)
+    assert (parse_is_virtual(("container ",)), parse_is_virtual(("container ", "virtual"))) == (
+        False,
+        True,
+    )
 
 
 def test_the_first_line_of_mdadm_conf_may_be_indented() -> None:

@@ -16,8 +16,8 @@ from blackstart.collect.host.state import (
     READ_S,
     STATE,
     look_at_host,
+    parse_host_state,
     read_oom,
-    understand,
 )
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sections import Answer, run
@@ -46,7 +46,7 @@ def mounts(tools: Path, table: str) -> dict[str, bool]:
     section = replace(section, line=section.line.replace("/proc/self/mounts", str(path)))
     answers = dict.fromkeys((item.name for item in STATE), Answer(error="not asked"))
     answers |= run(LocalRunner(tools), "here", [section], timeout_s=60)
-    found = understand("here", answers).facts.mounts
+    found = parse_host_state("here", answers).facts.mounts
     assert found.value is not None, found.error
     return {mount.target: mount.answers for mount in found.value}
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.collect.host.state import STATE, HostReading, nothing_read, understand
+from blackstart.collect.host.state import STATE, HostReading, parse_host_state, unreadable_host
 from blackstart.drivers.sections import read
 from blackstart.model.facts import HostFacts
 
@@ -27,7 +27,7 @@ def plain(reading: HostReading) -> dict[str, object]:
 
 def parsed(stdout: str) -> HostReading:
     """The facts that follow from an output."""
-    return understand("pve1", read(STATE, "TOKEN", stdout, ""))
+    return parse_host_state("pve1", read(STATE, "TOKEN", stdout, ""))
 
 
 def test_there_are_cases() -> None:
@@ -50,7 +50,7 @@ def test_every_fact_says_where_it_was_read() -> None:
 
 
 def test_a_host_that_does_not_answer_is_an_error_everywhere() -> None:
-    reading = nothing_read("pve1", "pve1 (10.0.0.1:22): Connection refused")
+    reading = unreadable_host("pve1", "pve1 (10.0.0.1:22): Connection refused")
     facts = [getattr(reading.facts, name) for name in HostFacts.model_fields]
     for fact in [*facts, reading.votes, reading.quorum]:
         assert (fact.value, fact.known) == (None, False)

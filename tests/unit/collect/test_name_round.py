@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.collect.name_round import look_at_names, unasked
+from blackstart.collect.name_round import look_at_names, skipped_queries
 from blackstart.model.facts import Observed
 from blackstart.model.inventory import Inventory
 
@@ -106,7 +106,7 @@ def test_one_lost_answer_does_not_silence_a_server() -> None:
 
 
 def test_a_round_that_did_not_end_leaves_an_error_for_each_name() -> None:
-    answers = unasked(SITE, "maas", "too late")
+    answers = skipped_queries(SITE, "maas", "too late")
     both = {**answers.names, **answers.reverse}
     assert {answer.error for answer in both.values()} == {"too late"}
     assert len(both) == len(NAMES) + 1

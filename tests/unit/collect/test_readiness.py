@@ -8,7 +8,7 @@ from typing import Any, Literal
 
 import pytest
 
-from blackstart.collect.host.paths import look_at_files
+from blackstart.collect.host.paths import collect_path_states
 from blackstart.collect.readiness import ReadinessCollector
 from blackstart.drivers.base import BackOn, CommandResult
 from blackstart.errors import Rejected, TimedOut, Unreachable
@@ -159,13 +159,13 @@ class TestHostFiles:
     def test_there_and_not(self, tmp_path: Path) -> None:
         (tmp_path / "it's here").touch()
         paths = [str(tmp_path / "it's here"), str(tmp_path / "gone")]
-        seen = look_at_files(LocalRunner(), "a1", paths)
+        seen = collect_path_states(LocalRunner(), "a1", paths)
         assert seen.value is not None, seen.error
         assert seen.value.there == {paths[0]: True, paths[1]: False}
         assert seen.value.arc_least >= 0
 
     def test_no_paths_is_one_question_less(self) -> None:
-        seen = look_at_files(LocalRunner(), "a1", [])
+        seen = collect_path_states(LocalRunner(), "a1", [])
         assert seen.value is not None
         assert seen.value.there == {}
 
@@ -178,7 +178,7 @@ class TestHostFiles:
             moved = script.replace("/proc/spl/kstat/zfs/arcstats", str(statistics))
             return LocalRunner().run("a1", "sh -s", timeout_s=30, stdin=moved)
 
-        seen = look_at_files(ScriptedRunner({"a1": elsewhere}), "a1", [])
+        seen = collect_path_states(ScriptedRunner({"a1": elsewhere}), "a1", [])
         assert seen.value is not None, seen.error
         assert seen.value.arc_least == 2107199744
 
@@ -191,7 +191,7 @@ class TestHostFiles:
             )
             return CommandResult(0, out, "")
 
-        seen = look_at_files(ScriptedRunner({"a1": short}), "a1", ["/srv"])
+        seen = collect_path_states(ScriptedRunner({"a1": short}), "a1", ["/srv"])
         assert seen.error == "not understood: /srv"
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.collect.host.docker import lead_s
+from blackstart.collect.host.docker import seconds_before_ready
 
 READY = "Sun 2026-12-20 15:17:41.250000 UTC"
 
@@ -23,4 +23,4 @@ READY = "Sun 2026-12-20 15:17:41.250000 UTC"
 def test_a_container_that_its_engine_started_began_first(
     started: str | None, ready: str, lead: float | None
 ) -> None:
-    assert lead_s(started, ready) == lead
+    assert seconds_before_ready(started, ready) == lead

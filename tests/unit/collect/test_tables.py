@@ -9,7 +9,7 @@ import pytest
 from blackstart.collect.host.ifupdown import MAIN, read_interfaces
 from blackstart.collect.host.mounts import read_crypttab, read_fstab, read_mounted
 from blackstart.collect.host.names import STUB, read_hosts, read_resolvers
-from blackstart.collect.host.subject import NotWhole, Rows, read_files
+from blackstart.collect.host.subject import IncompleteFile, Rows, read_files
 from blackstart.model.host_boot import FstabLine
 
 NASTY = Path(__file__).parent / "fstab-nasty.txt"
@@ -151,7 +151,7 @@ def test_a_file_that_is_not_sourced_does_not_count() -> None:
     ],
 )
 def test_half_a_file_is_no_file(lines: list[str]) -> None:
-    with pytest.raises(NotWhole):
+    with pytest.raises(IncompleteFile):
         read_files(lines)
 
 

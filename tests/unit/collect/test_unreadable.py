@@ -19,8 +19,8 @@ from blackstart.drivers.sections import (
     Answer,
     Section,
     builtin,
-    needing_access,
     read,
+    require_file_access,
     script,
     shell,
     where_there_is,
@@ -81,7 +81,7 @@ def as_user(*sections: Section) -> dict[str, Answer]:
 def test_a_section_fails_without_access(
     top: Path, need: str, pattern: str, blocked: str | None
 ) -> None:
-    section = needing_access(builtin("s", "echo ran"), **{need: [f"{top}/{pattern}"]})
+    section = require_file_access(builtin("s", "echo ran"), **{need: [f"{top}/{pattern}"]})
     expected = Answer(error=f"{NO_RIGHT}{top}/{blocked}") if blocked else Answer(lines=("ran",))
     assert as_user(builtin("before", "set -f; IFS=/"), section)["s"] == expected
 
@@ -106,13 +106,15 @@ def test_only_the_facts_that_use_an_unreadable_file_are_unknown(top: Path) -> No
     section = files_section([Subject(lambda _: {}, files=dict.fromkeys(paths, "all"))])
     container = builtin("container", "echo container; echo user 1000")
     reader = Reader("a1", [section, container], as_user(section, container))
-    assert reader.of_file(paths[0], tuple).value == ((1, "text"),)
-    assert reader.of_file(f"{top}/open/missing", tuple).value == ()
+    assert reader.fact_from_file(paths[0], tuple).value == ((1, "text"),)
+    assert reader.fact_from_file(f"{top}/open/missing", tuple).value == ()
     for fact in (
-        reader.of_file(paths[1], tuple),
-        reader.of_file(f"{top}/closed/a.conf", tuple),
-        reader.of_all(f"{top}/closed", lambda _: "nothing"),
-        reader.of_all("all files", lambda files: [row for it in files.values() for row in it]),
+        reader.fact_from_file(paths[1], tuple),
+        reader.fact_from_file(f"{top}/closed/a.conf", tuple),
+        reader.fact_from_files(f"{top}/closed", lambda _: "nothing"),
+        reader.fact_from_files(
+            "all files", lambda files: [row for it in files.values() for row in it]
+        ),
     ):
         assert fact.value is None
         assert fact.because == only_root("a1")

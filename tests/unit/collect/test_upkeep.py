@@ -15,9 +15,9 @@ from blackstart.collect.upkeep import (
     ABSENT,
     STORAGE,
     WORK,
+    collect_running_maintenance,
+    collect_storage_health,
     health_in,
-    look_at_storage,
-    look_for_work,
     work_in,
 )
 from blackstart.drivers.base import CommandResult
@@ -212,8 +212,8 @@ class TestScripts:
 
     def test_this_machine_answers(self) -> None:
         runner = LocalRunner()
-        assert look_for_work(runner, "here").error is None
-        health = look_at_storage(runner, "here")
+        assert collect_running_maintenance(runner, "here").error is None
+        health = collect_storage_health(runner, "here")
         assert health.error is None
         assert health.value is not None
         assert len(health.value.seen) == 5
@@ -250,7 +250,7 @@ class TestScripts:
         program.chmod(0o755)
         with subprocess.Popen([program, "60"]) as process:
             try:
-                seen = look_for_work(LocalRunner(), "here")
+                seen = collect_running_maintenance(LocalRunner(), "here")
             finally:
                 process.kill()
         assert seen.value is not None
@@ -299,9 +299,11 @@ class TestScripts:
             raise Unreachable("a1: no route to host")
 
         runner = ScriptedRunner({"a1": refuse})
-        assert look_for_work(runner, "a1").error == "a1: no route to host"
-        assert look_at_storage(runner, "a1").error == "a1: no route to host"
+        assert collect_running_maintenance(runner, "a1").error == "a1: no route to host"
+        assert collect_storage_health(runner, "a1").error == "a1: no route to host"
 
     def test_half_an_answer_is_none(self) -> None:
         runner = ScriptedRunner({"a1": lambda _: CommandResult(0, "", "")})
-        assert "arrays: the host did not get to it" in str(look_for_work(runner, "a1").error)
+        assert "arrays: the host did not get to it" in str(
+            collect_running_maintenance(runner, "a1").error
+        )

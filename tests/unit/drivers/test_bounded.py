@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from blackstart.drivers.bounded import Abandoned, call_with_timeout, first, gather
+from blackstart.drivers.bounded import Abandoned, call_with_timeout, first_success, gather
 from blackstart.errors import Rejected, TimedOut, Unreachable
 
 
@@ -106,6 +106,6 @@ def test_where_nobody_answers_each_says_why_in_the_order_asked() -> None:
         raise TimedOut("b: no answer within 12 s")
 
     with pytest.raises(Unreachable, match=r"^a: certificate verify failed; b: no answer"):
-        first({"a": refused, "b": silent}, timeout_s=20)
+        first_success({"a": refused, "b": silent}, timeout_s=20)
     with pytest.raises(TimedOut, match=r"^b: no answer within 12 s$"):
-        first({"b": silent}, timeout_s=20)
+        first_success({"b": silent}, timeout_s=20)

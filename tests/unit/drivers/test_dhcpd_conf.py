@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration
-from blackstart.drivers.dhcpd.grammar import MAX_CHARACTERS, MAX_DEPTH, statements
+from blackstart.drivers.dhcpd.grammar import MAX_CHARACTERS, MAX_DEPTH, parse_statements
 from blackstart.errors import Malformed
 from blackstart.model.dhcp_facts import AddressRange
 
@@ -128,4 +128,4 @@ def test_an_error_never_quotes_the_file() -> None:
 
 def test_a_file_that_is_far_too_large_is_refused() -> None:
     with pytest.raises(Malformed):
-        statements(" " * (MAX_CHARACTERS + 1))
+        parse_statements(" " * (MAX_CHARACTERS + 1))

@@ -12,7 +12,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.libvirt.domains import look_at_domains
-from blackstart.drivers.libvirt.guests import LibvirtGuests, key_of
+from blackstart.drivers.libvirt.guests import LibvirtGuests, disk_config_key
 from blackstart.errors import Rejected, TimedOut
 from blackstart.faults.running_guests import running_guests
 from blackstart.model.changes import StopGuest
@@ -357,7 +357,7 @@ class TestFaults:
     [("vda", "virtio0"), ("vdc", "virtio2"), ("sdaa", "scsi26"), ("hdb", "ide1"), ("fda", "fda")],
 )
 def test_disks_have_the_names_that_configurations_use(target: str, key: str) -> None:
-    assert key_of(target) == key
+    assert disk_config_key(target) == key
 
 
 NODE = f"""\

@@ -8,7 +8,12 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.libvirt.hooks import asked_hooks, hooks, hooks_of, must_survive_a_restart
+from blackstart.drivers.libvirt.hooks import (
+    hook_path,
+    hooks_section,
+    must_survive_a_restart,
+    parse_hooks,
+)
 from blackstart.drivers.sections import run
 from blackstart.errors import Rejected
 from blackstart.model.libvirt_guests import QEMU
@@ -38,7 +43,7 @@ class Files(LocalRunner):
         self.hook = root / "qemu"
 
     def run(self, host: str, command: str, **more: Any) -> CommandResult:  # type: ignore[override]
-        script = (more.pop("stdin", None) or "").replace(hooks_of(QEMU), str(self.hook))
+        script = (more.pop("stdin", None) or "").replace(hook_path(QEMU), str(self.hook))
         return super().run(host, command, stdin=script, **more)
 
     def put(self, text: str | None, mode: str) -> None:
@@ -49,7 +54,9 @@ class Files(LocalRunner):
             self.hook.chmod(int(mode, 8))
 
     def states(self) -> list[tuple[str, str]]:
-        found = hooks("files", run(self, "kvm1", (asked_hooks(QEMU),), timeout_s=20)["hooks"]).value
+        found = parse_hooks(
+            "files", run(self, "kvm1", (hooks_section(QEMU),), timeout_s=20)["hooks"]
+        ).value
         assert found is not None
         return [(it.state, Path(it.path).name) for it in found]
 

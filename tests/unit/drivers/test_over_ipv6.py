@@ -18,7 +18,7 @@ from blackstart.drivers.proxmox.api import ProxmoxApi
 from blackstart.drivers.redfish import Controller, RedfishPower
 from blackstart.drivers.tls import TlsLook
 from blackstart.loader.inventory import parse
-from blackstart.probes.http import HttpProbe, trust
+from blackstart.probes.http import HttpProbe, create_tls_context
 
 from . import k3s_answers as k3s
 from .captures import data
@@ -94,7 +94,7 @@ def test_a_certificate_is_compared_by_its_address(
 
 
 def probe(url: str, ca: Path | None = None) -> HttpProbe:
-    return HttpProbe("http web", "service/web", url, 200, 30.0, trust(ca))
+    return HttpProbe("http web", "service/web", url, 200, 30.0, create_tls_context(ca))
 
 
 async def test_a_service_with_tls(server: Server, authority: Authority, tmp_path: Path) -> None:

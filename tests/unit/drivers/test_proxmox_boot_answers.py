@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.proxmox import answers
-from blackstart.drivers.proxmox.answers import flag, number
+from blackstart.drivers.proxmox.answers import parse_boolean, parse_integer
 from blackstart.errors import Rejected
 from blackstart.model.guest_volumes import boot_order, memory_mib, opened
 
@@ -25,13 +25,13 @@ class TestRecorded:
 
     @needs_captures
     def test_a_volume(self) -> None:
-        (found,) = map(answers.volume, data_of("200-content"))
+        (found,) = map(answers.parse_volume, data_of("200-content"))
         assert (found.volid, found.vmid) == ("local:100/vm-100-disk-0.qcow2", 100)
         assert found.made_at == 1795184354.0
 
     @needs_captures
     def test_a_store(self) -> None:
-        (found,) = map(answers.store_state, data_of("200-storage"))
+        (found,) = map(answers.parse_storage_state, data_of("200-storage"))
         assert (found.name, found.active, found.enabled) == ("local", True, True)
         assert found.share_used == pytest.approx(0.11, abs=0.01)
 
@@ -55,7 +55,7 @@ class TestRecorded:
     [(1, True), ("1", True), (True, True), ("yes", True), (0, False), ("0", False), (None, False)],
 )
 def test_switches(value: object, expected: bool) -> None:
-    assert flag(value) is expected
+    assert parse_boolean(value) is expected
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ def test_switches(value: object, expected: bool) -> None:
     [("12", 12), (12.7, 12), ("1e3", 1000), (None, None), ("x", None), (True, None), ("", None)],
 )
 def test_numbers(value: object, expected: int | None) -> None:
-    assert number(value) == expected
+    assert parse_integer(value) == expected
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def test_definitions_of_stores(
 ) -> None:
     found = answers.definition({"storage": "s", **entry})
     assert (found.servers, found.shared) == (servers, shared)
-    assert found.content == answers.words(entry.get("content"))
+    assert found.content == answers.split_list(entry.get("content"))
 
 
 def test_a_store_for_nothing_is_known_to_be() -> None:
@@ -111,12 +111,12 @@ def test_mountpoints(value: str, expected: str | None) -> None:
 
 
 def test_a_store_that_is_disabled_elsewhere_tells_no_size() -> None:
-    found = answers.store_state({"storage": "s", "enabled": 0, "type": "pbs"})
+    found = answers.parse_storage_state({"storage": "s", "enabled": 0, "type": "pbs"})
     assert (found.active, found.enabled, found.share_used) == (False, False, 0.0)
 
 
 def test_a_thin_pool_that_tells_no_size_is_full() -> None:
-    (found,) = answers.thin_pools([{"lv": "data", "vg": "pve", "used": 1}])
+    (found,) = answers.parse_thin_pools([{"lv": "data", "vg": "pve", "used": 1}])
     assert (found.name, found.used, found.metadata_used) == ("pve/data", 1.0, 1.0)
 
 
@@ -139,10 +139,10 @@ def test_pending_changes_without_their_secrets() -> None:
 @pytest.mark.parametrize(
     ("read", "answer"),
     [
-        (answers.certificates, []),
-        (answers.services, []),
-        (answers.memory, {}),
-        (answers.memory, {"memory": {"used": 1}}),
+        (answers.parse_certificates, []),
+        (answers.parse_services, []),
+        (answers.parse_node_memory, {}),
+        (answers.parse_node_memory, {"memory": {"used": 1}}),
     ],
 )
 def test_what_tells_nothing_is_refused(read: Any, answer: Any) -> None:
@@ -151,7 +151,7 @@ def test_what_tells_nothing_is_refused(read: Any, answer: Any) -> None:
 
 
 def test_votes_and_device() -> None:
-    assert answers.votes([{"node": "a1", "quorum_votes": "2"}, {"node": "a2"}]) == {
+    assert answers.parse_votes([{"node": "a1", "quorum_votes": "2"}, {"node": "a2"}]) == {
         "a1": 2,
         "a2": 1,
     }
@@ -178,7 +178,10 @@ def test_where_the_quorum_device_is(said: str, host: str) -> None:
 
 def test_links_of_nodes_in_their_order() -> None:
     entry = {"name": "a1", "ring1_addr": "198.51.100.1", "ring0_addr": "a1.lab", "nodeid": "1"}
-    assert answers.links([entry, {"node": "a2"}]) == {"a1": ("a1.lab", "198.51.100.1"), "a2": ()}
+    assert answers.parse_corosync_links([entry, {"node": "a2"}]) == {
+        "a1": ("a1.lab", "198.51.100.1"),
+        "a2": (),
+    }
 
 
 @pytest.mark.parametrize(

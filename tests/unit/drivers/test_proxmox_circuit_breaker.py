@@ -15,9 +15,9 @@ from blackstart.drivers.proxmox.api import (
     CircuitBreaker,
     ProxmoxApi,
     Token,
-    by_turns,
-    name_of,
-    node_of,
+    endpoint_name,
+    interleave_by_node,
+    node_in_path,
 )
 from blackstart.drivers.proxmox.look import ProxmoxLook
 from blackstart.drivers.time import SystemClock
@@ -37,8 +37,8 @@ def test_nodes_take_turns() -> None:
         ("z", "nodes/b/time"),
         ("c", "storage"),
     ]
-    assert [*by_turns(paths)] == ["x", "z", "c", "y"]
-    assert (node_of("nodes/a/qemu/100/config"), node_of("cluster/status")) == ("a", "")
+    assert [*interleave_by_node(paths)] == ["x", "z", "c", "y"]
+    assert (node_in_path("nodes/a/qemu/100/config"), node_in_path("cluster/status")) == ("a", "")
 
 
 def failing(error: Exception) -> Callable[[], int]:
@@ -159,7 +159,7 @@ def test_who_is_silent_when_greeted_is_asked_last_and_not_for_its_own(
     node.answers[f"GET {BASE}/version"] = data({})
     nodes = {"hung": "127.0.0.2", "pve1": "127.0.0.1"}
     api = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
-    with api.reachability.skipping({name_of("hung"): TimedOut("hung: no answer")}):
+    with api.reachability.skipping({endpoint_name("hung"): TimedOut("hung: no answer")}):
         assert [it.node for it in api._in_order("version")] == ["pve1", "hung"]
         with pytest.raises(TimedOut, match="hung: no answer"):
             api.get("nodes/hung/time")
@@ -191,5 +191,5 @@ def test_a_greeting_is_answered_by_whoever_is_quickest(node: Server, authority: 
     api.greet()
     with pytest.raises(Unreachable, match="gone: Connection refused"):
         api.greet("gone")
-    assert name_of("gone").startswith(NAME)
+    assert endpoint_name("gone").startswith(NAME)
     api.close()

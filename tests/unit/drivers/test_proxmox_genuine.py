@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from blackstart.drivers.maas.api import Key, MaasApi
-from blackstart.drivers.proxmox.access import hidden, observed
+from blackstart.drivers.proxmox.access import fetch_hidden_paths, request_as_fact
 from blackstart.drivers.proxmox.api import ProxmoxApi, Token
 from blackstart.drivers.proxmox.cluster import ProxmoxCluster
 from blackstart.drivers.proxmox.look import ProxmoxLook
@@ -73,7 +73,7 @@ def test_a_node_without_zfs_has_no_pool(
 ) -> None:
     node.answers[f"{BASE}/nodes/pve1/disks/zfs"] = Reply(500, said)
     _, ask = ProxmoxQuestions(api, SystemClock()).of_node("pve1")["pools"]
-    assert observed(api, "api", ask).value == pools
+    assert request_as_fact(api, "api", ask).value == pools
 
 
 @needs_captures
@@ -87,7 +87,7 @@ def test_what_no_access_hides_is_found_in_the_access_list(
     }
     token = Token("blackstart@pve", "look", "0")
     api = ProxmoxApi({"pve1": "127.0.0.1"}, token=token, ca=authority.ca, port=node.port)
-    assert hidden(api) == {
+    assert fetch_hidden_paths(api) == {
         "/vms/100": "pveum acl delete /vms/100 --users blackstart@pve --tokens "
         "'blackstart@pve!look' --roles NoAccess"
     }
@@ -114,7 +114,7 @@ def test_a_role_of_a_path_replaces_those_from_above(
         f"{BASE}/access/acl": data([entry]),
         f"{BASE}/version": data({"version": "9.2.11"}),
     }
-    found = hidden(api)
+    found = fetch_hidden_paths(api)
     assert (fix or "") in found.get(path, "")
     assert bool(found) is bool(fix)
 

@@ -17,7 +17,7 @@ from paramiko.hostkeys import HostKeyEntry
 from blackstart.drivers.ssh import connection as ssh_connection
 from blackstart.drivers.ssh import known_hosts
 from blackstart.drivers.ssh import link as ssh
-from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, explain
+from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, to_driver_error
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, TimedOut, Unreachable
 
@@ -275,7 +275,7 @@ def test_a_silent_host_is_told_from_one_that_hangs_up(
         if not silent:
             theirs.shutdown(socket.SHUT_WR)
         error = handshake_error(ours)
-    assert type(explain("box", sshd.target(), error)) is kind
+    assert type(to_driver_error("box", sshd.target(), error)) is kind
 
 
 def test_an_idle_connection_hardly_wakes(sshd: Sshd) -> None:

@@ -12,7 +12,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from blackstart.drivers.tls import TlsLook
-from blackstart.probes.http import trust
+from blackstart.probes.http import create_tls_context
 
 from .sshd import free_port
 from .test_json_api import BOUNDS, asking
@@ -60,7 +60,7 @@ def test_a_ca_without_key_usage_is_trusted_by_every_client(tmp_path: Path) -> No
         with closing(asking(server, authority.ca)) as api:
             assert api.ask("GET", "/", BOUNDS).json() == {}
         url = f"https://127.0.0.1:{server.port}/"
-        assert httpx.get(url, verify=trust(authority.ca), trust_env=False).json() == {}
+        assert httpx.get(url, verify=create_tls_context(authority.ca), trust_env=False).json() == {}
 
 
 def test_an_expired_certificate_is_not_verified(tmp_path: Path) -> None:

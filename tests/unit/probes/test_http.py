@@ -9,14 +9,16 @@ import pytest
 
 from blackstart.errors import UsageError
 from blackstart.probes.base import Answer
-from blackstart.probes.http import HttpProbe, trust
+from blackstart.probes.http import HttpProbe, create_tls_context
 from tests.unit.probes.servers import HttpServer, certificate
 
 
 def probe(
     url: str, expect_status: int = 200, ca: Path | None = None, timeout_s: float = 30.0
 ) -> HttpProbe:
-    return HttpProbe("http web", "service/web", url, expect_status, timeout_s, trust(ca))
+    return HttpProbe(
+        "http web", "service/web", url, expect_status, timeout_s, create_tls_context(ca)
+    )
 
 
 async def test_expected_status_is_up_another_and_none_are_down() -> None:
@@ -66,4 +68,4 @@ def test_file_that_is_no_ca_is_refused(tmp_path: Path) -> None:
     wrong = tmp_path / "ca.pem"
     wrong.write_text("no certificate")
     with pytest.raises(UsageError, match="PEM"):
-        trust(wrong)
+        create_tls_context(wrong)
