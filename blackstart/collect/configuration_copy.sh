@@ -1,11 +1,11 @@
 # shellcheck shell=sh
 
 #: copy
-# Hidden files are incomplete ones, empty ones are no archive (as for the guard).
+# Hidden files are incomplete, and empty ones are not archives (the backup guard has the same rule).
 cd @DIRECTORY@ || exit 1
 newest=$(find . -type f -size +0 ! -path '*/.*' '(' -name '*.tar' -o -name '*.tar.*' \
     -o -name '*.tgz' ')' -exec stat -c '%Y %n' {} + | sort -n | tail -n 1)
-# All of it was readable, and there is none: that is an answer.
+# If everything was readable and there is no archive, that is a valid result.
 [ -n "$newest" ] || { find . >/dev/null && echo none; exit; }
 file=${newest#* }
 echo "$(date +%s) $newest"

@@ -7,7 +7,7 @@ show() {
     [ "$size" -le @MAX_BYTES@ ] || {
         echo "${1#"$root"} has $size bytes; the limit is @MAX_BYTES@" >&2; exit 1; }
     echo "=${1#"$root"}"
-    # The configuration of AdGuard Home has keys and passwords in other parts.
+    # Other sections of AdGuard Home's configuration contain keys and passwords.
     case $1 in *.yaml)
         part=''
         while IFS= read -r line || [ -n "$line" ]; do
@@ -16,7 +16,7 @@ show() {
         done <"$1"
         return ;;
     esac
-    # Without what dhcpd.conf(5) calls a key, and without the passwords of Kea's databases.
+    # Remove the keys of dhcpd.conf(5) and the passwords of Kea's databases.
     sed -E -e 's/(secret[[:space:]]+)[^;]*;/\1"";/' \
         -e 's/("(password|secret|token)"[[:space:]]*:[[:space:]]*)"[^"]*"/\1""/g' \
         -e 's/^/|/' "$1" || exit

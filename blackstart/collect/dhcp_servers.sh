@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 
 #: servers
-# Of a machine's own containers of LXC each is a machine by itself.
+# Skip processes in LXC containers, each of which counts as a machine of its own.
 own=$(readlink @PROC@/self/ns/mnt)
 for at in @PROC@/[0-9]*; do
     read -r name <"$at/comm" || continue

@@ -12,8 +12,8 @@ done
 [ -r /proc/locks ]
 
 #: programs
-# Programs that work whenever they run, except those that only wait for requests.
-# Not `name`: the script itself uses that variable (blackstart.drivers.sections).
+# These programs are busy whenever they run; those that only wait for requests are excluded. Avoid
+# the variable `name`, which the enclosing script uses (blackstart.drivers.sections).
 for file in /proc/[0-9]*/comm; do
     read -r program 2>/dev/null <"$file" || continue
     case $program in apt|apt-get|aptitude|dpkg|dnf|yum|zypper|pacman|apk|vzdump|restic|borg|\

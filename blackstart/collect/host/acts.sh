@@ -2,9 +2,9 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: acts
-# Only names and paths of these programs are printed; of `docker run`, only the container's name.
-# Programs of the distribution are no scripts of the owner. A job that cron runs each hour or more
-# often does soon after a boot what it does now.
+# Only the names and paths of these programs are printed; for `docker run`, only the container name.
+# Programs from the distribution are not treated as the user's scripts. A cron job that runs at
+# least hourly counts as running at boot.
 within=/
 mounts='(mount\.[a-z0-9]+|systemd-mount|sshfs|mergerfs|gocryptfs|encfs|bindfs|s3fs|ntfs-3g|juicefs)[[:space:]]'
 programs='(mount|cryptsetup|docker|docker-compose|podman|systemctl|service|swapon|cd|zfs|zpool|ifup|nmcli|ip)[[:space:]]'
@@ -34,7 +34,7 @@ act() {
     done
     [ $# -gt 1 ] || return 0
     shift; kept='' name=no run=no
-    # Only what brings an interface up: others of these commands may have keys.
+    # Print only commands that bring an interface up; others may contain keys.
     case $program/$* in
     ip/*key*|ip/*xfrm*|ip/*macsec*|nmcli/*psk*|nmcli/*pass*|nmcli/*secret*) return 0 ;;
     ip/*'link '*' up'*|ip/*'l set '*' up'*|ip/*'addr'*' add '*|ip/*'a add '*) ;;
@@ -45,7 +45,7 @@ act() {
         word=${word#"$two"}; word=${word%"$two"}; word=${word#"$one"}; word=${word%"$one"}
         case $word in /?*/) word=${word%/} ;; esac
         case $program/$word in
-        # What follows may be a password.
+        # The remaining arguments may contain a password.
         */login|*/exec) return 0 ;;
         ip/[0-9]*.*.*.*) continue ;;
         zfs/load-key|zfs/mount|zpool/import|z*/-[a-zA-Z]*) ;;
@@ -99,7 +99,7 @@ for file in /etc/libvirt/storage/autostart/*.xml; do
     done <"$file"
 done
 more='' ended='' scripts=''
-# What only root can read may do anything.
+# A file that only root can read may run anything.
 for spool in /var/spool/cron /var/spool/cron/crontabs; do
     [ -d "$spool" ] && [ ! -r "$spool" ] || continue
     printf 'act %s %s\n' "$spool" mount "$spool" 'docker start' "$spool" 'systemctl start'
@@ -144,9 +144,9 @@ for depth in 0 1 2 3; do
 done
 
 #: volatile
-# Runs after `acts`, in the same shell.
-# Only the setting and such paths leave the host. "$@" are the owner's units and crontabs, $scripts
-# what they start. Of packaged units only directories count.
+# Runs after `acts`, in the same shell. Only the setting and its volatile paths leave the host. "$@"
+# are the user's units and crontabs, and $scripts are the scripts that they start. For packaged
+# units, only directories count.
 set +f; unset IFS
 emptied='(/(var/)?run|/tmp|/dev/shm|%t)/'
 settings='User|DynamicUser|PermissionsStartOnly|RuntimeDirectory|WorkingDirectory|ExecStartPre'

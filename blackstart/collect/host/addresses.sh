@@ -3,8 +3,8 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: addresses
-# Only files that assign addresses count, without their comments. The configuration of a server that
-# listens at an address, /etc/hosts and a backup copy mention it and do not assign it.
+# Only files that assign addresses count, without their comments. A server's listen address,
+# /etc/hosts and backup copies mention an address but do not assign it.
 network_files='' unreadable=''
 network_file() {
     for file in "$@"; do
@@ -64,7 +64,7 @@ ipv4_pattern() {
     sign="(^|[^0-9.#])$sign([^0-9.]|\$)"
 }
 # Old DHCP clients add addresses without a lifetime. dhcpcd's leases are binary, and the kernel may
-# have its address from its command line, as for a root on the network.
+# get its address from its command line, as with a network root.
 leased=no leases=''
 for file in /var/lib/dhcp/*.leases /var/lib/dhclient/*.leases; do
     [ ! -s "$file" ] || leases="$leases $file"
@@ -82,7 +82,7 @@ read -r line </proc/cmdline; case " $line" in *' ip='*) leased=yes ;; esac
         configured "$sign" '^[[:space:]]*(dns|nameserver|static domain_name|ntp)' ||
             printf 'route %s via %s\n' "$where" "$gateway"
     done
-# Failover daemons and the agents of clouds add single addresses (/32, /128).
+# Failover daemons and cloud agents add single addresses (/32, /128).
 single=compare
 for place in /etc/keepalived /etc/frr /etc/ctdb /var/lib/cloud; do
     [ ! -d $place ] || single=skip

@@ -67,8 +67,8 @@ stream() {
     *) state=damaged reason="its $format data is truncated or corrupt" ;;
     esac
 }
-# An initrd is a series of cpio archives with zeros between them. Uncompressed ones come first, with
-# microcode and with modules that are compressed already. A boot configuration may end the file.
+# An initrd is a series of cpio archives with zeros between them. Uncompressed archives come first,
+# with microcode and already compressed modules. A boot configuration may end the file.
 initrd() {
     [ "$(tail -c 12 "$file" | tr -dc '#A-Z')" != '#BOOTCONFIG' ] ||
         { number "$file" $((size - 20)) 4; size=$((size - 20 - value)); }
@@ -151,8 +151,8 @@ printf '%s\n' "$listed" | while read -r word kind release file; do
 done
 
 #: grub_images
-# A BIOS runs the core image that grub-install embedded behind an MBR, and that loads modules from
-# /boot. A boot since the modules were written has shown that the two work together.
+# A BIOS runs the core image that grub-install embedded after the MBR, which loads modules from
+# /boot. If the host has booted since the modules were written, the two are known to match.
 [ ! -e /sys/firmware/efi ] && [ ! -s @PARTITIONS@ ] || exit 0
 for directory in /boot/grub/i386-pc /boot/grub2/i386-pc ''; do
     [ -n "$directory" ] || exit 0

@@ -2,8 +2,8 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: early
-# A machine without a disk of its own has its name from its server; systemd(1), systemd.hostname=.
-# Volumes that are opened with the root are named on the command line, and NixOS has them in its
+# A diskless machine gets its name from its boot server (systemd.hostname= in systemd(1)). Volumes
+# that are opened with the root file system are named on the command line; NixOS has them in its
 # initrd.
 read -r line </proc/cmdline
 case " $line" in *' systemd.hostname='*)
@@ -12,7 +12,7 @@ esac
 case $line in *luks*|*crypt*) echo opens ;; *) [ ! -e /etc/NIXOS ] || echo opens ;; esac
 
 #: rootless
-# Docker without root has its socket here while its user's units run.
+# Rootless Docker has its socket here while its user's units run.
 for socket in /run/user/*/docker.sock; do
     [ -S "$socket" ] || continue
     user=${socket#/run/user/} user=${user%/docker.sock} lingers=no
@@ -23,7 +23,7 @@ for socket in /run/user/*/docker.sock; do
 done
 
 #: iscsi
-# Each disk, its partitions, and what multipath, LVM or encryption has made of them.
+# Print each disk, its partitions, and the multipath, LVM or encrypted devices on top of them.
 for session in /sys/class/iscsi_session/session*; do
     [ -r "$session/targetname" ] && read -r target <"$session/targetname" || continue
     startup=unknown
@@ -88,8 +88,8 @@ if [ -n "$left" ]; then
 fi
 
 #: places
-# Files that a boot may read. systemd reads /etc/sysctl.conf only by a link in sysctl.d, which
-# Debian has no more since version 13 (systemd-sysctl.service(8)). /etc/pve may hang.
+# The files that may be read at boot. systemd reads /etc/sysctl.conf only through a link in
+# sysctl.d, which Debian 13 lacks (systemd-sysctl.service(8)). /etc/pve may hang.
 places='' linked=no
 for place in /etc/sysctl.d/*.conf /usr/lib/sysctl.d/*.conf; do
     [ ! "$place" -ef /etc/sysctl.conf ] || linked=yes
@@ -101,7 +101,7 @@ for place in /etc/* /run/sysctl.d/ /usr/lib/sysctl.d/ /usr/local/lib/sysctl.d/ /
 done
 
 #: routing
-# What runs containers, guests or a firewall sets it itself, and so do routing daemons.
+# Container engines, hypervisors, firewalls and routing daemons enable forwarding themselves.
 read -r on </proc/sys/net/ipv4/ip_forward; by=''
 for maker in /run/docker.pid /run/containerd /run/crio /run/k3s /run/libvirt /run/lxc /run/incus \
     /run/podman /run/containers /run/firewalld /run/frr /run/waydroid /var/snap/lxd \

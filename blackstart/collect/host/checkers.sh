@@ -4,7 +4,7 @@
 # shellcheck disable=SC2034 # and reads some
 
 #: checkers
-# Each checker gets the user, environment and options of the unit, and starts nothing.
+# Each configuration test runs with the unit's user, environment and options, and starts nothing.
 refuse() { printf '%s %s\n' "$unit" "$1"; }
 unchecked() { printf 'unchecked %s %s\n' "$unit" "$1"; }
 # Keeps a checker's output in `said`; true if it accepts the configuration.
@@ -144,7 +144,7 @@ check_mariadb() {
         cut -d = -f 1)
     case $status/$said in 0/*|*/) ;; *) rejected ;; esac
 }
-# Services that a distribution's script starts.
+# Test the services that a distribution's script starts.
 by_script() {
     case $program in
     /usr/sbin/apachectl|/usr/sbin/apache2ctl) ! may_write || check "$program" -t ;;
@@ -168,7 +168,7 @@ by_script() {
     /usr/libexec/iptables/iptables.init) check_rules iptables-restore /etc/sysconfig/iptables ;;
     esac
 }
-# Daemons themselves. A script of the same name might ignore the option and start its daemon.
+# Test the daemon binaries. A script of the same name might ignore the option and start its daemon.
 by_binary() {
     case ${program##*/} in
     nginx|openresty) check_nginx "$@" ;;

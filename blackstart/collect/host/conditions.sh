@@ -1,9 +1,9 @@
 # shellcheck shell=sh
 
 #: conditions
-# What starts with | is one of several alternatives. Files in /run are made at each boot. Nor does a
-# unit start without its program, directory or file of variables, unless a dash is before it
-# (systemd.exec(5)). Of a command only the program leaves the host.
+# A condition that starts with | is one of several alternatives. Files in /run are created at each
+# boot. A unit also fails to start without its program, directory or environment file, unless that
+# is prefixed with a dash (systemd.exec(5)). Only the program of a command leaves the host.
 set --
 for file in /usr/lib/systemd/system/*.service; do
     name=${file##*/}
@@ -51,7 +51,7 @@ for line in $told; do
         *NotEmpty) [ -s "$path" ] || holds=no ;;
         EnvironmentFile|Load*) [ -e "$path" ] || holds=no ;;
         WorkingDirectory) [ -d "$path" ] || holds=no ;;
-        # Root may run what anybody may run.
+        # Root may run any file that is executable for anybody.
         *) [ -x "$path" ] || case $(ls -Lld "$path" 2>&1) in
             -??[xs]*|-?????[xs]*|-????????[xt]*) ;; *) holds=no ;; esac ;;
         esac
@@ -61,7 +61,7 @@ for line in $told; do
 done
 
 #: typed_keys
-# A person has typed the password: the program runs now, and nothing has it in a file.
+# Detect a passphrase that a person typed: the program runs now, but no file holds the passphrase.
 set -- /etc/openvpn/*.conf /etc/openvpn/client/*.conf /etc/openvpn/server/*.conf
 for file in "$@"; do
     [ -f "$file" ] && grep -qE '^[[:space:]]*(auth-user-pass|askpass)[[:space:]]*$' "$file" ||
@@ -103,8 +103,8 @@ keys() {
 :
 
 #: user_units
-# Units that run in a user's own systemd, without those of desktops, which start with a login. One
-# that no other machine can reach may be for logins alone, as an agent for keys is.
+# List the units of users' own systemd instances, except desktop units, which start at login. A unit
+# that no other machine can reach, such as a key agent, may be meant only for logins.
 asked=no
 serves() {
     [ $asked = yes ] || others=$(ss -H -l -t -n -p | grep -v ' 127\.[0-9.]*:\| \[::1\]:')

@@ -1,8 +1,8 @@
 # shellcheck shell=sh
 
 #: driver_changes
-# What is older than the boot has had its effect. In a container's configuration, snapshots follow
-# the first bracket.
+# Rules that are older than the boot have already taken effect. In a container's configuration, the
+# snapshots start at the first bracket.
 set -- /etc/modprobe.d/*.conf
 [ -e "$1" ] || exit 0
 while read -r key booted; do [ "$key" != btime ] || break; done </proc/stat

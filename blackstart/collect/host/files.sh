@@ -1,13 +1,18 @@
 # shellcheck shell=sh
 
 #: show
-# $2 says which lines of a file may leave the host: `words` those of a bridge configuration (the
-# file may also contain a wireless password), `names` udev lines that name something, `forced` one
-# word, `first` commands that a unit runs before its main one, `binding` one kernel setting,
-# `swap` one of kubelet, `listen` where sshd listens and how its unit starts, `bound` where
-# servers listen, `table` all lines, without passwords in mount options, `network` interfaces with
-# their bridges and VLANs (these files also have keys of wireless networks and tunnels).
-# A link to /dev/null takes the place of a file with the same name elsewhere (systemd.network(5)).
+# $2 selects which lines of a file may leave the host:
+# - words: bridge configuration (the file may also contain a wireless password)
+# - names: udev rules that name something
+# - forced: a single word, if a particular setting is present
+# - first: commands that a unit runs before its main one
+# - binding: one kernel setting
+# - swap: one setting of kubelet
+# - listen: where sshd listens, and how its unit starts
+# - bound: where servers listen
+# - table: all lines, without passwords in mount options
+# - network: interfaces, bridges and VLANs (these files also have wireless and tunnel keys)
+# A link to /dev/null masks a file with the same name elsewhere (systemd.network(5)).
 show() {
     [ -f "$1" ] || [ "$1" -ef /dev/null ] || return 0
     printf 'file %s\n' "$1"

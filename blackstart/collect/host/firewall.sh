@@ -2,8 +2,8 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: load
-# Runs in an empty network namespace, which ends with it: loads a file of nftables, and prints the
-# rules as nft(8) has understood them. Rules may name interfaces, which then have to exist.
+# Runs in a temporary, empty network namespace: loads an nftables file, and prints the rules as
+# nft(8) parsed them. Rules may name interfaces, which then have to exist.
 nft -f "$1" 2>/dev/null || {
     for path in /sys/class/net/*; do
         case ${path##*/} in lo|veth*|tap*|fw*|cali*) continue ;; esac
@@ -29,7 +29,7 @@ for line in $(printf '%s\n\n' "$shown" | tr '\n' '\t' | grep -oE '([^	]+	)+'); d
 done
 set +f; unset IFS
 found=no
-# Starts the part about one file; false without the privileges to read the live rules.
+# Starts the output for one file; false without the privileges to read the live rules.
 begin_file() {
     found=yes
     echo "firewall $1 $2"
@@ -39,7 +39,7 @@ begin_file() {
         /var/spool/cron /usr/local/bin /usr/local/sbin /etc/knockd.conf /etc/ufw/after.init | tagged script
 }
 tagged() { while IFS= read -r line; do printf '%s %s\n' "$1" "$line"; done; }
-# Comments may be private, and decide nothing.
+# Comments are removed: they may be private, and have no effect.
 rules() { grep -hsE '^(\*|:|-[APN] )' "$@" | sed -E 's/ -m comment --comment ("[^"]*"|[^ ]*)//g' - | tagged "$tag"; }
 live_rules() {
     if [ "$1" = 4 ]; then live=$(iptables -w 2 -t filter -S); else live=$(ip6tables -w 2 -t filter -S); fi ||

@@ -2,8 +2,8 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: hooks
-# These files have keys. Only addresses, ports, names of interfaces and fixed words are printed.
-# Paths below /mnt and /media are left alone: a look at one may mount it, or hang.
+# These files contain keys, so only addresses, ports, interface names and fixed words are printed.
+# Paths below /mnt and /media are skipped: accessing one may mount it, or hang.
 set --
 for file in @READ@; do
     case $file in *dispatcher*/*) [ -x "$file" ] || continue ;; esac

@@ -16,9 +16,9 @@ sourced() {
 }
 
 #: staged
-# Even an empty one replaces the other at boot (pvenetcommit.service). netplan writes its files anew
-# each time that a configuration is applied, and at boot (netplan-generate(8)). cloud-init may write
-# the same configuration once more, before it notes its result.
+# Even an empty interfaces.new replaces the current file at boot (pvenetcommit.service). netplan
+# regenerates its files whenever a configuration is applied, and at boot (netplan-generate(8)).
+# cloud-init may write the same configuration again before it records its result.
 staged=none newest=''
 [ ! -f /etc/network/interfaces.new ] || staged=staged
 for file in /run/systemd/network/10-netplan-* /run/cloud-init/result.json \

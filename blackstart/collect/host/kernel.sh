@@ -1,15 +1,15 @@
 # shellcheck shell=sh
 
 #: kernels
-# Arch Linux names a kernel's files by its package, and keeps that name beside the modules. Alpine
-# names them by their flavour, and keeps the release of each. The
-# kernels of a board's firmware, of ostree and of systemd-boot (Boot Loader Specification) have no
-# release in their names. GRUB of NixOS may read them from the system's profile. Genkernel put
-# itself before it.
+# Arch Linux names a kernel's files after its package, and records that name beside the modules.
+# Alpine names them by flavour, and records the release of each. Kernels of a board's firmware, of
+# ostree and of systemd-boot (Boot Loader Specification) have no release in their names. On NixOS,
+# GRUB may read them from the system profile. Genkernel put its own name before the release.
 #
-# Where the running kernel has no initrd, the boot protocol of x86 says how much it was given (the
-# kernel's Documentation/arch/x86/boot.rst, ramdisk_size); updates of microcode come that way, too.
-# Boards without UEFI name it in their device tree: DietPi starts a Raspberry Pi without one.
+# If the running kernel has no initrd file, the x86 boot protocol shows the size of what it was
+# given (ramdisk_size in the kernel's Documentation/arch/x86/boot.rst); microcode updates come that
+# way too. Boards without UEFI name the initrd in their device tree: DietPi starts a Raspberry Pi
+# without one.
 release() {
     alpine=/usr/share/kernel/$2/kernel.release
     [ ! -r "$alpine" ] || { read -r base <"$alpine" && set -- "$1" "$base"; }
@@ -92,7 +92,7 @@ done
 :
 
 #: menus
-# Fedora-like systems had the whole menu beside the loader; elsewhere a short file leads to it.
+# Older Fedora-like systems keep the whole menu beside the loader; elsewhere a stub points to it.
 set --
 for file in /boot/grub/grub.cfg /boot/grub2/grub.cfg /boot/efi/EFI/*/grub.cfg; do
     [ ! -f "$file" ] || set -- "$@" "$file"
@@ -100,7 +100,7 @@ done
 [ $# -gt 0 ] || exit 0
 grep -HnE -e '^([^#]*[[:space:];])?(timeout|superusers)=' -e '^[[:space:]]*blscfg' -- "$@" ||
     [ $? -eq 1 ] || exit 2
-# Of entries, only what may stop them leaves the host.
+# Of the menu entries, only the parts that may stop a boot leave the host.
 exec grep -HnoE -e '^[[:space:]]*menuentry ' -e '--unrestricted' \
     -e '^[[:space:]]*linux(16|efi)?[[:space:]]' -e '[[:space:]](single|emergency|rescue)$' \
     -e '[[:space:]]((single|emergency|rescue)[[:space:]]|systemd\.unit=(rescue|emergency)\.target)' \

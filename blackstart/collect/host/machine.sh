@@ -4,7 +4,8 @@
 kind=''
 [ ! -r /run/systemd/container ] || read -r kind </run/systemd/container || :
 [ -d /run/systemd/system ] || {
-    # Files and a variable of the engines: with systemd inside, it has said the kind already.
+    # Marker files and a variable of container engines; a systemd inside has reported the kind
+    # already.
     [ ! -e /.dockerenv ] || kind=docker
     [ ! -e /run/.containerenv ] || kind=podman
     [ -z "$KUBERNETES_SERVICE_HOST" ] || kind=kubernetes
@@ -30,9 +31,8 @@ for file in /var/log/journal/*/system.journal /run/log/journal/*/system.journal;
 done
 
 #: last_end
-# Without an earlier boot, journalctl's message differs before version 256, and differs again where
-# no journal is kept.
-# The journal itself writes the last line of a boot that ended in order; where /var is unmounted
+# Without an earlier boot, journalctl's message differs before version 256, and differs again if no
+# journal is kept. After a clean shutdown, the last line is journald's own; if /var is unmounted
 # earlier, other lines show the shutdown.
 [ -d /var/log/journal ] || { echo 'nothing kept'; exit 0; }
 # The message id is that of a requested shutdown (sd-messages.h).
@@ -55,7 +55,7 @@ done
 :
 
 #: cluster_file
-# Bounded: reading below /etc/pve hangs when its file system does (pmxcfs(8)).
+# This runs under a timeout: reading below /etc/pve hangs when its file system does (pmxcfs(8)).
 own=/etc/corosync/corosync.conf
 if [ ! -d /etc/pve ]; then
     [ -e "$own" ] && echo alone || echo none
@@ -63,7 +63,7 @@ if [ ! -d /etc/pve ]; then
 fi
 if [ ! -e "$own" ]; then
     [ ! -e /etc/pve/corosync.conf ] || { echo differs; exit 0; }
-    # Only a mounted one can say that there is none (pmxcfs(8) makes this link).
+    # The file counts as absent only if /etc/pve is mounted (pmxcfs(8) creates this link).
     [ -L /etc/pve/local ] || exit 1
     echo none
     exit 0

@@ -1,11 +1,11 @@
 # shellcheck shell=sh
 
 #: built_modules
-# Helper modules are split, merged and renamed between releases. So those count that services ask
-# for by name, and drivers on which no other module builds: of hardware, or from outside the
-# kernel's tree. In modules.dep the module is left of the colon. An upgrade may have removed the
-# directory of the running kernel. The type of any mount counts, and so does the driver of any
-# network interface, disk or disk controller.
+# Helper modules are split, merged and renamed between releases. So only two kinds count: modules
+# that services request by name, and hardware or out-of-tree drivers that no other module depends
+# on. The file system type of every mount counts too, as does the driver of every network interface,
+# disk and disk controller. In modules.dep the module is left of the colon. An upgrade may have
+# removed the directory of the running kernel.
 read -r running </proc/sys/kernel/osrelease
 set -- /lib/modules/"$running"/modules.dep
 [ -e "$1" ] || set -- /lib/modules/*/modules.dep

@@ -2,12 +2,12 @@
 # shellcheck disable=SC2030,SC2031 # `content` and `answers` run inside `each_mount`
 
 #: crypt_keys
-# In its own shell: a key on a dead mount must not hang the script. An initrd opens what the root,
-# /usr and swap space are built on, and leaves the others alone (README.initramfs of cryptsetup,
-# clevis-luks-unlockers(7)). systemd uses a key of the TPM that stands in the header of a volume
-# without being told to in crypttab (systemd-cryptenroll(1)); initramfs-tools does not. The
-# header is read as a file, because cryptsetup(8) may mend it. What Clevis has bound a volume to
-# begins with the kind of its pin, in base64: a server (Tang), the TPM, or shares of several pins.
+# This runs in its own shell, because a key on a dead mount must not hang the script. An initrd
+# opens only the volumes below the root, /usr and swap (README.initramfs of cryptsetup,
+# clevis-luks-unlockers(7)). systemd uses a TPM key in a volume's header even if crypttab does not
+# mention it (systemd-cryptenroll(1)); initramfs-tools does not. The header is read as a file,
+# because cryptsetup(8) may repair it. A Clevis binding begins with the type of its pin in base64: a
+# server (Tang), the TPM, or shares of several pins.
 [ -e /etc/crypttab ] || exit 0
 read -r line </proc/cmdline
 case " $line" in *' ip='*|*' rd.neednet=1'*) echo online ;; esac
@@ -68,9 +68,9 @@ done </proc/self/mounts
 while read -r source rest; do case $source in /dev/*) disk "$source" ;; esac; done </proc/swaps
 
 #: mount_files
-# Of mount.cifs(8), mount.ceph(8) and ssh_config(5). The files' content stays where it is.
-# Stores of Proxmox VE that guests start from are named as well. So is the real path of each entry
-# that is not mounted where it says: mount(8) and systemd follow links.
+# Test the files named by options of mount.cifs(8), mount.ceph(8) and ssh_config(5); their content
+# stays on the host. Also print the Proxmox VE storage that guests start from, and the real path of
+# each entry that is not mounted at its written path: mount(8) and systemd follow links.
 store() {
     case $path$content in /*images*|/*rootdir*|/*iso*|/*snippets*) printf 'store %s\n' "$path" ;;
     esac
@@ -108,11 +108,12 @@ wait
 
 #: each_mount
 # Examines every mounted file system in parallel, so that ten dead servers cost as much time as one.
-# What is run for each must bound itself. The path is a word and never a pattern: expanding one
-# would read it outside the bound. %b undoes the octal escapes of proc_pid_mounts(5).
+# The command for each must have its own timeout. The path is never used as a pattern: expanding it
+# would read the mount outside that timeout. %b undoes the octal escapes of proc_pid_mounts(5).
 while read -r source target fstype rest; do
-    # Made by the kernel or by engines. Types are excluded rather than included, so that unknown
-    # ones (a new network file system) are examined. The root counts whatever its type.
+    # Skip the mounts of the kernel and of container engines. Types are excluded rather than
+    # included, so that unknown ones (a new network file system) are examined. The root always
+    # counts.
     [ "$target" = / ] ||
     case $fstype in autofs|binfmt_misc|bpf|cgroup|cgroup2|configfs|debugfs|devpts|devtmpfs|\
         efivarfs|fusectl|hugetlbfs|mqueue|nfsd|nsfs|overlay|proc|pstore|ramfs|rpc_pipefs|\
@@ -126,7 +127,7 @@ done </proc/self/mounts
 wait
 
 #: content
-# For each mount. %f would transfer the names of users' files; one dot is enough.
+# Runs for each mount. %f would transfer the names of users' files; one dot is enough.
 case $fstype in
 @LOCAL@) found=$(timeout -k 1 @SECONDS@ find "$path" -mindepth 1 -maxdepth 1 \
     ! -name lost+found -printf . -quit) || { [ -d "$path" ] && [ ! -r "$path" ] &&

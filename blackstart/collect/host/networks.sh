@@ -1,8 +1,8 @@
 # shellcheck shell=sh
 
 #: netplan
-# Files of netplan have keys, and often only root may read them. Of each line, the names for which
-# something was generated are printed.
+# netplan's files contain keys, and often only root may read them. From each line, only the names
+# for which a file was generated are printed.
 generated=''
 for file in /run/systemd/network/10-netplan-* /run/NetworkManager/system-connections/netplan-*; do
     [ ! -e "$file" ] || generated="$generated /${file##*netplan-}"

@@ -3,12 +3,12 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: podman
-# A user's Podman is asked as that user, from a directory that the user may enter, and only where it
-# has run since the boot. A unit or script of the owner may start containers by name, or all.
+# A user's Podman is queried as that user, from a directory that the user may enter, and only if it
+# has run since boot. A local unit or script may start containers by name, or all of them.
 [ "$(id -u)" = 0 ] || { echo '@NO_RIGHT@/var/lib/containers'; exit 0; }
 cd /
-# Podman notices a reboot by the absence of a file in its temporary directory. A boot empties what is
-# in memory, and what a line of tmpfiles.d(5) removes.
+# Podman detects a reboot by the absence of a file in its temporary directory. A boot empties that
+# directory only if it is in memory, or if a line of tmpfiles.d(5) removes it.
 survives() {
     case $1 in /run/*|/var/run/*|[!/]*|'') return 1 ;; esac
     case $(stat -f -c %T "$1" 2>/dev/null) in tmpfs|ramfs|'') return 1 ;; esac

@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 
 #: unlock_address
-# In the order in which the initrd reads them. Without any setting it asks by DHCP.
+# The files are in the order in which the initrd reads them. Without any setting it uses DHCP.
 echo '/etc/initramfs-tools/initramfs.conf:1:'
 for file in /etc/initramfs-tools/initramfs.conf /etc/initramfs-tools/conf.d/*; do
     [ -f "$file" ] && ! closed "$file" || continue

@@ -45,7 +45,7 @@ settings_files() {
 
 #: needs
 lacks() { printf '%s\t%s\t%s\t%s\n' "$unit" "$1" "$2" "${3:-}"; }
-# Whether a path can be judged now. What a boot empties is the subject of `volatile` in acts.sh.
+# Whether a path survives a boot. Paths that do not are handled by `volatile` in acts.sh.
 lasts() {
     case $1 in
     /run/*|/var/run/*|/var/lock/*|/tmp/*|/dev/*|/proc/*|/sys/*|*[%*?\$\\]*) return 1 ;;
@@ -140,7 +140,8 @@ follow() {
         IFS=' 	'; set -- "$1" ${first#??}; IFS=$nl
         [ "${2##*/}" != env ] || case $3 in -*|*=*|'') return ;; *) set -- "$1" "$3" ;; esac
         locate "$2" "$path" || {
-            # A line that ends as on Windows makes the carriage return part of the name.
+            # With a Windows line ending, the carriage return becomes part of the interpreter's
+            # name.
             hidden "$2" || lacks interpreter "$(printf %s "$2" | tr '\r' '?')" "$1"; return
         }
         runs=$found
@@ -152,7 +153,7 @@ follow() {
     }
     # Its libraries and modules may depend on variables that are not known here.
     ! has unknown_variables || return
-    # The last boot has shown that the distribution's programs fit its libraries.
+    # The last boot has shown that the distribution's programs work with its libraries.
     case $system_changed/${script:-$1} in //usr/local/*) ;; //usr/*|//bin/*|//sbin/*|//lib/*)
         [ -n "$module" ] || case $runs in /usr/bin/*|/usr/sbin/*|/usr/lib*|/bin/*|/sbin/*|/lib/*) return ;; esac ;;
     esac
@@ -285,7 +286,7 @@ printf '%s\n' "$said" | grep -E -e '^[^ ]+: Failed to create [^ ]+/start: ' -e '
 :
 
 #: changed
-# Lists the files of each running service, and the configuration of those that only set something up.
+# Lists the files of each running service, and the configuration of one-shot services.
 examine() {
     case $state/$unit in exited/systemd-*|exited/postgresql.service) return ;; esac
     program=''
@@ -335,7 +336,7 @@ for line in $used; do
     pid\ *) maps="$maps/proc/${line#pid }/maps$IFS" ;;
     esac
 done
-# The status change time, because packages and cp -p preserve the modification time.
+# Use the status change time, because packages and cp -p preserve the modification time.
 find -L "$@" -maxdepth 4 -type f -newerct "@$earliest" ! -name '.*' ! -name '*~' \
     ! -name '*.dpkg-*' ! -name '*.bak' ! -name '*.db*' ! -name '*.log' -printf 'changed %C@ %p\n' \
     2>/dev/null | head -n 2000

@@ -3,8 +3,8 @@
 # shellcheck disable=SC2154 # unit_settings.sh sets the variables
 
 #: server
-# Finds the sshd that serves this login. When blackstart runs on the host itself, the login above
-# it is a person's, who may use a password.
+# Finds the sshd that serves this login. When blackstart runs on the host itself, its parent login
+# belongs to a person, who may use a password.
 [ -n "${SSH_CONNECTION:-}" ] || exit 0
 server='' process=$$
 while [ "$process" -gt 1 ]; do

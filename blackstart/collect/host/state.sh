@@ -1,9 +1,9 @@
 # shellcheck shell=sh
 
 #: oom
-# The newest: a container in a crash loop leaves three lines for each kill, for months. Only the
-# last status of a pipeline counts, so that an empty result is an answer. A journal that was
-# rotated has lost the banner, and still shows each new kill.
+# Keep only the newest lines: a container in a crash loop logs three for each kill, for months. Only
+# the last status of the pipeline counts, so an empty result is valid. A rotated journal has lost
+# the boot banner, but still shows each new kill.
 journalctl -k -b -q --no-pager -o short-monotonic | {
     IFS= read -r first || exit 0
     echo '@HAS_LINES@'
@@ -14,7 +14,7 @@ journalctl -k -b -q --no-pager -o short-monotonic | {
 } | tail -n @MOST_LINES@
 
 #: oom_count
-# Since Linux 4.13; correct even where a starved journald has lost the kernel's lines.
+# The counter exists since Linux 4.13, and is correct even if a starved journald has lost lines.
 while read -r key amount; do
     case $key in oom_kill) echo "$amount" ;; esac
 done </proc/vmstat

@@ -10,7 +10,7 @@ zfs get -H -o value,name -t filesystem,volume keylocation | while read -r key da
     *) word=asked
         case $(zfs get -H -o value keyformat "$dataset") in hex|raw) word=fed ;; esac ;;
     esac
-    # A backup that was received as it is: it is not in use here, after a boot neither.
+    # A raw received backup has no key loaded: it is not in use here, now or after a boot.
     [ "$word" = there ] || [ "$(zfs get -H -o value keystatus "$dataset")" != unavailable ] ||
         word=locked
     printf '%s %s %s\n' "$word" "$key" "$dataset"
@@ -76,7 +76,7 @@ printf '%s\n' "$found" | while read -r name start length target level disks aliv
 done
 
 #: lvm
-# Without comments, which are most of the file.
+# Omit the comments, which are most of the file.
 set --
 for file in /etc/lvm/lvm.conf /etc/lvm/lvmlocal.conf; do
     [ ! -f "$file" ] || set -- "$@" "$file"
@@ -103,7 +103,7 @@ exec grep -IHnoP -m 20 \
     '^[^#]*\K/dev/(sd[a-z]+|hd[a-z]|x?vd[a-z]+|nvme\d+n\d+|mmcblk\d+)(p?\d+)?\b' -- "$@"
 
 #: export_links
-# exportfs resolves the links in what is written, where it is there (nfs-utils, getexportent).
+# exportfs resolves the links in configured paths that exist (nfs-utils, getexportent).
 for file in /etc/exports /etc/exports.d/*.exports; do
     [ -r "$file" ] || continue
     while read -r line || [ -n "$line" ]; do

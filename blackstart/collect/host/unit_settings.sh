@@ -225,7 +225,7 @@ become() {
     done
     [ -z "$group" ] || gid=${entry%%:*}
 }
-# test(1) with the permissions of that user. Only status 1 is an answer of test itself.
+# Runs test(1) with the permissions of that user. Only status 1 means that the test was false.
 may() {
     if [ -z "$uid" ]; then test "$@"
     else setpriv --reuid="$uid" --regid="$gid" --groups="$gids" test "$@"; fi

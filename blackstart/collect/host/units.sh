@@ -1,8 +1,8 @@
 # shellcheck shell=sh
 
 #: own_files
-# A pattern finds only what is active or failed (systemctl(1), "Patterns"): a script of the owner
-# that has done its work at boot, or that a boot will start, needs its name.
+# A pattern matches only active or failed units (systemctl(1), "Patterns"). A local unit that
+# finished at boot, or that the next boot will start, must be listed by name.
 (set --
 for file in /etc/systemd/system/*.* /usr/local/lib/systemd/system/*.*; do
     [ -f "$file" ] || [ "$file" -ef /dev/null ] || continue
@@ -15,11 +15,11 @@ done
     esac
 done </etc/fstab
 shown=$(@SHOW@ "$@") || exit
-# The options of a mount may have a login, which stays on the host.
+# Mount options may contain credentials, which stay on the host.
 printf '%s\n' "$shown" | grep -v -E '^Options=.*(pass|secret|user[^,]*[=%]|lowerdir=)')
 
 #: root
-# Never the hash itself.
+# The password hash itself is never printed.
 while IFS=: read -r user hash rest; do
     [ "$user" = root ] || continue
     case $hash in '!'*|'*'*) echo locked ;; *) echo open ;; esac

@@ -3,8 +3,9 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: unwritten
-# Kubernetes sets kernel settings by containers that run at each boot, Proxmox VE pages for guests.
-# Routes of ifupdown and ip(8) are of the protocol "boot"; so are those of DHCP and of tunnels.
+# Kubernetes applies kernel settings from containers at each boot, and Proxmox VE allocates huge
+# pages for guests. Routes of ifupdown and ip(8) have the protocol "boot", as do those of DHCP and
+# tunnels.
 unreadable_places() { [ -O / ] || echo 'no permission to read all of /etc'; }
 written() {
     kind=$1 text=$2; shift 2
@@ -15,8 +16,8 @@ written() {
     *) unreadable_places ;;
     esac
 }
-# The shell's `read` takes one byte at a time, and a number in /proc/sys ends after the first read.
-# A comment does not set it, nor does a line with another number.
+# The shell's `read` takes one byte at a time, but a number in /proc/sys ends after the first read.
+# A commented-out line, or one with another value, does not count as setting it.
 setting() {
     value=$(cat "/proc/sys$2" 2>/dev/null) && [ "$value" != "$3" ] || return 0
     lines=$(grep -rhsIE "^[^#]*${1##*.}" $places)
@@ -60,7 +61,7 @@ done
         '-A PREROUTING/'*'-j DNAT'*) sign=DNAT ;;
         *) continue ;;
         esac
-        # One look through /etc for each kind.
+        # Search /etc only once for each kind.
         case $known in
         *"$sign yes"*) continue ;;
         *"$sign no"*) ;;
@@ -71,7 +72,7 @@ done
         printf 'nat %s\n' "$chain $rule"
     done
 }
-# Rules that keep nothing out need not be kept.
+# Rules that block nothing need not be persistent.
 for file in /etc/iptables/rules.v4 /etc/sysconfig/iptables; do
     [ -f "$file" ] && grep -qE '^(:INPUT DROP|-A INPUT .*-j (DROP|REJECT))' "$file" || continue
     iptables -w 2 -t filter -S INPUT | while read -r add chain rule; do

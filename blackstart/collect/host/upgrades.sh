@@ -2,8 +2,8 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
 #: upgrades
-# apt is slow, so it is asked only where something could break, and it writes no cache. Packages on
-# hold are not due. A stopped engine is not asked, as that would start it.
+# apt is slow, so it is queried only if something could break, and it writes no cache. Held packages
+# are not pending. A stopped engine is not queried, as that would start it.
 set -f; set --; confined=no old=''
 unset DOCKER_HOST; export DOCKER_CONTEXT=default
 kind='' profile=''

@@ -47,7 +47,7 @@ monitor_role() {
 }
 
 #: ups
-# Logins stay on the host.
+# Credentials stay on the host.
 set -f; set --; flag=no stays=no
 for file in /etc/nut/upsmon.conf /etc/ups/upsmon.conf; do
     ! hidden "$file" && ! closed "$file" && [ -f "$file" ] || continue
@@ -86,7 +86,7 @@ apcupsd_runs() { runs apcupsd.pid apcupsd.service; }
 readable() { ! hidden "$top$1" && ! closed "$top$1" && [ -f "$top$1" ]; }
 unquote() { word=${1#[\"\']}; word=${word%[\"\']}; }
 
-# Shell text, one line for each of its lines, with ? for every word that is not known to be harmless.
+# Prints the outline of shell text, with ? for every word that is not known to be harmless.
 outline() {
     sed -E -e 's/(^|[[:blank:]])#.*//' -e 's/[$][(][^()]*[)]/?/g' \
         -e "s/[\"']([^\"'[:blank:];|&()]*)[\"']/\\1/g" -e "s/\"[^\"]*\"|'[^']*'/?/g" \
@@ -204,8 +204,8 @@ cannot_create() {
     case $1/$3 in *+/*|??w*/"$account"|????????w*) return 1 ;; esac
     case "$1 $groups " in ?????w*" $4 "*) return 1 ;; esac
 }
-# upssched exits at the first AT unless CMDSCRIPT, PIPEFN and LOCKFN stand before it. It compares
-# the UPS of an AT with the whole name in MONITOR.
+# upssched exits at the first AT unless CMDSCRIPT, PIPEFN and LOCKFN precede it. It compares the UPS
+# of an AT with the whole name in MONITOR.
 upssched_conf() {
     readable "$1/upssched.conf" || return 0
     pipe='' lock=''
@@ -258,7 +258,7 @@ nut() {
     account=nut privileged=no supplies=0
     if readable "$1/nut.conf"; then
         while read -r line || [ -n "$line" ]; do
-            # The hook of NUT 2.8.0 passes the rest of each such line to sleep, as it is written.
+            # The hook of NUT 2.8.0 passes the rest of each such line to sleep verbatim.
             case $line in
             POWEROFF_WAIT=*[!0-9.smhd[:blank:]]*) echo 'wait-verbatim ?' ;;
             POWEROFF_WAIT=*) printf 'wait-verbatim %s\n' "${line#*=}" ;;
@@ -310,7 +310,7 @@ nut() {
     for ups in $watched; do ask_nut "${ups#*/}" "${ups%%/*}"; done
     set +f
     [ $running = yes ] || return 0
-    # It tells its version on standard error.
+    # upsc prints its version on standard error.
     upsc -V 2>&1 | while read -r line; do
         case $line in 'Network UPS Tools'*) printf 'version %s\n' "$line" ;; esac
     done
@@ -374,7 +374,8 @@ opnsense() {
     [ -d "$top/usr/local/opnsense" ] && readable "$1" || return 0
     if grep -q '^MODE=netclient' "$top$1"; then echo "appliance OPNsense $1 client no"; fi
     grep -q '^MODE=standalone' "$top$1" || return 0
-    # FreeBSD's start script of NUT orders the cut only with nut_upsshut; an owner's hook may, too.
+    # FreeBSD's start script of NUT cuts the power only with nut_upsshut; a user's hook may do so
+    # too.
     cuts=no
     if grep -qsE '^[^#]*(nut_upsshut:?[-=]"?[Yy]|upsdrvctl.* shutdown)' "$top"/etc/rc.conf \
         "$top"/etc/rc.conf.local "$top"/etc/rc.conf.d/nut "$top"/usr/local/etc/rc.halt \
@@ -435,8 +436,8 @@ done
 :
 
 #: shutdowns
-# One indexed question for all boots: when logind began a shutdown, and how far the journal got.
-# The ids are those of sd-messages.h.
+# One indexed query for all boots: when logind began a shutdown, and how far the journal got. The
+# ids are those of sd-messages.h.
 nut_runs || apcupsd_runs || exit 0
 [ -d "$top/var/log/journal" ] || exit 0
 exec journalctl -q --no-pager -n 30 -o json --output-fields=MESSAGE_ID,UNIT \

@@ -15,8 +15,8 @@ state=$(incus --force-local exec "$1" --project "$2" -- systemctl is-system-runn
 printf '%s\n' "$?" "$state"
 
 #: starts
-# The daemon's unit becomes active when it has tried to start every instance. Where the boot has
-# ended without it, none will start; in this order, since the boot may end between the two.
+# The daemon's unit becomes active once it has tried to start every instance. If the boot has ended
+# without it, no instance will start. The order matters, since the boot may end between the two.
 grep '^btime ' /proc/stat
 systemctl is-system-running
 systemctl is-active incus.service

@@ -1,7 +1,7 @@
 # shellcheck shell=sh
 
 #: ends
-# The last moment of the boot before is unknown where the journal is not kept.
+# The end of the previous boot is unknown if the journal is not persistent.
 while read -r key value _; do [ "$key" != btime ] || echo "booted $value"; done </proc/stat
 before=$(journalctl -b -1 -n 1 -q -o short-unix 2>/dev/null) && echo "before ${before%%[. ]*}"
 logs=@LOGS@
@@ -15,9 +15,9 @@ for log in "$logs"/*.log; do
 done
 
 #: every
-# `every COMMAND HEAD` asks a question of each
-# domain, in one process; `virsh` exits with the status of the last, so the heads of all answers
-# are counted. Each answer is below `domain UUID`.
+# `every COMMAND HEAD` runs a virsh command for each domain, in one process, and prints each output
+# below `domain UUID`. virsh exits with the status of the last command, so the headings of all
+# outputs are counted to detect failures.
 every() {
     domains=$(@VIRSH@ list --all --uuid) || exit 1
     [ -n "$domains" ] || exit 0
@@ -29,9 +29,9 @@ every() {
 }
 
 #: disks
-# The images' directory is often a link. readlink(1) hangs on a dead mount, so it has a section of
-# its own. A disk on the network may have no name; an empty drive is `-`, too. A volume is where its
-# pool is, and a pool that libvirt itself mounts is on the network.
+# The image directory is often a link. readlink(1) hangs on a dead mount, so it has its own section.
+# A network disk may have no name, and is then `-` like an empty drive. A volume is located where
+# its pool is, and a pool that libvirt mounts itself is on the network.
 pool_of() {
     @VIRSH@ dumpxml --inactive "$1" | while IFS="'" read -r tag value _; do
         case $tag in
@@ -106,8 +106,8 @@ every domiflist Interface | while read -r port type _ _ mac; do
 done
 
 #: vlan_scripts
-# Below the hooks any script may be called by the one that libvirt runs. Elsewhere a file is about
-# VLANs of the host itself, unless it names the ports of guests.
+# Any script below the hooks directory may be called by libvirt's hook. Elsewhere, a file is taken
+# to concern the host's own VLANs, unless it names the ports of guests.
 grep -Rlsi '^[^#]*vlan' /etc/libvirt/hooks | while read -r file; do
     case $file in
     *.d/*) ;;

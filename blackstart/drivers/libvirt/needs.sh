@@ -4,8 +4,8 @@
 say() { printf '%s\t%s\t%s\t%s\n' "$1" "$2" "$3" "$4"; }
 
 #: of_host
-# qcow2's header is read without qemu-img(1), which wants a lock and gives up at a missing file:
-# where the name of the backing file is, and the extensions for its format and for a data file.
+# Read the qcow2 header directly, since qemu-img(1) needs a lock and gives up at a missing file. It
+# has the name of the backing file, and extensions for that file's format and for a data file.
 look() {
     state=there
     [ -e "$2" ] || { state=missing; ! hidden "$2" >/dev/null || state=hidden; }
@@ -93,7 +93,7 @@ mdev() {
 }
 
 #: of_libvirt
-# The value of a secret is never asked for: it is a file beside its definition.
+# The value of a secret is never read; it is a file beside the secret's definition.
 secret() {
     all=$(@VIRSH@ secret-list) && brief=$(@VIRSH@ secret-list --ephemeral) || return
     uuid=$(printf '%s\n' "$all" | while read -r id _ usage; do
