@@ -7,7 +7,7 @@ import pytest
 from blackstart.collect.circumstances import HostCircumstances
 from blackstart.collect.host.machine import parse_is_virtual
 from blackstart.collect.host.storage import read_declared_arrays
-from blackstart.collect.host.units import _retries
+from blackstart.collect.host.units import _restarts_indefinitely
 from blackstart.drivers.base import CommandResult
 
 
@@ -25,7 +25,7 @@ def test_the_first_line_of_mdadm_conf_may_be_indented() -> None:
 
 @pytest.mark.parametrize(("pause", "endless"), [("0", False), ("1s", False), ("5s", True)])
 def test_short_pauses_run_into_the_start_limit(pause: str, endless: bool) -> None:
-    assert _retries({"Restart": "always", "RestartUSec": pause}) is endless
+    assert _restarts_indefinitely({"Restart": "always", "RestartUSec": pause}) is endless
 
 
 def test_the_age_of_a_file_is_unknown_without_the_hosts_time() -> None:

@@ -233,7 +233,7 @@ def sections_of(module: str) -> Iterator[Section]:
     for value in vars(load(module)).values():
         yield from _within(value)
     if module == "dhcp":
-        yield from dhcp._sections(dhcp.PLACES, "")
+        yield from dhcp._build_sections(dhcp.PLACES, "")
         yield dhcp.files_section(["/etc/dhcp/hosts of mine.conf"])
     elif module == "dhcp_servers":
         yield dhcp_servers.servers_section("/proc")

@@ -175,8 +175,8 @@ class TestSeveralEndpoints:
         node.answers[f"GET {BASE}/version"] = data({})
         nodes = {"pve3": "127.0.0.3", "pve1": "127.0.0.1"}
         made = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
-        assert made._in_order("nodes/pve1/status")[0].node == "pve1"
-        assert made._in_order("version")[0].node == "pve3"
+        assert made._endpoints_for("nodes/pve1/status")[0].node == "pve1"
+        assert made._endpoints_for("version")[0].node == "pve3"
         assert made.get("nodes/pve1/status") == "by pve1"
         made.close()
 

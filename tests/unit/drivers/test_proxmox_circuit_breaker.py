@@ -160,7 +160,7 @@ def test_who_is_silent_when_greeted_is_asked_last_and_not_for_its_own(
     nodes = {"hung": "127.0.0.2", "pve1": "127.0.0.1"}
     api = ProxmoxApi(nodes, token=TOKEN, ca=authority.ca, port=node.port)
     with api.reachability.skipping({endpoint_name("hung"): TimedOut("hung: no answer")}):
-        assert [it.node for it in api._in_order("version")] == ["pve1", "hung"]
+        assert [it.node for it in api._endpoints_for("version")] == ["pve1", "hung"]
         with pytest.raises(TimedOut, match="hung: no answer"):
             api.get("nodes/hung/time")
         assert api.get("version") == {}

@@ -120,7 +120,7 @@ def sends_by(monkeypatch: pytest.MonkeyPatch, kind: type[socket.socket]) -> None
         sock = kind(socket.AF_INET, socket.SOCK_DGRAM)
         return SimpleNamespace(sock=sock, is_privileged=False, close=sock.close)
 
-    monkeypatch.setattr(icmp, "_permitted_socket", opened)
+    monkeypatch.setattr(icmp, "_open_icmp_socket", opened)
 
 
 async def test_silence_is_told_after_its_time(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -69,7 +69,7 @@ def watch(
 
     async def run() -> None:
         asyncio.get_running_loop().call_later(for_s, runner._ended.set)
-        await runner._run()
+        await runner._run_until_stopped()
 
     with asyncio.Runner(loop_factory=lambda: VirtualLoop(clock)) as running:
         running.run(run())
