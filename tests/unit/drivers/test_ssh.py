@@ -14,7 +14,7 @@ import pytest
 
 from blackstart.drivers.ssh import exchange
 from blackstart.drivers.ssh import link as ssh
-from blackstart.drivers.ssh.runner import SshRunner, bounded
+from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.testinfra_host import as_testinfra
 from blackstart.errors import DriverError, TimedOut, Unreachable
 
@@ -194,7 +194,7 @@ def test_a_peer_that_freezes_under_a_command_is_bounded(runner: SshRunner, sshd:
 
 
 def test_the_command_line_is_bounded_on_the_host() -> None:
-    line = bounded("echo a'b; true", 7)
+    line = with_remote_timeout("echo a'b; true", 7)
     assert shlex.split(line.removesuffix("; exit $?")) == [
         *("timeout", "-k", "2", "7", "sh", "-c"),
         "echo a'b; true",
