@@ -39,12 +39,12 @@ T = TypeVar("T")
 def parse_with_includes(
     runner: CommandRunner,
     host: str,
-    understand: Callable[[Files], T],
+    parse: Callable[[Files], T],
     *,
     root: str = "",
     timeout_s: float,
 ) -> T:
-    """Run the parser ``understand``, fetching the files that it requests until it has them all.
+    """Run the parser ``parse``, fetching the files that it requests until it has them all.
 
     ``root`` is the server's root directory, if it runs in a container. Raises ``DriverError``.
     """
@@ -53,7 +53,7 @@ def parse_with_includes(
     for _ in range(ROUNDS):
         files = Files(known)
         try:
-            found = understand(files)
+            found = parse(files)
         except Malformed:
             if not files.wanted:
                 raise
@@ -158,10 +158,12 @@ def look_at_dhcp(
     def configuration_of(lines: Sequence[str]) -> Configuration:
         text = "\n".join([*lines, ""])
 
-        def understand(files: Files) -> Configuration:
+        def parse_configuration(files: Files) -> Configuration:
             return read_configuration(text, files)
 
-        return parse_with_includes(runner, guest, understand, root=root, timeout_s=timeout_s)
+        return parse_with_includes(
+            runner, guest, parse_configuration, root=root, timeout_s=timeout_s
+        )
 
     configuration = _file_as_fact(guest, answers["configuration"], "dhcpd.conf", configuration_of)
     leases = _file_as_fact(guest, answers["leases"], "dhcpd.leases", _unpack_leases)
@@ -177,13 +179,13 @@ def look_at_dhcp(
 
 
 def _file_as_fact(
-    guest: str, answer: Answer, usual: str, understand: Callable[[Sequence[str]], T]
+    guest: str, answer: Answer, usual: str, parse: Callable[[Sequence[str]], T]
 ) -> Observed[T]:
     """Parse a file into a fact; the first line of the output is the file's path."""
     if answer.error is not None or not answer.lines:
         return lost(f"ssh {guest}: {usual}", answer.error or "the command printed nothing")
     path, *lines = answer.lines
-    return observe(f"ssh {guest}: {path}", lambda: understand(lines))
+    return observe(f"ssh {guest}: {path}", lambda: parse(lines))
 
 
 def _unpack_leases(lines: Sequence[str]) -> LeaseFile:

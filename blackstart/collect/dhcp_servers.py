@@ -80,7 +80,7 @@ def look_at_dhcp_servers(
     """
     end = time.monotonic() + timeout_s
 
-    def read(*, serves_internal_bridge: bool) -> Iterator[DhcpFacts]:
+    def read_servers(*, serves_internal_bridge: bool) -> Iterator[DhcpFacts]:
         for server in (it for it in running if it.serves_internal_bridge == serves_internal_bridge):
             left_s = end - time.monotonic()
             if left_s <= 0:
@@ -98,11 +98,11 @@ def look_at_dhcp_servers(
         )
     except DriverError as error:
         return unread(DhcpFacts, f"ssh {host}", error)
-    own = list(read(serves_internal_bridge=False))
+    own = list(read_servers(serves_internal_bridge=False))
     if not addresses:
-        return _merge_server_facts(own or list(read(serves_internal_bridge=True)))
+        return _merge_server_facts(own or list(read_servers(serves_internal_bridge=True)))
     others = [address for address in addresses if not _servers_for_addresses(own, [address])]
-    bridges = list(read(serves_internal_bridge=True)) if others else []
+    bridges = list(read_servers(serves_internal_bridge=True)) if others else []
     if all(_servers_for_addresses(bridges, [address]) for address in others):
         own = _servers_for_addresses(own, addresses)
     unreadable = [facts for facts in bridges if not facts.ranges.known]
@@ -117,20 +117,20 @@ def _servers_for_addresses(
     The real netmask is often not in the configuration: dnsmasq takes it from its interface.
     """
 
-    def network(address: str) -> int:
+    def slash24_of(address: str) -> int:
         return int(IPv4Address(address)) >> 8
 
-    def serves(facts: DhcpFacts) -> bool:
+    def serves_address(facts: DhcpFacts) -> bool:
         spans = [(it.first, it.last) for it in facts.ranges.value or ()]
         spans += [(it, it) for entry in facts.declared.value or () for it in entry.addresses]
         return any(
-            network(first) <= network(address) <= network(last)
+            slash24_of(first) <= slash24_of(address) <= slash24_of(last)
             for first, last in spans
             if family(first) == 4
             for address in addresses
         )
 
-    return list(filter(serves, servers))
+    return list(filter(serves_address, servers))
 
 
 def _merge_server_facts(servers: Sequence[DhcpFacts]) -> DhcpFacts | None:
@@ -183,7 +183,7 @@ def _read_server_facts(
         return look_at_dhcp(runner, host, timeout_s=timeout_s, places=places, root=server.root)
     kea_file = server.option("-c", "/etc/kea/kea-dhcp4.conf")
 
-    def understand(files: Files) -> Configuration | None:
+    def parse_files(files: Files) -> Configuration | None:
         if server.program == ADGUARD:
             return _read_adguard_config(server, files)
         if server.program == KEA:
@@ -195,7 +195,9 @@ def _read_server_facts(
 
     source = f"ssh {host}: {kea_file if server.program == KEA else server.program}"
     try:
-        found = parse_with_includes(runner, host, understand, root=server.root, timeout_s=timeout_s)
+        found = parse_with_includes(
+            runner, host, parse_files, root=server.root, timeout_s=timeout_s
+        )
     except DriverError as error:
         return unread(DhcpFacts, source, error)
     if found is None:
@@ -237,7 +239,7 @@ def _fetch_leases(
     if not paths:
         return lost(f"ssh {host}", conf.without_lease_file)
 
-    def understand(files: Files) -> tuple[Lease, ...]:
+    def parse_files(files: Files) -> tuple[Lease, ...]:
         texts = [text for path in paths for _, text in files.at(path)]
         if not texts and not files.wanted and conf.without_lease_file:
             raise Rejected(conf.without_lease_file)
@@ -247,6 +249,6 @@ def _fetch_leases(
     return observe(
         f"ssh {host}: {paths[-1]}",
         lambda: parse_with_includes(
-            runner, host, understand, root=server.root, timeout_s=timeout_s
+            runner, host, parse_files, root=server.root, timeout_s=timeout_s
         ),
     )

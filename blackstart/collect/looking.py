@@ -67,7 +67,7 @@ def look_at_all(site: Site, only: Collection[str] = ALL) -> Mapping[str, Any]:
     with site.reachability.skipping(away):
         turns = _TimeBudget(site, end, at_once, len(looks))
         return gather(
-            {name: partial(turns.take, look) for name, look in looks.items()},
+            {name: partial(turns.take_snapshot, look) for name, look in looks.items()},
             workers=at_once,
             timeout_s=end - time.monotonic() + GRACE_S,
         )
@@ -133,7 +133,7 @@ class _TimeBudget:
         self._waiting = waiting
         self._lock = threading.Lock()
 
-    def take(self, look: Look) -> Any:
+    def take_snapshot(self, look: Look) -> Any:
         """Take a snapshot, within its share of the time."""
         with self._lock:
             self._waiting -= 1

@@ -44,11 +44,11 @@ class _Query:
             return names.pointers(self.at, self.subject)
         return names.ask(self.at, self.subject, self.kind)
 
-    def unanswered(self, error: str) -> Answer:
+    def skipped_result(self, error: str) -> Answer:
         """Build the result to record for a query that was not sent."""
         return Observed(source=f"dns @{self.at}: {self.subject} {self.kind}", error=error)
 
-    def put(self, found: Round, answer: Answer) -> None:
+    def record_answer(self, found: Round, answer: Answer) -> None:
         """Add the answer to ``found``, merged with the name's answer for the other IP version."""
         part = found.reverse if self.kind == "PTR" else found.names
         key = f"{self.server}/{self.subject}"
@@ -78,13 +78,13 @@ def look_at_names(
     for number, question in enumerate(_queries_for(inventory, server)):
         if silent >= SILENT_AFTER:
             error = f"query skipped: {server} did not answer the previous {silent} queries"
-            question.put(found, question.unanswered(error))
+            question.record_answer(found, question.skipped_result(error))
             continue
         if number and pause_s:
             clock.sleep(pause_s)
         seen = question.ask(names)
         silent = 0 if seen.known else silent + 1
-        question.put(found, seen)
+        question.record_answer(found, seen)
     return _blame_silent_server(server, found)
 
 
@@ -93,8 +93,8 @@ def _blame_silent_server(server: str, found: Round) -> Round:
     answers = [*found.names.values(), *found.reverse.values()]
     if not answers or any(answer.known for answer in answers):
         return found
-    said = f"{answers[0].source}: {answers[0].error}"
-    cause = Cause(server, f"name server {server} does not answer ({said})", SEE)
+    message = f"{answers[0].source}: {answers[0].error}"
+    cause = Cause(server, f"name server {server} does not answer ({message})", SEE)
     return Round(
         *(
             {key: answer.model_copy(update={"because": cause}) for key, answer in part.items()}
@@ -107,7 +107,7 @@ def skipped_queries(inventory: Inventory, server: str, error: str | DriverError)
     """Build the results for a server that could not be queried in time."""
     found = Round()
     for question in _queries_for(inventory, server):
-        question.put(found, question.unanswered(str(error)))
+        question.record_answer(found, question.skipped_result(str(error)))
     return found
 
 

@@ -131,7 +131,7 @@ class SizeLimitedAdapter(HTTPAdapter):
         return response
 
 
-def limit_response_size(session: requests.Session) -> None:
+def limit(session: requests.Session) -> None:
     """Limit the size of every response that a session receives."""
     for scheme in ("https://", "http://"):
         session.mount(scheme, SizeLimitedAdapter())
@@ -247,7 +247,7 @@ class JsonApi:
             except (OSError, urllib3.exceptions.HTTPError) as error:
                 if not again or not _is_connection_broken(error):
                     # Drop the cause: it refers to the request, and so to the credentials.
-                    raise to_driver_error(error, self._name, self._declared, bounds) from None
+                    raise no_answer(error, self._name, self._declared, bounds) from None
             return send(again=False)
 
         # requests limits each read, not their sum, so a total timeout is needed too.
@@ -289,7 +289,7 @@ def _is_connection_broken(error: Exception) -> bool:
     return isinstance(cause, urllib3.exceptions.ProtocolError)
 
 
-def to_driver_error(error: Exception, name: str, declared: str, bounds: Bounds) -> DriverError:
+def no_answer(error: Exception, name: str, declared: str, bounds: Bounds) -> DriverError:
     """Convert a connection error to a ``DriverError``, quoting the OS or OpenSSL if possible."""
     kind: type[DriverError] = Unreachable
     match error:

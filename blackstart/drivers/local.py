@@ -65,8 +65,8 @@ class LocalRunner:
                 start_new_session=self.sudo is not None,
             )
         except subprocess.TimeoutExpired as error:
-            said = [(it or b"").decode(errors="replace") for it in (error.stdout, error.stderr)]
-            raise TimedOut(late, stdout=said[0], stderr=said[1]) from None
+            outputs = [(it or b"").decode(errors="replace") for it in (error.stdout, error.stderr)]
+            raise TimedOut(late, stdout=outputs[0], stderr=outputs[1]) from None
         stdout, stderr = (it.decode(errors="replace") for it in (done.stdout, done.stderr))
         if done.returncode in TIMEOUT_EXITS and time.monotonic() - began >= bound_s - 0.1:
             raise TimedOut(late, stdout=stdout, stderr=stderr)

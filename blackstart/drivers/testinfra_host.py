@@ -95,10 +95,10 @@ class _UnprovenOnErrorHost(Host):  # type: ignore[misc]
     ) -> TestinfraResult:
         result = self.run(command, *args, **kwargs)
         if result.rc not in expected:
-            said = (result.stderr or result.stdout).strip()
+            message = (result.stderr or result.stdout).strip()
             line = self.backend.quote(command, *args)
             raise Unproven(
-                f"{self.backend.hostname}: `{line}` exited with status {result.rc}: {said}"
+                f"{self.backend.hostname}: `{line}` exited with status {result.rc}: {message}"
             )
         return result
 

@@ -1,4 +1,4 @@
-"""The interface of a probe, and how its own errors are told apart from its target's.
+"""The interface of a probe, and how its own errors are on_result apart from its target's.
 
 A probe that cannot send must not look like a target that is down: a gap in monitoring can look like
 an outage, or hide one.
@@ -86,8 +86,8 @@ class Probe(Protocol):
 class QuickProbe(Probe, Protocol):
     """A probe that reports through a callback, since an asyncio task costs more than a request."""
 
-    def send(self, told: OnAnswer) -> None:
-        """Send one request, and call ``told`` within ``timeout_s`` seconds. Raises like ``ask``."""
+    def send(self, on_result: OnAnswer) -> None:
+        """Send one request; call ``on_result`` within the timeout. Raises like ``ask``."""
 
 
 def failure_from_error(error: BaseException) -> Answer:

@@ -52,9 +52,9 @@ class DhcpProbe:
         servers = [str(offer.server) for offer in offers]
         if str(self.server) in servers:
             return Answer(True)
-        said = f"no DHCP offer within {self.timeout_s:g} s"
+        message = f"no DHCP offer within {self.timeout_s:g} s"
         return Answer(
-            False, f"{said}; offers came only from {', '.join(servers)}" if servers else said
+            False, f"{message}; offers came only from {', '.join(servers)}" if servers else message
         )
 
     async def close(self) -> None:

@@ -168,8 +168,8 @@ class EchoSocket:
         self._timeouts = Bounds(self._on_timeout)
         self._sequence = count(1)
 
-    def ask(self, address: str, timeout_s: float, told: OnAnswer) -> None:
-        """Send one echo request, and call ``told`` once, within ``timeout_s`` seconds.
+    def ask(self, address: str, timeout_s: float, on_result: OnAnswer) -> None:
+        """Send one echo request, and call ``on_result`` once, within ``timeout_s`` seconds.
 
         Raises ``OSError``, ``ProbeBroken`` or ``NotAsked`` if the request was not sent.
         """
@@ -183,7 +183,7 @@ class EchoSocket:
             raise NotAsked("the send buffer of the ICMP socket is full") from error
         bound = self._timeouts.after(timeout_s)
         bound.add(number)
-        self._waiting[number] = told, timeout_s, bound
+        self._waiting[number] = on_result, timeout_s, bound
 
     def _on_timeout(self, number: int) -> None:
         timeout_s = self._waiting[number][1]
@@ -192,9 +192,9 @@ class EchoSocket:
     def _deliver_result(self, number: int, outcome: Answer | Exception) -> None:
         waiting = self._waiting.pop(number, None)
         if waiting is not None:
-            told, _, bound = waiting
+            on_result, _, bound = waiting
             bound.discard(number)
-            told(outcome)
+            on_result(outcome)
 
     def _resolve_destination(self, address: str) -> tuple[_OpenSocket, Any]:
         """Look up and cache the socket and the socket address for a target."""
@@ -301,18 +301,18 @@ class IcmpProbe:
     kind: str = "icmp"
     max_rate_hz: float | None = None
 
-    def send(self, told: OnAnswer) -> None:
+    def send(self, on_result: OnAnswer) -> None:
         """Send one ping. Raises ``NotAsked``, or ``ProbeBroken`` without permission or route."""
         try:
-            self.sockets.ask(self.address, self.timeout_s, told)
+            self.sockets.ask(self.address, self.timeout_s, on_result)
         except OSError as error:
-            told(failure_from_error(error))
+            on_result(failure_from_error(error))
 
     async def ask(self) -> Answer:
         """Send one ping and wait for its result."""
         answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
 
-        def told(outcome: Answer | Exception) -> None:
+        def on_result(outcome: Answer | Exception) -> None:
             if answer.done():
                 return
             if isinstance(outcome, Exception):
@@ -320,7 +320,7 @@ class IcmpProbe:
             else:
                 answer.set_result(outcome)
 
-        self.send(told)
+        self.send(on_result)
         return await answer
 
     async def close(self) -> None:

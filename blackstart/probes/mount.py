@@ -71,8 +71,8 @@ class MountProbe:
             raise ProbeBroken(str(error)) from error
         seen = understand(self.path, self.bound_s, result.exit_code, result.stdout, result.stderr)
         if seen is None:
-            said = result.stderr.strip() or f"exit {result.exit_code}"
-            raise ProbeBroken(f"the mount probe cannot run on {self.host}: {said}")
+            message = result.stderr.strip() or f"exit {result.exit_code}"
+            raise ProbeBroken(f"the mount probe cannot run on {self.host}: {message}")
         return Answer(seen.state is MountState.ANSWERS, seen.detail)
 
     async def close(self) -> None:

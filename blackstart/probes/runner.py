@@ -284,7 +284,7 @@ class ProbeRunner:
         """Send a request without a task; only a failed result needs a task to evaluate it."""
         at = self._register_request(track)
 
-        def told(outcome: Answer | Exception) -> None:
+        def on_result(outcome: Answer | Exception) -> None:
             latency_s = self._clock.monotonic() - at
             if isinstance(outcome, Answer) and outcome.ok:
                 self._finish_request(track, at, Sample(at=at, ok=True, latency_s=latency_s))
@@ -294,9 +294,9 @@ class ProbeRunner:
                 )
 
         try:
-            send(told)
+            send(on_result)
         except Exception as error:
-            told(error)
+            on_result(error)
 
     async def _await_request(self, track: _Track) -> None:
         at = self._register_request(track)

@@ -74,7 +74,7 @@ def parse_boot_commands(lines: Lines) -> tuple[BootAct, ...]:
     )
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "acts": reader.fact("acts", parse_boot_commands),
         "volatile": reader.fact("acts", parse_volatile_uses),
@@ -82,7 +82,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 ACTS = Subject(
-    _facts,
+    _parse_facts,
     (
         shell(
             "acts",

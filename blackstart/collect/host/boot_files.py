@@ -57,7 +57,7 @@ def read_grub_images(lines: Lines) -> tuple[GrubImage, ...]:
     return tuple(GrubImage.model_validate(dict(zip(keys, it.split(), strict=True))) for it in lines)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "boot_files": _boot_file_states(reader),
         "grub_images": reader.fact("grub_images", read_grub_images),
@@ -65,7 +65,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 BOOT_FILES = Subject(
-    _facts,
+    _parse_facts,
     (
         shell(
             "boot_files",

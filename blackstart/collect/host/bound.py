@@ -159,7 +159,7 @@ def _parse_address_list(text: str) -> Iterator[str]:
             yield address
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     bound = reader.fact_from_files(
         "listen addresses in the server configurations in /etc", parse_listen_addresses
     )
@@ -172,4 +172,4 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     }
 
 
-BOUND = Subject(_facts, files=dict.fromkeys(_FILES, "bound"))
+BOUND = Subject(_parse_facts, files=dict.fromkeys(_FILES, "bound"))

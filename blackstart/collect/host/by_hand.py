@@ -132,7 +132,7 @@ def _forwarding_state(reader: Reader) -> Observed[Routing]:
     return part(left, lambda items: _ROUTES["by hand" if items else "written"])
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "written_name": _next_hostname(reader),
         "opened_early": reader.fact("early", opens_volumes_in_initrd),
@@ -145,7 +145,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 BY_HAND = Subject(
-    _facts,
+    _parse_facts,
     (
         builtin("early", _SH("early"), source="/proc/cmdline"),
         where_there_is(

@@ -65,13 +65,13 @@ def read_contents(
     fstab = reader.fact_from_file(FSTAB, lambda rows: read_fstab(rows)[0])
     declared = {mount.path for mount in inventory.mounts.values() if mount.host == host}
 
-    def undeclared(now: Iterable[Mounted]) -> tuple[FoundMount, ...]:
+    def undeclared_mounts(now: Iterable[Mounted]) -> tuple[FoundMount, ...]:
         found = {it.path: it for it in _network_mounts(now, fstab.value or ())}
         return tuple(mount for path, mount in found.items() if path not in declared)
 
     return HostContents(
         kinds=reader.fact("kinds", tuple),
-        mounts=part(mounted, undeclared) if fstab.known else missing_because(fstab),
+        mounts=part(mounted, undeclared_mounts) if fstab.known else missing_because(fstab),
         containers=_undeclared_containers(reader, inventory, host) if containers else None,
     )
 
@@ -90,7 +90,7 @@ def _undeclared_containers(
     projects = (it for it in inventory.compose.values() if it.guest == host)
     declared = tuple(f"{project.directory.rstrip('/')}/" for project in projects)
 
-    def services(docker: DockerFacts) -> tuple[str, ...]:
+    def service_names(docker: DockerFacts) -> tuple[str, ...]:
         """Name the long-running containers, omitting one-off commands and Swarm tasks."""
         return tuple(
             sorted(
@@ -101,7 +101,7 @@ def _undeclared_containers(
             )
         )
 
-    return part(reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))), services)
+    return part(reader.fact("docker", lambda lines: read_engine(lines, (ACTIVE,))), service_names)
 
 
 def _network_mounts(now: Iterable[Mounted], fstab: Iterable[FstabLine]) -> Iterator[FoundMount]:

@@ -48,7 +48,7 @@ def parse_untested_configs(lines: Lines) -> dict[str, str]:
     return {unit: message for unit, message, checked in _parse_test_results(lines) if not checked}
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "refused": reader.fact("refused", parse_rejected_configs),
         "unchecked": reader.fact("refused", parse_untested_configs),
@@ -56,7 +56,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 CHECKERS = Subject(
-    _facts,
+    _parse_facts,
     (
         shell(
             "refused",

@@ -72,7 +72,7 @@ def read_user_units(lines: Lines) -> tuple[UserUnit, ...]:
     return tuple(found)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "conditions": reader.fact("conditions", read_conditions),
         "typed_keys": reader.fact("typed_keys", parse_passphrase_prompts),
@@ -81,7 +81,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 CONDITIONS = Subject(
-    _facts,
+    _parse_facts,
     (
         shell(
             "conditions",

@@ -43,12 +43,12 @@ def parse_driver_changes(lines: Lines) -> DriverChanges:
     )
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {"driver_changes": reader.fact("driver_changes", parse_driver_changes)}
 
 
 DEVICE_DRIVERS = Subject(
-    _facts,
+    _parse_facts,
     (
         where_there_is(
             shell(

@@ -114,10 +114,10 @@ def read_engine(lines: Lines, definitions: Lines) -> DockerFacts:
             return DockerFacts(engine="down")
         case ["active", *rest] if definitions[:1] == (ACTIVE,):
             end = rest.index("")
-            said = [json.loads(line) for line in rest[end:] if line]
-            about = {kind: [row[1:] for row in said if row[0] == kind] for kind in _ABOUT}
+            rows = [json.loads(line) for line in rest[end:] if line]
+            about = {kind: [row[1:] for row in rows if row[0] == kind] for kind in _ABOUT}
             records = [
-                (*row, *_MISSING_FIELDS)[: len(_FIELDS)] for row in said if row[0] not in _ABOUT
+                (*row, *_MISSING_FIELDS)[: len(_FIELDS)] for row in rows if row[0] not in _ABOUT
             ]
             # For a volume that is a bind mount of a directory, this is that directory.
             bound = {name: path for name, kind, path in about["volume"] if kind in ("none", "")}
@@ -251,13 +251,13 @@ def _parse_compose_definitions(lines: Lines) -> Iterator[Definition]:
 
 def read_starters(lines: Lines) -> tuple[Starter, ...]:
     """Parse ``FILE:MATCH`` lines about units that start containers. Raises ``ValueError``."""
-    said: dict[str, list[str]] = {}
+    rows: dict[str, list[str]] = {}
     for line in lines:
         file, _, text = line.partition(":")
         if not file.startswith("/"):
             raise ValueError(line[:80])
-        said.setdefault(file, []).append(text)
-    return tuple(_parse_starter_unit(file, texts) for file, texts in said.items())
+        rows.setdefault(file, []).append(text)
+    return tuple(_parse_starter_unit(file, texts) for file, texts in rows.items())
 
 
 def _parse_starter_unit(file: str, texts: Sequence[str]) -> Starter:
@@ -301,7 +301,7 @@ def parse_exec_start_pre(files: Files) -> tuple[Line, ...]:
     )
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     definitions = reader.fact("definitions", lambda lines: lines)
     seen = reader.fact("docker", lambda lines: read_engine(lines, definitions.value or ()))
     if definitions.value is None:
@@ -315,7 +315,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 DOCKER = Subject(
-    _facts,
+    _parse_facts,
     (
         where_installed(shell("docker", 15, _ENGINE, source="docker inspect"), *_CLIENT),
         where_installed(

@@ -63,7 +63,7 @@ class _HostNetwork:
         pairs = [(name, ip_interface(text)) for name, text in map(str.split, self.lines["address"])]
         return sorted(pairs, key=lambda pair: pair[0] not in self.lines["uplink"])
 
-    def login(self) -> Packet | None:
+    def login_packet(self) -> Packet | None:
         """Return the first packet of our own ssh connection."""
         for client, client_port, server, port in map(str.split, self.lines["connection"]):
             for name, own in self.addresses():
@@ -107,7 +107,7 @@ def _test_connections(
 
     In a ``shared`` table, other programs open their own interfaces, so only uplinks are compared.
     """
-    login = host.login()
+    login = host.login_packet()
     if login is not None:
         yield f"this ssh login (tcp/{login.port} from {login.source})", login
     uplinks, addresses = host.lines["uplink"], host.addresses()[:MOST_INTERFACES]
@@ -141,12 +141,12 @@ def _is_blocked_after_boot(
     An ``established`` connection is known to pass the tables that the file does not define.
     """
 
-    def after(packet: Packet) -> frozenset[Verdict]:
+    def verdicts_after_boot(packet: Packet) -> frozenset[Verdict]:
         return combine_verdicts(
             possible_verdicts(table, packet) for table in tables_for(saved, packet).values()
         )
 
-    def now(packet: Packet) -> frozenset[Verdict]:
+    def verdicts_now(packet: Packet) -> frozenset[Verdict]:
         return combine_verdicts(
             possible_verdicts(table, packet, saved.get(key) if key in _SHARED else None)
             for key, table in tables_for(live, packet).items()
@@ -154,7 +154,11 @@ def _is_blocked_after_boot(
         )
 
     reply = first.reply()
-    return DROP in (after(first), after(reply)) and now(first) == ACCEPT and now(reply) != DROP
+    return (
+        DROP in (verdicts_after_boot(first), verdicts_after_boot(reply))
+        and verdicts_now(first) == ACCEPT
+        and verdicts_now(reply) != DROP
+    )
 
 
 def _compare_with_live_rules(
@@ -168,7 +172,7 @@ def _compare_with_live_rules(
     else:
         version = int(syntax.removeprefix("iptables"))
         live, saved = (read_iptables(lines[it], version) for it in ("live", "saved"))
-    shared, login = any(key in _SHARED for key in saved), host.login()
+    shared, login = any(key in _SHARED for key in saved), host.login_packet()
     blocked = dict.fromkeys(
         description
         for description, packet in _test_connections(host, " ".join(lines["live"]), shared=shared)
@@ -194,12 +198,12 @@ def read_firewalls(lines: Lines) -> tuple[SavedFirewall, ...]:
     return tuple(_compare_with_live_rules(heading, parts, host) for heading, parts in files)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {"firewalls": reader.fact("firewall", read_firewalls)}
 
 
 FIREWALL = Subject(
-    _facts,
+    _parse_facts,
     (
         shell(
             "firewall",

@@ -211,7 +211,7 @@ def _vlan_id(name: str, options: Mapping[str, str]) -> int | None:
     return int(match[1] or match[2]) if match else None
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "interfaces": reader.fact_from_files(MAIN, read_interfaces),
         "staged_network": reader.fact(
@@ -222,7 +222,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 IFUPDOWN = Subject(
-    _facts,
+    _parse_facts,
     (builtin("staged", _SH("staged"), source=f"{MAIN}.new, /etc/netplan"),),
     {MAIN: "words", f"{MAIN}.d/*": "words", SUCCESSOR: "forced"},
     f"{_SH('sourced')}sourced {MAIN} 3\n",

@@ -143,7 +143,7 @@ def _kernels_with_pin(reader: Reader) -> Observed[Kernels]:
     return Observed(source=seen.source, value=kernels)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "kernels": _kernels_with_pin(reader),
         "boot_partitions": reader.fact_from_file(PARTITIONS, non_empty_lines),
@@ -155,7 +155,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 KERNEL = Subject(
-    _facts,
+    _parse_facts,
     (
         builtin("kernels", LIST_KERNELS, source="/boot, /lib/modules, /proc/sys/kernel/osrelease"),
         builtin(

@@ -110,7 +110,7 @@ def _oom_kills_and_failures(reader: Reader, container: Observed[str]) -> Observe
     return Observed(source=source, value=(*kernels.value, *failures.value))
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     kind = reader.fact("container", parse_container_type)
     return {
         "container": kind,
@@ -127,7 +127,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 MACHINE = Subject(
-    _facts,
+    _parse_facts,
     (
         builtin("container", _SH("container"), source="/run/systemd/container"),
         OOM_COUNT,

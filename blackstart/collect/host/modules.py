@@ -42,7 +42,7 @@ def read_module_files(lines: Lines) -> dict[str, str]:
     return {name: file for name, _, file in _parse_module_lines(lines)}
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "built_modules": reader.fact("built_modules", kernels_by_module),
         "module_files": reader.fact("built_modules", read_module_files),
@@ -52,4 +52,4 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 IN_USE = _SH("built_modules")
 """Shell text that prints the modules in use, as each kernel lists them."""
 _COMPARED = shell("built_modules", 8, IN_USE, source="/lib/modules/*/modules.dep")
-MODULES = Subject(_facts, (replace(_COMPARED, line=_IF_SEVERAL_KERNELS % _COMPARED.line),))
+MODULES = Subject(_parse_facts, (replace(_COMPARED, line=_IF_SEVERAL_KERNELS % _COMPARED.line),))

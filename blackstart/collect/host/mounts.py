@@ -148,15 +148,15 @@ def parse_mount_content(lines: Lines) -> dict[str, Content]:
     """Parse whether each mount has content; of two at one path, only the upper is visible."""
     found: dict[str, Content] = {}
     for line in lines:
-        said, _, target = line.partition(" ")
-        found[unescape(target)] = _CONTENT[said]
+        state, _, target = line.partition(" ")
+        found[unescape(target)] = _CONTENT[state]
     return found
 
 
 def read_mount_files(lines: Lines) -> dict[str, bool]:
     """Map each file that an fstab option names to whether it exists. Raises ``KeyError``."""
     pairs = (line.partition(" ") for line in lines if not line.startswith(("store ", "real ")))
-    return {unescape(path): {"there": True, "gone": False}[said] for said, _, path in pairs}
+    return {unescape(path): {"there": True, "gone": False}[state] for state, _, path in pairs}
 
 
 def read_real_paths(lines: Lines) -> dict[str, str]:
@@ -187,12 +187,12 @@ def resolve_fstab_paths(
             ):
                 real.setdefault(line.path, item.target)
 
-    def followed(spec: str) -> str:
+    def resolve_links(spec: str) -> str:
         top = max((it for it in real if f"{spec}/".startswith(f"{it}/")), key=len, default="")
         return real.get(top, "") + spec.removeprefix(top)
 
     return tuple(
-        it.model_copy(update={"path": real.get(it.path, it.path), "spec": followed(it.spec)})
+        it.model_copy(update={"path": real.get(it.path, it.path), "spec": resolve_links(it.spec)})
         for it in entries
     )
 
@@ -236,7 +236,7 @@ def _crypttab_fact(reader: Reader) -> Observed[tuple[CryptLine, ...]]:
     return reader.fact_from_file(CRYPTTAB, lambda rows: read_crypttab(rows, there))
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     fstab = reader.fact_from_file(FSTAB, read_fstab)
     mounted = reader.fact("mounted", lambda lines: tuple(read_mounted(lines)))
     real = reader.fact("mount_files", read_real_paths).value or {}
@@ -260,7 +260,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 MOUNTS = Subject(
-    _facts,
+    _parse_facts,
     (
         builtin("mounted", _MOUNTED, source="/proc/self/mounts"),
         shell("crypt_keys", 8, HIDDEN + _SH("crypt_keys"), source="key files of /etc/crypttab"),

@@ -71,8 +71,8 @@ def read_resolvers(files: Files) -> Lines:
 def is_stub_listener_disabled(files: Files) -> bool:
     """Return whether systemd-resolved's stub listener is disabled (``DNSStubListener``)."""
     rows = (text for path in files if path.startswith(RESOLVED) for _, text in files[path])
-    said = [text.partition("=")[2] for text in rows if text.startswith("DNSStubListener=")]
-    return bool(said) and said[-1].strip().lower() in ("no", "false", "off", "0")
+    settings = [text.partition("=")[2] for text in rows if text.startswith("DNSStubListener=")]
+    return bool(settings) and settings[-1].strip().lower() in ("no", "false", "off", "0")
 
 
 def parse_search_domain(files: Files) -> str:
@@ -90,7 +90,7 @@ def _parse_nameservers(rows: Rows) -> Lines:
     return tuple(words[1] for words in fields if words[:1] == ["nameserver"] and len(words) > 1)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "hosts_file": reader.fact_from_files(HOSTS, parse_hosts_with_persistence),
         "own_name": reader.fact("own_name", read_own_name),
@@ -100,7 +100,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 NAMES = Subject(
-    _facts,
+    _parse_facts,
     (shell("own_name", 6, _OWN_NAME, statuses=(0, 2), source="getent ahosts $(hostname)"),),
     {
         **dict.fromkeys((HOSTS, STUB, BEHIND_STUB, BEHIND_DNSMASQ), "all"),

@@ -140,13 +140,13 @@ def parse_nonlocal_bind(files: Files) -> tuple[int, ...]:
         for path, rows in files.items()
         if posixpath.dirname(path) == directory
     }
-    said = {
+    settings = {
         int(match[1]): match[2] != "0"
         for name in sorted(by_name)
         for _, text in by_name[name]
         if (match := _NONLOCAL.match(text.strip()))
     }
-    return tuple(sorted(version for version, allowed in said.items() if allowed))
+    return tuple(sorted(version for version, allowed in settings.items() if allowed))
 
 
 def read_ssh_addresses(files: Files) -> tuple[Line, ...]:
@@ -250,7 +250,7 @@ def _annotated_interfaces(reader: Reader) -> Observed[tuple[Card, ...]]:
     )
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "cards": _annotated_interfaces(reader),
         "bridging": reader.fact("bridging", parse_bridge_vlans),
@@ -266,7 +266,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 NETWORK = Subject(
-    _facts,
+    _parse_facts,
     (
         builtin("listening", _LISTENING, source="/proc/net/tcp, /proc/net/tcp6"),
         program("cards", 4, *("ip", "-j", "-s", "-d", "addr", "show"), source="ip -s -d addr"),

@@ -50,18 +50,22 @@ class IniFile:
     path: str
     sections: tuple[IniSection, ...]
 
-    def of(self, name: str) -> list[IniSection]:
+    def sections_named(self, name: str) -> list[IniSection]:
         """Return all sections with this name."""
         return [section for section in self.sections if section.name == name]
 
-    def last(self, name: str, option: str, otherwise: str = "") -> str:
+    def last_value(self, name: str, option: str, otherwise: str = "") -> str:
         """Return the last value of an option in the named sections, or ``otherwise``."""
-        found = [value for section in self.of(name) for value in section.options.get(option, ())]
+        found = [
+            value
+            for section in self.sections_named(name)
+            for value in section.options.get(option, ())
+        ]
         return found[-1] if found else otherwise
 
     def words(self, name: str, option: str) -> list[str]:
         """Return all words of an option in the named sections."""
-        return [word for section in self.of(name) for word in section.words(option)]
+        return [word for section in self.sections_named(name) for word in section.words(option)]
 
 
 def parse_ini_sections(rows: Rows) -> Iterator[IniSection]:
@@ -122,7 +126,7 @@ class _Profile:
     vlan_id: int | None = None
     parent: str = ""
 
-    def fits(self, name: str) -> bool:
+    def matches_interface(self, name: str) -> bool:
         """Return whether this generic profile applies to an interface (nm-settings(5), match)."""
         must: list[bool] = []
         may: list[bool] = []
@@ -143,14 +147,17 @@ def read_network_manager(files: Files, cards: Iterable[Card]) -> tuple[Stanza, .
                 continue
             file = IniFile(path, tuple(parse_ini_sections(files[path])))
             # NetworkManager records interfaces created by others, such as docker0, as volatile.
-            if file.last(".nmmeta", "volatile").lower() not in YES:
+            if file.last_value(".nmmeta", "volatile").lower() not in YES:
                 profile = _parse_keyfile(file, by_mac)
                 profiles.setdefault(profile.uuid or path, profile)
     for path in files:
         if posixpath.dirname(path) == IFCFG and not _NO_IFCFG.search(path):
-            said = _parse_shell_variables(files[path])
-            if said.get("DEVICE") != "lo" and said.get("NM_CONTROLLED", "").lower() not in NO:
-                profiles[path] = _parse_ifcfg(path, said, by_mac)
+            settings = _parse_shell_variables(files[path])
+            if (
+                settings.get("DEVICE") != "lo"
+                and settings.get("NM_CONTROLLED", "").lower() not in NO
+            ):
+                profiles[path] = _parse_ifcfg(path, settings, by_mac)
     by_uuid = {item.uuid: item.name for item in profiles.values() if item.uuid}
     carriers = {
         key: by_uuid.get(item.carrier, item.carrier)
@@ -164,32 +171,34 @@ def read_network_manager(files: Files, cards: Iterable[Card]) -> tuple[Stanza, .
 
 
 def _parse_keyfile(file: IniFile, by_mac: Mapping[str, str]) -> _Profile:
-    kind = file.last("connection", "type").removeprefix("802-3-")
+    kind = file.last_value("connection", "type").removeprefix("802-3-")
     mac = normalize_mac(
-        file.last("ethernet", "mac-address") or file.last("802-3-ethernet", "mac-address")
+        file.last_value("ethernet", "mac-address")
+        or file.last_value("802-3-ethernet", "mac-address")
     )
-    vlan, parent = file.last("vlan", "id"), file.last("vlan", "parent")
-    name = file.last("connection", "interface-name")
+    vlan, parent = file.last_value("vlan", "id"), file.last_value("vlan", "parent")
+    name = file.last_value("connection", "interface-name")
     return _Profile(
         path=file.path,
-        uuid=file.last("connection", "uuid"),
+        uuid=file.last_value("connection", "uuid"),
         kind=kind,
         name=name or by_mac.get(mac, "") or (f"{parent}.{vlan}" if parent and vlan else ""),
         # A profile restricted to a user is active only while that user is logged in.
-        auto=file.last("connection", "autoconnect").lower() not in NO
-        and not file.last("connection", "permissions"),
+        auto=file.last_value("connection", "autoconnect").lower() not in NO
+        and not file.last_value("connection", "permissions"),
         mac=mac,
         by_mac=bool(mac) and not name,
-        patterns=tuple(filter(None, re.split("[;, ]", file.last("match", "interface-name")))),
-        carrier=file.last("connection", "controller") or file.last("connection", "master"),
+        patterns=tuple(filter(None, re.split("[;, ]", file.last_value("match", "interface-name")))),
+        carrier=file.last_value("connection", "controller")
+        or file.last_value("connection", "master"),
         wakes_ports="1"
         in (
-            file.last("connection", "autoconnect-ports"),
-            file.last("connection", "autoconnect-slaves"),
+            file.last_value("connection", "autoconnect-ports"),
+            file.last_value("connection", "autoconnect-slaves"),
         ),
-        aware=file.last("bridge", "vlan-filtering").lower() in YES,
-        default=read_default(file.last("bridge", "vlan-default-pvid")),
-        vlans=file.last("bridge-port", "vlans"),
+        aware=file.last_value("bridge", "vlan-filtering").lower() in YES,
+        default=read_default(file.last_value("bridge", "vlan-default-pvid")),
+        vlans=file.last_value("bridge-port", "vlans"),
         vlan_id=parse_integer(vlan),
         parent=parent,
     )
@@ -201,29 +210,30 @@ def _parse_shell_variables(rows: Rows) -> dict[str, str]:
     return {match[1]: match[2] or match[3] or match[4] or "" for match in found if match}
 
 
-def _parse_ifcfg(path: str, said: Mapping[str, str], by_mac: Mapping[str, str]) -> _Profile:
-    mac = normalize_mac(said.get("HWADDR", ""))
-    name = said.get("DEVICE") or by_mac.get(mac, "")
+def _parse_ifcfg(path: str, settings: Mapping[str, str], by_mac: Mapping[str, str]) -> _Profile:
+    mac = normalize_mac(settings.get("HWADDR", ""))
+    name = settings.get("DEVICE") or by_mac.get(mac, "")
     carriers = ("BRIDGE", "MASTER", "TEAM_MASTER")
-    options = dict(word.partition("=")[::2] for word in said.get("BRIDGING_OPTS", "").split())
+    options = dict(word.partition("=")[::2] for word in settings.get("BRIDGING_OPTS", "").split())
     return _Profile(
         path=path,
-        uuid=said.get("UUID", ""),
-        kind=said.get("TYPE", "ethernet").lower(),
+        uuid=settings.get("UUID", ""),
+        kind=settings.get("TYPE", "ethernet").lower(),
         name=name,
-        auto=said.get("ONBOOT", "yes").lower() not in NO,
+        auto=settings.get("ONBOOT", "yes").lower() not in NO,
         mac=mac,
         by_mac=bool(mac),
         carrier=next(
-            (said[key] for it in carriers for key in (f"{it}_UUID", it) if said.get(key)), ""
+            (settings[key] for it in carriers for key in (f"{it}_UUID", it) if settings.get(key)),
+            "",
         ),
         aware=options.get("vlan_filtering", "") in YES,
         default=read_default(options.get("default_pvid", "")),
-        vlans=said.get("BRIDGE_PORT_VLANS", ""),
-        vlan_id=parse_integer(said.get("VLAN_ID") or name.rpartition(".")[2])
-        if said.get("VLAN", "").lower() in YES
+        vlans=settings.get("BRIDGE_PORT_VLANS", ""),
+        vlan_id=parse_integer(settings.get("VLAN_ID") or name.rpartition(".")[2])
+        if settings.get("VLAN", "").lower() in YES
         else None,
-        parent=said.get("PHYSDEV", ""),
+        parent=settings.get("PHYSDEV", ""),
     )
 
 
@@ -237,7 +247,8 @@ def _network_manager_stanza(
     above = [carriers[key] for key in own if key in carriers]
     carrier = next((item for item in profiles.values() if item.name in above), None)
     fits_any = not first.carrier and any(
-        item.auto and item.fits(name) and item.kind == first.kind for item in profiles.values()
+        item.auto and item.matches_interface(name) and item.kind == first.kind
+        for item in profiles.values()
     )
     pvid = next((part for part in first.vlans.split(",") if "pvid" in part.split()), "")
     default = carrier.default if carrier else first.default
@@ -281,13 +292,13 @@ def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
     made = {
         name: file
         for file in own
-        if file.path.endswith(".netdev") and (name := file.last("NetDev", "Name"))
+        if file.path.endswith(".netdev") and (name := file.last_value("NetDev", "Name"))
     }
     # Without a condition in [Match] a file is ignored, as is an empty one.
     networks = [
         file
         for file in own
-        if file.path.endswith(".network") and any(it.options for it in file.of("Match"))
+        if file.path.endswith(".network") and any(it.options for it in file.sections_named("Match"))
     ]
     called = {name for card in by_name.values() for name in card.other_names}
     literal = [
@@ -305,7 +316,7 @@ def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
             continue
         if (
             not _has_only_known_conditions(file, card)
-            or file.last("Link", "Unmanaged").lower() in YES
+            or file.last_value("Link", "Unmanaged").lower() in YES
         ):
             unclear[name] = file
         else:
@@ -316,7 +327,7 @@ def read_networkd(files: Files, cards: Iterable[Card]) -> tuple[Stanza, ...]:
         for file in networks
         if file not in (*applied.values(), *unclear.values())
         and not file.path.startswith(VENDORS)
-        and not any(file.last("Network", option) for option in _CARRIED_BY)
+        and not any(file.last_value("Network", option) for option in _CARRIED_BY)
     ]
     # Another program may bring up an interface that networkd only creates.
     applied = {**made, **applied}
@@ -378,7 +389,7 @@ def _first_matching_file(
 
 def _has_only_known_conditions(file: IniFile, card: Card | None) -> bool:
     """Return whether all ``[Match]`` conditions of a file can be evaluated here."""
-    keys = {key for section in file.of("Match") for key in section.options}
+    keys = {key for section in file.sections_named("Match") for key in section.options}
     return card is None or keys <= {_NAMED, *_BY_MAC, "Type", "Kind"}
 
 
@@ -424,7 +435,7 @@ def _matches_globs(patterns: list[str], *names: str) -> bool:
 def _missing_ports(networks: Iterable[IniFile], there: set[str]) -> dict[str, str]:
     """Map each bridge or bond to the MAC address of a configured port that no NIC has."""
     return {
-        file.last("Network", option): macs[0]
+        file.last_value("Network", option): macs[0]
         for file in networks
         if (macs := _match_macs(file, *_BY_MAC)) and not {*macs} & there
         for option in _CARRIED_BY
@@ -438,33 +449,34 @@ def _networkd_stanza(
     gone: Mapping[str, str],
 ) -> Stanza:
     file, device = applied[name], made.get(name)
-    bridge = made.get(file.last("Network", "Bridge"))
-    vlans = file.of("BridgeVLAN")
+    bridge = made.get(file.last_value("Network", "Bridge"))
+    vlans = file.sections_named("BridgeVLAN")
     passed = [word for section in vlans for key in _PASSED for word in section.words(key)]
     whose = bridge or device
-    default = read_default(whose.last("Bridge", "DefaultPVID") if whose else "")
-    untagged = parse_integer(file.last("BridgeVLAN", "PVID"))
+    default = read_default(whose.last_value("Bridge", "DefaultPVID") if whose else "")
+    untagged = parse_integer(file.last_value("BridgeVLAN", "PVID"))
     ports = tuple(
         port
         for port, other in applied.items()
-        if name in (other.last("Network", option) for option in _CARRIED_BY)
+        if name in (other.last_value("Network", option) for option in _CARRIED_BY)
     )
     return Stanza(
         file=file.path,
-        line=next((section.line for section in file.of("Match")), 1),
+        line=next((section.line for section in file.sections_named("Match")), 1),
         name=name,
         by=NETWORKD,
-        auto=file.last("Link", "ActivationPolicy") not in _LEFT_DOWN,
+        auto=file.last_value("Link", "ActivationPolicy") not in _LEFT_DOWN,
         ports=ports or ((gone[name],) if name in gone else ()),
-        vlan_aware=device is not None and device.last("Bridge", "VLANFiltering").lower() in YES,
+        vlan_aware=device is not None
+        and device.last_value("Bridge", "VLANFiltering").lower() in YES,
         vlans=" ".join(passed),
         vlan_default=default if untagged is None else untagged,
-        vlan_id=parse_integer(device.last("VLAN", "Id")) if device else None,
+        vlan_id=parse_integer(device.last_value("VLAN", "Id")) if device else None,
         raw=next((it for it in applied if name in applied[it].words("Network", "VLAN")), ""),
         # Whether the default VLAN stays beside others depends on the version.
         may_pass=(default,) if vlans and default else (),
         by_mac=bool(_match_macs(file, *_BY_MAC)) and not file.words("Match", _NAMED),
-        late=file.last("Link", "RequiredForOnline").lower() in NO,
+        late=file.last_value("Link", "RequiredForOnline").lower() in NO,
     )
 
 
@@ -539,7 +551,7 @@ def _stanzas_with_persistence(
     )
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     # If the interfaces could not be read, the fact "cards" reports that.
     cards = reader.fact("cards", parse_interfaces).value or ()
     return {
@@ -551,7 +563,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 NETWORKS = Subject(
-    _facts,
+    _parse_facts,
     files={
         f"{place}/{pattern}": "network"
         for place, pattern in (

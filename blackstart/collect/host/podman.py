@@ -74,12 +74,12 @@ def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
     return tuple(found)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {"podman": reader.fact("podman", read_podman)}
 
 
 PODMAN = Subject(
-    _facts,
+    _parse_facts,
     (
         where_there_is(
             shell("podman", 15, _SCRIPT, source="podman inspect"),

@@ -21,12 +21,12 @@ def parse_initrd_ip_settings(lines: Lines) -> tuple[Line, ...]:
     )
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {"unlock_address": reader.fact("unlock_address", parse_initrd_ip_settings)}
 
 
 REMOTE_UNLOCK = Subject(
-    _facts,
+    _parse_facts,
     (
         where_there_is(
             shell(

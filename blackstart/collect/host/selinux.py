@@ -31,12 +31,12 @@ def read_labels(lines: Lines) -> tuple[LabelledProgram, ...]:
     )
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {"labels": reader.fact("labels", read_labels)}
 
 
 SELINUX = Subject(
-    _facts,
+    _parse_facts,
     (
         where_there_is(
             shell("labels", 8, HIDDEN + _SH("labels"), source="SELinux types of units' programs"),

@@ -119,7 +119,7 @@ def parse_changed_services(lines: Lines) -> tuple[ChangedService, ...]:
     return tuple(found)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "unmet_needs": reader.fact("unit_needs", parse_unmet_needs),
         "rejected_units": reader.fact("unit_loading", parse_rejected_units),
@@ -132,7 +132,7 @@ _LISTING = for_each_service(_SH("settings_files") + _SH("changed"))
 _CHANGED = _SH("service_files", LISTING=shlex.quote(_LISTING))
 
 SERVICES = Subject(
-    _facts,
+    _parse_facts,
     (
         shell("unit_needs", 30, _NEEDS, source="unit files on disk, getent, ldd"),
         shell(

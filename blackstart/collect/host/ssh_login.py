@@ -157,12 +157,12 @@ def read_login(lines: Lines) -> SshLogin:
     return SshLogin(state="checked", user=login.user, source=login.client, obstacles=obstacles)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {"ssh_login": reader.fact("ssh_login", read_login)}
 
 
 SSH_LOGIN = Subject(
-    _facts,
+    _parse_facts,
     (
         shell(
             "ssh_login",

@@ -263,7 +263,7 @@ def _exported_paths(rows: Rows) -> Iterator[str]:
         yield posixpath.normpath(unescape(path))
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "devices": reader.fact("devices", read_devices),
         "links": reader.fact("links", read_links),
@@ -293,7 +293,7 @@ POOLS = where_there_is(
     "/sys/fs/btrfs",
 )
 STORAGE = Subject(
-    _facts,
+    _parse_facts,
     (
         ARRAYS,
         where_there_is(

@@ -152,15 +152,15 @@ class Reader:
             self.fact("files", _parse_available_files) if "files" in self._sources else None
         )
 
-    def fact(self, section: str, understand: Callable[[Lines], T]) -> Observed[T]:
-        """Parse one section's output into a fact, using the parser ``understand``."""
+    def fact(self, section: str, parse: Callable[[Lines], T]) -> Observed[T]:
+        """Parse one section's output into a fact, using the parser ``parse``."""
         source = f"ssh {self._host}: {self._sources[section]}"
         answer = self._answers[section]
         if answer.error is not None:
             return Observed(
                 source=source, error=answer.error, because=self._shared_cause(answer.error)
             )
-        return observe(source, lambda: understand(answer.lines))
+        return observe(source, lambda: parse(answer.lines))
 
     def _shared_cause(self, error: str) -> Cause | None:
         """Return the shared cause of an error, if it is the lack of systemd or of root access."""
@@ -168,11 +168,11 @@ class Reader:
             return not_booted(self._host, self._container)
         return None if self._is_root or not _NO_RIGHT.search(error) else only_root(self._host)
 
-    def fact_from_file(self, path: str, understand: Callable[[Rows], T]) -> Observed[T]:
+    def fact_from_file(self, path: str, parse: Callable[[Rows], T]) -> Observed[T]:
         """Derive a fact from one file; a missing file is treated as empty."""
-        return self.fact_from_files(path, lambda found: understand(found.get(path, ())))
+        return self.fact_from_files(path, lambda found: parse(found.get(path, ())))
 
-    def fact_from_files(self, named: str, understand: Callable[[Files], T]) -> Observed[T]:
+    def fact_from_files(self, named: str, parse: Callable[[Files], T]) -> Observed[T]:
         """Derive a fact from several files. It is unknown if it uses an unreadable one.
 
         Files whose path begins with ``named`` always count as used, such as those in ``NAMED.d``.
@@ -189,7 +189,7 @@ class Reader:
                     path.startswith(named) or fnmatchcase(named, path)
                 ):
                     rows.reject()
-            return understand(found)
+            return parse(found)
 
         fact = observe(source, derive)
         if fact.error is not None and NO_RIGHT in fact.error:

@@ -140,7 +140,7 @@ def _emergency_shell_fact(reader: Reader) -> Observed[EmergencyShell]:
     return Observed(source=f"{locked.source}; {forced.source}", value=shell)
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "units": reader.fact("units", read_units),
         "unit_files": reader.fact("unit_files", read_unit_files),
@@ -159,7 +159,7 @@ _SHOWN = program(
 )
 
 UNITS = Subject(
-    _facts,
+    _parse_facts,
     (
         builtin("root", _SH("root"), source="root in /etc/shadow"),
         builtin("runtime", _SH("runtime"), source="/run/systemd/system/*.wants"),

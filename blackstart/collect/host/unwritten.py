@@ -65,7 +65,7 @@ def _parse_zone_openings(lines: Lines) -> set[tuple[str, str, str]]:
     return found
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "unwritten": not_restored_at_boot(
             reader, reader.fact("unwritten", parse_runtime_only_settings)
@@ -75,7 +75,7 @@ def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
 
 
 UNWRITTEN = Subject(
-    _facts,
+    _parse_facts,
     (
         shell("unwritten", 8, _UNWRITTEN, source="/proc/sys, ip route, iptables, /etc"),
         where_there_is(

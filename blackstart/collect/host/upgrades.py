@@ -41,12 +41,12 @@ def read_upgrades(lines: Lines) -> Upgrades:
     )
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {"upgrades": reader.fact("upgrades", read_upgrades)}
 
 
 UPGRADES = Subject(
-    _facts,
+    _parse_facts,
     (
         where_there_is(
             shell("upgrades", 20, _SH("upgrades"), source="dpkg-query, apt-cache policy"),

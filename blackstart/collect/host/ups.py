@@ -124,63 +124,63 @@ def _parse_key_values(lines: list[str]) -> dict[str, str]:
 
 
 def _parse_ups_software(lines: list[str]) -> UpsSoftware:
-    said: dict[str, list[str]] = defaultdict(list)
+    groups: dict[str, list[str]] = defaultdict(list)
     for line in lines:
         kind, _, rest = line.partition(" ")
-        said[kind].append(rest)
-    program, directory = said["software"][0].split()
-    state, _, flag = "".join(said["flag"]).partition(" ")
-    hooks = tuple(_shutdown_hooks(said))
+        groups[kind].append(rest)
+    program, directory = groups["software"][0].split()
+    state, _, flag = "".join(groups["flag"]).partition(" ")
+    hooks = tuple(_shutdown_hooks(groups))
     drivers = _parse_driver_sections(lines)
     watched = tuple(_parse_monitored_upses(lines, drivers))
-    versions = [*said["version"], *(it.values.get("VERSION", "") for it in watched)]
+    versions = [*groups["version"], *(it.values.get("VERSION", "") for it in watched)]
     version = _VERSION.search(" ".join(versions))
     return UpsSoftware(
         program="nut" if program == "nut" else "apcupsd",
         directory=directory,
         version=version[0] if version else "",
-        running=bool(said["running"]),
-        settings=_parse_key_values(said["set"]),
+        running=bool(groups["running"]),
+        settings=_parse_key_values(groups["set"]),
         watched=watched,
         drivers=drivers,
         flag=flag,
         flag_set=state == "set",
-        hooks=None if said["no-systemd"] else hooks,
-        wrapped=bool(said["wrapped"]),
-        hook_timeout_s=_hook_timeout(said),
+        hooks=None if groups["no-systemd"] else hooks,
+        wrapped=bool(groups["wrapped"]),
+        hook_timeout_s=_hook_timeout(groups),
         **(
-            _nut_shutdown_fields(said, directory)
+            _nut_shutdown_fields(groups, directory)
             if program == "nut"
-            else _apcupsd_shutdown_fields(said, directory)
+            else _apcupsd_shutdown_fields(groups, directory)
         ),
     )
 
 
-def _hook_timeout(said: _Grouped) -> float:
+def _hook_timeout(groups: _Grouped) -> float:
     """Return systemd's compiled-in timeout, from the comments in system.conf and the distribution.
 
     An owner may have edited a comment in /etc, or kept that file from an older release.
     """
     shown: dict[str, list[float]] = defaultdict(list)
-    for file, _, text in (row.partition(" ") for row in said["systemd-timeout"]):
+    for file, _, text in (row.partition(" ") for row in groups["systemd-timeout"]):
         if seconds := sleep_seconds(text):
             shown[file].append(seconds)
     if shipped := shown["/usr/lib/systemd/system.conf"]:
         return max(shipped)
-    system = _parse_key_values(said["os"])
+    system = _parse_key_values(groups["os"])
     fedora = system.get("ID") == "fedora" and at_least(system.get("VERSION_ID", "38"), "38")
     usual = FEDORA_HOOK_TIMEOUT_S if fedora else HOOK_TIMEOUT_S
     return min(usual, max(shown["/etc/systemd/system.conf"], default=usual))
 
 
-def _shutdown_hooks(said: _Grouped) -> Iterator[ShutdownHook]:
+def _shutdown_hooks(groups: _Grouped) -> Iterator[ShutdownHook]:
     """Yield the shutdown scripts that check the power-down flag or cut the UPS's power.
 
     A ``killpower`` script that exits with 99 replaces apcupsd's own cut.
     """
-    own_cut = commands_for_event(said["cut-does"])
+    own_cut = commands_for_event(groups["cut-does"])
     disabled = ("exit", "99") in own_cut and shutdown_action_of(own_cut) == "nothing"
-    for path, *words in map(str.split, said["hook"]):
+    for path, *words in map(str.split, groups["hook"]):
         cuts = bool({"upsdrvctl", "--killpower"} & {*words}) or (
             "apccontrol" in words and not disabled
         )
@@ -234,75 +234,75 @@ def _parse_driver_sections(lines: list[str]) -> dict[str, dict[str, str]]:
     return drivers
 
 
-def _nut_shutdown_fields(said: _Grouped, directory: str) -> dict[str, Any]:
-    commands = commands_for_event(said["command"])
-    if said["command-does"] and shutdown_action_of(commands[:1]) == "unknown":
-        commands = (*commands_for_event(said["command-does"]), *commands[1:])
+def _nut_shutdown_fields(groups: _Grouped, directory: str) -> dict[str, Any]:
+    commands = commands_for_event(groups["command"])
+    if groups["command-does"] and shutdown_action_of(commands[:1]) == "unknown":
+        commands = (*commands_for_event(groups["command-does"]), *commands[1:])
     when_low = (
         timer.name
-        for timer in _upssched_timers(said, directory, "LOWBATT")
-        if timer.after_s == 0 and timer.action in ("force", "stop") and not said["handler-asks"]
+        for timer in _upssched_timers(groups, directory, "LOWBATT")
+        if timer.after_s == 0 and timer.action in ("force", "stop") and not groups["handler-asks"]
     )
     return {
-        "shutdown_command": " ".join(said["command"]),
-        "shutdown_action": shutdown_action_of(commands) if said["running"] else "unknown",
+        "shutdown_command": " ".join(groups["command"]),
+        "shutdown_action": shutdown_action_of(commands) if groups["running"] else "unknown",
         "shutdown_delay_s": shutdown_delay_of(commands),
         "timers": (
-            *_notifycmd_timers(said, directory),
-            *_upssched_timers(said, directory, "ONBATT"),
+            *_notifycmd_timers(groups, directory),
+            *_upssched_timers(groups, directory, "ONBATT"),
         ),
         "stops_when_low": next(when_low, ""),
-        "timer_defect": _upssched_defect(said, directory),
-        "supplies": int(said["supplies"][0]) if said["supplies"] else None,
-        "verbatim_wait": " ".join(" ".join(said["wait-verbatim"]).split()),
+        "timer_defect": _upssched_defect(groups, directory),
+        "supplies": int(groups["supplies"][0]) if groups["supplies"] else None,
+        "verbatim_wait": " ".join(" ".join(groups["wait-verbatim"]).split()),
     }
 
 
-def _notify_commands(said: _Grouped, event: str) -> tuple[Command, ...]:
+def _notify_commands(groups: _Grouped, event: str) -> tuple[Command, ...]:
     """Return the commands that upsmon runs for an event: NOTIFYCMD, if the event has EXEC."""
-    if _parse_key_values([it.upper() for it in said["notify"]]).get(event) != "ON":
+    if _parse_key_values([it.upper() for it in groups["notify"]]).get(event) != "ON":
         return ()
-    return commands_for_event(said["notifier-does"] or said["notifier"], event)
+    return commands_for_event(groups["notifier-does"] or groups["notifier"], event)
 
 
-def _notifycmd_timers(said: _Grouped, directory: str) -> Iterator[BatteryTimer]:
+def _notifycmd_timers(groups: _Grouped, directory: str) -> Iterator[BatteryTimer]:
     """Yield a timer of unknown delay if NOTIFYCMD itself shuts the host down on battery."""
-    if shutdown_action_of(_notify_commands(said, "ONBATT")) in ("force", "stop"):
+    if shutdown_action_of(_notify_commands(groups, "ONBATT")) in ("force", "stop"):
         yield BatteryTimer(
             name="NOTIFYCMD",
             after_s=None,
             action="unknown",
             cancelled=False,
             file=f"{directory}/upsmon.conf",
-            script="".join(said["notifier"]),
+            script="".join(groups["notifier"]),
         )
 
 
-def _upssched_rules(said: _Grouped, kind: str) -> list[list[str]]:
+def _upssched_rules(groups: _Grouped, kind: str) -> list[list[str]]:
     """Return event, UPS, verb, name and seconds of the AT lines for which upssched is called."""
-    rules = ([*row.split(), "", "", ""][:5] for row in said[kind])
+    rules = ([*row.split(), "", "", ""][:5] for row in groups[kind])
     return [
         [event.upper(), *rest]
         for event, *rest in rules
-        if calls_program(_notify_commands(said, event.upper()), "upssched")
+        if calls_program(_notify_commands(groups, event.upper()), "upssched")
     ]
 
 
-def _upssched_defect(said: _Grouped, directory: str) -> Defect | None:
+def _upssched_defect(groups: _Grouped, directory: str) -> Defect | None:
     """Explain why upssched would not act on a rule for ONBATT."""
     file = f"{directory}/upssched.conf"
     matched, unmatched = (
-        [rule for rule in _upssched_rules(said, kind) if rule[0] == "ONBATT"]
+        [rule for rule in _upssched_rules(groups, kind) if rule[0] == "ONBATT"]
         for kind in ("at", "at-unmatched")
     )
-    if (matched or unmatched) and (lacking := said["upssched-lacks"]):
+    if (matched or unmatched) and (lacking := groups["upssched-lacks"]):
         values = {"PIPEFN": "/run/nut/upssched.pipe", "LOCKFN": "/run/nut/upssched.lock"}
         lines = " and ".join(f"{key} {values.get(key, 'SCRIPT')}" for key in lacking)
         return Defect(
             problem=f"upssched exits, as {' and '.join(lacking)} must precede the first AT line",
             fix=f"add {lines} above the AT lines of {file}",
         )
-    if matched and (paths := said["upssched-cannot-create"]):
+    if matched and (paths := groups["upssched-cannot-create"]):
         return Defect(
             problem=f"upsmon's user cannot create {paths[0]}, so upssched starts no timer",
             fix=f"in {file} set PIPEFN /run/nut/upssched.pipe and LOCKFN /run/nut/upssched.lock",
@@ -316,16 +316,16 @@ def _upssched_defect(said: _Grouped, directory: str) -> Defect | None:
     return None
 
 
-def _upssched_timers(said: _Grouped, directory: str, event: str) -> Iterator[BatteryTimer]:
+def _upssched_timers(groups: _Grouped, directory: str, event: str) -> Iterator[BatteryTimer]:
     """Yield what upssched starts at an event of a monitored UPS (upssched.conf(5))."""
-    rules = [] if said["upssched-lacks"] else _upssched_rules(said, "at")
+    rules = [] if groups["upssched-lacks"] else _upssched_rules(groups, "at")
     cancelled = {rule[3] for rule in rules if (rule[0], rule[2]) == ("ONLINE", "CANCEL-TIMER")}
     for when, _, verb, name, seconds in rules:
         at_once = verb == "EXECUTE"
-        starts = verb in _STARTS_A_TIMER and seconds and not said["upssched-cannot-create"]
+        starts = verb in _STARTS_A_TIMER and seconds and not groups["upssched-cannot-create"]
         if when != event or not (at_once or starts):
             continue
-        commands = commands_for_event(said["handler-does"], name)
+        commands = commands_for_event(groups["handler-does"], name)
         start = "0" if at_once else seconds
         yield BatteryTimer(
             name=name,
@@ -333,27 +333,27 @@ def _upssched_timers(said: _Grouped, directory: str, event: str) -> Iterator[Bat
             action=shutdown_action_of(commands, SENDS_MESSAGES),
             cancelled=at_once or name in cancelled,
             file=f"{directory}/upssched.conf",
-            script="".join(said["handler"]),
+            script="".join(groups["handler"]),
         )
 
 
-def _apcupsd_shutdown_fields(said: _Grouped, directory: str) -> dict[str, Any]:
+def _apcupsd_shutdown_fields(groups: _Grouped, directory: str) -> dict[str, Any]:
     """Return apcupsd's shutdown command, action, delay and timer.
 
     apccontrol(8) runs the user's ``doshutdown`` script, then shuts down unless that exits with 99.
     """
-    own = commands_for_event(said["command-does"])
-    replaced = ("exit", "99") in own or said["command-does"] == ["?"]
-    timeout = _parse_key_values(said["set"]).get("TIMEOUT", "0")
+    own = commands_for_event(groups["command-does"])
+    replaced = ("exit", "99") in own or groups["command-does"] == ["?"]
+    timeout = _parse_key_values(groups["set"]).get("TIMEOUT", "0")
     timer = BatteryTimer(
         name="TIMEOUT",
         after_s=float(timeout) if timeout.isdigit() else None,
-        action="force" if said["driver"] else "stop",
+        action="force" if groups["driver"] else "stop",
         cancelled=True,
         file=f"{directory}/apcupsd.conf",
     )
     return {
-        "shutdown_command": "".join(said["command"]) if replaced else "/sbin/shutdown -h now",
+        "shutdown_command": "".join(groups["command"]) if replaced else "/sbin/shutdown -h now",
         "shutdown_action": shutdown_action_of(own) if replaced else "stop",
         "shutdown_delay_s": shutdown_delay_of(own),
         "timers": () if timer.after_s == 0 else (timer,),
@@ -380,7 +380,7 @@ def read_shutdowns(lines: Lines) -> tuple[float, ...]:
     return tuple(took.values())[-LAST_SHUTDOWNS:]
 
 
-def _facts(reader: Reader) -> Mapping[str, Observed[Any]]:
+def _parse_facts(reader: Reader) -> Mapping[str, Observed[Any]]:
     return {
         "ups": reader.fact("ups", read_ups),
         "power": explain_timeout(reader.fact("power", read_power)),
@@ -392,7 +392,7 @@ _NUT = HIDDEN + _SH("nut_syntax")
 _POWER = _SH("power", WOLNUT=" ".join(f'"$top"{place}' for place in _WOLNUT))
 _SHUTDOWNS = _SH("shutdowns", BEGUN=_SHUTDOWN_BEGUN)
 UPS = Subject(
-    _facts,
+    _parse_facts,
     (
         where_there_is(
             shell("ups", 10, _NUT + _SH("ups"), source="upsmon.conf, upsc"),

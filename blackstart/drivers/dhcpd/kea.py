@@ -58,12 +58,12 @@ def _expand_includes(path: str, files: Files, depth: int) -> str:
     if depth > MAX_DEPTH:
         raise Malformed(1, f"includes are nested more than {MAX_DEPTH} levels deep", path=path)
 
-    def plain(found: re.Match[str]) -> str:
+    def expand_token(found: re.Match[str]) -> str:
         if found["include"]:
             return _expand_includes(found["path"], files, depth + 1)
         return found["string"] or ("," if found["comma"] else "\n" * found[0].count("\n"))
 
-    return "".join(_TOKEN.sub(plain, text) for _, text in files.at(path))
+    return "".join(_TOKEN.sub(expand_token, text) for _, text in files.at(path))
 
 
 def _build_configuration(server: Part, data: str) -> Configuration:

@@ -141,16 +141,16 @@ _TARGET = re.compile(r"(vd|sd|hd|xvd)([a-z]+)")
 
 @cache
 def _build_sections(connection: Connection) -> tuple[Section, ...]:
-    def asking(question: str) -> str:
+    def virsh_script(question: str) -> str:
         return f"{connection.has_started}\nexec {connection.virsh} {question}"
 
-    disks = asking('domblklist --inactive --details "$1"')
+    disks = virsh_script('domblklist --inactive --details "$1"')
     if connection == LXC:
         asked = f'text=$({connection.virsh} dumpxml --inactive "$1") || exit 1'
         disks = f'{connection.has_started}\n{TREES}\n{asked}\necho Type\necho "$text" | trees'
     return (
         shell("info", 6, f'{connection.has_started}\n{connection.info}\ninfo "$1"'),
-        shell("cards", 6, asking('domiflist --inactive "$1"')),
+        shell("cards", 6, virsh_script('domiflist --inactive "$1"')),
         shell("disks", 6, disks),
         shell("inside", 6, f"{connection.has_started}\n{INSIDES[connection].question}"),
     )

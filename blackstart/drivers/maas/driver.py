@@ -242,9 +242,9 @@ def _attach_failure_cause(administrator: Observed[bool]) -> Observed[bool]:
     """Attach a cause to a failed ``whoami``, so that all skipped requests are reported as one."""
     if administrator.value is not None:
         return administrator
-    said = (administrator.error or "no answer").removeprefix("MAAS: ")
+    message = (administrator.error or "no answer").removeprefix("MAAS: ")
     fix = f"test the connection with: {command_line('doctor')}"
-    cause = Cause("MAAS", f"MAAS could not be read ({said})", fix)
+    cause = Cause("MAAS", f"MAAS could not be read ({message})", fix)
     return administrator.model_copy(update={"because": cause})
 
 

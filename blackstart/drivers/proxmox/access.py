@@ -225,11 +225,13 @@ class Rights:
     def for_guests(self, paths: Collection[str]) -> Rights:
         """Return a copy without the entries of guests other than those in ``paths``."""
 
-        def counts(path: object) -> bool:
+        def is_relevant(path: object) -> bool:
             return path in paths or not str(path).startswith("/vms/")
 
-        granted = {path: has for path, has in self.granted.items() if counts(path)}
-        return Rights(self.who, granted, tuple(it for it in self.entries if counts(it.get("path"))))
+        granted = {path: has for path, has in self.granted.items() if is_relevant(path)}
+        return Rights(
+            self.who, granted, tuple(it for it in self.entries if is_relevant(it.get("path")))
+        )
 
     def lacked(self, release: str) -> tuple[Need, ...]:
         """Return the permissions that the token lacks for verify, drill and rehearse.

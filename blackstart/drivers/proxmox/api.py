@@ -30,7 +30,7 @@ from blackstart.drivers.https import (
     Trust,
     describe_tls_failure,
     header_word,
-    limit_response_size,
+    limit,
     pin_certificate,
     root_cause,
     trust_store,
@@ -143,7 +143,7 @@ class _Endpoint:
             verify_ssl=False if fingerprint else trust_store(self._trust.ca),
         )
         session = backend.get_session()
-        limit_response_size(session)
+        limit(session)
         if fingerprint:
             pin_certificate(session, fingerprint)
         session.max_redirects = 0  # the token is not sent to other servers
@@ -384,7 +384,7 @@ class CircuitBreaker:
         node = node_in_path(path)
         about_disks = path.startswith((f"{_NODES}{node}/storage", f"{_NODES}{node}/disks/"))
 
-        def asked() -> T:
+        def guarded_request() -> T:
             with self._lock:
                 if node in self._silent and node not in self._answered:
                     raise self._silent[node]
@@ -401,7 +401,7 @@ class CircuitBreaker:
             self._record_answer(node)
             return answer
 
-        return asked
+        return guarded_request
 
     def _record_answer(self, node: str) -> None:
         with self._lock:

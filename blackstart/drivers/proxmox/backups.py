@@ -35,20 +35,25 @@ class ProxmoxBackups:
     def __call__(self) -> Mapping[str, Observed[tuple[Volume, ...]]]:
         """List the volumes on every active backup storage, within 20 s in total."""
         until = time.monotonic() + DEADLINE_S
-        asked = self._questions.of_cluster()
+        asked = self._questions.cluster_requests()
         cluster = self._run_requests({name: asked[name] for name in ("online", "stores")}, until)
         online: Observed[dict[str, bool]] = cluster["online"]
         if online.value is None:
             return {"cluster": missing_because(online)}
         up = [node for node, alive in online.value.items() if alive]
-        states = self._run_requests({it: self._questions.of_node(it)["stores"] for it in up}, until)
+        states = self._run_requests(
+            {it: self._questions.node_requests(it)["stores"] for it in up}, until
+        )
         shared = {store.name for store in cluster["stores"].value or () if store.shared}
         places = {
             store.name if store.name in shared else f"{node}/{store.name}": (node, store.name)
             for node, seen in states.items()
             for store in _active_backup_storage(seen)
         }
-        lists = {place: self._questions.of_store(*found) for place, found in places.items()}
+        lists = {
+            place: self._questions.storage_content_request(*found)
+            for place, found in places.items()
+        }
         unread = {node: seen for node, seen in states.items() if not seen.known}
         return {**unread, **self._run_requests(lists, until)}
 

@@ -165,12 +165,12 @@ def examine_token(inventory: Inventory, api: ProxmoxApi) -> tuple[Reach, ...]:
     wanted = [path for path in unseen if path in declared]
     lacks = "; ".join(need.words for need in lacked)
     if needed or wanted:
-        said = [f"the token has no access to {', '.join(wanted)}"] if wanted else []
+        problems = [f"the token has no access to {', '.join(wanted)}"] if wanted else []
         fixes = [rights.reveal_command(path, lambda: release) for path in wanted]
         if lacked:
-            said += [f"the token lacks {lacks}", _NOT_READ_ONLY]
+            problems += [f"the token lacks {lacks}", _NOT_READ_ONLY]
             fixes.append(rights.command(release))
-        return (wrong(thing, "; ".join(said), "; ".join(fixes)),)
+        return (wrong(thing, "; ".join(problems), "; ".join(fixes)),)
     but = f"; hidden from the token: {', '.join(unseen)}" if unseen else ""
     if lacked:
         but = f", except for {lacks}{but}; to grant the rest: {rights.command(release)}"

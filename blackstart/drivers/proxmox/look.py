@@ -75,7 +75,7 @@ class ProxmoxLook:
         until = time.monotonic() + self._reachability.bound(self._deadline_s)
         ask = partial(self._run_round, until=until, breaker=CircuitBreaker())
         taken_at = self._clock.wall()
-        cluster = ask(self._questions.of_cluster())
+        cluster = ask(self._questions.cluster_requests())
         online: Observed[dict[str, bool]] = cluster["online"]
         if online.value is None:
             why = online.error or "no answer"
@@ -138,7 +138,7 @@ class ProxmoxLook:
             {
                 f"{node} {name}": question
                 for node in up
-                for name, question in self._questions.of_node(node).items()
+                for name, question in self._questions.node_requests(node).items()
             }
         )
         found = {
@@ -150,7 +150,7 @@ class ProxmoxLook:
             for node in up
         }
         if any(facts["stores"].value is None for facts in found.values()):
-            heard = ask({"stores": self._questions.of_all_stores()})["stores"]
+            heard = ask({"stores": self._questions.all_storage_request()})["stores"]
             for node, facts in found.items():
                 facts["stores"] = _storage_with_fallback(facts["stores"], heard, node)
         return found
@@ -173,11 +173,11 @@ class ProxmoxLook:
         rows: tuple[GuestRow, ...] = cluster["guests"].value or ()
         awake = [row for row in rows if row.node in up and not row.template]
         questions = {
-            f"content {key}": self._questions.of_store(*found[0].split("/", 1))
+            f"content {key}": self._questions.storage_content_request(*found[0].split("/", 1))
             for key, found in places.items()
         }
         for row in awake:
-            questions |= self._questions.of_guest(row)
+            questions |= self._questions.guest_requests(row)
         asked = ask(questions)
         content = {
             place: asked[f"content {key}"] for key, found in places.items() for place in found
@@ -198,7 +198,7 @@ class ProxmoxLook:
         paths = _paths_to_check_privileges(rows, plans, content) | _backup_pool_paths(
             cluster["jobs"].value or (), rows
         )
-        questions = dict(self._questions.of_rights(sorted(paths)))
+        questions = dict(self._questions.privilege_requests(sorted(paths)))
         definitions: tuple[StoreDefinition, ...] = cluster["stores"].value or ()
         by_name = any(_is_hostname(server) for store in definitions for server in store.servers)
         for node in up:
@@ -206,11 +206,11 @@ class ProxmoxLook:
             used = (mapped_devices(plan.config.value or {}) for plan in here)
             kinds = {kind for devices in used for _, kind, _ in devices}
             if kinds:
-                questions[f"{node} mappings"] = self._questions.of_mappings(node, kinds)
+                questions[f"{node} mappings"] = self._questions.mappings_request(node, kinds)
             if any(pinned_machine(plan.config.value or {}) for plan in here):
-                questions[f"{node} machines"] = self._questions.of_machines(node)
+                questions[f"{node} machines"] = self._questions.machine_types_request(node)
             if by_name:
-                questions[f"{node} host_names"] = self._questions.of_host_names(node)
+                questions[f"{node} host_names"] = self._questions.host_names_request(node)
         return questions
 
 

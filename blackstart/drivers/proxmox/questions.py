@@ -47,7 +47,7 @@ class ProxmoxQuestions:
         self._api = api
         self._clock = clock
 
-    def of_cluster(self) -> Questions:
+    def cluster_requests(self) -> Questions:
         """Build the requests for cluster-wide facts, keyed by the fields of ``ProxmoxFacts``."""
         return {
             "online": (STATUS, lambda: _parse_online_states(fetch_cluster_status(self._api))),
@@ -74,7 +74,7 @@ class ProxmoxQuestions:
             ),
         }
 
-    def of_node(self, node: str) -> Questions:
+    def node_requests(self, node: str) -> Questions:
         """Build the requests for one node's facts, keyed by the fields of ``HypervisorFacts``."""
         root = f"nodes/{node}"
         reads: dict[str, tuple[str, Callable[[list[Json]], Any]]] = {
@@ -99,18 +99,18 @@ class ProxmoxQuestions:
         asked["clock_ahead_s"] = (f"{root}/time", lambda: self._clock_ahead_s(f"{root}/time"))
         return asked
 
-    def of_all_stores(self) -> tuple[str, Ask]:
+    def all_storage_request(self) -> tuple[str, Ask]:
         """Build the request for the cluster's cached storage states; fast even if a node hangs."""
         return f"{RESOURCES}?type=storage", lambda: self._get_list(RESOURCES, type="storage")
 
-    def of_store(self, node: str, store: str) -> tuple[str, Ask]:
+    def storage_content_request(self, node: str, store: str) -> tuple[str, Ask]:
         """Build the request for the volumes on a storage that the token may see."""
         path = f"nodes/{node}/storage/{store}/content"
         return path, self._deferred_list_request(
             path, lambda found: tuple(map(answers.parse_volume, found))
         )
 
-    def of_guest(self, guest: GuestRow) -> Questions:
+    def guest_requests(self, guest: GuestRow) -> Questions:
         """Build the requests for a guest's configuration and its pending changes."""
         root = f"nodes/{guest.node}/{guest.path}"
         return {
@@ -124,7 +124,7 @@ class ProxmoxQuestions:
             ),
         }
 
-    def of_rights(self, paths: Iterable[str]) -> Questions:
+    def privilege_requests(self, paths: Iterable[str]) -> Questions:
         """Build the requests for the token's privileges on each of these paths."""
         return {
             f"rights {path}": (
@@ -134,7 +134,7 @@ class ProxmoxQuestions:
             for path in paths
         }
 
-    def of_mappings(self, node: str, kinds: Iterable[str]) -> tuple[str, Ask]:
+    def mappings_request(self, node: str, kinds: Iterable[str]) -> tuple[str, Ask]:
         """Build the request for the device mappings of these kinds on a node."""
         wanted = sorted(kinds)
         paths = ", ".join(MAPPINGS[kind] for kind in wanted)
@@ -143,12 +143,12 @@ class ProxmoxQuestions:
             for kind in wanted
         }
 
-    def of_host_names(self, node: str) -> tuple[str, Ask]:
+    def host_names_request(self, node: str) -> tuple[str, Ask]:
         """Build the request for the names in a node's ``/etc/hosts``."""
         path = f"nodes/{node}/hosts"
         return path, lambda: answers.host_names(self._get_object(path))
 
-    def of_machines(self, node: str) -> tuple[str, Ask]:
+    def machine_types_request(self, node: str) -> tuple[str, Ask]:
         """Build the request for the machine types that a node's QEMU supports."""
         path = f"nodes/{node}/capabilities/qemu/machines"
         return path, self._deferred_list_request(path, answers.parse_machine_types)

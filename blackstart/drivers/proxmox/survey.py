@@ -173,14 +173,14 @@ def _read_cluster_settings(
         workers=workers_for(api, WORKERS),
         timeout_s=REST_S,
     )
-    said = {
+    facts = {
         key: Observed[Any](source=f"api GET {calls[key][0]}", error=str(answer))
         if isinstance(answer, DriverError)
         else answer
         for key, answer in found.items()
     }
     nobody = Observed[str](source="api GET nodes/NODE/dns", error="no node is online")
-    return {"domain": nobody, **said}
+    return {"domain": nobody, **facts}
 
 
 def _get_as_fact(api: Client, path: str, read: Callable[[Any], T]) -> Observed[T]:

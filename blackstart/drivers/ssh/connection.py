@@ -275,12 +275,12 @@ def silent(host: str, words: str, fix: str = "", refused: bool = False) -> Cause
     """Build the cause that groups all findings about a host that cannot be read over ssh."""
     what = "cannot be read" if refused else "does not answer"
     # The operating system's messages begin with a capital: "Connection refused".
-    said = f"{words[:1].lower()}{words[1:]}"
+    message = f"{words[:1].lower()}{words[1:]}"
     fix = fix or (
         f"check that {host} is on and reachable, then test the connection with: "
         f"{command_line('doctor')}"
     )
-    return Cause(host, f"{host} {what} (ssh: {said})", fix, SSH_FAILED)
+    return Cause(host, f"{host} {what} (ssh: {message})", fix, SSH_FAILED)
 
 
 def _default_fix(error: Exception, host: str, target: SshTarget) -> str:

@@ -55,14 +55,14 @@ class Link:
 
         A dead connection is replaced once, which is safe because nothing has been sent yet.
         """
-        if not self._sessions.acquire(timeout=self.left(deadline)):
+        if not self._sessions.acquire(timeout=self.seconds_left(deadline)):
             raise TimedOut(
                 f"{self.host}: timed out waiting for a free ssh session; {SESSIONS_PER_HOST} "
                 "commands are running there already"
             )
         try:
             connection, fresh = self._ensure_connected(deadline)
-            left = self.left(deadline)
+            left = self.seconds_left(deadline)
             try:
                 channel = self._open_session(
                     connection, left if fresh else min(left, OPEN_CHANNEL_S)
@@ -72,7 +72,7 @@ class Link:
                 if fresh:
                     raise
                 channel = self._open_session(
-                    self._ensure_connected(deadline)[0], self.left(deadline)
+                    self._ensure_connected(deadline)[0], self.seconds_left(deadline)
                 )
             with closing(channel):
                 yield channel
@@ -139,7 +139,7 @@ class Link:
         return channel
 
     def _ensure_connected(self, deadline: float) -> tuple[Connection, bool]:
-        if not self._lock.acquire(timeout=self.left(deadline)):
+        if not self._lock.acquire(timeout=self.seconds_left(deadline)):
             raise TimedOut(
                 f"{self.host}: timed out waiting for the ssh connection that another command is "
                 "opening"
@@ -150,7 +150,9 @@ class Link:
             if self._refused is not None and time.monotonic() < self._refused_until:
                 raise self._refused
             try:
-                self._connection = dial(self.host, self.target, timeout_s=self.left(deadline))
+                self._connection = dial(
+                    self.host, self.target, timeout_s=self.seconds_left(deadline)
+                )
             except LoginRefused as error:
                 self._refused, self._refused_until = error, time.monotonic() + REFUSED_PAUSE_S
                 raise
@@ -159,7 +161,7 @@ class Link:
         finally:
             self._lock.release()
 
-    def left(self, deadline: float) -> float:
+    def seconds_left(self, deadline: float) -> float:
         """Return the seconds until the deadline, or raise ``TimedOut`` if it has passed."""
         left = deadline - time.monotonic()
         if left <= 0:

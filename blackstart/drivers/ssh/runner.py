@@ -186,7 +186,7 @@ def _skip_to_start(channel: Channel) -> bool:
 def _run_with_timeout(
     link: Link, channel: Channel, command: str, stdin: str | None, deadline: float
 ) -> CommandResult:
-    bound_s = math.ceil(max(link.left(deadline), 1))
+    bound_s = math.ceil(max(link.seconds_left(deadline), 1))
     began = time.monotonic()
     try:
         result = run_on_channel(channel, with_remote_timeout(command, bound_s), stdin, deadline)

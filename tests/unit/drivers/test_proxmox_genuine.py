@@ -72,7 +72,7 @@ def test_a_node_without_zfs_has_no_pool(
     said: str, pools: tuple[Pool, ...] | None, node: Server, api: ProxmoxApi
 ) -> None:
     node.answers[f"{BASE}/nodes/pve1/disks/zfs"] = Reply(500, said)
-    _, ask = ProxmoxQuestions(api, SystemClock()).of_node("pve1")["pools"]
+    _, ask = ProxmoxQuestions(api, SystemClock()).node_requests("pve1")["pools"]
     assert request_as_fact(api, "api", ask).value == pools
 
 

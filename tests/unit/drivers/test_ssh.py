@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drivers.bounded import with_remote_timeout
 from blackstart.drivers.ssh import exchange
 from blackstart.drivers.ssh import link as ssh
 from blackstart.drivers.ssh.runner import SshRunner
