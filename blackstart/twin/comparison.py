@@ -55,7 +55,7 @@ def _within_boot_time(state: SystemState) -> SystemState:
 
 def has_systemd(snapshot: Snapshot) -> bool:
     """Report whether the system runs systemd, as far as is known."""
-    return "does not run systemd" not in (snapshot.state.units.error or "")
+    return snapshot.state.runs_systemd
 
 
 def _unread(before: Snapshot, after: Snapshot) -> Iterator[Loss]:
