@@ -252,7 +252,9 @@ class TestFiles:
     def test_too_large(self, tmp_path: Path) -> None:
         path = tmp_path / "log.yaml"
         path.write_text("x" * (MAX_BYTES + 1))
-        assert self.said(path).startswith(f"1: larger than {MAX_BYTES} bytes; ")
+        problem, remedy = self.said(path).split("; ")
+        assert problem == "1: the file exceeds the size limit of 256 KiB (262144 bytes)"
+        assert "split the site" in remedy
 
     def test_byte_order_mark(self, tmp_path: Path) -> None:
         path = tmp_path / "bom.yaml"

@@ -13,6 +13,8 @@ from ruamel.yaml import YAML
 
 from blackstart.cli.inventory import inventory
 from blackstart.loader.inventory import load
+from blackstart.loader.schema import json_schema
+from tests.unit.reference import inventory_page
 
 ROOT = Path(__file__).parents[3]
 SHIPPED = sorted([*ROOT.glob("inventory/*.yaml"), *ROOT.glob("tests/unit/inventories/*.yaml")])
@@ -43,3 +45,20 @@ def test_mistakes_are_marked() -> None:
     marked = errors(document)
     assert any(line.startswith("dead_man: ") for line in marked)
     assert any("adress" in line for line in marked)
+
+
+def test_every_key_has_a_description() -> None:
+    schema = json_schema()
+    missing = [
+        f"{name}.{key}"
+        for name, section in {**schema["$defs"], "Inventory": schema}.items()
+        for key, value in section["properties"].items()
+        if not value.get("description")
+    ]
+    assert missing == []
+
+
+def test_the_reference_states_the_size_limit_and_describes_inherited_keys() -> None:
+    page = inventory_page()
+    assert "at most 256 KiB" in page
+    assert page.count("| `user` (`root`) | text | The user to log in as. |") == 2

@@ -173,8 +173,38 @@ def test_a_summary_that_says_more_than_its_journal_is_found(whole: dict[str, byt
     manifest = json.loads(whole[MANIFEST])
     files = {**whole, "drill/summary.json": better}
     manifest["files"]["drill/summary.json"] = hashlib.sha256(better).hexdigest()
-    with pytest.raises(Unproven, match="does not say what its journal says"):
+    with pytest.raises(Unproven, match="does not match the pack's journal"):
         check({**files, MANIFEST: json.dumps(manifest).encode()})
+
+
+def with_summary(whole: dict[str, bytes], summary: object) -> dict[str, bytes]:
+    content, manifest = json.dumps(summary).encode(), json.loads(whole[MANIFEST])
+    manifest["files"]["drill/summary.json"] = hashlib.sha256(content).hexdigest()
+    return {**whole, "drill/summary.json": content, MANIFEST: json.dumps(manifest).encode()}
+
+
+def test_a_summary_in_the_wording_of_another_version_verifies(whole: dict[str, bytes]) -> None:
+    summary = json.loads(whole["drill/summary.json"])
+    summary["reason"], summary["guests"][0]["note"] = "all 26 judgements hold", "back in budget"
+    assert check(with_summary(whole, summary)).site == "rack"
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda it: it.update(verdict="unproven"),
+        lambda it: it["guests"][0].update(within=None),
+        lambda it: it["probes"][0].update(distrusted="too few samples"),
+        lambda it: it["invariants"][0].update(reason="something else"),
+        lambda it: it.update(guests=None),
+        dict.clear,
+    ],
+)
+def test_a_summary_with_other_results_does_not_verify(whole: dict[str, bytes], change) -> None:
+    summary = json.loads(whole["drill/summary.json"])
+    change(summary)
+    with pytest.raises(Unproven, match="does not match the pack's journal"):
+        check(with_summary(whole, summary))
 
 
 @pytest.mark.parametrize("name", ["drill/../../outside", "/outside", "drill", "nul\0"])
@@ -245,7 +275,7 @@ def test_the_command_packs_and_checks(
     assert SIGNATURE in unzip(Path("pack.zip"))
     assert run("evidence", "nothing", "-o", "x.zip")[0] == 2
     assert run("evidence", "verify", "missing.zip")[0] == 2
-    later = {MANIFEST: json.dumps({"format": 3}).encode()}
+    later = {MANIFEST: json.dumps({"format": 4}).encode()}
     Path("pack.zip").write_bytes(as_zip(later))
     assert run(*check_it[:3]) == (
         2,

@@ -14,7 +14,11 @@ from blackstart.model.verdict import Judgement, Verdict
 from blackstart.reports.drill import contents as reading
 from blackstart.reports.drill.allure_results import environment, environments
 from blackstart.reports.drill.contents import contents
+from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.overview import Allure, page
+from blackstart.reports.drill.story import description
+from blackstart.reports.drill.summary import summary_of
+from blackstart.reports.evidence.page import page as drill_page
 from tests.unit.reports import drill_directory as told
 from tests.unit.reports.drill_directory import Story, make
 
@@ -39,6 +43,19 @@ def result(home: Path, name: str, status: str, message: str = "", drill: str = "
     document["labels"] = [{"name": "drill", "value": drill}] if drill else []
     (home / "results").mkdir(exist_ok=True)
     (home / "results" / f"{name}-result.json").write_text(json.dumps(document))
+
+
+@pytest.mark.parametrize("held_s", [20.0, 0.0])
+def test_every_page_says_that_recovery_time_excludes_the_hold(
+    tmp_path: Path, held_s: float
+) -> None:
+    directory = make(tmp_path / "drills", Story(held_s=held_s))
+    recorded, overview = read_directory(directory), shown(tmp_path)
+    summary = summary_of(recorded)
+    assert f"Recovered in <b>{83 - held_s:.0f}s</b>" in overview
+    for text in (overview, drill_page(recorded, summary), description(summary, directory)):
+        assert ("excludes the 20s for which the fault was held" in text) == bool(held_s)
+        assert ("excludes" in text) == bool(held_s)
 
 
 def test_what_is_still_broken_comes_first_then_failures(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.loader.inventory import load
 from blackstart.model.act import parse_act
+from blackstart.model.cause import Cause
 from blackstart.model.finding import Breaks, Finding, Severity, decide
 from blackstart.model.verdict import Judgement, Verdict
 from blackstart.monitoring import publish as monitoring
@@ -23,6 +24,7 @@ from blackstart.reports.history.page import age
 from blackstart.shipped import named
 from blackstart.twin import loss
 from tests.unit import power_sites
+from tests.unit.power.test_unread_hosts import calculate, unreachable
 from tests.unit.reports.drill_directory import Story, make
 from tests.unit.reports.test_page import ODD, texts
 
@@ -138,6 +140,16 @@ def test_a_failed_power_forecast_outranks_a_go():
     assert RACK.supplies
     save(DRILLS, "rack", power_sites.forecast(power_sites.DEAD_WINDOW.setup()))
     assert history()[1].startswith("FAIL The site is not ready for a power failure")
+
+
+def test_the_power_forecast_names_each_unread_host_once():
+    causes = [Cause(it, f"the key of {it} is unknown", f"trust {it}") for it in ("pve1", "pve2")]
+    hosts = {cause.name: unreachable(cause) for cause in causes}
+    save(DRILLS, "rack", calculate(power_sites.HEALTHY.document(), hosts))
+    history()
+    page = Path("page.html").read_text()
+    assert [(page.count(it.problem), page.count(it.fix)) for it in causes] == [(1, 1), (1, 1)]
+    assert "calibrate" not in page
 
 
 def test_all_hosts_drilled_is_a_pass():

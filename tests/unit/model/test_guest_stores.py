@@ -1,0 +1,34 @@
+"""The fix for an unusable storage follows from a reason code, whatever the message says."""
+
+from __future__ import annotations
+
+import pytest
+
+from blackstart.model.guest_stores import remedy, trouble
+from blackstart.model.guest_volumes import Opened
+from blackstart.model.proxmox_facts import StoreDefinition, StoreState
+
+DISK = Opened(key="scsi0", store="fast", volid="fast:vm-100-disk-0")
+
+
+@pytest.mark.parametrize(
+    ("defined", "state", "kind", "fix"),
+    [
+        ({"name": "other"}, {}, "missing", "pvesm add TYPE fast"),
+        ({"disabled": True}, {}, "disabled", "pvesm set fast --disable 0"),
+        ({"nodes": ("pve2",)}, {}, "other-nodes", "--nodes NODES-AND-backup-only"),
+        ({"content": ("iso",)}, {}, "content", "--content CONTENT-AND-images"),
+        ({}, {"active": False}, "inactive", "pvesm status"),
+        ({}, {"used": 100}, "full", "pvesm list fast"),
+    ],
+)
+def test_each_problem_has_its_own_fix(defined, state, kind, fix) -> None:
+    node = "backup-only"
+    named = {"name": "fast", "kind": "dir", "content": ()}
+    usable = {"enabled": True, "active": True, "total": 100, "used": 1, "available": 99}
+    problem = trouble(
+        DISK, node, [StoreDefinition(**named | defined)], [StoreState(**named | usable | state)]
+    )
+    assert problem is not None
+    assert problem.kind == kind
+    assert fix in remedy(problem, "fast", node)
