@@ -607,5 +607,5 @@ def _dhcp_servers_by_network(sources: _Sources) -> Iterator[Served]:
             serving.append(partner)
         else:
             away.append(f"{partner} is configured but unavailable: {state} ({states.source})")
-    network = f"dhcpd of {guest}"
+    network = f"the network of {guest}"
     yield Served(network=network, servers=tuple(serving), source=seen.source, away=tuple(away))

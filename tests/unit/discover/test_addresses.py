@@ -54,7 +54,7 @@ def test_the_first_card_that_has_one() -> None:
 
 @pytest.mark.parametrize("useless", ["169.254.3.4", "127.0.0.1", "0.0.0.0", "fe80::1", "x"])
 def test_what_is_no_address_of_the_lan(useless: str) -> None:
-    assert address_of(guest(CARD, {MAC: (useless,)}), {}) == Unknown("it shows no address")
+    assert address_of(guest(CARD, {MAC: (useless,)}), {}) == Unknown("it reports no address")
     found = address_of(guest(CARD, {MAC: (useless, "192.0.2.9")}), {})
     assert found == Known("192.0.2.9", MAC)
 
@@ -62,29 +62,33 @@ def test_what_is_no_address_of_the_lan(useless: str) -> None:
 def test_of_several_a_person_decides() -> None:
     several = {MAC: ("192.0.2.100", "192.0.2.9")}
     found = address_of(guest(CARD, several), {})
-    assert found == Known("192.0.2.9", MAC, "it has 192.0.2.100 as well; which must it keep?")
+    assert found == Known(
+        "192.0.2.9", MAC, "it also has 192.0.2.100; which address must stay the same?"
+    )
     reserved = reserved_by_mac([held("192.0.2.100")])
     found = address_of(guest(CARD, several), reserved)
-    assert found == Known("192.0.2.100", MAC, "it has 192.0.2.9 as well; which must it keep?")
+    assert found == Known(
+        "192.0.2.100", MAC, "it also has 192.0.2.9; which address must stay the same?"
+    )
     config = {**CARD, "ipconfig0": "ip=192.0.2.100/24,gw=192.0.2.1"}
     assert address_of(guest(config, several), {}) == found
 
 
 def test_as_it_is_configured_when_nobody_sees_it() -> None:
     config = {**CARD, "ipconfig0": "ip=192.0.2.9/24,gw=192.0.2.1"}
-    told = "configured (ipconfig0), and not seen in the guest"
+    told = "configured in ipconfig0, but the guest did not report it"
     assert address_of(guest(config), {}) == Known("192.0.2.9", MAC, told)
     container = {"net0": f"name=eth0,hwaddr={MAC.upper()},ip=192.0.2.9/24"}
-    told = "configured (net0), and not seen in the guest"
+    told = "configured in net0, but the guest did not report it"
     assert address_of(guest(container, {}, "lxc"), {}) == Known("192.0.2.9", MAC, told)
 
 
 def test_as_maas_reserves_it_when_it_is_one_address_of_the_card() -> None:
-    told = "reserved by MAAS, and not seen in the guest"
+    told = "reserved by MAAS, but the guest did not report it"
     assert address_of(guest(CARD), reserved_by_mac([held("192.0.2.9")])) == Known(
         "192.0.2.9", MAC, told
     )
-    lost = Unknown(f"its addresses are not known: {LOST}")
+    lost = Unknown(f"its addresses could not be read: {LOST}")
     for others in (
         [held("192.0.2.9"), held("192.0.2.10")],
         [held("192.0.2.9", SECOND)],
@@ -94,9 +98,11 @@ def test_as_maas_reserves_it_when_it_is_one_address_of_the_card() -> None:
 
 
 def test_why_there_is_none() -> None:
-    assert address_of(guest(None), {}) == Unknown("its configuration is not known: pve2 is offline")
-    assert address_of(guest({"name": "x"}), {}) == Unknown("it has no network card")
-    assert address_of(guest({"net0": "bridge=vmbr0"}), {}) == Unknown("it has no network card")
+    assert address_of(guest(None), {}) == Unknown(
+        "its configuration could not be read: pve2 is offline"
+    )
+    assert address_of(guest({"name": "x"}), {}) == Unknown("it has no NIC")
+    assert address_of(guest({"net0": "bridge=vmbr0"}), {}) == Unknown("it has no NIC")
 
 
 @pytest.mark.parametrize(

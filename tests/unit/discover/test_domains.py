@@ -74,15 +74,18 @@ def test_one_without_an_agent_has_the_address_that_its_host_knows(tmp_path: Path
     host = virsh(tmp_path, {"qemu-agent-command.error": NO_AGENT})
     written = text(survey_domains(host, "kvm1"))
     assert str(parse(written, "written").guests["web"].address) == "192.168.122.62"
-    assert "# decide: web's address: its host knows it, no agent inside confirms it" in written
+    assert "# decide: web's address: only its host reports it, not a guest agent" in written
 
 
 @pytest.mark.parametrize(
     ("answers", "why"),
     [
-        ({"dominfo": ANSWERS["dominfo"].replace("running", "shut off")}, "it is off, and its"),
-        ({"domifaddr": ""}, "its addresses are not known: exit 1: error: argument unsupported"),
-        ({"domiflist": ""}, "it has no network card"),
+        (
+            {"dominfo": ANSWERS["dominfo"].replace("running", "shut off")},
+            "it is off, and has neither",
+        ),
+        ({"domifaddr": ""}, "its addresses could not be read: exit 1: error: argument unsupported"),
+        ({"domiflist": ""}, "it has no NIC"),
     ],
 )
 def test_one_without_a_known_address_is_a_comment(

@@ -168,12 +168,12 @@ def test_a_site_of_a_nas_a_docker_host_and_a_name_server(
     assert ([*found.dns.servers], [*found.dns.names]) == (["pihole"], ["nas.lab.test"])
     text = done.stdout
     assert "#   nas1:\n#     address: 192.0.2.99\n" in text
-    assert "docker1 mounts //nas/x at /mnt/x (cifs); `mounts:` are of NFS" in text
+    assert "docker1 mounts //nas/x at /mnt/x (cifs); only NFS mounts are discovered" in text
     assert f"#   docker1-80:\n#     tcp: {TWO}:80\n" in text
     assert not re.search(r"\b5432\b", text), "a port of the loopback serves nobody else"
     assert "50000" not in text, "nor does a port that any program was given"
     # What is a comment is right as soon as it is none.
-    project = text[text.index("# compose:") : text.index("# decide: which of these would")]
+    project = text[text.index("# compose:") : text.index("# decide: these ports accept")]
     more = parse(text + project.replace("# ", "", 1).replace("\n# ", "\n"), "more")
     photos = more.compose["photos"]
     assert (photos.guest, photos.services) == ("docker1", ("db",))
@@ -245,8 +245,8 @@ def test_one_machine_is_one_node_and_clones_keep_their_own(tmp_path: Path) -> No
         "raspberrypi-2": TWO,
     }
     assert f"  # left out: {THREE} (raspberrypi): it is raspberrypi\n" in done.stdout
-    assert "# raspberrypi-2 calls itself raspberrypi." in done.stdout
-    assert f"decide: raspberrypi has {THREE} too" in done.stdout
+    assert "# The host name of raspberrypi-2 is raspberrypi." in done.stdout
+    assert f"decide: raspberrypi also has {THREE}" in done.stdout
     assert written(again).nodes == found.nodes
 
 
@@ -264,8 +264,8 @@ def test_names_from_ansible_and_what_hosts_say_is_text(tmp_path: Path) -> None:
         done = home.discover("--ansible", str(tmp_path / "hosts"))
     found = written(done)
     assert ([*found.nodes], found.site, found.domain) == (["no-a-1", "web"], "on", "on")
-    assert "# no-a-1 calls itself no: {a: 1}." in done.stdout
-    assert "left out: no-a-1 mounts 192.0.2.9:/a b at /mnt/# {x}; `mounts:` takes no" in done.stdout
+    assert "# The host name of no-a-1 is no: {a: 1}." in done.stdout
+    assert "left out: no-a-1 mounts 192.0.2.9:/a b at /mnt/# {x}; `mounts:` does not" in done.stdout
     assert "left out: win: it is not reached by ssh" in done.stderr
 
 
@@ -319,7 +319,7 @@ def test_a_host_with_busybox_alone_is_a_node_all_the_same(tmp_path: Path) -> Non
         done = home.all()
     (node,) = written(done).nodes.items()
     assert (node[0], node[1].role) == ("host-127-0-0-11", "nas")
-    assert "# decide: Docker of host-127-0-0-11 not known: exit 127" in done.stdout
+    assert "could not read the Docker containers of host-127-0-0-11: exit 127" in done.stdout
 
 
 def test_compare_shows_both_sides_and_changes_nothing(tmp_path: Path) -> None:
@@ -329,7 +329,7 @@ def test_compare_shows_both_sides_and_changes_nothing(tmp_path: Path) -> None:
         file = tmp_path / "home.yaml"
         assert home.all("-o", str(file)).code == 0
         same = home.all("--compare", str(file))
-        assert (same.code, same.stdout) == (0, f"# {file} lacks nothing of what was found.\n")
+        assert (same.code, same.stdout) == (0, f"# {file} has everything that was discovered.\n")
         file.write_text(
             "site: x\ndomain: lan\n"
             f"nodes: {{first: {{address: {ONE}}}, old: {{address: 192.0.2.9}}}}\n"
@@ -372,7 +372,7 @@ hold: 20s"""
     assert (done.code, again.code, wrong.code, braces.code) == (0, 0, 2, 2)
     assert "2 entries added" in done.stderr
     assert "lacks nothing" in again.stdout
-    assert "line 3: `nodes:` has its entries in braces" in braces.stderr
+    assert "line 3: cannot add to `nodes:`, which is empty or written in braces" in braces.stderr
     assert set(mine.splitlines()) <= set(text.splitlines())
     merged = parse(text, "merged")
     assert ([*merged.nodes], merged.hold) == (["first", "b"], 20)
@@ -403,7 +403,7 @@ def test_beside_an_api_what_both_show_is_one_node(tmp_path: Path) -> None:
     assert [*found.guests] == ["vm100"]
     assert all(found.ssh_of(name) is not None for name in found.nodes)
     assert found.mounts["pve1-nas"].server == "nas"
-    assert "What the API of Proxmox VE 9.1.7 and 3 hosts showed" in done.stdout
+    assert "Discovered from the API of Proxmox VE 9.1.7 and 3 hosts" in done.stdout
     assert "left out: 127.0.0.13" in alone.stderr
     only = written(alone)
     assert ([*only.nodes], only.ssh) == (["pve1"], "none"), "the API answers all the same"
@@ -486,15 +486,15 @@ def test_hosts_with_libvirt_by_the_urls_that_virsh_takes(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("url", "said"),
     [
-        ("qemu:///system", "names no host; write qemu+ssh://root@HOST/system"),
-        ("qemu+ssh:///system", "names no host; write qemu+ssh://root@HOST/system"),
+        ("qemu:///system", "has no host; write qemu+ssh://root@HOST/system"),
+        ("qemu+ssh:///system", "has no host; write qemu+ssh://root@HOST/system"),
         ("root@192.0.2.21", "not a hypervisor; write qemu+ssh://root@HOST/system"),
         ("qemu://192.0.2.21/system", "over ssh, not TLS; write qemu+ssh://"),
         ("qemu+tcp://192.0.2.21/system", "over ssh, not tcp; write qemu+ssh://"),
-        ("qemu+ssh://192.0.2.21/session", "guests of a session start with no host; write"),
+        ("qemu+ssh://192.0.2.21/session", "do not start with their host; write"),
         ("qemu+ssh://192.0.2.21", "no path; write qemu+ssh://root@HOST/system"),
         ("qemu+ssh://root:hunter2@192.0.2.21/system", "the URL contains a password"),
-        ("qemu+ssh://[::1/system", "cannot be read; write qemu+ssh://"),
+        ("qemu+ssh://[::1/system", "is malformed; write qemu+ssh://"),
         ("qemu+ssh://a/system?no_verify=1", "host keys are always verified"),
         ("qemu+ssh://a/system?keyfile=/nowhere/id", "keyfile"),
     ],

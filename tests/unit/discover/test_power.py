@@ -74,11 +74,11 @@ def test_a_site_without_a_ups_hears_nothing() -> None:
 
 def test_drift_is_noticed_both_ways() -> None:
     two, three = rack(), rack(BY_NAME)
-    assert differences(two, parse(two, "home")) == "# home.yaml lacks nothing of what was found."
+    assert differences(two, parse(two, "home")) == "# home.yaml has everything that was discovered."
     joined = differences(three, parse(two, "home"))
-    assert "rackups: pve2 is its secondary, and is not in `secondaries`" in joined
-    assert "rackups: pve2 shuts down for it, and is not in `feeds`" in joined
-    assert "pve2 is in `secondaries`, and was not seen" in differences(two, parse(three, "home"))
+    assert "rackups: pve2 is a secondary of this UPS, but is not in `secondaries`" in joined
+    assert "rackups: pve2 shuts down for this UPS, but is not in `feeds`" in joined
+    assert "pve2 is in `secondaries`, but is not set up" in differences(two, parse(three, "home"))
     assert "#   power.supplies.rackups" in differences(
         text_of(host("nas1", 20)), parse(two, "home")
     )

@@ -91,39 +91,39 @@ def test_a_yaml_file(tmp_path: Path, name: str) -> None:
     apart = {name: host.apart for name, host in found.items() if host.apart}
     assert apart == {
         "windows": "it is not reached by ssh (ansible_connection is winrm)",
-        "here": "it is this machine (ansible_connection)",
-        "later": "its ansible_host is a template, and none is filled in",
+        "here": "it is the local machine (ansible_connection is local)",
+        "later": "its ansible_host is a Jinja template, which is not evaluated",
     }
 
 
 @pytest.mark.parametrize(
     ("name", "text", "told"),
     [
-        ("a", "", "a:1: it has no host; name an Ansible inventory"),
-        ("a", "#!/bin/sh\ntouch ran\n", "a:1: this is a program, and none is run; write its"),
+        ("a", "", "a:1: the file lists no hosts; pass an Ansible inventory"),
+        ("a", "#!/bin/sh\ntouch ran\n", "a:1: the file is a script, which blackstart does not run"),
         ("a", "web1 ansible_user\n", "a:1: 'ansible_user' has no value; write NAME=VALUE"),
         ("a", "\nweb1 ansible_user='x\n", "a:2: not readable: no closing quotation"),
-        ("a", "[web:wars]\n", "a:1: [web:wars] is not a section of an inventory; write :children"),
-        ("a", "[my web]\nweb1\n", "a:1: this is not a section; write [NAME], without spaces"),
+        ("a", "[web:wars]\n", "a:1: [web:wars] is not a valid section header; write :children"),
+        ("a", "[my web]\nweb1\n", "a:1: invalid section header; write [NAME], without spaces"),
         ("a", "web[5:1]\n", "a:1: the range [5:1] is empty; write it as [01:20] or [a:f]"),
-        ("a", "web[1:999999999]\n", "a:1: more than 256 hosts; name a smaller inventory"),
+        ("a", "web[1:999999999]\n", "a:1: more than 256 hosts; pass a smaller inventory"),
         ("a", "w[1:99]-[1:99]-[1:99]\n", "a:1: more than 256 hosts"),
         (
             "a",
             "w1 ansible_port=ssh\n",
             "a:1: the ansible_port of w1 is not a port; write 1 to 65535",
         ),
-        ("a", "w1\n[a:children]\nb\n[b:children]\na\n", "groups contain each other, such as"),
+        ("a", "w1\n[a:children]\nb\n[b:children]\na\n", "contain each other; remove the cycle"),
         (
             "a.yaml",
             "plugin: community.general.proxmox\n",
-            "a.yaml:1: this asks a plugin of Ansible",
+            "a.yaml:1: the file uses an Ansible inventory plugin",
         ),
         ("a.yaml", "all:\n  hosts: [web1]\n", "a.yaml:2: 'hosts' is not a mapping"),
         ("a.yaml", "all:\n  hosts:\n    a:\n    a:\n", "a.yaml:4: key 'a' is already on line 3"),
-        ("a.yaml", "all:\n\thosts:\n", "a.yaml:2: there is a tab here"),
-        ("a", b"web1\nw\xff2\n", "a:2: byte 6 is not UTF-8; save the file as UTF-8"),
-        ("a", "#" * (1 << 18) + "\n", "a:1: larger than 262144 bytes; name an Ansible inventory"),
+        ("a.yaml", "all:\n\thosts:\n", "a.yaml:2: YAML does not allow a tab here"),
+        ("a", b"web1\nw\xff2\n", "a:2: byte 6 is not valid UTF-8; save the file as UTF-8"),
+        ("a", "#" * (1 << 18) + "\n", "a:1: the file exceeds the size limit of 256 KiB"),
     ],
 )
 def test_what_cannot_be_read_is_told_with_line_and_remedy(
@@ -137,7 +137,7 @@ def test_what_cannot_be_read_is_told_with_line_and_remedy(
 
 
 def test_a_directory_and_a_missing_file(tmp_path: Path) -> None:
-    with pytest.raises(DocumentError, match="this is a directory; name an Ansible inventory"):
+    with pytest.raises(DocumentError, match="this path is a directory; pass an Ansible inventory"):
         read_ansible(tmp_path)
     with pytest.raises(DocumentError, match="there is no such file"):
         read_ansible(tmp_path / "none")

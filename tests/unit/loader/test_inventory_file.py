@@ -105,8 +105,8 @@ def test_a_guest_that_may_be_broken_needs_a_node_that_lets_somebody_in() -> None
     text = RIGHT.replace("    budget: 2m\n", broken)
     text = text.replace("    api: proxmox\n", "    api: proxmox\n    ssh: none\n")
     assert [line.partition(";")[0] for line in answer(text)] == [
-        "16: 'a1' may be broken and has `ssh: none`: no fault could be undone",
-        "38: 'box' may be broken, and its node has `ssh: none`: no fault could be undone",
+        "16: 'a1' has `may_break` but `ssh: none`, so no fault could be undone",
+        "38: 'box' has `may_break`, but its node has `ssh: none`, so no fault could be undone",
     ]
 
 
@@ -124,7 +124,7 @@ def test_a_node_may_have_a_fingerprint_of_its_own_but_not_beside_a_ca() -> None:
     own = RIGHT.replace("api: proxmox", f"api: proxmox\n    fingerprint: {'ab' * 32}")
     assert parse(own, "F").nodes["a1"].fingerprint == "ab" * 32
     both = own.replace("env:PVE_TOKEN", "env:PVE_TOKEN\n  ca: file:/ca.pem")
-    said = "10: node 'a1' has a `fingerprint`, and proxmox has `ca` (line 5); keep one of the two"
+    said = "10: node 'a1' has a `fingerprint`, but proxmox already has `ca` (line 5); keep one of the two"
     assert answer(both) == [said]
 
 
@@ -174,28 +174,28 @@ def test_a_secret_written_as_a_value_is_not_repeated(secret: str, key: str) -> N
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", ["1: the file is empty; write an inventory, "]),
-        ("# nothing yet\n", ["1: the file is empty; write an inventory, "]),
-        ("---\n...\n", ["1: the file is empty; write an inventory, "]),
+        ("", ["1: the file is empty; write an inventory"]),
+        ("# nothing yet\n", ["1: the file is empty; write an inventory"]),
+        ("---\n...\n", ["1: the file is empty; write an inventory"]),
         ("site", ["1: this is not a mapping; begin with `site: NAME`, "]),
         ("- a\n- b\n", ["1: this is not a mapping; begin with `site: NAME`, "]),
     ],
 )
 def test_a_file_that_says_nothing_gets_an_example(text: str, said: list[str]) -> None:
     example = "inventory/example-homelab.yaml"
-    assert answer(text) == [f"{line}{example} shows one" for line in said]
+    assert answer(text) == [f"{line} (for an example, see {example})" for line in said]
     assert (ROOT / example).exists()
 
 
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("site: lab\n\tdomain: x\n", "2: there is a tab here; YAML is indented by spaces: "),
+        ("site: lab\n\tdomain: x\n", "2: YAML does not allow a tab here; "),
         ("site: lab\nd: \x07\n", "2: the character U+0007 is not allowed in YAML; remove it"),
         ("a: " + "[" * 50, "1: nested deeper than 24 levels; flatten it"),
-        ("a: &a [*a]", "1: an alias that contains itself; write the value out"),
+        ("a: &a [*a]", "1: an alias refers to itself; replace the alias with its value"),
         ("a: &a 1\nb: &a 2\n", "2: the anchor &a is defined twice; rename one"),
-        ('a: "\\U99999999"', "1: not YAML: "),
+        ('a: "\\U99999999"', "1: invalid YAML: "),
     ],
 )
 def test_what_cannot_be_read_stops_at_its_line(text: str, said: str) -> None:
@@ -209,7 +209,7 @@ def test_aliases_of_aliases_end_at_a_bound() -> None:
         f"a{depth}: &a{depth} [{', '.join([f'*a{depth - 1}'] * 9)}]" for depth in range(1, 13)
     ]
     assert answer("\n".join(laughs))[0].endswith(
-        "more than 50000 values with its aliases; write less"
+        "the file has more than 50000 values once its aliases are expanded; shorten it"
     )
     chain = ["a0: &a0 1"] + [f"a{n}: &a{n} [[[*a{n - 1}]]]" for n in range(1, 500)]
     assert answer("\n".join(chain))[0].endswith("nested deeper than 24 levels; flatten it")
@@ -239,15 +239,18 @@ class TestFiles:
     def test_unreadable(self) -> None:
         """Root reads everything, but not its own memory at address 0."""
         line = self.said(Path("/proc/self/mem"))
-        assert line == "1: it cannot be read (Input/output error); check path and permissions"
+        assert (
+            line
+            == "1: the file cannot be read (Input/output error); check its path and permissions"
+        )
 
     def test_endless(self) -> None:
-        assert self.said(Path("/dev/zero")).startswith("1: this is not a regular file; ")
+        assert self.said(Path("/dev/zero")).startswith("1: this path is not a regular file; ")
 
     def test_not_utf8(self, tmp_path: Path) -> None:
         path = tmp_path / "latin.yaml"
         path.write_bytes("site: lab\n# gr\u00fcn\n".encode("latin-1"))
-        assert self.said(path) == "2: byte 14 is not UTF-8; save the file as UTF-8"
+        assert self.said(path) == "2: byte 14 is not valid UTF-8; save the file as UTF-8"
 
     def test_too_large(self, tmp_path: Path) -> None:
         path = tmp_path / "log.yaml"

@@ -70,7 +70,7 @@ def test_two_faults_of_one_name_are_told_with_their_place(home: Path) -> None:
 
 def test_without_that_folder_the_name_is_unknown(home: Path) -> None:
     (home / "scenarios").rmdir()
-    with pytest.raises(InventoryError, match=r"home.yaml:4: 'quiet-log' is none of reboot, "):
+    with pytest.raises(InventoryError, match=r"home.yaml:4: 'quiet-log' is not one of reboot, "):
         load(home / "inventory/home.yaml")
 
 

@@ -61,7 +61,7 @@ def test_a_disagreement_names_both_sides_and_their_sources() -> None:
 
 def test_what_was_not_read_is_a_gap_and_no_pass() -> None:
     found = judged(with_guest("box", interfaces=lost("api agent", "no agent")))
-    assert gaps(found, "disagrees") == ["box: seen not known: no agent (api agent)"]
+    assert gaps(found, "disagrees") == ["box: 'seen' could not be read: no agent (api agent)"]
     assert found.verdict is Verdict.UNPROVEN
 
 
@@ -85,19 +85,20 @@ DYNAMIC = entry(dynamic=True, line=12)
     [
         (
             served(NOWHERE, declared=seen(()), recorded=seen((DYNAMIC,), LOG)),
-            f"{BOX_AT} rests on a dynamic host entry ({LOG} line 12)",
+            f"{BOX_AT} is held only by a dynamic host entry ({LOG} line 12)",
         ),
         (
             served(NOWHERE, declared=seen(()), leases=seen((lease(),), LOG)),
-            f"{BOX_AT} rests on a lease ({LOG})",
+            f"{BOX_AT} is held only by a lease ({LOG})",
         ),
-        (served(NOWHERE, declared=seen(())), f"nothing keeps {BOX_AT} for {BOX}"),
+        (served(NOWHERE, declared=seen(())), f"nothing reserves {BOX_AT} for {BOX}"),
     ],
 )
 def test_a_guest_that_will_move_is_told_before_it_does(facts: SiteFacts, rests: str) -> None:
     assert texts(judged(facts), "moves") == [
-        f"box will move at the next dhcpd start: {rests}, and it then gets one of "
-        f"192.0.2.100-192.0.2.150; reserve {BOX_AT} for {BOX} in MAAS, or make it static in the "
+        f"box will change its address when dhcpd next starts: {rests}, "
+        "so the guest will get an address from "
+        f"192.0.2.100-192.0.2.150; reserve {BOX_AT} for {BOX} in MAAS, or configure a static address in the "
         "guest"
     ]
 
@@ -158,7 +159,7 @@ ELSEWHERE = seen(
         ),
         (
             served(NOWHERE, declared=seen(()), ranges=POOL),
-            f"shrink the dynamic range {BOX_AT}-192.0.2.70, which it lies in",
+            f"shrink the dynamic range {BOX_AT}-192.0.2.70 to exclude it",
         ),
         (
             served({**NOWHERE, "subnets": ELSEWHERE}, declared=seen(())),
@@ -169,7 +170,7 @@ ELSEWHERE = seen(
 def test_what_maas_would_refuse_is_put_right_first(facts: SiteFacts, first: str) -> None:
     """Each is answered with 400 (recorded of 3.6.5)."""
     (text,) = texts(judged(facts), "moves")
-    fix = f"; {first}, then reserve {BOX_AT} for {BOX} in MAAS, or make it static in the guest"
+    fix = f"; {first}, then reserve {BOX_AT} for {BOX} in MAAS, or configure a static address in the guest"
     assert text.endswith(fix)
 
 
@@ -184,7 +185,7 @@ def test_a_reservation_where_maas_serves_no_dhcp_gives_nothing() -> None:
     found = judged(served(subnet("r1", on=False), declared=seen(())))
     assert texts(found, "disagrees") == []
     (gap,) = gaps(found, "moves")
-    assert f"MAAS reserves it, and serves no DHCP in {NETWORK}; where the guest sets" in gap
+    assert f"MAAS reserves it, but serves no DHCP in {NETWORK}; if the guest sets" in gap
     assert "not_applicable: [{check: address_outlives_a_dhcp_restart, targets: [box]" in gap
 
 
@@ -231,7 +232,7 @@ def test_a_card_with_two_links_comes_back_unless_it_is_a_dhcp_client() -> None:
     assert "host entry (dhcpd.conf) says 192.0.2.60" in text
     hidden = judged(two_links(config=inside, interfaces=lost()))
     assert hidden.findings == ()
-    assert "DHCP gives its card 192.0.2.60" in gaps(hidden, "moves")[0]
+    assert "DHCP assigns 192.0.2.60 to its NIC" in gaps(hidden, "moves")[0]
 
 
 def test_an_address_is_in_a_range_once_however_many_name_it() -> None:
@@ -245,7 +246,7 @@ def test_of_two_networks_the_ipv4_one_is_told() -> None:
     (lan,) = subnet("r1")["subnets"].value
     other = lan.model_copy(update={"cidr": "2001:db8::/64"})
     (text,) = texts(judged(served({"subnets": seen((other, lan))})), "one server")
-    assert text.startswith(f"DHCP of {NETWORK} comes from r1 alone")
+    assert text.startswith(f"r1 is the only DHCP server of {NETWORK}")
 
 
 def test_a_static_guest_rests_on_nobody() -> None:
@@ -280,7 +281,7 @@ def test_beside_maas_another_server_may_reserve_an_address() -> None:
 def test_without_maas_it_is_a_gap_who_gives_a_guest_its_address() -> None:
     found = judged(maas=None)
     (gap,) = gaps(found, "moves")
-    assert "the inventory declares no MAAS that could be asked" in gap
+    assert "the inventory declares neither MAAS nor a DHCP server" in gap
     assert "not_applicable: [{check: address_outlives_a_dhcp_restart, targets: [box]" in gap
     assert {item.kind for item in found.gaps} == {"moves"}
 
@@ -358,7 +359,7 @@ def test_a_controller_that_has_a_name_instead_of_an_address_is_in_no_range() -> 
 )
 def test_a_record_of_nobody_is_an_orphan(facts: SiteFacts, said: str) -> None:
     (text,) = texts(judged(facts), "orphan")
-    assert text.startswith(f"{said}; the inventory knows neither")
+    assert text.startswith(f"{said}, but neither is in the inventory")
 
 
 @pytest.mark.parametrize(
@@ -408,12 +409,12 @@ def subnet(*racks: str, on: bool = True) -> dict[str, Any]:
 
 def test_one_dhcp_server_is_a_finding_and_told_once() -> None:
     (text,) = texts(judged(served(subnet("r1"), partners=seen(()))), "one server")
-    assert text.startswith(f"DHCP of {NETWORK} comes from r1 alone (maas subnets)")
+    assert text.startswith(f"r1 is the only DHCP server of {NETWORK} (maas subnets)")
 
 
 def test_a_server_without_a_partner_is_one_whatever_maas_says() -> None:
     (text,) = texts(judged(served(partners=seen((), CONF))), "one server")
-    assert text.startswith(f"DHCP of dhcpd of far comes from far alone ({CONF})")
+    assert text.startswith(f"far is the only DHCP server of the network of far ({CONF})")
 
 
 @pytest.mark.parametrize(
@@ -444,7 +445,7 @@ def test_a_rack_controller_has_its_host_name() -> None:
     rack = RackController(system_id="r1", hostname="maas-1", services={})
     facts = served({**subnet("r1"), "racks": seen((rack,), "maas racks")})
     (text,) = texts(judged(facts), "one server")
-    assert text.startswith(f"DHCP of {NETWORK} comes from maas-1 alone (maas subnets)")
+    assert text.startswith(f"maas-1 is the only DHCP server of {NETWORK} (maas subnets)")
 
 
 def test_a_network_without_dhcp_needs_no_server() -> None:
@@ -468,7 +469,7 @@ def test_one_server_that_the_owner_accepts_is_told_and_no_finding() -> None:
     found = with_leave(served(subnet("r1"), partners=seen(())))
     assert (found.findings, found.gaps, found.verdict) == ((), (), Verdict.PASS)
     assert [str(item) for item in found.waived] == [
-        f"DHCP of {NETWORK} comes from r1 alone (maas subnets); "
+        f"r1 is the only DHCP server of {NETWORK} (maas subnets); "
         "accepted until 1970-01-01: the second arrives in spring"
     ]
 
@@ -476,7 +477,7 @@ def test_one_server_that_the_owner_accepts_is_told_and_no_finding() -> None:
 def test_one_server_is_a_finding_again_from_the_day_after() -> None:
     found = with_leave(served(subnet("r1"), partners=seen(())), until="1969-12-31")
     (text,) = texts(found, "one server")
-    assert ", which was accepted until 1969-12-31 (the second arrives in spring)" in text
+    assert "; this was accepted only until 1969-12-31 (the second arrives in spring)" in text
     assert (found.waived, found.verdict) == ((), Verdict.FAIL)
 
 

@@ -79,14 +79,17 @@ def test_before_the_restart_exactly_the_dynamic_one_is_told() -> None:
     for lease_file in ("dhcpd.leases.real", "dhcpd.leases.after-restart"):
         found = moving(judged(lease_file))
         assert list(found) == ["loose"]
-        assert "198.51.100.41 rests on a dynamic host entry (dhcpd.leases line" in found["loose"]
-        assert found["loose"].endswith("it then gets one of 198.51.100.100-198.51.100.150")
+        assert (
+            "198.51.100.41 is held only by a dynamic host entry (dhcpd.leases line"
+            in found["loose"]
+        )
+        assert found["loose"].endswith("will get an address from 198.51.100.100-198.51.100.150")
 
 
 def test_when_maas_has_cleaned_the_file_nothing_keeps_it() -> None:
     found = moving(judged("dhcpd.leases.after-maas-clean"))
     assert list(found) == ["loose"]
-    assert "nothing keeps 198.51.100.41 for bc:24:11:00:00:02" in found["loose"]
+    assert "nothing reserves 198.51.100.41 for bc:24:11:00:00:02" in found["loose"]
 
 
 def test_an_entry_deleted_while_dhcpd_ran_is_told_until_a_start_brings_it_back() -> None:

@@ -127,7 +127,7 @@ def test_a_source_that_says_something_else(
     ("changes", "note"),
     [
         ({"addresses": seen(("192.0.2.7",), "tls api")}, "api"),
-        ({"verified": seen(False, "tls api")}, "api, which does not verify"),
+        ({"verified": seen(False, "tls api")}, "api, which fails verification"),
     ],
 )
 def test_a_certificate_of_another_address_or_authority(changes: Any, note: str) -> None:
@@ -153,7 +153,7 @@ def test_a_left_over_lease_runs_out_where_no_agent_shows_the_address() -> None:
     old = {"leases": seen((lease(at="192.0.2.120"),), LOG)}
     hidden = with_guest("box", interfaces=lost())
     (cell,) = row(hidden.model_copy(update={"dhcp": {"far": dhcp(**old)}})).of("leased")
-    assert (cell.agrees, cell.note) == (None, "runs out, as a host entry has its address")
+    assert (cell.agrees, cell.note) == (None, "will expire; a host entry has the declared address")
     for changes in ({"declared": seen(())}, {"recorded": seen((entry(deleted=True),))}):
         server = dhcp(**{**old, **changes})
         (cell,) = row(hidden.model_copy(update={"dhcp": {"far": server}})).of("leased")
@@ -216,4 +216,4 @@ def test_without_maas_nobody_is_asked_for_reservations() -> None:
 
 def test_a_maas_without_its_guest_has_no_files_to_read() -> None:
     found = unknown(row(maas={"url": "https://192.0.2.62/MAAS", "key": "env:KEY"}))
-    assert found["host entry"].error.endswith("write the guest or node it runs on as maas.guest")
+    assert found["host entry"].error.endswith("set maas.guest to its guest or node")

@@ -175,7 +175,7 @@ def test_every_found_guest_gets_a_name_of_its_own():
 def test_proxmox_ve_needs_a_token_or_a_login():
     text = "site: lab\ndomain: lab.test\nnodes: {pve1: {address: 192.0.2.11, api: proxmox}}\n"
     assert parse(text, "lab.yaml").proxmox.token is None
-    with pytest.raises(InventoryError, match="nothing says how to log in"):
+    with pytest.raises(InventoryError, match="no login is declared"):
         parse(f"{text}ssh: none\n", "lab.yaml")
 
 

@@ -84,13 +84,13 @@ def test_whether_it_is_the_same_guest(killed: GuestId, own: GuestId, same: bool)
         (
             "domain: my_old.vm",
             "domain: my old vm",
-            "is not a plain name of a domain; write its UUID",
+            "is not a supported libvirt domain name; write its UUID",
         ),
-        ("domain: my_old.vm", "domain: '7'", "is not a plain name of a domain"),
-        ("  web:", '  "7":', "'7' alone is a number to virsh"),
+        ("domain: my_old.vm", "domain: '7'", "is not a supported libvirt domain name"),
+        ("  web:", '  "7":', "'7' is a number, which virsh"),
         ("node: kvm2", "node: kvm1", None),
         ("{node: kvm2, domain: my_old.vm", "{node: kvm1, domain: web", "domain kvm1/web of old is"),
-        ("14, api: libvirt", "14, ssh: none, api: libvirt", "is asked over ssh"),
+        ("14, api: libvirt", "14, ssh: none, api: libvirt", "works over ssh"),
     ],
 )
 def test_what_is_wrong_is_told(old: str, new: str, said: str | None) -> None:

@@ -67,15 +67,15 @@ def test_every_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) ->
         ("role: ", "role:\u202f", "7: the character U+202F"),
         ("root", "ro\u200bot", "3: there is an invisible character, U+200B (zero width space)"),
         ("root", "\u201croot\u201d", "3: U+201C is a typographic quotation mark"),
-        (SITE, f"```yaml\n{SITE}```\n", "1: ``` is a code fence of Markdown"),
-        (SITE, f"Here it is:\n\n~~~\n{SITE}~~~\n", "3: ~~~ is a code fence of Markdown"),
-        (SITE, f"{SITE}```\n", "8: ``` is a code fence of Markdown"),
+        (SITE, f"```yaml\n{SITE}```\n", "1: ``` is a Markdown code fence"),
+        (SITE, f"Here it is:\n\n~~~\n{SITE}~~~\n", "3: ~~~ is a Markdown code fence"),
+        (SITE, f"{SITE}```\n", "8: ``` is a Markdown code fence"),
         (
             "nodes:",
             'probing: {rate_hz: "10"}\nnodes:',
             "4: 'rate_hz' must be a number, and the quot",
         ),
-        ("nodes:", "note: 10\u00a0km away\nnodes: ]", "5: not YAML"),
+        ("nodes:", "note: 10\u00a0km away\nnodes: ]", "5: invalid YAML"),
     ],
 )
 def test_the_cause_is_named_with_its_line(tmp_path: Path, old: str, new: str, problem: str) -> None:
@@ -104,7 +104,7 @@ def test_utf_16_without_a_mark_or_cut_off(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ("```ini\n[all]\nbox\n```\n", "1: ``` is a code fence"),
+        ("```ini\n[all]\nbox\n```\n", "1: ``` is a Markdown code fence"),
         ("[all]\nbox\u00a0ansible_host=192.0.2.9\n", f"2: {NO_BREAK}"),
         ("all:\n  hosts:\n    one:\n\u00a0   two:\n", f"4: {NO_BREAK}"),
     ],

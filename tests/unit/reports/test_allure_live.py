@@ -81,11 +81,11 @@ def test_files_are_attached_and_are_those_of_the_drill(live: tuple[Path, Results
         "text/plain",
     ]
     (directory,) = drills.glob("20260101-01*")
-    timeline = results / attached["Timeline: who was down when"]["source"]
+    timeline = results / attached["Timeline of outages"]["source"]
     assert timeline.read_bytes() == (directory / "timeline.png").read_bytes()
     journal = results / attached["Journal"]["source"]
     assert journal.read_bytes() == (directory / "journal.jsonl").read_bytes()
-    differed = (results / attached["What differed after"]["source"]).read_text()
+    differed = (results / attached["Differences after the drill"]["source"]).read_text()
     assert "guests/k3s1/status,running,stopped,identity,\n" in differed
     assert "no disks to watch on the rack" in differed
     assert "data:image/png;base64," in result["descriptionHtml"]

@@ -46,11 +46,14 @@ def test_a_folder_has_its_data_in_files(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        (WHOLE.replace('<meta charset="utf-8">', ""), "does not begin as expected"),
+        (WHOLE.replace('<meta charset="utf-8">', ""), "has no charset declaration"),
         (WHOLE.replace("DataReady = false", "Loaded = false"), "it would stay empty"),
         (WHOLE.replace(PROGRAM, b64encode(b"start()").decode()), "it would stay empty"),
-        (f"{WHOLE}<script src=//cdn.example/x.js></script>", "it loads //cdn.example/x.js"),
-        (f"{WHOLE}<link href='https://cdn.example/x.css'>", "it loads https://cdn.example/x.css"),
+        (f"{WHOLE}<script src=//cdn.example/x.js></script>", "it would load //cdn.example/x.js"),
+        (
+            f"{WHOLE}<link href='https://cdn.example/x.css'>",
+            "it would load https://cdn.example/x.css",
+        ),
     ],
 )
 def test_another_page_is_refused_and_never_shown_empty(text: str, why: str, tmp_path: Path) -> None:

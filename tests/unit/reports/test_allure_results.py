@@ -62,7 +62,10 @@ def test_drill_that_died_shows_what_was_done_until_then(tmp_path: Path) -> None:
         "arm": "passed",
         "inject": "broken",
     }
-    assert result["steps"][-1]["statusDetails"]["message"] == "the journal does not show its end"
+    assert (
+        result["steps"][-1]["statusDetails"]["message"]
+        == "the journal does not record the end of this phase"
+    )
     assert result["stop"] - result["start"] == 18_300
     assert "it stops in phase inject" in result["statusDetails"]["message"]
     names = [item["name"] for item in result["attachments"]]
@@ -133,7 +136,7 @@ def test_metadata_files(tmp_path: Path) -> None:
     ("message", "category"),
     [
         (f"blackstart.errors.Refusal: {Refusal(['consent: no'])}", "Refused"),
-        ("refused, nothing was touched: consent", "Refused"),
+        ("refused, nothing was changed: consent", "Refused"),
         ("blackstart.drill.DrillUnproven: UNPROVEN fault-bit [pve1]", "Unproven"),
     ],
 )

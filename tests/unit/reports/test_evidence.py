@@ -104,7 +104,7 @@ def test_a_pack_has_the_findings_of_the_site_with_owner_and_date(
     files = packed(made[2], (owned, mended))
     check(files)
     text = files[PAGE].decode()
-    assert text.count(">mended, as this drill shows</td>") == 1
+    assert text.count(">fixed, as this drill shows</td>") == 1
     assert len(re.findall(r">anna</td><td[^>]*>2026-01-31</td>", text)) == 2
     assert json.loads(files[FINDINGS])[0]["due"] == "2026-01-31"
     assert json.loads(packed(made[3], (mended,))[FINDINGS]) == []
@@ -143,9 +143,9 @@ def renumbered(chain: list[dict[str, object]]) -> None:
     [
         (lambda chain: chain.pop(1), "drill 2 of rack is missing"),
         (lambda chain: chain.pop(0), "before number 2 are missing"),
-        (renumbered, "did not follow"),
+        (renumbered, "does not follow"),
         (lambda chain: chain.insert(1, chain.pop(2)), "missing from the chain"),
-        (lambda chain: chain[2].update(head="0" * 64, then="0" * 64), "did not follow"),
+        (lambda chain: chain[2].update(head="0" * 64, then="0" * 64), "does not follow"),
     ],
 )
 def test_a_drill_that_was_dropped_swapped_or_renumbered_is_found(
@@ -157,7 +157,7 @@ def test_a_drill_that_was_dropped_swapped_or_renumbered_is_found(
 
 def test_a_pack_that_names_another_site_than_its_journal_is_found(whole: dict[str, bytes]) -> None:
     manifest = {**json.loads(whole[MANIFEST]), "site": "home"}
-    with pytest.raises(Unproven, match="does not say what its journal says"):
+    with pytest.raises(Unproven, match="does not match the pack's journal"):
         check({**whole, MANIFEST: json.dumps(manifest).encode()})
 
 
@@ -215,14 +215,14 @@ def test_a_pack_of_a_stranger_writes_nothing_elsewhere(whole: dict[str, bytes], 
         del manifest["files"][name]
         manifest["drill"] = "../outside"
     files = whole if name == "drill" else {**whole, name: b"x"}
-    with pytest.raises(Unproven, match="outside of its directory"):
+    with pytest.raises(Unproven, match="outside its directory"):
         check({**files, MANIFEST: json.dumps(manifest).encode()})
 
 
 def test_a_pack_that_unpacks_to_more_than_it_is(tmp_path: Path) -> None:
     with zipfile.ZipFile(tmp_path / "bomb.zip", "w", zipfile.ZIP_DEFLATED) as bomb:
         bomb.writestr("manifest.json", "0" * 10**6)
-    with pytest.raises(Unproven, match="more than it is"):
+    with pytest.raises(Unproven, match="it is compressed"):
         unzip(tmp_path / "bomb.zip")
 
 
@@ -234,7 +234,7 @@ def test_a_rewritten_manifest_is_found_by_its_signature(
     backdated = whole[MANIFEST].replace(b"2026-01-02", b"2025-01-02")
     with pytest.raises(Unproven, match="not valid"):
         signer(backdated, signature, folder / "signers")
-    with pytest.raises(Unproven, match="signed by nobody"):
+    with pytest.raises(Unproven, match="not signed by anyone"):
         signer(whole[MANIFEST], sign(whole[MANIFEST], folder / "other"), folder / "signers")
     with pytest.raises(UsageError, match="cannot sign"):
         sign(whole[MANIFEST], folder / "signers")
@@ -279,7 +279,7 @@ def test_the_command_packs_and_checks(
     Path("pack.zip").write_bytes(as_zip(later))
     assert run(*check_it[:3]) == (
         2,
-        "this pack is of a later version of blackstart; check it with that one",
+        "this pack was made by a later version of blackstart; verify it with that version",
     )
 
 
@@ -300,7 +300,7 @@ def test_a_key_is_checked_as_of_the_day_of_the_pack(
     signers.write_text(f"ops@home {option} {key.with_suffix('.pub').read_text()}", encoding)
     done = CliRunner().invoke(blackstart, ["evidence", "verify", str(file), f"--signers={signers}"])
     if outcome == "nobody":
-        assert f"signed by nobody whom {signers} names as of 2026-01-02" in str(done.exception)
+        assert f"not signed by anyone in {signers} as of 2026-01-02" in str(done.exception)
     else:
         assert done.exit_code == 0
         assert done.output.startswith("signed by ops@home\nthe key was checked as of 2026-01-02")

@@ -56,7 +56,7 @@ def test_a_pack_of_format_1_is_read() -> None:
 
 def test_a_drill_of_an_earlier_version_says_that_nothing_is_on_record(tmp_path: Path) -> None:
     files = packed(make(tmp_path, REFUSED))
-    assert cells(files, "Who was told")[1] == "no message is on record"
+    assert cells(files, "Notifications")[1] == "no notification was recorded"
     assert cells(files, "Backups known before the drill")[1] == "not recorded"
 
 
@@ -67,7 +67,7 @@ def test_who_was_told_is_in_the_journal_and_changes_no_result(tmp_path: Path) ->
     arrived = {"service": "ntfy", "arrived": True, "why": ""}
     told(directory, tmp_path, arrived, {**arrived, "arrived": False, "why": "not delivered"})
     assert summarise(directory) == before
-    found = cells(packed(directory), "Who was told")
+    found = cells(packed(directory), "Notifications")
     assert found[:4] == ["2026-01-01 00:03:00 UTC", "UNPROVEN rack: x", "ntfy", "yes"]
     assert found[7] == "NO: not delivered"
 
@@ -130,5 +130,5 @@ def test_runs_that_never_began_are_in_the_pack(tmp_path: Path) -> None:
     note_missed(directory.parent, "rack", Missed(schedule="weekly", seen=seen, why="it was off"))
     with file_of(directory.parent, "rack").open("a") as torn:
         torn.write('{"schedule": "we')
-    found = cells(packed(directory), "Scheduled runs that never began")
+    found = cells(packed(directory), "Missed scheduled runs")
     assert found == ["weekly", "2026-01-03 03:20 UTC", "it was off"]

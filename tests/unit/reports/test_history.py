@@ -114,7 +114,7 @@ def test_a_killed_drill_is_unproven_and_a_damaged_one_is_named(
     found = read(rack, tmp_path)
     (line,) = found.lines
     assert [item.verdict for item in line.attempts] == [PASS, UNPROVEN]
-    assert "the journal has no end" in line.last.reason
+    assert "the drill did not finish" in line.last.reason
     assert line.proven == datetime(2026, 1, 1, tzinfo=UTC)
     assert "20260101-020000" in found.unreadable[0]
     assert found.verdict is UNPROVEN

@@ -69,23 +69,23 @@ def test_what_is_still_broken_comes_first_then_failures(tmp_path: Path) -> None:
         make(tmp_path / "drills", story, number)
     text = shown(tmp_path)
     assert headings(text) == [
-        "FAIL 4 drills: 1 failed, 2 unproven, 1 passed; NOT PUT BACK: 1",
+        "FAIL 4 drills: 1 failed, 2 unproven, 1 passed; FAULTS NOT REVERTED: 1",
         "UNPROVEN Reboot of pve4",
         "FAIL Reboot of pve1",
         "UNPROVEN Reboot of pve3",
         "PASS Reboot of pve2",
-        "What was real, and what a stand-in",
+        "Real and stand-in components",
     ]
-    assert "NOT PUT BACK: reboot on pve4: the journal has no end" in text
-    assert "refused, nothing was touched: consent: no" in text
+    assert "NOT PUT BACK: reboot on pve4: the drill did not finish" in text
+    assert "refused, nothing was changed: consent: no" in text
 
 
 def test_each_target_has_its_outage_and_what_is_wrong_comes_first(tmp_path: Path) -> None:
     make(tmp_path / "drills", told.FAILED)
     rows = re.findall(r'<th scope="row">(.*?)</th>.*?<td class="(\w*)">(.*?)</td>', shown(tmp_path))
     assert [(re.sub("<.*?>", "", name), *rest) for name, *rest in rows] == [
-        ("k3s1 icmp", "fail", "not back"),
-        ("k3s1 tcp", "fail", "not back"),
+        ("k3s1 icmp", "fail", "still down"),
+        ("k3s1 tcp", "fail", "still down"),
         ("pve1 icmp", "", "≤ 39s"),
         ("maas icmp", "", "≤ 55s"),
         ("maas dns", "", "≤ 58s"),
@@ -98,7 +98,7 @@ def test_a_probe_that_proves_nothing_is_no_steady_target(tmp_path: Path) -> None
     make(tmp_path / "drills", Story(broken={"icmp dns2": "no socket"}))
     text = shown(tmp_path)
     assert re.search(r"dns2<small> icmp</small></th>.*?unproven</td>", text)
-    assert "Not measured: probe icmp dns2 broke: no socket" in text
+    assert "Not measured: probe icmp dns2 could not run: no socket" in text
     assert "8 stayed up" in text
 
 
@@ -107,7 +107,7 @@ def test_a_late_recovery_is_told_in_words(tmp_path: Path, monkeypatch: pytest.Mo
     monkeypatch.setattr(told, "_begin", lambda story: {**begin(story), "budget_s": 60.0})
     make(tmp_path / "drills", told.PASSED)
     text = re.sub("<.*?>", "", shown(tmp_path))
-    assert "Back in 83s, TOO LATE: 60s allowed" in text
+    assert "Recovered in 83s, TOO LATE: 60s allowed" in text
 
 
 def test_texts_of_the_site_stay_text(tmp_path: Path) -> None:
@@ -127,7 +127,7 @@ def test_a_test_that_ended_worse_than_its_drill_is_no_pass(tmp_path: Path) -> No
     result(tmp_path, "own", "failed", "AssertionError: the printer is away", drill.name)
     text = shown(tmp_path)
     assert headings(text)[:2] == ["FAIL 1 drill: 1 failed", "FAIL Reboot of pve1"]
-    assert "its test ended with: the printer is away" in text
+    assert "the scenario ended with: the printer is away" in text
 
 
 def test_tests_without_a_drill_count_and_a_finding_is_a_failure(tmp_path: Path) -> None:
@@ -157,7 +157,7 @@ def test_records_that_cannot_be_read_are_unproven(tmp_path: Path) -> None:
         "UNPROVEN 2 drills: 1 unproven, 1 passed",
         f"UNPROVEN {damaged.name}",
     ]
-    assert "its records cannot be read" in text
+    assert "files cannot be read" in text
 
 
 @pytest.mark.parametrize("text", ["", '{"uuid": "1", "na', "[1]"])
@@ -193,7 +193,7 @@ def test_every_drill_of_a_large_run_is_there(
     assert headings(shown(tmp_path))[0] == "UNPROVEN 4 drills: 4 unproven"
     for file in (tmp_path / "results").iterdir():
         file.unlink()
-    assert "2 older drills are not shown here" in shown(tmp_path)
+    assert "2 older drills are not shown" in shown(tmp_path)
 
 
 def test_a_simulated_drill_says_so_beside_its_verdict(
@@ -220,7 +220,7 @@ def test_each_site_has_its_own_table_of_stand_ins(tmp_path: Path) -> None:
         make(tmp_path / "drills", Story(site=site), number)
     rack, home = (it.details.summary for it in contents(tmp_path, tmp_path / "drills").drills)
     assert headings(shown(tmp_path))[-2:] == [
-        f"What was real, and what a stand-in: {site}" for site in ("rack", "home")
+        f"Real and stand-in components: {site}" for site in ("rack", "home")
     ]
     real = home.model_copy(
         update={"parts": type(home.parts)(real=rack.parts.stand_in, stand_in=())}

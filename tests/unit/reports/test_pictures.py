@@ -91,8 +91,8 @@ def test_dark_is_the_lower_bound_and_light_the_upper(tmp_path: Path) -> None:
     assert fell == 7
     shown = texts(figure)
     assert "FAIL  test_node_reboot[pve1]: reboot pve1" in shown
-    assert "> 90s, not back" in shown
-    assert "proven active 49 s" in shown
+    assert "> 90s, still down" in shown
+    assert "fault confirmed 49 s" in shown
     for phase in ("guard", "baseline", "arm", "inject", "revert", "recover", "judge"):
         assert phase in shown
 
@@ -100,7 +100,7 @@ def test_dark_is_the_lower_bound_and_light_the_upper(tmp_path: Path) -> None:
 def test_what_is_not_known_is_not_drawn_as_up(tmp_path: Path) -> None:
     story = Story(silent=(20.0, 26.0), broken={"icmp nas1": "no permission for ICMP"})
     figure = timeline_of(make(tmp_path, story))
-    assert "probe icmp nas1 broke: no permission for ICMP" in texts(figure)
+    assert "probe icmp nas1 could not run: no permission for ICMP" in texts(figure)
     dotted = [line for line in figure.axes[0].lines if line.get_linestyle() == ":"]
     assert len(dotted) == 15
     began, ended = dotted[0].get_xdata()
@@ -125,7 +125,7 @@ def test_recovery_bars_end_at_the_upper_bound_and_show_the_budget(tmp_path: Path
     budgets = [line.get_xdata()[0] for line in figure.axes[0].lines]
     assert budgets == [180.0] * 7
     assert "✓ ≤ 58s of 3m00s" in texts(figure)
-    assert "> 94s of 3m00s: not back" in texts(figure)
+    assert "> 94s of 3m00s: not recovered" in texts(figure)
 
 
 def test_same_directory_gives_the_same_bytes(tmp_path: Path) -> None:

@@ -96,7 +96,10 @@ def test_a_report_without_allure_says_why(tmp_path: Path, monkeypatch: pytest.Mo
     assert done.exit_code == 0, done.output
     index = tmp_path / "html" / "index.html"
     why = f"Allure {ALLURE_VERSION} succeeded but wrote no index.html"
-    assert done.output.splitlines() == [f"report: {index}", f"without Allure's page: {why}"]
+    assert done.output.splitlines() == [
+        f"report: {index}",
+        f"the Allure report was not generated: {why}",
+    ]
     assert why in index.read_text()
     assert {path.name for path in index.parent.iterdir()} == {"index.html", "drills"}
 
@@ -126,7 +129,7 @@ def test_a_folder_with_other_files_is_not_replaced(tmp_path: Path, index: str | 
     (home / "photo.jpg").write_text("mine")
     if index is not None:
         (home / "index.html").write_text(index)
-    with pytest.raises(UsageError, match="holds other files than a report"):
+    with pytest.raises(UsageError, match="contains files that are not a report"):
         render(tmp_path / "results", out=home)
     assert (home / "photo.jpg").read_text() == "mine"
 
@@ -170,7 +173,7 @@ def test_old_node_and_broken_npm_are_passed_over(
     assert find_node() == candidates[2]
     assert find_node(with_npm=False) == candidates[1]
     monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(candidates[:2]))
-    with pytest.raises(NoReport, match=r"v18\.20\.0, 20 is the oldest.*Cannot find module"):
+    with pytest.raises(NoReport, match=r"v18\.20\.0, but 20 or later.*Cannot find module"):
         find_node()
 
 
@@ -189,12 +192,12 @@ def test_node_of_the_wheel_is_called_with_npms_own_script(
     [
         (
             "npm error code ENOTFOUND\nnpm error network request to x failed\nnpm error at y",
-            "npm's registry does not answer (ENOTFOUND); with a network, run: blackstart report",
+            "the npm registry does not answer (ENOTFOUND); once you are online, run: blackstart report",
         ),
         (
             "npm ERR! code SELF_SIGNED_CERT_IN_CHAIN\nnpm ERR! errno",
-            "npm does not trust its registry (SELF_SIGNED_CERT_IN_CHAIN); "
-            "set NODE_EXTRA_CA_CERTS to its CA",
+            "npm does not trust the registry's certificate (SELF_SIGNED_CERT_IN_CHAIN); "
+            "set NODE_EXTRA_CA_CERTS",
         ),
         ("disk full\nat y", "npm cannot install it: disk full"),
     ],
@@ -213,7 +216,7 @@ def test_a_failed_installation_is_told_in_one_line_and_leaves_nothing(
 def test_npm_that_hangs_is_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(allure_program, "ASK_TIMEOUT_S", 0.3)
     npm = program(tmp_path / "npm", "exec sleep 60")
-    with pytest.raises(NoReport, match=r"npm view allure@\S+ version: no end within 0 s"):
+    with pytest.raises(NoReport, match=r"npm view allure@\S+ version timed out after 0 s"):
         installed(Node(tmp_path / "node", (str(npm),)), tmp_path / "cache")
 
 
@@ -287,7 +290,7 @@ def test_a_report_without_allure_keeps_the_earlier_page(tmp_path: Path, simulate
     else:
         render(tmp_path / "results")
     assert (out / "allure.html").read_text() == "earlier"
-    assert "page of an earlier report</a>" in (out / "index.html").read_text()
+    assert "Allure report from an earlier run</a>" in (out / "index.html").read_text()
     assert not (out / "drills/gone.html").exists()
 
 

@@ -82,18 +82,18 @@ def test_drill_that_stopped_is_unproven_and_says_where(
     assert where in summary.reason
     planned = step in {"fault.planned", "fault.injected"}
     assert summary.open_faults == (("reboot on pve1",) if planned else ())
-    assert ("not proven reverted" in summary.reason) is planned
+    assert ("may not have been reverted" in summary.reason) is planned
 
 
 def test_stop_with_a_failure_judged_is_unproven_and_tells_of_the_failure(tmp_path: Path) -> None:
     summary = told_as(tmp_path, Story(extra=told.FAILED.extra, stops_after="differences"))
     assert summary.verdict is Verdict.UNPROVEN
-    assert summary.reason.endswith("a promise had failed by then")
+    assert summary.reason.endswith("an invariant had already failed")
 
 
 def test_torn_last_line_is_said_and_hides_nothing(tmp_path: Path) -> None:
     summary = told_as(tmp_path, told.CRASHED)
-    assert "its last line torn" in summary.reason
+    assert "in an incomplete line" in summary.reason
     assert [span.phase for span in summary.phases] == ["guard", "baseline", "arm", "inject"]
     assert summary.phases[-1].ended_at is None
     assert guest(summary, "maas").note == "not probed"
@@ -135,7 +135,7 @@ def test_broken_probe_leaves_its_guest_unproven(tmp_path: Path) -> None:
     summary = told_as(tmp_path, Story(broken={"icmp app1": "no permission for ICMP"}))
     app1 = guest(summary, "app1")
     assert app1.within is None
-    assert app1.note == "probe icmp app1 broke: no permission for ICMP"
+    assert app1.note == "probe icmp app1 could not run: no permission for ICMP"
 
 
 def test_machine_that_stood_still_for_long_leaves_its_guests_unproven(tmp_path: Path) -> None:
@@ -149,8 +149,8 @@ def test_machine_that_stood_still_for_long_leaves_its_guests_unproven(tmp_path: 
 @pytest.mark.parametrize(
     ("down", "within", "note"),
     [
-        ((3.0, 60.0), True, "back in budget"),
-        ((3.0, 1e6), None, "not back when the probes stopped"),
+        ((3.0, 60.0), True, "recovered in time"),
+        ((3.0, 1e6), None, "had not recovered when the probes stopped"),
         ((2000.0, 3000.0), True, "stayed up"),
     ],
 )
@@ -164,10 +164,10 @@ def test_recovery_against_budget(
 @pytest.mark.parametrize(
     ("back", "within", "note"),
     [
-        (49.9, True, "back in budget"),
-        (50.05, None, "the budget lies between the bounds"),
+        (49.9, True, "recovered in time"),
+        (50.05, None, "too close to its budget to tell"),
         (51.0, False, "over budget"),
-        (1e6, False, "not back"),
+        (1e6, False, "did not recover"),
     ],
 )
 def test_recovery_around_a_budget_of_50_s(
