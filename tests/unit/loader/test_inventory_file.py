@@ -124,8 +124,8 @@ def test_a_node_may_have_a_fingerprint_of_its_own_but_not_beside_a_ca() -> None:
     own = RIGHT.replace("api: proxmox", f"api: proxmox\n    fingerprint: {'ab' * 32}")
     assert parse(own, "F").nodes["a1"].fingerprint == "ab" * 32
     both = own.replace("env:PVE_TOKEN", "env:PVE_TOKEN\n  ca: file:/ca.pem")
-    said = "10: node 'a1' has a `fingerprint`, but proxmox already has `ca` (line 5); keep one of the two"
-    assert answer(both) == [said]
+    said = "10: node 'a1' has a `fingerprint`, but proxmox already has `ca` (line 5)"
+    assert answer(both) == [f"{said}; keep one of the two"]
 
 
 @pytest.mark.parametrize(
@@ -177,8 +177,8 @@ def test_a_secret_written_as_a_value_is_not_repeated(secret: str, key: str) -> N
         ("", ["1: the file is empty; write an inventory"]),
         ("# nothing yet\n", ["1: the file is empty; write an inventory"]),
         ("---\n...\n", ["1: the file is empty; write an inventory"]),
-        ("site", ["1: this is not a mapping; begin with `site: NAME`, "]),
-        ("- a\n- b\n", ["1: this is not a mapping; begin with `site: NAME`, "]),
+        ("site", ["1: the file is not a YAML mapping; begin with `site: NAME`"]),
+        ("- a\n- b\n", ["1: the file is not a YAML mapping; begin with `site: NAME`"]),
     ],
 )
 def test_a_file_that_says_nothing_gets_an_example(text: str, said: list[str]) -> None:

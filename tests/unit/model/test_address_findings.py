@@ -98,8 +98,8 @@ def test_a_guest_that_will_move_is_told_before_it_does(facts: SiteFacts, rests: 
     assert texts(judged(facts), "moves") == [
         f"box will change its address when dhcpd next starts: {rests}, "
         "so the guest will get an address from "
-        f"192.0.2.100-192.0.2.150; reserve {BOX_AT} for {BOX} in MAAS, or configure a static address in the "
-        "guest"
+        f"192.0.2.100-192.0.2.150; reserve {BOX_AT} for {BOX} in MAAS, "
+        "or configure a static address in the guest"
     ]
 
 
@@ -170,7 +170,8 @@ ELSEWHERE = seen(
 def test_what_maas_would_refuse_is_put_right_first(facts: SiteFacts, first: str) -> None:
     """Each is answered with 400 (recorded of 3.6.5)."""
     (text,) = texts(judged(facts), "moves")
-    fix = f"; {first}, then reserve {BOX_AT} for {BOX} in MAAS, or configure a static address in the guest"
+    fix = f"; {first}, then reserve {BOX_AT} for {BOX} in MAAS"
+    fix += ", or configure a static address in the guest"
     assert text.endswith(fix)
 
 

@@ -55,36 +55,40 @@ def told(
 
 
 SEALED = [unseen(NODE, closed(NODE), f"check_{number}") for number in range(31)]
-HIDDEN = "unseen {} is not inspected (`ssh: none` in the inventory): {} unseen (such as #{})"
+HIDDEN = "unproven {} is not inspected (`ssh: none` in the inventory): {} unproven (such as #{})"
 
 
 def test_thirty_claims_of_one_closed_host_are_one_line_with_its_grant() -> None:
     said = told([*SEALED, finding(GUEST)])
-    place = said.index(HIDDEN.format(NODE, "31 claims", 1))
+    place = said.index(HIDDEN.format(NODE, "31 checks", 1))
     assert said[place + 1].strip() == f"fix: {LOGIN}"
-    assert sum(line.startswith("unseen") for line in said) == 1
+    assert sum(line.startswith("unproven") for line in said) == 1
 
 
 def test_each_host_has_its_own_line_and_guests_are_told_under_theirs() -> None:
     behind = finding(GUEST, Verdict.UNPROVEN, check="mounts", because=closed(NODE).because)
     found = [unseen(NODE, closed(NODE)), behind, unseen(OTHER, closed(OTHER))]
-    said = [line for line in told(found) if line.startswith("unseen")]
-    assert [line.partition(" is not")[0] for line in said] == [f"unseen {NODE}", f"unseen {OTHER}"]
-    assert "2 claims unseen" in said[0]
+    said = [line for line in told(found) if line.startswith("unproven")]
+    assert [line.partition(" is not")[0] for line in said] == [
+        f"unproven {NODE}",
+        f"unproven {OTHER}",
+    ]
+    assert "2 checks unproven" in said[0]
 
 
 def test_a_host_that_does_not_answer_is_one_line_and_one_word_of_news(tmp_path: Path) -> None:
     error = away(OTHER, tmp_path)
     found = [unseen(OTHER, error, f"check_{number}") for number in range(84)]
     said = told([*found, finding(GUEST)], new=frozenset(item.key for item in found))
-    line = f"unseen {OTHER} does not answer (ssh: connection refused): 84 claims unseen"
+    line = f"unproven {OTHER} does not answer (ssh: connection refused): 84 checks unproven"
     (place,) = (at for at, text in enumerate(said) if text.startswith(line))
-    assert f"fix: on the console of {OTHER}: systemctl start ssh" in said[place + 1]
-    assert f"new since last time: {OTHER}" in said
+    assert f"console of {OTHER}" in said[place + 1]
+    assert "systemctl start ssh" in said[place + 1]
+    assert f"history new findings since the last run: {OTHER}" in said
 
 
 def test_all_shows_each_of_them() -> None:
-    said = [line for line in told(SEALED, everything=True) if line.startswith("unseen")]
+    said = [line for line in told(SEALED, everything=True) if line.startswith("unproven")]
     assert len(said) == 31
     assert all(WITHOUT_SSH in line for line in said)
 
@@ -96,7 +100,7 @@ def test_as_data_each_of_them_is_there_and_names_its_cause() -> None:
     assert [item["because"]["name"] for item in plain["findings"]] == [NODE] * 31
     assert plain["decision"] == "unproven"
     shown = dict(explained(plain["findings"][0], "now"))
-    assert (shown["because"], shown["fix"]) == (SEALED[0].because.problem, LOGIN)
+    assert (shown["cause"], shown["fix"]) == (SEALED[0].because.problem, LOGIN)
     alone = document(decision, [finding(GUEST)], "lab", "now")
     assert "because" not in alone["findings"][0]
 
@@ -104,8 +108,8 @@ def test_as_data_each_of_them_is_there_and_names_its_cause() -> None:
 def test_what_is_unseen_for_another_reason_keeps_its_line() -> None:
     other = finding(OTHER, Verdict.UNPROVEN, problem=f"{NODE} does not answer", check="other")
     said = told([*SEALED, other, finding(GUEST)])
-    assert f"unseen #32 other [{OTHER}]: {NODE} does not answer" in said
-    assert HIDDEN.format(NODE, "31 claims", 1) in said
+    assert f"unproven #32 other [{OTHER}]: {NODE} does not answer" in said
+    assert HIDDEN.format(NODE, "31 checks", 1) in said
 
 
 def test_a_host_that_is_away_is_one_cause_whoever_says_so(tmp_path: Path) -> None:
@@ -118,8 +122,8 @@ def test_a_host_that_is_away_is_one_cause_whoever_says_so(tmp_path: Path) -> Non
         finding(NODE, Verdict.UNPROVEN, check="a", because=offline(OTHER)),
     ]
     said = [line for line in told(found) if OTHER in line and "fix:" not in line]
-    problem = f"blocks {OTHER} does not answer (ssh: connection refused)"
-    assert said == [f"{problem}: 1 claim fails, 3 unseen (such as #1)"]
+    problem = f"blocker {OTHER} does not answer (ssh: connection refused)"
+    assert said == [f"{problem}: 1 check failed, 3 unproven (such as #1)"]
 
 
 def test_several_red_checks_with_one_cause_are_one_blocker() -> None:
@@ -129,14 +133,14 @@ def test_several_red_checks_with_one_cause_are_one_blocker() -> None:
         for number in range(9)
     ]
     said = told([*found, finding("vm9", Verdict.FAIL, problem="off")])
-    assert "blocks store nas is not active: 9 claims fail (such as #1)" in said
+    assert "blocker storage nas is not active: 9 checks failed (such as #1)" in said
     assert f" {'  fix: '}{cause.fix}" in said
-    assert any(line.startswith("blocks #10 ") for line in said)
+    assert any(line.startswith("blocker #10 ") for line in said)
 
 
 def test_a_single_red_check_is_told_in_its_own_words() -> None:
     alone = finding(GUEST, Verdict.FAIL, because=inactive("nas"), problem="it would not start")
-    assert f"blocks #1 guest_starts_with_its_node [{GUEST}]: it would not start" in told([alone])
+    assert f"blocker #1 guest_starts_with_its_node [{GUEST}]: it would not start" in told([alone])
 
 
 def test_a_gap_with_any_other_reason_has_no_common_cause() -> None:

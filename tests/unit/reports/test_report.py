@@ -192,7 +192,8 @@ def test_node_of_the_wheel_is_called_with_npms_own_script(
     [
         (
             "npm error code ENOTFOUND\nnpm error network request to x failed\nnpm error at y",
-            "the npm registry does not answer (ENOTFOUND); once you are online, run: blackstart report",
+            "the npm registry does not answer (ENOTFOUND); once you are online, "
+            "run: blackstart report",
         ),
         (
             "npm ERR! code SELF_SIGNED_CERT_IN_CHAIN\nnpm ERR! errno",
