@@ -10,7 +10,7 @@ from pathlib import Path
 
 from blackstart.drill import Drill, DrillFailed, DrillUnproven
 from blackstart.drill.forecasting import Forecaster
-from blackstart.drill.rollback import Recovered, Recovering
+from blackstart.drill.recover import Recovered, Recovering
 from blackstart.drivers.base import Site
 from blackstart.faults.base import Fault
 from blackstart.model.fault_table import kind_of

@@ -132,5 +132,5 @@ def sweep_proving_nothing(root: Path) -> Swept:
 
 def sweep_forgetting(root: Path) -> Swept:
     """Where ``recover`` finds no open fault."""
-    with patch("blackstart.drill.rollback.survey", lambda *_, **__: Survey((), ())):
+    with patch("blackstart.drill.recover.survey", lambda *_, **__: Survey((), ())):
         return sweep(root, "nas-block")

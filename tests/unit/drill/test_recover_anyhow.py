@@ -14,7 +14,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from blackstart.drill.rollback import Recovered
+from blackstart.drill.recover import Recovered
 from blackstart.simulation.world import Lies, World
 from blackstart.ui.output import BackgroundPrinter
 from tests.simulation.drilling import Harness, Watcher

@@ -177,7 +177,7 @@ def test_hosts_are_asked_side_by_side_and_told_in_the_inventorys_order(harness: 
 def test_a_host_that_never_answers_does_not_keep_the_others(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("blackstart.drill.rollback.TRACES_S", 0.3)
+    monkeypatch.setattr("blackstart.drill.recover.TRACES_S", 0.3)
     over = threading.Event()
 
     class Looking:
