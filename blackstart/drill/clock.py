@@ -55,9 +55,9 @@ class InterruptibleClock:
     _step_ends_at: float = field(init=False)
 
     def __post_init__(self) -> None:
-        self.mark()
+        self.mark_progress()
 
-    def mark(self, bound_s: float = 0.0) -> None:
+    def mark_progress(self, bound_s: float = 0.0) -> None:
         """Record progress, and allow the next step ``bound_s`` seconds more than usual."""
         self._step_ends_at = self.inner.monotonic() + STEP_S + bound_s
 
@@ -77,10 +77,10 @@ class InterruptibleClock:
         """Sleep for ``seconds``. Raises ``DrillAborted`` within a second of an abort condition."""
         until = self.inner.monotonic() + seconds
         while (left := until - self.inner.monotonic()) > 0:
-            self.mark()
+            self.mark_progress()
             self.inner.sleep(min(left, SLICE_S))
             self.check()
-        self.mark()
+        self.mark_progress()
 
     def check(self) -> None:
         """Raise ``DrillAborted`` if a watched abort condition is met."""

@@ -115,7 +115,7 @@ class DrillLog:
         """Record a failed judgement."""
         self.judged(Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason))
 
-    def incomplete(self) -> str | None:
+    def describe_lost_output(self) -> str | None:
         """Describe the output errors that no judgement reports yet, or return ``None``."""
         if len(self.lost) == self._reported_losses:
             return None
@@ -143,6 +143,6 @@ class DrillLog:
         self._judge_lost_output()
 
     def _judge_lost_output(self) -> None:
-        reason = self.incomplete()
+        reason = self.describe_lost_output()
         if reason is not None:
             self.unproven(Reason.NOT_RECORDED, self.directory.name, reason)

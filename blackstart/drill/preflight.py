@@ -162,7 +162,7 @@ def stop_conditions(site: Site, terms: Terms, log: DrillLog) -> tuple[Condition,
         return DrillAborted(Reason.HALTED, name, reason) if reason else None
 
     def unrecorded() -> DrillAborted | None:
-        reason = log.incomplete()
+        reason = log.describe_lost_output()
         return DrillAborted(Reason.NOT_RECORDED, name, reason) if reason else None
 
     return stopped, unrecorded
@@ -388,6 +388,8 @@ class Admission:
         self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
         for line in plan.parameters.get("foretold", ()):
             self.log.note(line)
+        for line in plan.parameters.get("notices", ()):
+            self.log.note(Note(line, NoteKind.NOTICE))
         if plan.deadman is not None:
             self.log.note(
                 f"dead-man timer: {plan.deadman.host} undoes the fault itself if it does not hear "

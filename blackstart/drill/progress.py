@@ -18,11 +18,11 @@ from blackstart.model.facts import GuestFacts
 
 @contextmanager
 def _counting_as_progress(clock: InterruptibleClock, bound_s: float) -> Iterator[None]:
-    clock.mark(bound_s)
+    clock.mark_progress(bound_s)
     try:
         yield
     finally:
-        clock.mark()
+        clock.mark_progress()
 
 
 @dataclass(frozen=True)

@@ -106,7 +106,8 @@ class Run:
             proof = fault.prove_active(self._site, plan)
             step = "fault.active" if proof.holds else "fault.inactive"
             self._log.write(step, **named, proof=proof.detail)
-            self._log.note(proof.detail)
+            is_urgent = isinstance(proof, PowerLoss) and proof.reason is not None
+            self._log.note(Note(proof.detail, NoteKind.NOTICE if is_urgent else NoteKind.DETAIL))
             if isinstance(proof, PowerLoss):
                 self._off_s = proof.off_s
             if isinstance(proof, PowerLoss) and proof.reason is not None:

@@ -29,6 +29,8 @@ class NoteKind(StrEnum):
     """How many probed subjects respond. It may be sent every second."""
     WAITING = "waiting"
     """Why a wait takes long. It is already rate-limited."""
+    NOTICE = "notice"
+    """Something that the user must know or do now."""
     REVERT_PENDING = "revert-pending"
     """A revert is not confirmed yet and will be retried."""
     SCENARIO = "scenario"

@@ -110,7 +110,7 @@ class Shell:
         answer = answer or compose.answer(self.world, host, line)
         if answer is not None:
             return answer
-        known = self.understand(line)
+        known = self.recognise_command(line)
         if known is not None:
             return self._run_recognised_command(host, *known)
         read = step_of(line)
@@ -151,7 +151,7 @@ class Shell:
         known = self._host_with_unit(host, unit).units.get(unit)
         return _stdout_result(f"{unit}-{known.invocation}\n" if known else "\n")
 
-    def understand(self, line: str) -> Meaning | None:
+    def recognise_command(self, line: str) -> Meaning | None:
         """Recognise a command of a custom fault, restore, unit or guest, or return ``None``."""
         own = own_fault_of(line) or restore_of(line, self.world.inventory)
         return own or meaning(line) or guest_line_of(line, self.world.inventory)

@@ -26,6 +26,10 @@ class Witnessed:
             return self._require_attendance(request)
         if not kind_of(plan.fault).takes_all_down:
             return Pass("no machine is left switched off, so nobody needs to attend")
+        return self._check_cold_start(request)
+
+    def _check_cold_start(self, request: Request) -> Said:
+        plan = request.plan
         unwitnessed, back_on_by = plan.parameters["unwitnessed"], plan.parameters["back_on_by"]
         if unwitnessed:
             return "; ".join(unwitnessed.values())
