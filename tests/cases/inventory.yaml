@@ -17,6 +17,7 @@ nodes:
     may_break:
       reboot: {until: 2099-12-31}
       power-cut: {until: 2099-12-31}
+      hard-reset: {until: 2099-12-31}
       cold-start: {until: 2099-12-31}
       memory: {until: 2099-12-31}
       image-sync: {until: 2099-12-31}
@@ -33,6 +34,7 @@ nodes:
     may_break:
       reboot: {until: 2099-12-31}
       power-cut: {until: 2099-12-31}
+      hard-reset: {until: 2099-12-31}
       cold-start: {until: 2099-12-31}
       memory: {until: 2099-12-31}
       image-sync: {until: 2099-12-31}

@@ -109,8 +109,8 @@ def meaning(line: str) -> Meaning | None:
 class ShellWithCopies(Shell):
     """One that knows rehearsals, too."""
 
-    def understand(self, line: str) -> Meaning | None:
-        return super().understand(line) or meaning(line)
+    def recognise_command(self, line: str) -> Meaning | None:
+        return super().recognise_command(line) or meaning(line)
 
     def do(self, host: str, step: str, role: str, values: Mapping[str, str]) -> CommandResult:
         if (step, role) in COPYING:

@@ -15,6 +15,7 @@ from blackstart.faults.cpu_load import load_cpu
 from blackstart.faults.disk import fill_disk
 from blackstart.faults.guest_reboot import reboot_guest
 from blackstart.faults.guest_stop import stop_guest
+from blackstart.faults.hard_reset import hard_reset
 from blackstart.faults.image_sync import sync_images
 from blackstart.faults.lease_renewal import renew_lease
 from blackstart.faults.memory import memory_share, memory_until_oom
@@ -99,6 +100,7 @@ def copies(*guests: str) -> tuple[Copy, ...]:
 FAMILIES: Mapping[str, tuple[str, Callable[[str], Fault]]] = {
     "reboot": ("a1", reboot),
     "power-cut": ("a2", power_cut),
+    "hard-reset": ("a2", hard_reset),
     "cold-start": ("lab", cold_start),
     "ups-shutdown": ("a2", lambda node: ups_shutdown(node, within_s=60)),
     "power-history": ("lab", lambda site: power_history(site, *TOO_EARLY)),

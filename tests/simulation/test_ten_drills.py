@@ -22,7 +22,7 @@ from blackstart import location
 from blackstart.cli import schedule as cli_schedule
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError
-from blackstart.monitoring import schedule as scheduled
+from blackstart.monitoring import systemd
 from blackstart.monitoring.schedule import Schedule, service
 from blackstart.reports.evidence.pack import PAGE, check, unzip
 from tests import preloaded
@@ -107,8 +107,8 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("BLACKSTART_STATE", str(tmp_path / "state"))  # a fault stays open
     monkeypatch.setattr(sys, "executable", preloaded.executable())
-    monkeypatch.setattr(scheduled, "directory", lambda: tmp_path)
-    monkeypatch.setattr(scheduled, "following", lambda _, since: since)
+    monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
+    monkeypatch.setattr(systemd, "next_elapse", lambda _, since: since)
 
     def started(words: Sequence[str]) -> int:
         return CliRunner().invoke(blackstart, words[words.index("drill") :]).exit_code
@@ -153,7 +153,7 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
         assert home.by_timer().exit_code == 0
     with monkeypatch.context() as off:
         tomorrow = datetime.now(UTC) + timedelta(days=1)
-        off.setattr(scheduled, "following", lambda *_: tomorrow)
+        off.setattr(systemd, "next_elapse", lambda *_: tomorrow)
         assert isinstance(home.by_timer().exception, BlackstartError)
     assert home.by_timer(box=70.0).exit_code == 0
     assert home.by_timer(box=75.0).exit_code == 0
@@ -169,7 +169,8 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
     usual = f"PASS lab: {DRILL}: all came back within"
     assert [re.sub(r"\d+m?\d*s", "TIME", title) for title in titles] == [
         *[f"{usual} TIME"] * 3,
-        "UNPROVEN lab: weekly: its time passed while this machine was off; no drill was made",
+        "UNPROVEN lab: weekly: the scheduled time passed while this machine was off, so no drill "
+        "was run",
         f"{usual} TIME, slower than usual",
         f"{usual} TIME, slower than usual",
         f"UNPROVEN lab: {DRILL}: NOT PUT BACK: reboot on a1",
@@ -178,7 +179,7 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
     past = home.run("history", "--inventory=lab.yaml", "--json=told.json", "--page=page.html")
     assert past.exit_code == 1, "an unproven drill hides no slower one"
     assert re.search(rf"^slower: .*guest/box .*\({slow}\)$", past.output, re.MULTILINE)
-    assert re.search(r"^missed: weekly, \S+: its time passed", past.output, re.MULTILINE)
+    assert re.search(r"^missed: weekly, \S+: the scheduled time passed", past.output, re.MULTILINE)
     (line,) = json.loads(Path("told.json").read_text())["drills"]
     assert [item["verdict"] for item in line["attempts"]] == ["pass"] * 8 + ["unproven"]
 
@@ -187,7 +188,9 @@ def test_ten_drills_are_told_as_they_were(home: Home, monkeypatch: pytest.Monkey
     assert "blackstart recover --inventory lab.yaml</code>" in page
     assert "<p>NOT PUT BACK: reboot on a1</p>" in page
     assert re.search(r"<p>guest/box recovered in \S+, usually \S+</p>", page)
-    assert re.search(r"MISSED</span> weekly, \S+: its time passed while this machine was", page)
+    assert re.search(
+        r"MISSED</span> weekly, \S+: the scheduled time passed while this machine was", page
+    )
 
     made = home.run("evidence", home.drills[-1], "-o", "pack.zip")
     assert made.exit_code == 0, made.output
