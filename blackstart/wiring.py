@@ -1,7 +1,6 @@
-"""Connects an inventory to its site: the only place that knows concrete drivers.
-
-Every secret and every file is resolved here, before anything is armed, so that a missing one does
-not surface during a drill.
+"""Creates the drivers for an inventory. This is the only module that knows concrete drivers. Every
+secret and file is resolved here, before anything is armed, so that a missing one does not surface
+during a drill.
 """
 
 from __future__ import annotations
@@ -67,7 +66,7 @@ declared, and find the rest in the fields ``undeclared_*`` of their facts."""
 K3S_PORT = 6443
 POLL_S = 0.1
 GREETING_S = paced(15.0)
-"""Longer than the caller waits for a greeting."""
+"""The timeout of the first command to a host. It is longer than the caller's own wait."""
 
 
 @contextmanager
@@ -79,12 +78,12 @@ def connect(
     here: Collection[str] = (),
     purpose: Purpose | None = None,
 ) -> Iterator[Site]:
-    """The site's drivers, disconnected at the end.
+    """Yield the site's drivers, and disconnect them at the end.
 
-    With a ``purpose``, a census finds what the inventory omits. Otherwise no connection is opened
-    yet, except on a terminal, where logins are tested for a sudo password prompt.
+    With a ``purpose``, the hosts are asked what they run beyond the inventory. Otherwise no
+    connection is opened yet, except on a terminal, to find logins that need a sudo password.
 
-    ``rack_secrets`` is the directory that ``rack:`` references name; ``made_at`` as in ``Site``.
+    ``rack_secrets`` is the directory for ``rack:`` references. For ``made_at``, see ``Site``.
     The hosts in ``here`` are this machine, which is read without ssh.
     Raises ``UsageError`` for a reference that cannot be resolved.
     """
@@ -99,14 +98,14 @@ def connect(
         tunnels = tunnels_of(inventory, over_ssh)
         names, certificates = DnsLookup(tunnels=tunnels), TlsLook(tunnels=tunnels)
         wires = Wires(inventory, runner, clock, references, stack, reachability)
-        census, silent = _census(wires, purpose) if purpose else (None, {})
+        census, silent = _discover_undeclared(wires, purpose) if purpose else (None, {})
         whole = completed(inventory, census) if census else inventory
         inventory = with_hypervisors(inventory, census) if census and purpose == "drills" else whole
         hypervisors = connect_all(replace(wires, inventory=whole))
         guests, cluster = hypervisors.guests, hypervisors.cluster
-        maas = _maas(inventory, references, stack)
-        endpoints = _endpoints(inventory, references)
-        power = _power(inventory, references, endpoints)
+        maas = _connect_maas(inventory, references, stack)
+        endpoints = _ipmi_endpoints(inventory, references)
+        power = _create_power_control(inventory, references, endpoints)
         facts: FactsSource = SiteCollector(
             inventory=inventory,
             clock=clock,
@@ -120,7 +119,7 @@ def connect(
                 for name, declared in inventory.certificates.items()
             },
             offers=DhcpOffers(),
-            k3s=_k3s(inventory, references, stack),
+            k3s=_connect_k3s(inventory, references, stack),
             maas=maas,
             reachability=reachability,
             census=census,
@@ -138,7 +137,7 @@ def connect(
             names=names,
             certificates=certificates,
             facts=facts,
-            probes=lambda: _probes(inventory, references, clock, runner, tunnels),
+            probes=lambda: _create_probe_session(inventory, references, clock, runner, tunnels),
             leases=partial(try_leases, inventory, DhcpLeases()),
             deadmen=DeadMen(runner),
             circumstances=HostCircumstances(runner),
@@ -148,23 +147,25 @@ def connect(
             readiness=ReadinessCollector(inventory, runner, power, look, reachability),
             archives=cluster.archives if cluster else None,
             backups=cluster.backups if cluster else None,
-            greetings={**_all_greetings(wires, cluster), **silent},
+            greetings={**_all_connection_tests(wires, cluster), **silent},
             reachability=reachability,
             record_console=IpmiConsoles(endpoints),
             made_at=made_at,
-            ups=_rack_ups(inventory, references),
+            ups=_create_rack_ups(inventory, references),
             host_power=HostBoots(inventory, runner, only=tuple(inventory.nodes), sections=OF_POWER),
             poll_s=POLL_S,
             census=census,
         )
 
 
-def _census(wires: Wires, purpose: Purpose) -> tuple[Census, Mapping[str, Callable[[], object]]]:
-    """Take the census. Also return greetings that fail at once for the endpoints that are down.
-
-    Checks follow at once, so an endpoint's timeout counts only here. A drill asks again.
+def _discover_undeclared(
+    wires: Wires, purpose: Purpose
+) -> tuple[Census, Mapping[str, Callable[[], object]]]:
+    """Discover what the hosts run beyond the inventory. Also return, for checks, connection tests
+    that fail at once for the endpoints that are down, so that each timeout is spent only once. A
+    drill tries those endpoints again.
     """
-    greetings = _all_greetings(wires, connect_all(wires).cluster)
+    greetings = _all_connection_tests(wires, connect_all(wires).cluster)
     down = unanswered(greetings)
     if down and purpose == "drills":  # a host may just be busy
         down = unanswered({name: greetings[name] for name in down})
@@ -178,22 +179,27 @@ def _raise(error: DriverError) -> None:
     raise error
 
 
-def _all_greetings(wires: Wires, cluster: Cluster | None) -> dict[str, Callable[[], object]]:
-    return {**_greetings(wires.inventory, wires.runner), **(cluster.greetings if cluster else {})}
+def _all_connection_tests(wires: Wires, cluster: Cluster | None) -> dict[str, Callable[[], object]]:
+    return {
+        **_ssh_connection_tests(wires.inventory, wires.runner),
+        **(cluster.greetings if cluster else {}),
+    }
 
 
 @contextmanager
 def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterator[Contacts]:
-    """Drivers of everything declared, each by itself; otherwise as ``connect``."""
+    """Yield a separate driver for each declared endpoint, for ``doctor``. See ``connect``."""
     references = _References(rack_secrets)
     with ExitStack() as stack:
         runner = stack.enter_context(ssh_runner(inventory, rack_secrets))
-        maas = _maas_api(inventory, references, stack)
+        maas = _create_maas_api(inventory, references, stack)
         wires = Wires(inventory, runner, SystemClock(), references, stack)
         yield Contacts(
             inventory=inventory,
             runner=runner,
-            power=_power(inventory, references, _endpoints(inventory, references)),
+            power=_create_power_control(
+                inventory, references, _ipmi_endpoints(inventory, references)
+            ),
             names=DnsLookup(tunnels=tunnels_of(inventory, runner)),
             hypervisors={
                 name: question
@@ -201,36 +207,38 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
                 for name, question in driver.questions(wires).items()
             },
             maas=maas,
-            k3s=_k3s(inventory, references, stack),
+            k3s=_connect_k3s(inventory, references, stack),
             privilege=partial(runner.privilege, timeout_s=SUDO_S),
         )
 
 
 class _References:
-    """Resolves the inventory's references, with the secrets of one rack or of none."""
+    """Resolves the inventory's references to secrets and files, including those of a rack."""
 
     def __init__(self, rack_secrets: Path | None) -> None:
         self._rack_secrets = rack_secrets
 
     def text(self, reference: str) -> str:
-        """A secret, for a driver only."""
+        """Return a secret in plain text. Only drivers may receive it."""
         return resolve(reference, self._rack_secrets).get_secret_value()
 
     def private(self, reference: str | None) -> Path | None:
-        """A file that only its owner may read."""
+        """Return the path of a file that other users must not be able to read."""
         return resolve_path(reference, self._rack_secrets) if reference else None
 
     def public(self, reference: str) -> Path:
-        """A file that all users may read."""
+        """Return the path of a file that all users may read."""
         return resolve_path(reference, self._rack_secrets, private=False)
 
     def authority(self, reference: str | None) -> Path | None:
-        """A CA file; ``None`` for the system's own store."""
+        """Return the path of a CA file, or ``None`` for the system's trust store."""
         return self.public(reference) if reference else None
 
 
-def _greetings(inventory: Inventory, runner: CommandRunner) -> dict[str, Callable[[], object]]:
-    """The first question to each host: a command that does nothing."""
+def _ssh_connection_tests(
+    inventory: Inventory, runner: CommandRunner
+) -> dict[str, Callable[[], object]]:
+    """Return a connection test for each host: a command that does nothing."""
     return {
         host: partial(runner.run, host, "true", timeout_s=GREETING_S)
         for host in hosts_asked(inventory)
@@ -238,11 +246,11 @@ def _greetings(inventory: Inventory, runner: CommandRunner) -> dict[str, Callabl
     }
 
 
-def _k3s(inventory: Inventory, references: _References, stack: ExitStack) -> K3sApi | None:
+def _connect_k3s(inventory: Inventory, references: _References, stack: ExitStack) -> K3sApi | None:
     declared = inventory.k3s
     if declared is None:
         return None
-    servers = {name: _endpoint(inventory, name) for name in declared.servers}
+    servers = {name: _k3s_endpoint(inventory, name) for name in declared.servers}
     kubeconfig = references.private(declared.kubeconfig)
     if kubeconfig is not None:
         login = read_login(
@@ -262,19 +270,21 @@ def _k3s(inventory: Inventory, references: _References, stack: ExitStack) -> K3s
     return api
 
 
-def _endpoint(inventory: Inventory, server: str) -> tuple[str, int]:
+def _k3s_endpoint(inventory: Inventory, server: str) -> tuple[str, int]:
     guest = inventory.guests.get(server)
     if guest is not None:
         return str(guest.address), K3S_PORT
     return endpoint_parts(server)
 
 
-def _maas(inventory: Inventory, references: _References, closing: ExitStack) -> Maas | None:
-    api = _maas_api(inventory, references, closing)
+def _connect_maas(inventory: Inventory, references: _References, closing: ExitStack) -> Maas | None:
+    api = _create_maas_api(inventory, references, closing)
     return Maas(api) if api is not None else None
 
 
-def _maas_api(inventory: Inventory, references: _References, closing: ExitStack) -> MaasApi | None:
+def _create_maas_api(
+    inventory: Inventory, references: _References, closing: ExitStack
+) -> MaasApi | None:
     declared = inventory.maas
     if declared is None:
         return None
@@ -285,11 +295,11 @@ def _maas_api(inventory: Inventory, references: _References, closing: ExitStack)
     return api
 
 
-def _power(
+def _create_power_control(
     inventory: Inventory, references: _References, endpoints: Mapping[str, Endpoint]
 ) -> PowerControl:
     """Return the driver for all BMCs and power switches. Redfish is preferred to IPMI."""
-    bmcs = (RedfishPower(_controllers(inventory, references)), IpmiPower(endpoints))
+    bmcs = (RedfishPower(_redfish_controllers(inventory, references)), IpmiPower(endpoints))
     switches = [
         create_switch(name, node.power_switch, references.text)
         for name, node in inventory.nodes.items()
@@ -298,14 +308,14 @@ def _power(
     return PreferredPower(bmcs, switches)
 
 
-def _rack_ups(inventory: Inventory, references: _References) -> RackUps | None:
+def _create_rack_ups(inventory: Inventory, references: _References) -> RackUps | None:
     if inventory.rack is None or not inventory.supplies:
         return None
     first = next(iter(inventory.supplies.values()))
-    return RackUps(RedfishPower(_controllers(inventory, references)), first.host)
+    return RackUps(RedfishPower(_redfish_controllers(inventory, references)), first.host)
 
 
-def _endpoints(inventory: Inventory, references: _References) -> Mapping[str, Endpoint]:
+def _ipmi_endpoints(inventory: Inventory, references: _References) -> Mapping[str, Endpoint]:
     return {
         name: Endpoint(
             address=str(node.ipmi.address),
@@ -318,7 +328,7 @@ def _endpoints(inventory: Inventory, references: _References) -> Mapping[str, En
     }
 
 
-def _controllers(inventory: Inventory, references: _References) -> Mapping[str, Controller]:
+def _redfish_controllers(inventory: Inventory, references: _References) -> Mapping[str, Controller]:
     return {
         name: Controller(
             url=node.out_of_band.url,
@@ -332,7 +342,7 @@ def _controllers(inventory: Inventory, references: _References) -> Mapping[str, 
     }
 
 
-def _probes(
+def _create_probe_session(
     inventory: Inventory,
     references: _References,
     clock: Clock,

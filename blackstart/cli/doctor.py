@@ -24,12 +24,13 @@ from blackstart.wiring import contact
 @INVENTORY
 @JSON_AS_WELL
 def doctor(inventory_file: str, output: Path | None) -> None:
-    """Ask every host and API once whether we can log in and read what we need.
+    """Test the connection and login to every host, API and switch.
 
-    Changes nothing, accepts no unknown key or certificate, and ends within about a minute, even
-    when endpoints hang. For a missing right it shows the command that grants it. Exit code 0: all
-    reached; 1: something refuses or is wrong; 2: the inventory or the command line has an error; 3:
-    something does not answer.
+    This changes nothing, accepts no unknown host key or certificate, and ends within about a minute
+    even if endpoints hang. For a missing permission, it prints the command that grants it.
+
+    Exit codes: 0, everything was reached; 1, an endpoint refuses or is misconfigured; 2, the
+    inventory or the command line has an error; 3, an endpoint does not respond.
     """
     inventory = load(Path(inventory_file))
     secrets = entered(inventory).secrets

@@ -1,1 +1,1 @@
-"""Tests every endpoint of an inventory, with the command for each missing right."""
+"""Tests every endpoint of an inventory, and suggests how to grant each missing permission."""

@@ -37,7 +37,7 @@ UP_AND_RUNNING = 0x1 | 0x40
 _DNS_REFUSED = ": REFUSED"
 
 
-def controller(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...]:
+def check_bmc(contacts: Contacts, node: str, protocol: str) -> tuple[Reach, ...]:
     """Test that a node's BMC responds in this protocol and accepts the login."""
     thing = f"{protocol} {node}"
     try:
@@ -74,7 +74,7 @@ def check_power_switch(contacts: Contacts, node: str) -> tuple[Reach, ...]:
     return (reached(thing, "the outlet is on; it has no timer, so drills need --attended"),)
 
 
-def name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
+def check_name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
     """Test that a name server responds. Any response but REFUSED is accepted."""
     thing, dns = f"dns {server}", contacts.inventory.dns
     assert dns is not None
@@ -88,12 +88,12 @@ def name_server(contacts: Contacts, server: str) -> tuple[Reach, ...]:
     return (reached(thing, seen.source),)
 
 
-def interfaces(inventory: Inventory) -> tuple[str, ...]:
+def dhcp_interfaces(inventory: Inventory) -> tuple[str, ...]:
     """Return the interfaces of this machine on which DHCP requests are sent."""
     return tuple(sorted({server.interface for server in inventory.dhcp.values()}))
 
 
-def cards() -> dict[str, bool]:
+def list_interfaces() -> dict[str, bool]:
     """Return this machine's interfaces, and whether each is up.
 
     The kernel is queried directly, because /sys/class/net may show another network namespace.
@@ -108,9 +108,9 @@ def _is_up(sock: socket.socket, name: str) -> bool:
     return bool(flags & UP_AND_RUNNING == UP_AND_RUNNING)
 
 
-def dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> tuple[Reach, ...]:
+def check_dhcp_interface(name: str, found: Mapping[str, bool] | None = None) -> tuple[Reach, ...]:
     """Test that this machine can send DHCP requests on an interface, without sending one."""
-    thing, found = f"dhcp {name}", cards() if found is None else found
+    thing, found = f"dhcp {name}", list_interfaces() if found is None else found
     if name not in found:
         there = ", ".join(sorted(found))
         fix = "correct `interface:` under `dhcp:` in the inventory"
@@ -134,7 +134,7 @@ NEEDS_ROOT = "drills and some facts (arrays, pools, dhcpd.conf) need root"
 SET_PASSWORD = "; sudo needs a password: run this on a terminal, or set `sudo_password:` in `ssh:`"  # noqa: S105
 
 
-def declared(inventory: Inventory) -> tuple[str, ...]:
+def hosts_to_test(inventory: Inventory) -> tuple[str, ...]:
     """Return the names of all nodes, and of the guests with ``ssh: true``."""
     return (*inventory.nodes, *(name for name, guest in inventory.guests.items() if guest.ssh))
 
@@ -155,7 +155,11 @@ def look(contacts: Contacts, host: str) -> tuple[Reach, ...]:
         fix = _key_install_command(contacts.inventory, host, access)
         return (failed(thing, error, f"{fix}{_suggest_no_login(contacts.inventory, host)}"),)
     except DriverError as error:
-        return (failed(thing, error, _suggest_no_login(contacts.inventory, host).removeprefix("  # or, ")),)
+        return (
+            failed(
+                thing, error, _suggest_no_login(contacts.inventory, host).removeprefix("  # or, ")
+            ),
+        )
     privilege = contacts.privilege(host) if contacts.privilege else Privilege.NONE
     if privilege is Privilege.WRONG_PASSWORD:
         fix = "correct the secret that `sudo_password:` refers to"
@@ -222,7 +226,7 @@ NODE_READER = (
 _AUTH_STATUSES = (" 401 ", " 403 ")
 
 
-def maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
+def check_maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
     """Test that MAAS responds, and that the API key belongs to an administrator."""
     thing = "maas"
     try:
@@ -237,7 +241,7 @@ def maas(inventory: Inventory, api: MaasApi) -> tuple[Reach, ...]:
     return (reached(thing, f"as an administrator{warning * readable}"),)
 
 
-def k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
+def check_k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
     """Test that one k3s server responds, and report whether it is ready."""
     thing = f"k3s {server}"
     try:
@@ -248,7 +252,7 @@ def k3s_server(api: K3sApi, server: str) -> tuple[Reach, ...]:
     return (reached(thing, f"responds {readiness}"),)
 
 
-def k3s_nodes(api: K3sApi) -> tuple[Reach, ...]:
+def check_k3s_nodes(api: K3sApi) -> tuple[Reach, ...]:
     """Test that the k3s token may list the cluster's nodes."""
     try:
         nodes = api.nodes()
@@ -282,24 +286,24 @@ def _as_results(thing: str, answer: tuple[Reach, ...] | DriverError) -> tuple[Re
 def _endpoint_tests(contacts: Contacts) -> Mapping[str, Question]:
     inventory = contacts.inventory
     tests: dict[str, Question] = {}
-    for host in declared(inventory):
+    for host in hosts_to_test(inventory):
         tests[f"ssh {host}"] = partial(look, contacts, host)
     tests |= contacts.hypervisors
     if contacts.maas is not None:
-        tests["maas"] = partial(maas, inventory, contacts.maas)
+        tests["maas"] = partial(check_maas, inventory, contacts.maas)
     if contacts.k3s is not None:
         for server in contacts.k3s.servers:
-            tests[f"k3s {server}"] = partial(k3s_server, contacts.k3s, server)
-        tests["k3s nodes"] = partial(k3s_nodes, contacts.k3s)
+            tests[f"k3s {server}"] = partial(check_k3s_server, contacts.k3s, server)
+        tests["k3s nodes"] = partial(check_k3s_nodes, contacts.k3s)
     for node in inventory.nodes:
         for protocol, driver in contacts.power.by_protocol(node).items():
             tests[f"{protocol} {node}"] = (
                 partial(check_power_switch, contacts, node)
                 if isinstance(driver, Switch)
-                else partial(controller, contacts, node, protocol)
+                else partial(check_bmc, contacts, node, protocol)
             )
     for server in inventory.dns.servers if inventory.dns else ():
-        tests[f"dns {server}"] = partial(name_server, contacts, server)
-    for interface in interfaces(inventory):
-        tests[f"dhcp {interface}"] = partial(dhcp_interface, interface)
+        tests[f"dns {server}"] = partial(check_name_server, contacts, server)
+    for interface in dhcp_interfaces(inventory):
+        tests[f"dhcp {interface}"] = partial(check_dhcp_interface, interface)
     return tests

@@ -1,8 +1,7 @@
-"""Power through a management controller that speaks Redfish (DMTF DSP0266, DSP0268).
-
-A power command is sent once, whatever becomes of its answer: a second one would cut a machine again
-while it boots. Redirects are followed only within the controller's origin, because every request
-carries the password.
+"""Power control through a BMC that speaks Redfish (DMTF DSP0266, DSP0268). A power command is sent
+only once, even if its response is lost, because a second one would cut the machine again while it
+boots. Redirects are followed only within the BMC's origin, because every request carries the
+password.
 """
 
 from __future__ import annotations
@@ -27,16 +26,16 @@ from blackstart.pace import paced
 CONNECT_S = paced(5.0)
 READ_S = paced(15.0)
 OPERATION_S = paced(45.0)
-"""For all questions of one operation; a command that follows has its own time."""
+"""The timeout for all queries of one operation. A command that follows has its own timeout."""
 ROOT = "/redfish/v1"
 RESET = "#ComputerSystem.Reset"
-# The only command that cuts the power and restores it (DSP0268). Not ForceRestart, which may keep
-# the power on: a warm reset proves nothing about a power cut. Nor ForceOff: that needs a second
-# command, and the harness may be gone by then.
+# The only command that cuts the power and restores it (DSP0268). ForceRestart may keep the power
+# on, and a warm reset proves nothing about a power cut. ForceOff needs a second command, and
+# blackstart may be dead by then.
 CYCLE = "PowerCycle"
 OFF, ON = "ForceOff", "On"
-# DSP0268 has no command that keeps a machine off for a while. A controller with one lists it under
-# Oem (DSP0266, "OEM actions"); the only name known here is the rack's.
+# DSP0268 has no command that keeps a machine off for a given time. A BMC that has one lists it
+# under Oem (DSP0266, "OEM actions"). Only the name that the rack uses is known here.
 TIMED = "#Blackstart.TimedPowerOn"
 OF_ILO: Mapping[str, str] = {
     "PowerOn": "AlwaysOn",
@@ -50,7 +49,7 @@ _UNSUPPORTED = frozenset(
         *("PropertyValueNotInList", "LicenseRequired", "OemLicenseNotPassed"),
     }
 )
-"""Messages which say that nothing was done, because the controller lacks a feature or a licence."""
+"""Message IDs that mean that nothing was done, because the BMC lacks a feature or a licence."""
 MAX_REDIRECTS = 5
 _REPEAT_AT = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
 """The request was not processed, and is to be repeated unchanged (RFC 9110, 15.4). After any other
@@ -59,9 +58,9 @@ _FOLLOWED = {
     "GET": (*_REPEAT_AT, HTTPStatus.MOVED_PERMANENTLY, HTTPStatus.FOUND, HTTPStatus.SEE_OTHER),
     "POST": _REPEAT_AT,
 }
-_FOREIGN_REDIRECT = "redirects, and the password is not sent there; correct `url:`"
-_SEE = "see whether it has power and network; else correct nodes.{}.out_of_band"
-# Some controllers fail with connections that are kept, and some with compression.
+_FOREIGN_REDIRECT = "redirects to another server, which must not get the password; correct `url:`"
+_UNREACHABLE_FIX = "check that the BMC has power and network, or correct nodes.{}.out_of_band"
+# Some BMCs fail with keep-alive connections, and some with compression.
 _HEADERS = {"Connection": "close", "Accept-Encoding": "identity", "OData-Version": "4.0"}
 
 T = TypeVar("T")
@@ -69,8 +68,8 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Controller:
-    """One machine's management controller. ``system``: its name below ``/redfish/v1/Systems``,
-    or a whole path.
+    """The address and login of one machine's BMC. ``system`` is the machine's name below
+    ``/redfish/v1/Systems``, or a full path.
     """
 
     url: str
@@ -84,92 +83,88 @@ class Controller:
 
 
 class RedfishPower:
-    """``PowerControl`` for the hosts that have a controller."""
+    """A ``PowerControl`` for the hosts that have a Redfish BMC."""
 
     def __init__(self, controllers: Mapping[str, Controller]) -> None:
-        """Raises ``UsageError`` for an address that is not https:
-
-        the password would be readable.
-        """
+        """Raise ``UsageError`` for a URL that is not https, which would expose the password."""
         for host, controller in controllers.items():
             if not controller.url.startswith("https://"):
                 raise UsageError(f"{host}: {controller.url} is not https; write https://ADDRESS")
         self._controllers = dict(controllers)
 
     def supports(self, host: str) -> bool:
-        """Whether the inventory names a controller for this host."""
+        """Return whether the inventory declares a Redfish BMC for this host."""
         return host in self._controllers
 
     def by_protocol(self, host: str) -> Mapping[str, RedfishPower]:
-        """This driver alone."""
+        """Return this driver under the name ``redfish``, if it supports the host."""
         return {"redfish": self} if self.supports(host) else {}
 
     def state(self, host: str) -> PowerState:
-        """``on`` or ``off``. Raises ``Rejected`` for anything in between."""
-        said = self._do(host, lambda system: system.shown("PowerState"))
-        match said:
+        """Return ``on`` or ``off``. Raises ``Rejected`` for a transitional state."""
+        text = self._operate(host, lambda system: system.read_property("PowerState"))
+        match text:
             case "On":
                 return "on"
             case "Off":
                 return "off"
-        raise Rejected(f"{host}: its controller says {said!r}, neither On nor Off")
+        raise Rejected(f"{host}: its BMC reports the power state {text!r}, not On or Off")
 
     def power_cycle(self, host: str) -> None:
-        """Cut the power and restore it: one command, sent once.
-
-        Raises ``NotOffered`` when the controller has no such command, ``Rejected`` when it refuses,
-        ``Unreachable`` without an answer, in which case the power may have been cut.
+        """Cut the power and restore it with one command, which is sent only once. Raises
+        ``NotOffered`` if the BMC has no such command, ``Rejected`` if it refuses, and
+        ``Unreachable`` without a response, in which case the power may have been cut.
         """
-        self._do(host, lambda system: system.cycle())
+        self._operate(host, lambda system: system.cycle())
 
     def back_on_by(self, host: str) -> BackOn:
-        """From the controller's list of actions. ``NotOffered`` when none could restore power."""
-        return self._do(host, lambda system: system.back_on_by())
+        """Return what would restore the power. Raises ``NotOffered`` if no listed action can."""
+        return self._operate(host, lambda system: system.back_on_by())
 
     def off_for(self, host: str, seconds: float) -> None:
-        """Cut the power; the controller restores it after ``seconds``: one command, sent once.
-
-        Raises as ``power_cycle``; without an answer it may have been done.
+        """Cut the power with one command, and have the BMC restore it after ``seconds``. Raises the
+        same errors as ``power_cycle``.
         """
-        self._do(host, lambda system: system.off_for(seconds))
+        self._operate(host, lambda system: system.off_for(seconds))
 
     def off(self, host: str) -> None:
-        """Cut the power until ``power_on``, sent once. Raises as ``off_for``."""
-        self._do(host, lambda system: system.off())
+        """Cut the power until ``power_on`` is called. Raises the same errors as ``power_cycle``."""
+        self._operate(host, lambda system: system.off())
 
     def power_on(self, host: str) -> None:
-        """Switch on; no error when it is on already."""
+        """Switch the machine on. Does nothing if it is already on."""
         if self.state(host) == "off":
-            self._do(host, lambda system: system.reset(ON))
+            self._operate(host, lambda system: system.reset(ON))
 
     def restore_policy(self, host: str) -> str:
-        """``AlwaysOn``, ``AlwaysOff`` or ``LastState``; ``NotOffered`` when it is not shown."""
-        return self._do(host, lambda system: system.restore_policy())
+        """Return ``AlwaysOn``, ``AlwaysOff`` or ``LastState``. Raises ``NotOffered`` if unknown."""
+        return self._operate(host, lambda system: system.restore_policy())
 
     def read(self, host: str, path: str) -> Mapping[str, Any]:
-        """Any resource of a controller."""
-        return self._do(host, lambda system: system.read(path))
+        """Fetch the resource at ``path`` from a host's BMC."""
+        return self._operate(host, lambda system: system.read(path))
 
     def post(self, host: str, path: str, body: Mapping[str, object]) -> None:
-        """Any action of a controller, sent once."""
-        self._do(host, lambda system: system.command(path, body))
+        """Invoke the action at ``path`` on a host's BMC. The request is sent only once."""
+        self._operate(host, lambda system: system.command(path, body))
 
-    def _do(self, host: str, act: Callable[[_System], T]) -> T:
+    def _operate(self, host: str, act: Callable[[_System], T]) -> T:
         controller = self._controllers.get(host)
         if controller is None:
-            raise Rejected(f"{host}: the inventory names no management controller")
-        name = f"the controller of {host}"
-        api = _api(host, controller)
+            raise Rejected(f"{host}: the inventory declares no Redfish BMC")
+        name = f"the BMC of {host}"
+        api = _open_api(host, controller)
         try:
             return act(_System(host, controller, api))
         except (Unreachable, TimedOut) as error:
-            error.because = Cause(name, f"{name} does not answer ({error})", _SEE.format(host))
+            fix = _UNREACHABLE_FIX.format(host)
+            error.because = Cause(name, f"{name} does not respond ({error})", fix)
             raise
         finally:
             api.close()
 
 
-def _api(host: str, controller: Controller) -> JsonApi:
+def _open_api(host: str, controller: Controller) -> JsonApi:
     login = f"{controller.user}:{controller.password}"
     try:
         encoded = login.encode("latin-1")
@@ -178,7 +173,7 @@ def _api(host: str, controller: Controller) -> JsonApi:
     headers = {**_HEADERS, "Authorization": f"Basic {b64encode(encoded).decode()}"}
     return JsonApi(
         urlsplit(controller.url)._replace(path="", query="", fragment="").geturl(),
-        name=f"{host}: controller {controller.url}",
+        name=f"{host}: BMC {controller.url}",
         declared=f"`{{}}:` of nodes.{host}.out_of_band",
         headers=lambda: headers,
         trust=Trust(controller.ca),
@@ -186,113 +181,113 @@ def _api(host: str, controller: Controller) -> JsonApi:
 
 
 class _System:
-    """A machine as its controller shows it, for one operation."""
+    """A machine's Redfish ``ComputerSystem`` resource, fetched for one operation."""
 
     def __init__(self, host: str, controller: Controller, api: JsonApi) -> None:
-        """Reads it. Raises ``DriverError``."""
+        """Fetch the resource. Raises ``DriverError``."""
         self._host, self._controller, self._api = host, controller, api
         self._until = time.monotonic() + OPERATION_S
         path = controller.system
         self.read(f"{ROOT}/")
-        self._shown = self.read(path if path.startswith("/") else f"{ROOT}/Systems/{path}")
+        self._resource = self.read(path if path.startswith("/") else f"{ROOT}/Systems/{path}")
 
-    def shown(self, name: str) -> str:
-        """One of its properties as text. Raises ``NotOffered`` when there is none."""
-        value = self._shown.get(name)
+    def read_property(self, name: str) -> str:
+        """Return one property as text. Raises ``NotOffered`` if it is missing."""
+        value = self._resource.get(name)
         if value is None:
-            raise NotOffered(f"{self._host}: its controller does not tell {name}")
+            raise NotOffered(f"{self._host}: its BMC does not report {name}")
         return str(value)
 
     def restore_policy(self) -> str:
-        """What it does when mains power returns, by either name."""
+        """Return ``PowerRestorePolicy``, or iLO's equivalent."""
         for vendor in ("Hpe", "Hp"):
-            of_ilo = str(section(self._shown, "Oem", vendor).get("PowerAutoOn"))
-            if self._shown.get("PowerRestorePolicy") is None and of_ilo in OF_ILO:
+            of_ilo = str(section(self._resource, "Oem", vendor).get("PowerAutoOn"))
+            if self._resource.get("PowerRestorePolicy") is None and of_ilo in OF_ILO:
                 return OF_ILO[of_ilo]
-        return self.shown("PowerRestorePolicy")
+        return self.read_property("PowerRestorePolicy")
 
     def cycle(self) -> None:
-        """The command is also sent to a controller that lists none: it refuses unknown ones."""
-        offered = self._offered()
+        """Send ``PowerCycle``, even if the BMC lists no reset types: it rejects unknown ones."""
+        offered = self._list_reset_types()
         if offered and CYCLE not in offered:
             raise NotOffered(
-                f"{self._host}: its controller offers {_listed(offered)}: none cuts the power and "
-                f"restores it ({CYCLE}); use `reboot`, or unplug it by hand"
+                f"{self._host}: its BMC offers {_format_types(offered)}, but not {CYCLE}, which cuts and "
+                "restores the power; use `reboot` or `hard-reset`, or declare a `power_switch:`"
             )
         self._reset(CYCLE)
 
     def back_on_by(self) -> BackOn:
-        """By its own timer where it has one, else by ``On``."""
-        if self._timer() is not None:
+        """Return ``timer`` if the BMC has one, or ``command`` if it offers ``ForceOff`` and ``On``."""
+        if self._find_timer_action() is not None:
             return "timer"
         self._require_off_and_on()
         return "command"
 
     def off_for(self, seconds: float) -> None:
-        """Off, and on again by its own timer."""
-        target = self._timer()
+        """Switch the machine off, and start the BMC's timer that switches it on again."""
+        target = self._find_timer_action()
         if target is None:
-            raise NotOffered(f"{self._host}: its controller offers no timed power-on ({TIMED})")
+            raise NotOffered(f"{self._host}: its BMC offers no timed power-on ({TIMED})")
         self.command(target, {"Seconds": seconds})
 
     def off(self) -> None:
-        """Off, where it can also be switched on."""
+        """Switch the machine off, but only if the BMC can also switch it on."""
         self._require_off_and_on()
         self._reset(OFF)
 
     def reset(self, kind: str) -> None:
-        """A kind of reset, unless others are listed and this one is not."""
-        offered = self._offered()
+        """Send a reset type. Raises ``NotOffered`` if the BMC lists only other types."""
+        offered = self._list_reset_types()
         if offered and kind not in offered:
-            raise NotOffered(f"{self._host}: its controller offers {_listed(offered)}, not {kind}")
+            raise NotOffered(f"{self._host}: its BMC offers {_format_types(offered)}, not {kind}")
         self._reset(kind)
 
     def _require_off_and_on(self) -> None:
-        """ForceOff *and* On must be listed: the machine must be able to start again."""
-        offered = self._offered()
+        """Raise ``NotOffered`` unless the BMC lists both ``ForceOff`` and ``On``."""
+        offered = self._list_reset_types()
         if not {OFF, ON} <= offered:
             raise NotOffered(
-                f"{self._host}: its controller lists {_listed(offered)}; "
+                f"{self._host}: its BMC offers {_format_types(offered)}; "
                 "ForceOff and On are both needed"
             )
 
-    def _offered(self) -> frozenset[str]:
-        """The listed kinds of Reset, at the action or in its ActionInfo (DSP0266); maybe none."""
-        action = section(self._shown, "Actions", RESET)
+    def _list_reset_types(self) -> frozenset[str]:
+        """Return the reset types that the action or its ``ActionInfo`` lists, if any (DSP0266)."""
+        action = section(self._resource, "Actions", RESET)
         listed = action.get("ResetType@Redfish.AllowableValues")
         info = action.get("@Redfish.ActionInfo")
         if not listed and isinstance(info, str):
-            with suppress(Rejected):  # then it lists none
-                for parameter in _rows(self.read(info).get("Parameters")):
+            with suppress(Rejected):  # Then the BMC counts as listing none.
+                for parameter in _as_objects(self.read(info).get("Parameters")):
                     if parameter.get("Name") == "ResetType":
                         listed = parameter.get("AllowableValues")
         return frozenset(map(str, listed if isinstance(listed, list) else ()))
 
-    def _timer(self) -> str | None:
-        """The path of the timed power-on, if the controller has one."""
-        target = section(self._shown, "Actions", "Oem", TIMED).get("target")
+    def _find_timer_action(self) -> str | None:
+        """Return the path of the timed power-on action, if the BMC has one."""
+        target = section(self._resource, "Actions", "Oem", TIMED).get("target")
         return None if target is None else str(target)
 
     def _reset(self, kind: str) -> None:
-        target = section(self._shown, "Actions", RESET).get("target")
+        target = section(self._resource, "Actions", RESET).get("target")
         if not isinstance(target, str):
-            raise NotOffered(f"{self._host}: its controller has no action {RESET}")
+            raise NotOffered(f"{self._host}: its BMC has no action {RESET}")
         self.command(target, {"ResetType": kind})
 
     def read(self, path: str) -> Mapping[str, Any]:
-        """Fetch a resource of the same controller."""
+        """Fetch a resource from the same BMC."""
         answer = self._request("GET", path, self._until)
         self._require_success(answer)
         try:
             resource = answer.json()
         except ValueError as error:
-            raise self._not_redfish(str(error)) from None
+            raise self._not_redfish_error(str(error)) from None
         if not isinstance(resource, dict) or "Id" not in resource:
-            raise self._not_redfish("a resource has an Id")
+            raise self._not_redfish_error("it has no Id")
         return resource
 
     def command(self, target: str, body: Mapping[str, object]) -> None:
-        """Invoke an action of the same controller."""
+        """Invoke an action on the same BMC."""
         until = time.monotonic() + CONNECT_S + READ_S
         self._require_success(self._request("POST", target, until, body))
 
@@ -304,7 +299,7 @@ class _System:
         Raises ``NotOffered`` for a redirect that cannot be followed and has had no effect, so that
         another protocol may be tried.
         """
-        path, who = _path(link), f"{self._host}: its controller"
+        path, who = _link_path(link), f"{self._host}: its BMC"
         for _ in range(MAX_REDIRECTS + 1):
             bounds = Bounds(CONNECT_S, READ_S, max(until - time.monotonic(), 0.0))
             answer = self._api.ask(method, path, bounds, body=body)
@@ -317,29 +312,29 @@ class _System:
         raise NotOffered(f"{who} redirects more than {MAX_REDIRECTS} times; check `system:`")
 
     def _require_success(self, answer: Answer) -> None:
-        status, said = answer.status, f"{self._host}: its controller"
+        status, text = answer.status, f"{self._host}: its BMC"
         if _is_unsupported(answer):
-            raise NotOffered(f"{said} answers {status}: {_reason(answer)}")
+            raise NotOffered(f"{text} responded with HTTP {status}: {_error_message(answer)}")
         if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
-            raise Rejected(f"{said} refuses user {self._controller.user}")
+            raise Rejected(f"{text} refuses the login of user {self._controller.user}")
         if HTTPStatus.MULTIPLE_CHOICES <= status < HTTPStatus.BAD_REQUEST:
             if _same_origin_path(self._controller.url, "/", answer.location) is None:
-                raise Rejected(f"{said} {_FOREIGN_REDIRECT}")
+                raise Rejected(f"{text} {_FOREIGN_REDIRECT}")
             raise Rejected(
-                f"{said} answers {status} {answer.reason}; the command may have been carried out, "
-                "so it is not sent again"
+                f"{text} responded with HTTP {status} {answer.reason}; the command may have been "
+                "carried out, so it is not sent again"
             )
         if status >= HTTPStatus.BAD_REQUEST:
-            raise Rejected(f"{said} answers {status}: {_reason(answer)}")
+            raise Rejected(f"{text} responded with HTTP {status}: {_error_message(answer)}")
 
-    def _not_redfish(self, why: str) -> Rejected:
-        """For a login page, or JSON that is no resource."""
-        words = f"{self._host}: the answer of controller {self._controller.url} is not Redfish"
-        return Rejected(f"{words}: {why}; correct `url:` and `system:` of its out_of_band")
+    def _not_redfish_error(self, why: str) -> Rejected:
+        """Return the error for a login page, or for JSON that is not a Redfish resource."""
+        problem = f"{self._host}: the response of BMC {self._controller.url} is not Redfish"
+        return Rejected(f"{problem}: {why}; correct `url:` and `system:` under `out_of_band:`")
 
 
-def _path(target: str) -> str:
-    """Where a link leads on this controller: some write whole URLs, with names of their own."""
+def _link_path(target: str) -> str:
+    """Return a link's path. Some BMCs write full URLs, with a host name of their own."""
     return urlsplit(target)._replace(scheme="", netloc="").geturl()
 
 
@@ -356,16 +351,16 @@ def _same_origin_path(url: str, path: str, location: str) -> str | None:
     return target._replace(scheme="", netloc="", fragment="").geturl()
 
 
-def _rows(listed: object) -> list[Mapping[str, object]]:
-    """The objects of a list, or the only one where a controller leaves the list out."""
+def _as_objects(listed: object) -> list[Mapping[str, object]]:
+    """Return the objects of a list, or the single object that some BMCs send instead."""
     return [section(row) for row in (listed if isinstance(listed, list) else [listed])]
 
 
-def _listed(offered: frozenset[str]) -> str:
+def _format_types(offered: frozenset[str]) -> str:
     return ", ".join(sorted(offered)) or "nothing"
 
 
-def _error(answer: Answer) -> Mapping[str, object]:
+def _parse_error(answer: Answer) -> Mapping[str, object]:
     try:
         return section(answer.json(), "error")
     except ValueError:
@@ -373,20 +368,20 @@ def _error(answer: Answer) -> Mapping[str, object]:
 
 
 def _is_unsupported(answer: Answer) -> bool:
-    """Whether the controller cannot do this at all; after an error of its own it may have acted."""
+    """Return whether the BMC lacks this command. After other errors, it may have acted."""
     if answer.status in (HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED):
         return True
     if answer.status not in (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN):
         return False
-    error = _error(answer)
-    ids = (row.get("MessageId") for row in _rows(error.get("@Message.ExtendedInfo")))
+    error = _parse_error(answer)
+    ids = (row.get("MessageId") for row in _as_objects(error.get("@Message.ExtendedInfo")))
     return any(str(it).rpartition(".")[2] in _UNSUPPORTED for it in (error.get("code"), *ids))
 
 
-def _reason(answer: Answer) -> str:
-    """The gravest message of an error (DSP0266, "Error responses")."""
-    error = _error(answer)
-    extended = _rows(error.get("@Message.ExtendedInfo"))
+def _error_message(answer: Answer) -> str:
+    """Return the most severe message of an error response (DSP0266, "Error responses")."""
+    error = _parse_error(answer)
+    extended = _as_objects(error.get("@Message.ExtendedInfo"))
     for severity in ("Critical", "Warning"):
         for row in extended:
             if row.get("Severity") == severity and row.get("Message"):

@@ -67,8 +67,11 @@ class _Plug(Part):
     """The keys that all smart plugs share."""
 
     address: Address
+    """The plug's IP address."""
     port: Port = HTTP_PORT
+    """The port of the plug's HTTP API."""
     password: Reference | None = None
+    """The password of the plug's web interface, if it has one."""
 
     @property
     def url(self) -> str:
@@ -82,13 +85,12 @@ class _Plug(Part):
 
 
 class Shelly(_Plug):
-    """A Shelly plug or relay of any generation. Its own timer restores the power.
-
-    ``channel`` is the output, counted from 0. Only generation 1 lets you choose the ``user``.
-    """
+    """A Shelly plug or relay of any generation. Its own timer restores the power."""
 
     channel: Annotated[int, Field(ge=0, le=255)] = 0
+    """The output that feeds the node, counted from 0."""
     user: Annotated[str, Field(pattern=r"^[!-9;-~]{1,50}$")] = PLUG_USER
+    """The user name. Only generation 1 lets you choose it."""
 
     def on_by_hand(self) -> str:
         """Return a command that switches the plug on. It prompts for the password."""
@@ -97,12 +99,10 @@ class Shelly(_Plug):
 
 
 class Tasmota(_Plug):
-    """A plug that runs Tasmota. From version 13.4 on, its own timer restores the power.
-
-    ``relay`` is the output, counted from 1. ``password`` is the web admin password.
-    """
+    """A plug that runs Tasmota. From version 13.4 on, its own timer restores the power."""
 
     relay: Annotated[int, Field(ge=1, le=32)] = 1
+    """The output that feeds the node, counted from 1."""
 
     def on_by_hand(self) -> str:
         """Return a command that switches the plug on."""
@@ -114,15 +114,14 @@ class Tasmota(_Plug):
 
 
 class FenceAgent(Part):
-    """A PDU, Intel AMT or another device that one of the ``fence-agents`` programs can switch.
-
-    ``options`` and ``secrets`` are the agent's "STDIN parameters" from its manual page, such as
-    ``ip``, ``plug`` and ``password``. The values in ``secrets`` are references.
-    """
+    """A PDU, Intel AMT or another device that a program from ``fence-agents`` can switch."""
 
     agent: Annotated[str, AfterValidator(_check_agent)]
+    """The name of the program, such as ``fence_apc_snmp``."""
     options: dict[Identifier, OptionValue] = Field(default={})
+    """The "STDIN parameters" from the agent's manual page, such as ``ip`` and ``plug``."""
     secrets: dict[Identifier, Reference] = Field(default={})
+    """The parameters whose values are secret, such as ``password``."""
 
     @model_validator(mode="after")
     def _check_option_names(self) -> "FenceAgent":
@@ -148,16 +147,16 @@ class FenceAgent(Part):
 
 
 class PowerCommands(Part):
-    """Your own shell commands that switch the power. They run on the machine that runs blackstart.
-
-    ``status`` prints ``on`` or ``off`` (or ``true`` or ``false``). ``on`` must do nothing if the
-    power is already on. Each entry of ``secrets`` becomes an environment variable of the commands.
-    """
+    """Your shell commands that switch the power. They run on the machine that runs blackstart."""
 
     off: ShellLine
+    """The command that cuts the power."""
     on: ShellLine
+    """The command that restores the power. It must do nothing if the power is already on."""
     status: ShellLine
+    """The command that prints ``on`` or ``off`` (or ``true`` or ``false``)."""
     secrets: dict[Identifier, Reference] = Field(default={})
+    """Environment variables for the commands, each with a reference to its secret value."""
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -172,19 +171,21 @@ class PowerCommands(Part):
 
 
 class PowerSwitch(Part):
-    """What cuts a node's power in ``power-cut`` and ``cold-start``. Declare exactly one kind.
-
-    With ``by_hand: true``, blackstart asks you to pull the plug and to put it back.
-    ``reached_through`` lists the nodes and guests without which the switch cannot be operated, such
-    as the guest that runs Home Assistant. It is required with ``commands``, and may be ``[]``.
-    """
+    """What cuts a node's power in ``power-cut`` and ``cold-start``. Declare exactly one kind."""
 
     shelly: Shelly | None = None
+    """A Shelly plug or relay."""
     tasmota: Tasmota | None = None
+    """A plug that runs Tasmota."""
     fence: FenceAgent | None = None
+    """A PDU or another device that has a fence agent."""
     commands: PowerCommands | None = None
+    """Your own commands, for example for Home Assistant, Kasa or PiKVM."""
     by_hand: Literal[True] | None = None
+    """With ``true``, blackstart asks you to pull the plug and to put it back."""
     reached_through: tuple[str, ...] | None = None
+    """The nodes and guests that are needed to operate the switch, such as the guest that runs Home
+    Assistant. It is required with ``commands``, and may be ``[]``."""
 
     @model_validator(mode="after")
     def _check_kind(self) -> "PowerSwitch":

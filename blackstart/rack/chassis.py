@@ -1,6 +1,5 @@
-"""What ``ipmi_sim`` runs to read or switch a machine's power.
-
-It is run by its path, and imports as little as possible: a login waits for it.
+"""The program that ``ipmi_sim`` runs to read or switch a machine's power. It is run by its path,
+and imports as little as possible, because an IPMI login waits for it.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ ACTS = {("power", "0"): "off", ("power", "1"): "on", ("reset", "1"): "cycle"}
 
 
 def call(method: str, path: str) -> dict[str, Any]:
-    """Ask the rack's controller at its command socket, whose path is the first argument."""
+    """Send a request to the rack controller's socket, whose path is the first argument."""
     with socket.socket(socket.AF_UNIX) as controller:
         controller.settimeout(ANSWER_S)
         controller.connect(sys.argv[1])
@@ -30,7 +29,7 @@ def call(method: str, path: str) -> dict[str, Any]:
 
 
 def switch(name: str, words: Sequence[str], ask: Callable[[str, str], dict[str, Any]]) -> str:
-    """Do as the emulator says; what it wants to read. It has no other properties than power."""
+    """Carry out the emulator's request to read or set the power, and return the reply for it."""
     if tuple(words[-2:]) == ("get", "power"):
         return f"power:{int(ask('GET', '/')['machines'][name]['power'] == 'On')}"
     if words[-3:-2] == ["set"] and (act := ACTS.get((words[-2], words[-1]))):

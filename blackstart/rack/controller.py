@@ -1,8 +1,7 @@
-"""The rack's only background process: it runs the machines and their management controllers.
-
-It runs inside the rack's network namespace, started by ``rack up`` and ended by ``rack down``.
-Machines are its children and end with it. Its own command socket (a UNIX socket for root) is only
-for ``rack``; all other clients use Redfish.
+"""The rack's only background process, which runs the machines and their BMCs. ``rack up`` starts it
+inside the rack's network namespace, and ``rack down`` stops it. The machines are its children and
+end with it. Only the ``rack`` command uses its command socket, a UNIX socket for root. All other
+clients use Redfish.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ log = logging.getLogger("blackstart.rack.controller")
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What the controller is started with (JSON on its standard input)."""
+    """The controller's settings, which it reads as JSON from its standard input."""
 
     topology: str
     home: str
@@ -45,7 +44,7 @@ class Settings:
 
 
 class Controller:
-    """All machines of a topology; ``build`` is that of the image below their disks."""
+    """Controls all machines of a topology. ``build`` identifies the image behind their disks."""
 
     def __init__(self, machines: Mapping[str, MachinePower], build: str, *, kvm: bool) -> None:
         self.machines = machines
@@ -55,7 +54,7 @@ class Controller:
         self.cable: ups_ports.Cable | None = None
 
     async def start(self, *, load: bool) -> None:
-        """Switch all machines on; with ``load`` in the saved state, all resumed at once."""
+        """Switch all machines on. With ``load``, resume them together from the saved state."""
         machines = self.machines.values()
         await asyncio.gather(*(machine.on(load=load) for machine in machines))
         if load:
@@ -88,7 +87,7 @@ class Controller:
 
 
 def command_app(controller: Controller, topology: Topology) -> web.Application:
-    """The command socket: ``GET / /doors`` and ``POST /save /restore /machines/NAME/VERB``."""
+    """Build the command API: ``GET /``, ``/doors``; ``POST /save``, ``/restore``, ``/machines``."""
 
     async def show(_: web.Request) -> web.Response:
         machines = {
@@ -99,11 +98,11 @@ def command_app(controller: Controller, topology: Topology) -> web.Application:
             {"machines": machines, "kvm": controller.kvm, "build": controller.build}
         )
 
-    async def look(request: web.Request) -> web.Response:
+    async def list_open_ports(request: web.Request) -> web.Response:
         asked = request.query.getall("name", [])
         return web.json_response({"open": await opened(topology, asked)})
 
-    async def act(request: web.Request) -> web.Response:
+    async def run_command(request: web.Request) -> web.Response:
         verb = request.match_info["verb"]
         name = request.match_info.get("name")
         holder: object = controller if name is None else controller.machines[name]
@@ -118,9 +117,9 @@ def command_app(controller: Controller, topology: Topology) -> web.Application:
     app.add_routes(
         [
             web.get("/", show),
-            web.get("/doors", look),
-            web.post("/{verb:save|restore}", act),
-            web.post(f"/machines/{{name:{names}}}/{{verb:on|off|cycle}}", act),
+            web.get("/doors", list_open_ports),
+            web.post("/{verb:save|restore}", run_command),
+            web.post(f"/machines/{{name:{names}}}/{{verb:on|off|cycle}}", run_command),
         ]
     )
     return app
@@ -129,7 +128,7 @@ def command_app(controller: Controller, topology: Topology) -> web.Application:
 async def _plug_in_ups(
     controller: Controller, topology: Topology, home: Home
 ) -> list[web.RouteDef]:
-    """Give the controller the topology's UPS, if it has one; returns its resources."""
+    """Attach the topology's UPS, if it has one, and return the routes of its Redfish resources."""
     if topology.ups is None:
         return []
     names = sorted(controller.machines, key=lambda name: name != topology.ups)
@@ -181,7 +180,7 @@ async def serve(settings: Settings) -> None:
 
 
 def main() -> None:
-    """Entry of ``python -m blackstart.rack.controller``."""
+    """Run the controller. This is the entry point of ``python -m blackstart.rack.controller``."""
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")
     logging.getLogger("qemu").setLevel(logging.CRITICAL)
     settings = Settings(**json.loads(sys.stdin.read()))

@@ -1,7 +1,6 @@
-"""The port on which each machine and guest of a rack answers, tested from the host.
-
-A connection that is opened and closed costs an emulated processor almost nothing; a login with a
-few commands costs seconds, which a booting machine cannot spare.
+"""Tests from the host whether each machine and guest of a rack accepts TCP connections. Opening and
+closing a connection costs an emulated processor almost nothing. A login with a few commands costs
+seconds, which a booting machine cannot spare.
 """
 
 from __future__ import annotations
@@ -24,27 +23,26 @@ PORTS = {
     "app": 80,
     "router": 9100,
 }
-"""By role.
-
-Never the ssh port: sshd locks out clients that connect without a login (sshd_config(5)).
+"""The port to test for each role. It is never the ssh port, because sshd locks out clients that
+connect without logging in (sshd_config(5)).
 """
 
 
 def doors(topology: Topology) -> Mapping[str, tuple[str, int]]:
-    """Address and port by name, machines first, then guests in start order."""
+    """Return the address and port to test by name: machines first, then guests in start order."""
     machines = {it.name: (str(it.address), PORTS[it.role]) for it in topology.machines}
     guests = sorted(topology.guests, key=lambda guest: (guest.order, guest.vmid))
     return machines | {it.name: (str(it.address), PORTS[it.role]) for it in guests}
 
 
 async def opened(topology: Topology, names: Collection[str]) -> list[str]:
-    """Those of ``names`` that accept a connection now, within 2 s."""
+    """Return those of ``names`` that accept a connection within 2 s."""
     asked = [(name, door) for name, door in doors(topology).items() if name in names]
-    answers = await asyncio.gather(*(_takes(*door) for _, door in asked))
+    answers = await asyncio.gather(*(_accepts_connection(*door) for _, door in asked))
     return [name for (name, _), answer in zip(asked, answers, strict=True) if answer]
 
 
-async def _takes(address: str, port: int) -> bool:
+async def _accepts_connection(address: str, port: int) -> bool:
     try:
         async with asyncio.timeout(TRIED_S):
             _, writer = await asyncio.open_connection(address, port)

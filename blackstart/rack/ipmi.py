@@ -1,8 +1,7 @@
-"""The other language of the machines' management controllers: IPMI 2.0, spoken by OpenIPMI's
-emulator of one, a process a machine.
-
-It switches power through the controller's command socket (`blackstart.rack.chassis`). Its Serial
-over LAN shows what the machine writes to its console from then on; nothing can be typed there.
+"""IPMI 2.0 for the rack's BMCs, served by one process of OpenIPMI's emulator for each machine. The
+emulator switches the power through the rack controller's command socket
+(`blackstart.rack.chassis`). Its Serial over LAN is read-only, and shows the console output from the
+time of the connection.
 """
 
 from __future__ import annotations
@@ -46,11 +45,11 @@ End = Callable[[], Awaitable[None]]
 
 
 async def serve(topology: Topology, home: Home, program: Path) -> list[End]:
-    """Serve every machine at its controller's address, UDP port 623; what ends that."""
+    """Start an emulator at each BMC's address (UDP port 623). Return functions that stop them."""
     password = (home.secrets / "bmc-password").read_text("utf-8")
     ends: list[End] = []
     for machine in topology.machines:
-        show = partial(_show, home.machine(machine.name).serial_log)
+        show = partial(_stream_log, home.machine(machine.name).serial_log)
         serial = await asyncio.start_server(show, "127.0.0.1", 0)
         port = serial.sockets[0].getsockname()[1]
         directory = write(RUNTIME / f"{machine.name}.ipmi", machine, password, port)
@@ -64,12 +63,12 @@ async def serve(topology: Topology, home: Home, program: Path) -> list[End]:
                 stderr=log,
                 start_new_session=True,
             )
-        ends.append(partial(_end, serial, emulator))
+        ends.append(partial(_stop_emulator, serial, emulator))
     return ends
 
 
 def write(directory: Path, machine: Machine, password: str, serial: int) -> Path:
-    """Write an emulator's files; ``serial`` is the TCP port that shows the machine's console."""
+    """Write an emulator's files. ``serial`` is the TCP port that serves the machine's console."""
     (directory / "state").mkdir(mode=0o700, parents=True, exist_ok=True)
     lan = LAN.format(
         name=machine.name,
@@ -93,16 +92,16 @@ def write(directory: Path, machine: Machine, password: str, serial: int) -> Path
     return directory
 
 
-async def _end(serial: asyncio.Server, emulator: asyncio.subprocess.Process) -> None:
+async def _stop_emulator(serial: asyncio.Server, emulator: asyncio.subprocess.Process) -> None:
     serial.close()
     with suppress(ProcessLookupError):
         emulator.kill()
     await emulator.wait()
 
 
-async def _show(log: Path, _: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _stream_log(log: Path, _: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Send what is written to a log from now on, until the connection closes."""
-    # A cancelled handler is told as an error by the server that it belongs to (CPython 3.11).
+    # CPython 3.11's server logs a cancelled handler as an error.
     quiet = suppress(OSError, asyncio.CancelledError)
     with closing(writer), quiet, log.open("rb") as console:
         console.seek(0, os.SEEK_END)

@@ -1,4 +1,4 @@
-"""The power of one machine, as its management controller switches it."""
+"""Switches one of the rack's machines on and off, by starting and killing its QEMU process."""
 
 from __future__ import annotations
 
@@ -21,11 +21,9 @@ log = logging.getLogger(__name__)
 
 
 class MachinePower:
-    """One machine's power button, held by the controller process.
-
-    Calls are serialised for each machine. The state is that of the QEMU process: a machine that
-    powered itself off is off. One whose emulator crashed is switched on again, three times at most:
-    to its system and to others that is a short loss of power.
+    """The power control of one machine, which lives in the rack's controller process. Calls are
+    serialised. The power state is that of the QEMU process, so a machine that powered itself off is
+    off. If QEMU crashes, it is restarted up to three times, which looks like a short power loss.
     """
 
     def __init__(self, machine: Machine, boot: Boot) -> None:
@@ -42,16 +40,16 @@ class MachinePower:
 
     @property
     def state(self) -> PowerState:
-        """``On`` while the machine's QEMU process runs."""
+        """The power state: ``On`` while the machine's QEMU process runs."""
         return "On" if self._qemu is not None and self._qemu.alive else "Off"
 
     @property
     def pid(self) -> int | None:
-        """QEMU's process id, ``None`` when off."""
+        """The process ID of QEMU, or ``None`` while the machine is off."""
         return self._qemu.pid if self._qemu is not None and self._qemu.alive else None
 
     async def on(self, *, load: bool = False) -> None:
-        """Switch on; with ``load`` in the saved state, halted. Does nothing when it is on."""
+        """Switch the machine on unless it is on. With ``load``, restore its saved state, paused."""
         async with self._lock:
             await self._on(load=load)
 
@@ -70,33 +68,33 @@ class MachinePower:
             await self._on()
 
     async def reset(self) -> None:
-        """The reset button: the processor restarts while the power stays on."""
-        await self._running().execute("system_reset")
+        """Press the reset button: the processor restarts while the power stays on."""
+        await self._require_running().execute("system_reset")
         log.info("%s: reset", self.name)
 
     async def press(self) -> None:
-        """A short press of the power button: ACPI asks the machine to shut down."""
-        await self._running().execute("system_powerdown")
+        """Press the power button briefly, which asks the machine to shut down through ACPI."""
+        await self._require_running().execute("system_powerdown")
         log.info("%s: power button", self.name)
 
     async def off_for(self, seconds: float) -> None:
-        """Cut the power; this controller switches it on again after ``seconds``."""
+        """Cut the power, and switch the machine on again after ``seconds``."""
         async with self._lock:
             self._cancel_timer()
             await self._off()
             self._timer = asyncio.create_task(self._on_after(seconds))
 
     async def stop(self) -> None:
-        """Halt the machine's processors (for saving its state)."""
-        await self._running().execute("stop")
+        """Pause the machine's processors, so that its state can be saved."""
+        await self._require_running().execute("stop")
 
     async def save(self) -> None:
-        """Save the halted machine's state; see `Qemu.save`."""
-        await self._running().save()
+        """Save the paused machine's state; see `Qemu.save`."""
+        await self._require_running().save()
 
     async def resume(self) -> None:
-        """Let the processors run again."""
-        await self._running().execute("cont")
+        """Resume the machine's processors."""
+        await self._require_running().execute("cont")
 
     async def _on_after(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
@@ -133,7 +131,7 @@ class MachinePower:
             self._qemu = None
             log.info("%s: power cut", self.name)
 
-    def _running(self) -> Qemu:
+    def _require_running(self) -> Qemu:
         if self._qemu is None or not self._qemu.alive:
             raise MachineError(f"{self.name} is off")
         return self._qemu

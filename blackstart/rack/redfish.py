@@ -1,8 +1,7 @@
-"""A machine's management controller: Redfish over HTTPS, as DMTF DSP0266 describes it.
-
-Only the resources that power drills need, as in the standard, plus two actions under ``Oem``: a
-power-on that the controller itself times (so that it does not depend on the client), and a test
-switch that ignores the next power command but answers as if it had worked.
+"""A stand-in for a machine's BMC: Redfish over HTTPS, as DMTF DSP0266 describes it. It has only the
+standard resources that power drills need, and two actions under ``Oem``. One is a power-on that the
+BMC times itself, so that it does not depend on the client. The other makes the BMC ignore the next
+power command while reporting success.
 """
 
 from __future__ import annotations
@@ -22,14 +21,14 @@ from blackstart.rack.errors import MachineError
 from blackstart.rack.power import PowerState, RestorePolicy
 from blackstart.rack.topology import Topology
 
-# --- The readable resources of a management controller (DMTF DSP8010) that power drills need.
+# --- The readable resources of a BMC (DMTF DSP8010) that power drills need.
 
 ROOT = "/redfish/v1"
 Resource = dict[str, Any]
 
 
 class PowerSwitch(Protocol):
-    """What a management controller can do to its machine (implemented by `MachinePower`)."""
+    """The operations of a BMC on its machine. `MachinePower` implements them."""
 
     name: str
     restore_policy: RestorePolicy
@@ -40,7 +39,7 @@ class PowerSwitch(Protocol):
         """Whether the machine is on."""
 
     async def on(self) -> None:
-        """Switch on."""
+        """Switch the machine on."""
 
     async def off(self) -> None:
         """Cut the power."""
@@ -52,14 +51,14 @@ class PowerSwitch(Protocol):
         """Reset the processor."""
 
     async def press(self) -> None:
-        """Press the power button shortly."""
+        """Press the power button briefly."""
 
     async def off_for(self, seconds: float) -> None:
         """Cut the power, and restore it after ``seconds`` without a further command."""
 
 
 class Resources:
-    """The present readable resources of one machine's management controller."""
+    """Builds the readable Redfish resources of one machine's BMC from its current state."""
 
     def __init__(self, machine: PowerSwitch, resets: Sequence[str]) -> None:
         self._machine = machine
@@ -68,19 +67,19 @@ class Resources:
         self.manager_path = f"{ROOT}/Managers/BMC"
 
     def resources(self) -> dict[str, Resource]:
-        """Every resource, by its path."""
+        """Return every resource by its path."""
         systems, managers = f"{ROOT}/Systems", f"{ROOT}/Managers"
         return {
             "/redfish": {"v1": f"{ROOT}/"},
-            ROOT: _root(),
-            systems: _collection("ComputerSystem", systems, self.system_path),
+            ROOT: _service_root(),
+            systems: _collection_resource("ComputerSystem", systems, self.system_path),
             self.system_path: self.system(),
-            managers: _collection("Manager", managers, self.manager_path),
+            managers: _collection_resource("Manager", managers, self.manager_path),
             self.manager_path: self.manager(),
         }
 
     def system(self) -> Resource:
-        """The machine as its management controller sees it."""
+        """Return the machine's ``ComputerSystem`` resource."""
         actions = f"{self.system_path}/Actions"
         return {
             "@odata.id": self.system_path,
@@ -106,7 +105,7 @@ class Resources:
         }
 
     def manager(self) -> Resource:
-        """The management controller itself."""
+        """Return the ``Manager`` resource, which describes the BMC itself."""
         return {
             "@odata.id": self.manager_path,
             "@odata.type": "#Manager.v1_19_0.Manager",
@@ -127,7 +126,7 @@ class Resources:
         }
 
 
-def _root() -> Resource:
+def _service_root() -> Resource:
     return {
         "@odata.id": f"{ROOT}/",
         "@odata.type": "#ServiceRoot.v1_15_0.ServiceRoot",
@@ -142,7 +141,7 @@ def _root() -> Resource:
     }
 
 
-def _collection(kind: str, path: str, member: str) -> Resource:
+def _collection_resource(kind: str, path: str, member: str) -> Resource:
     return {
         "@odata.id": path,
         "@odata.type": f"#{kind}Collection.{kind}Collection",
@@ -152,7 +151,7 @@ def _collection(kind: str, path: str, member: str) -> Resource:
     }
 
 
-# --- Redfish's error answers (DMTF DSP0266, "Error responses").
+# --- Redfish's error responses (DMTF DSP0266, "Error responses").
 
 REGISTRY = "Base.1.18"
 OWN_REGISTRY = "Blackstart.1.0"
@@ -171,7 +170,7 @@ class RedfishError(Exception):
         self.resolution = resolution
 
     def body(self) -> dict[str, Any]:
-        """The error object as the standard has it."""
+        """Return the error object in the format of DSP0266."""
         registry = OWN_REGISTRY if self.key in OWN_MESSAGES else REGISTRY
         details = {
             "@odata.type": "#Message.v1_1_2.Message",
@@ -190,10 +189,10 @@ class RedfishError(Exception):
 
 
 @web.middleware
-async def rejected(
+async def render_errors(
     request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
 ) -> web.StreamResponse:
-    """Turn every refusal into the standard's error answer."""
+    """Convert a refused request into a Redfish error response."""
     try:
         return await handler(request)
     except RedfishError as error:
@@ -208,7 +207,7 @@ async def rejected(
     )
 
 
-# --- A machine's management controller: Redfish over HTTPS, as DMTF DSP0266 describes it.
+# --- The request handlers and the HTTPS server.
 
 USER = "blackstart"
 PORT = 443
@@ -218,7 +217,7 @@ log = logging.getLogger(__name__)
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-# ResetType (DSP8010, Resource.ResetType) -> the state it needs, what it does.
+# For each ResetType (DSP8010, Resource.ResetType): the power state it needs, and its action.
 RESETS: dict[str, tuple[PowerState, Callable[[PowerSwitch], Awaitable[None]]]] = {
     "On": ("Off", lambda machine: machine.on()),
     "ForceOff": ("On", lambda machine: machine.off()),
@@ -229,14 +228,14 @@ RESETS: dict[str, tuple[PowerState, Callable[[PowerSwitch], Awaitable[None]]]] =
 
 
 class ManagementController:
-    """The requests to one machine's management controller."""
+    """Handles the Redfish requests to one machine's BMC."""
 
     def __init__(self, machine: PowerSwitch) -> None:
         self.machine = machine
         self.shown = Resources(machine, tuple(RESETS))
 
     async def show(self, request: web.Request) -> web.Response:
-        """GET of any resource."""
+        """Handle a GET of any resource."""
         path = request.path.rstrip("/")
         resource = self.shown.resources().get(path)
         if resource is None:
@@ -244,8 +243,8 @@ class ManagementController:
         return web.json_response(resource, headers={"OData-Version": "4.0"})
 
     async def change(self, request: web.Request) -> web.Response:
-        """PATCH of the system: only the power-restore policy is writable."""
-        body = await _body(request)
+        """Handle a PATCH of the system. Only the power restore policy is writable."""
+        body = await _read_json_body(request)
         unknown = sorted(set(body) - {"PowerRestorePolicy"})
         if unknown or not body:
             raise RedfishError(400, "PropertyUnknown", f"cannot write {', '.join(unknown) or '{}'}")
@@ -256,47 +255,47 @@ class ManagementController:
         return web.json_response(self.shown.system())
 
     async def reset(self, request: web.Request) -> web.Response:
-        """ComputerSystem.Reset."""
-        body = await _body(request)
+        """Handle the action ``ComputerSystem.Reset``."""
+        body = await _read_json_body(request)
         kind = body.get("ResetType")
         if kind is None:
             raise RedfishError(400, "ActionParameterMissing", "ResetType is missing")
         if kind not in RESETS:
             raise RedfishError(400, "ActionParameterValueNotInList", f"no such ResetType: {kind}")
         needed, act = RESETS[kind]
-        return await self._command(kind, needed, act)
+        return await self._run_power_command(kind, needed, act)
 
     async def timed_power_on(self, request: web.Request) -> web.Response:
-        """Blackstart.TimedPowerOn: off now, on again after ``Seconds`` (1 to 3600)."""
-        seconds = (await _body(request)).get("Seconds")
+        """Switch the machine off now, and on again after ``Seconds`` (1 to 3600)."""
+        seconds = (await _read_json_body(request)).get("Seconds")
         if isinstance(seconds, bool) or not isinstance(seconds, int | float):
-            raise RedfishError(400, "ActionParameterMissing", "Seconds is missing or no number")
+            raise RedfishError(400, "ActionParameterMissing", "Seconds is missing or not a number")
         if not 1 <= seconds <= LONGEST_OFF_S:
             raise RedfishError(
-                400, "ActionParameterValueOutOfRange", f"Seconds is 1 to {LONGEST_OFF_S}"
+                400, "ActionParameterValueOutOfRange", f"Seconds must be 1 to {LONGEST_OFF_S}"
             )
-        return await self._command(
+        return await self._run_power_command(
             "TimedPowerOn", "On", lambda machine: machine.off_for(float(seconds))
         )
 
     async def swallow_next(self, _: web.Request) -> web.Response:
-        """Blackstart.SwallowNextPowerCommand: the next command is answered, but not executed."""
+        """Make the BMC report success for the next power command without executing it."""
         self.machine.swallow_next = True
         return web.Response(status=204)
 
-    async def _command(
+    async def _run_power_command(
         self, kind: str, needed: PowerState, act: Callable[[PowerSwitch], Awaitable[None]]
     ) -> web.Response:
         if self.machine.state != needed:
             raise RedfishError(
                 409,
                 "PowerStateConflict",
-                f"{kind} needs the power {needed}; it is {self.machine.state}",
+                f"{kind} needs the power state {needed}, but it is {self.machine.state}",
                 resolution="Read PowerState before the action.",
             )
         if self.machine.swallow_next:
             self.machine.swallow_next = False
-            log.info("%s: %s swallowed", self.machine.name, kind)
+            log.info("%s: %s ignored on request", self.machine.name, kind)
             return web.Response(status=204)
         log.info("%s: %s", self.machine.name, kind)
         try:
@@ -306,7 +305,7 @@ class ManagementController:
         return web.Response(status=204)
 
 
-async def _body(request: web.Request) -> dict[str, Any]:
+async def _read_json_body(request: web.Request) -> dict[str, Any]:
     try:
         body = await request.json()
     except ValueError as error:
@@ -319,7 +318,7 @@ async def _body(request: web.Request) -> dict[str, Any]:
 def application(
     machine: PowerSwitch, password: str, more: Sequence[web.RouteDef] = ()
 ) -> web.Application:
-    """The web application of one machine's management controller, with ``more`` resources."""
+    """Build the web application of one machine's BMC, with the extra routes in ``more``."""
     controller = ManagementController(machine)
     expected = f"{USER}:{password}".encode()
 
@@ -335,7 +334,7 @@ def application(
             raise RedfishError(401, "NoValidSession", "user name and password are needed")
         return await handler(request)
 
-    app = web.Application(middlewares=[rejected, authenticate])
+    app = web.Application(middlewares=[render_errors, authenticate])
     actions = f"{controller.shown.system_path}/Actions"
     faults = f"{controller.shown.manager_path}/Actions/Oem"
     app.router.add_patch(controller.shown.system_path, controller.change)
@@ -353,7 +352,7 @@ async def serve(
     secrets: Path,
     of_ups: Sequence[web.RouteDef] = (),
 ) -> list[web.AppRunner]:
-    """Serve every machine's management controller at its own address, port 443."""
+    """Serve each machine's BMC at its own address, on port 443."""
     password = (secrets / "bmc-password").read_text("utf-8")
     runners = []
     for machine in topology.machines:

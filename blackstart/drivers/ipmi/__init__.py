@@ -1,1 +1,1 @@
-"""Power through a management controller that speaks IPMI 2.0."""
+"""Power control and serial consoles through a BMC that speaks IPMI 2.0."""

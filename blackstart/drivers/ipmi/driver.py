@@ -1,4 +1,4 @@
-"""Power over IPMI 2.0 (RMCP+). Each request has its own process, see ``session``."""
+"""Power control over IPMI 2.0 (RMCP+). Each request runs in a subprocess (``session.py``)."""
 
 from __future__ import annotations
 
@@ -24,35 +24,35 @@ from blackstart.pace import paced
 from blackstart.redaction import redact
 
 PACKET_S = min(paced(1.5), 3.0)
-"""How long a packet of the login waits; with more, pyghmi drops answers that came in time."""
+"""The timeout of each login packet. With a longer one, pyghmi drops responses that came in time."""
 ANSWER_S = paced(8.0)
 OPERATION_S = paced(20.0)
 GRACE_S = paced(5.0)
 LONGEST_PASSWORD = 20
-"""Bytes (IPMI 2.0, section 22.30)."""
+"""The longest IPMI password in bytes (IPMI 2.0, section 22.30)."""
 OPERATOR = 3
 CHASSIS, STATUS, CONTROL = 0x00, 0x01, 0x02
 OFF, ON, CYCLE = 0x00, 0x01, 0x02
 IS_ON = 0x01
-# Get Chassis Status, byte 2: with any of these a machine that is "on" does not run. Not 0x08, a
-# power fault: a machine with a second power supply runs on.
+# Get Chassis Status, byte 2: with any of these bits, a machine that reports "on" is not running.
+# 0x08 (power fault) is left out, because a machine with a second power supply keeps running.
 CONTRADICTIONS = {
-    0x02: "it was shut down by a power overload",
-    0x04: "an open chassis keeps it off",
-    0x10: "the last power command did not work",
+    0x02: "a power overload shut the machine down",
+    0x04: "an open chassis keeps the machine off",
+    0x10: "the last power command failed",
 }
 POLICIES = {0: "AlwaysOff", 1: "LastState", 2: "AlwaysOn"}
-"""Bits 5 and 6 of the same byte, as Redfish names them."""
+"""The restore policy in bits 5 and 6 of the same byte, by its Redfish name."""
 PRIVILEGE = ("privilege", "Invalid role")
 LOGIN = ("password", "Unauthorized name", "integrity", "username length")
-"""What pyghmi's errors contain."""
-# -P: the modules beside it have names of the standard library's.
+"""Fragments by which pyghmi's errors are classified as a missing privilege or a failed login."""
+# -P: the modules beside session.py have the same names as modules of the standard library.
 _SESSION = (sys.executable, "-P", str(Path(__file__).with_name("session.py")))
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One machine's management controller."""
+    """The address and login of one machine's IPMI BMC."""
 
     address: str
     port: int
@@ -63,101 +63,99 @@ class Endpoint:
         return f"{self.address} port {self.port}"
 
     def login(self) -> Login:
-        """What the session's process gets on its standard input."""
+        """Return the login in the form that the subprocess reads from its standard input."""
         return Login(address=self.address, port=self.port, user=self.user, password=self.password)
 
 
 class IpmiPower:
-    """``PowerControl`` for the hosts that have such a controller."""
+    """A ``PowerControl`` for the hosts that have an IPMI BMC."""
 
     def __init__(self, endpoints: Mapping[str, Endpoint]) -> None:
-        """Raises ``UsageError`` without pyghmi, or for a password that no controller can have."""
+        """Raise ``UsageError`` if pyghmi is missing, or if a password is too long for IPMI."""
         if endpoints and find_spec("pyghmi") is None:
             raise not_installed(ModuleNotFoundError(name="pyghmi")) or UsageError("no pyghmi")
         for host, endpoint in endpoints.items():
             if len(endpoint.password.encode()) > LONGEST_PASSWORD:
                 raise UsageError(
                     f"the password of nodes.{host}.ipmi has more than {LONGEST_PASSWORD} bytes, "
-                    "which IPMI 2.0 does not allow; refer to the one that the controller has"
+                    "which IPMI 2.0 does not allow; use the password that is set on the BMC"
                 )
         self._endpoints = dict(endpoints)
 
     def supports(self, host: str) -> bool:
-        """Whether the inventory names such a controller for this host."""
+        """Return whether the inventory declares an IPMI BMC for this host."""
         return host in self._endpoints
 
     def by_protocol(self, host: str) -> Mapping[str, IpmiPower]:
-        """This driver alone."""
+        """Return this driver under the name ``ipmi``, if it supports the host."""
         return {"ipmi": self} if self.supports(host) else {}
 
     def state(self, host: str) -> PowerState:
-        """``on`` or ``off``. Raises ``Rejected`` when it says "on" and why the machine is not."""
-        status = self._status(host)
+        """Return ``on`` or ``off``. Raises ``Rejected`` if the BMC reports "on" with a fault."""
+        status = self._read_status(host)
         if not status & IS_ON:
             return "off"
         why = [words for bit, words in CONTRADICTIONS.items() if status & bit]
         if why:
-            raise self._refused(
+            raise self._rejection(
                 host,
-                f"says on, and also that {' and '.join(why)}",
-                f"look at {host} itself; then clear the fault there, or reset its controller",
+                f"reports that the power is on, but also that {' and '.join(why)}",
+                f"inspect {host}, then clear the fault or reset the BMC",
             )
         return "on"
 
     def power_cycle(self, host: str) -> None:
-        """Cut the power and restore it: one command, sent once.
-
-        Raises ``Rejected`` when the controller refuses, ``Unreachable`` without an answer, in which
-        case the power may have been cut.
+        """Cut the power and restore it with one command, which is sent only once. Raises
+        ``Rejected`` if the BMC refuses, and ``Unreachable`` without a response, in which case the
+        power may have been cut.
         """
-        self._control(host, CYCLE)
+        self._send_control(host, CYCLE)
 
     def back_on_by(self, host: str) -> BackOn:
-        """``command``: IPMI has no timer that can be read before it is relied on.
-
-        Raises as ``state``; the login is one that may switch power.
+        """Return ``command``, because IPMI has no timer that can be verified beforehand. Raises
+        ``DriverError`` unless the BMC accepts a login that may switch the power.
         """
-        self._status(host)
+        self._read_status(host)
         return "command"
 
     def off_for(self, host: str, seconds: float) -> None:
-        """Always ``NotOffered``, as IPMI has no such command."""
+        """Raise ``NotOffered``, because IPMI has no such command."""
         raise NotOffered(f"{host}: IPMI has no timer that switches on after {seconds:.0f} s")
 
     def off(self, host: str) -> None:
-        """Cut the power until ``power_on``, sent once. Raises as ``power_cycle``."""
-        self._control(host, OFF)
+        """Cut the power until ``power_on`` is called. Raises the same errors as ``power_cycle``."""
+        self._send_control(host, OFF)
 
     def power_on(self, host: str) -> None:
-        """Switch on, whatever the controller says; no error when it is on already."""
+        """Switch the machine on, whatever state the BMC reports. Being on already is no error."""
         try:
-            self._control(host, ON)
+            self._send_control(host, ON)
         except Rejected:
-            if not self._status(host) & IS_ON:
+            if not self._read_status(host) & IS_ON:
                 raise
 
     def restore_policy(self, host: str) -> str:
-        """``AlwaysOn``, ``AlwaysOff`` or ``LastState``; ``NotOffered`` when it is not known."""
-        policy = POLICIES.get(self._status(host) >> 5 & 0b11)
+        """Return ``AlwaysOn``, ``AlwaysOff`` or ``LastState``. Raises ``NotOffered`` if unknown."""
+        policy = POLICIES.get(self._read_status(host) >> 5 & 0b11)
         if policy is None:
-            raise NotOffered(f"{host}: its controller does not tell what it does after a power cut")
+            raise NotOffered(f"{host}: its BMC does not report a power restore policy")
         return policy
 
-    def _status(self, host: str) -> int:
-        """The first byte of Get Chassis Status."""
-        data = self._ask(host, STATUS, [], once=False)
+    def _read_status(self, host: str) -> int:
+        """Return the first data byte of Get Chassis Status."""
+        data = self._send_request(host, STATUS, [], once=False)
         if not data:
-            fix = "update its firmware, or remove `ipmi:`"
-            raise self._refused(host, "answers without the power state", fix)
+            fix = "update the BMC's firmware, or remove `ipmi:`"
+            raise self._rejection(host, "responded without the power state", fix)
         return data[0]
 
-    def _control(self, host: str, action: int) -> None:
-        self._ask(host, CONTROL, [action], once=True)
+    def _send_control(self, host: str, action: int) -> None:
+        self._send_request(host, CONTROL, [action], once=True)
 
-    def _ask(self, host: str, command: int, data: list[int], *, once: bool) -> list[int]:
+    def _send_request(self, host: str, command: int, data: list[int], *, once: bool) -> list[int]:
         endpoint = self._endpoints.get(host)
         if endpoint is None:
-            raise Rejected(f"{host}: the inventory names no management controller")
+            raise Rejected(f"{host}: the inventory declares no IPMI BMC")
         request = Request(
             **endpoint.login(),
             level=OPERATOR,
@@ -168,20 +166,21 @@ class IpmiPower:
             packet_s=PACKET_S,
             answer_s=ANSWER_S,
         )
-        # In a thread and a session of its own: Ctrl-C must not stop it before the command is sent.
+        # A separate thread and process session keep Ctrl-C from ending the request before it is
+        # sent.
         answer = call_with_timeout(
-            lambda: self._run(host, request),
+            lambda: self._run_subprocess(host, request),
             timeout_s=OPERATION_S + GRACE_S,
-            what=f"management controller of {host}",
+            what=f"BMC of {host}",
         )
         failed, said = answer.get("failed"), answer.get("said", "").partition(" while ")[0]
         if failed is not None and not said:
-            raise self._silent(host, failed, once=once)
+            raise self._no_response_error(host, failed, once=once)
         if failed is not None or answer["code"] != 0:
-            raise self._refusal(host, endpoint, said)
+            raise self._classify_refusal(host, endpoint, said)
         return answer["data"]
 
-    def _run(self, host: str, request: Request) -> Answer:
+    def _run_subprocess(self, host: str, request: Request) -> Answer:
         try:
             done = subprocess.run(
                 _SESSION,
@@ -193,50 +192,51 @@ class IpmiPower:
                 start_new_session=True,
             )
         except subprocess.TimeoutExpired:
-            raise self._silent(host, "request", once=request["once"]) from None
+            raise self._no_response_error(host, "request", once=request["once"]) from None
         try:
             answer: Answer = json.loads(done.stdout.splitlines()[-1])
         except (ValueError, IndexError):
             last = (done.stderr.splitlines() or ["no reason given"])[-1]
-            fix = f"see whether it speaks IPMI 2.0; else remove nodes.{host}.ipmi"
-            raise self._refused(host, f"gave no answer of IPMI 2.0: {last}", fix) from None
+            fix = f"check that the BMC supports IPMI 2.0, or remove nodes.{host}.ipmi"
+            raise self._rejection(host, f"gave no valid IPMI 2.0 response: {last}", fix) from None
         return answer
 
-    def _refusal(self, host: str, endpoint: Endpoint, said: str) -> Rejected:
+    def _classify_refusal(self, host: str, endpoint: Endpoint, said: str) -> Rejected:
         if any(words in said for words in PRIVILEGE):
-            return self._refused(
+            return self._rejection(
                 host,
-                f"gives user {endpoint.user} no privilege level Operator, which switching power "
-                f"needs ({said})",
-                "raise it there: ipmitool channel setaccess CHANNEL USERID privilege=3",
+                f"does not give user {endpoint.user} the privilege level Operator, which is needed "
+                f"to switch the power ({said})",
+                "raise the level on the BMC: ipmitool channel setaccess CHANNEL USERID privilege=3",
             )
         if any(words in said for words in LOGIN):
-            return self._refused(
+            return self._rejection(
                 host,
-                f"refuses user {endpoint.user} ({said})",
+                f"refuses the login of user {endpoint.user} ({said})",
                 f"correct `user:` and `password:` of nodes.{host}.ipmi",
             )
-        return self._refused(host, f"refuses: {said}", "see its event log (ipmitool sel list)")
+        fix = "read the BMC's event log (ipmitool sel list)"
+        return self._rejection(host, f"refuses the request: {said}", fix)
 
-    def _refused(self, host: str, what: str, fix: str) -> Rejected:
-        name, what = f"the controller of {host}", redact(what)
-        error = Rejected(f"{host}: its controller {self._endpoints[host]} {what}; {fix}")
+    def _rejection(self, host: str, what: str, fix: str) -> Rejected:
+        name, what = f"the BMC of {host}", redact(what)
+        error = Rejected(f"{host}: its BMC {self._endpoints[host]} {what}; {fix}")
         error.because = Cause(name, f"{name} {what}", fix)
         return error
 
-    def _silent(self, host: str, step: str, *, once: bool) -> Unreachable | TimedOut:
-        where = f"{host}: controller {self._endpoints[host]}"
+    def _no_response_error(self, host: str, step: str, *, once: bool) -> Unreachable | TimedOut:
+        where = f"{host}: BMC {self._endpoints[host]}"
         if step == "login":
-            error: Unreachable | TimedOut = TimedOut(f"{where}: no answer to IPMI")
+            error: Unreachable | TimedOut = TimedOut(f"{where}: no response to IPMI")
         else:
             done = "; the command may have been carried out" if once else ""
-            error = Unreachable(f"{where}: the session ended before the answer{done}")
-        name = f"the controller of {host}"
+            error = Unreachable(f"{where}: the session ended without a response{done}")
+        name = f"the BMC of {host}"
         fix = (
-            "see whether it has power and network, and IPMI over LAN switched on; else correct "
+            "check that the BMC has power and network and that IPMI over LAN is on, or correct "
             f"nodes.{host}.ipmi"
         )
-        error.because = Cause(name, f"{name} does not answer ({error})", fix)
+        error.because = Cause(name, f"{name} does not respond ({error})", fix)
         return error
 
 
@@ -244,8 +244,8 @@ class IpmiPower:
 
 END_S = paced(5.0)
 MOST = 1 << 20
-"""Bytes that are kept, from the start."""
-# Colours and cursor movements, and what else a terminal would obey.
+"""How many bytes of a console are kept, counted from the start."""
+# Escape sequences and control characters, which a terminal would interpret.
 _CONTROLS = re.compile(
     r"\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b\n]*(?:\x07|\x1b\\)?|[\x00-\x08\x0b-\x1f\x7f-\x9f]"
 )
@@ -253,22 +253,22 @@ _CONTROLS = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class IpmiConsoles:
-    """Starts a recording of a host's console."""
+    """A callable that starts to record a host's serial console."""
 
     endpoints: Mapping[str, Endpoint]
 
     def __call__(self, host: str) -> Recording | None:
-        """A running one; ``None`` for a host without such a controller. Never raises."""
+        """Return a running recording, or ``None`` for a host without an IPMI BMC. Never raises."""
         if host not in self.endpoints:
             return None
         try:
             return Recording(self.endpoints[host])
-        except OSError:  # no memory or no room for it; a drill can do without
+        except OSError:  # Out of memory or disk space. A drill works without a console.
             return None
 
 
 class Recording:
-    """The console of one machine, from now until ``end``."""
+    """A recording of one machine's serial console, which runs until ``end`` is called."""
 
     def __init__(self, endpoint: Endpoint) -> None:
         self._shown: IO[bytes] = TemporaryFile()  # noqa: SIM115 - closed by ``end``
@@ -278,20 +278,20 @@ class Recording:
             stdin=subprocess.PIPE,
             stdout=self._shown,
             stderr=self._errors,
-            start_new_session=True,  # Ctrl-C ends the drill, and the console with it
+            start_new_session=True,  # The drill handles Ctrl-C, and then ends the recording.
         )
         assert self._program.stdin is not None
-        with suppress(OSError):  # it has ended; ``end`` has the reason
+        with suppress(OSError):  # The subprocess has exited, and ``end`` reports why.
             self._program.stdin.write(json.dumps(endpoint.login()).encode() + b"\n")
             self._program.stdin.flush()
 
     def shown(self) -> str:
-        """The text that the console has shown so far."""
-        # The program writes on at the file's own position, which must not move.
-        return _plain(os.pread(self._shown.fileno(), MOST, 0))
+        """Return the text that the console has shown so far."""
+        # The subprocess shares the file position and is still writing, so it must not move.
+        return _to_plain_text(os.pread(self._shown.fileno(), MOST, 0))
 
     def end(self) -> str:
-        """Stop; the text that the console has shown, and why there is none or no more."""
+        """Stop recording, and return the text with a note if it is empty or incomplete."""
         assert self._program.stdin is not None
         with suppress(OSError):
             self._program.stdin.close()
@@ -300,19 +300,19 @@ class Recording:
         except subprocess.TimeoutExpired:
             self._program.kill()
             self._program.wait()
-        text, errors = _read(self._shown), _read(self._errors).splitlines()
+        text, errors = _read_and_close(self._shown), _read_and_close(self._errors).splitlines()
         if errors:
             return f"{text}\n[the console was lost: {errors[-1]}]\n"
-        return text or "[the console has shown nothing]\n"
+        return text or "[the console showed nothing]\n"
 
 
-def _read(file: IO[bytes]) -> str:
+def _read_and_close(file: IO[bytes]) -> str:
     with file:
         file.seek(0)
-        text = _plain(file.read(MOST))
-        left = "\n[the rest was not kept]\n" if file.read(1) else ""
+        text = _to_plain_text(file.read(MOST))
+        left = "\n[truncated: further output was not kept]\n" if file.read(1) else ""
         return text + left
 
 
-def _plain(text: bytes) -> str:
+def _to_plain_text(text: bytes) -> str:
     return redact(_CONTROLS.sub("", text.decode("utf-8", "replace")))

@@ -23,7 +23,7 @@ POLL_S = 0.5
 
 
 class Login(TypedDict):
-    """A controller, and the account on it."""
+    """The address of a BMC, and an account on it."""
 
     address: str
     port: int
@@ -32,10 +32,8 @@ class Login(TypedDict):
 
 
 class Request(Login):
-    """A request. ``once``: it is sent a single time, because a second one would act again.
-
-    ``packet_s`` is how long each packet of the login waits for its answer, ``answer_s`` how long a
-    request that is sent once does.
+    """One IPMI request. With ``once`` it is never retried, because a second one would act again.
+    ``packet_s`` is the timeout of each login packet, and ``answer_s`` that of a ``once`` request.
     """
 
     level: int
@@ -48,9 +46,9 @@ class Request(Login):
 
 
 class Answer(TypedDict, total=False):
-    """``failed`` names the step without success, ``said`` has the reason if one was given.
-
-    Otherwise ``code`` is the completion code (0 is success) and ``data`` what follows it.
+    """The result of a request. On failure, ``failed`` names the step, and ``said`` has the reason
+    if the BMC gave one. Otherwise ``code`` is the completion code (0 is success), and ``data`` is
+    the rest of the response.
     """
 
     failed: Literal["login", "request"]
@@ -60,12 +58,12 @@ class Answer(TypedDict, total=False):
 
 
 def answer_request() -> None:
-    """Read the request, print the answer."""
+    """Read a request from standard input, send it to the BMC, and print the result as JSON."""
     request: Request = json.load(sys.stdin)
-    print("\n" + json.dumps(_answer(request)), flush=True)
+    print("\n" + json.dumps(_send(request)), flush=True)
 
 
-def _answer(request: Request) -> Answer:
+def _send(request: Request) -> Answer:
     from pyghmi.exceptions import IpmiException  # noqa: PLC0415
     from pyghmi.ipmi.private import session as library  # noqa: PLC0415
 
@@ -81,11 +79,15 @@ def _answer(request: Request) -> Answer:
             keepalive=False,
         )
     except IpmiException as error:
-        return {"failed": "login", "said": _words(error)}
+        return {"failed": "login", "said": _error_text(error)}
     try:
-        answer = _once(library, session, request) if request["once"] else _asked(session, request)
+        answer = (
+            _send_once(library, session, request)
+            if request["once"]
+            else _send_with_retries(session, request)
+        )
     except IpmiException as error:
-        return {"failed": "request", "said": _words(error)}
+        return {"failed": "request", "said": _error_text(error)}
     if answer is None or "code" not in answer or answer["code"] > 0xFF:
         return {"failed": "request", "said": ""}
     with suppress(IpmiException):
@@ -94,17 +96,17 @@ def _answer(request: Request) -> Answer:
     return {"code": answer["code"], "data": list(answer.get("data", ())), "said": said}
 
 
-def _words(error: Exception) -> str:
+def _error_text(error: Exception) -> str:
     return "" if error.args in ((), (None,)) else str(error)
 
 
-def _asked(session: Any, request: Request) -> Any:
-    """The answer; pyghmi repeats the request, and the login, where one is lost."""
+def _send_with_retries(session: Any, request: Request) -> Any:
+    """Send a request and return the response. pyghmi retries a lost request or login."""
     return session.raw_command(request["netfn"], request["command"], data=request["data"])
 
 
-def _once(library: Any, session: Any, request: Request) -> Any:
-    """The answer to a request that is sent once, or ``None``."""
+def _send_once(library: Any, session: Any, request: Request) -> Any:
+    """Send a request exactly once, and return the response or ``None``."""
     answers: list[Any] = []
     session.raw_command(
         request["netfn"],
@@ -116,12 +118,12 @@ def _once(library: Any, session: Any, request: Request) -> Any:
     until = time.monotonic() + request["answer_s"]
     while not answers and (left := until - time.monotonic()) > 0:
         library.Session.wait_for_rsp(timeout=left)
-    session.incommand = False  # the caller's task with a callback; else the logout waits
+    session.incommand = False  # With a callback the caller must clear this, or the logout waits.
     return answers[0] if answers else None
 
 
 def record_console() -> None:
-    """Write what the console shows; the reason on standard error when it ends early."""
+    """Copy the serial console to standard output. If it ends early, exit with the reason."""
     from pyghmi.ipmi.console import Console  # noqa: PLC0415
     from pyghmi.ipmi.private.session import Session  # noqa: PLC0415
 

@@ -175,7 +175,7 @@ def test_maas(reply: Reply, state: State, said: str, tmp_path: Path) -> None:
         made.answers["GET /MAAS/api/2.0/users/"] = reply
         url = f"https://127.0.0.1:{made.port}/MAAS"
         api = MaasApi(url, key=Key("c", "t0k3n", "s3cr3t"), ca=authority.ca)
-        found = only(rounds.maas(declared(maas={"url": url, "key": "env:K"}), api))
+        found = only(rounds.check_maas(declared(maas={"url": url, "key": "env:K"}), api))
         api.close()
     assert (found.state, said in found.said) == (state, True)
     assert ("maas apikey" in found.fix) is (reply.status == 200 and state is State.WRONG)
@@ -217,11 +217,11 @@ class K3s:
 )
 def test_k3s(told: Any, state: State, granted: bool) -> None:
     api: Any = K3s(told)
-    for found in (only(rounds.k3s_server(api, "k1")), only(rounds.k3s_nodes(api))):
+    for found in (only(rounds.check_k3s_server(api, "k1")), only(rounds.check_k3s_nodes(api))):
         assert found.state is state
         assert ("--verb=list --resource=nodes" in found.fix) is granted
     if told == ("etcd failed",):
-        assert "not ready: etcd failed" in only(rounds.k3s_server(api, "k1")).said
+        assert "not ready: etcd failed" in only(rounds.check_k3s_server(api, "k1")).said
 
 
 @pytest.mark.parametrize(
@@ -233,7 +233,7 @@ def test_k3s(told: Any, state: State, granted: bool) -> None:
     ],
 )
 def test_a_management_controller(told: Any, state: State, mended: bool) -> None:
-    found = only(rounds.controller(contacts(declared(), power=NoPower(told)), "pve1", "redfish"))
+    found = only(rounds.check_bmc(contacts(declared(), power=NoPower(told)), "pve1", "redfish"))
     assert (found.state, "out_of_band" in found.fix) == (state, mended)
 
 
@@ -254,7 +254,7 @@ DNS = {
 )
 def test_a_name_server(answer: Observed[tuple[str, ...]], state: State) -> None:
     names = Names(answer)
-    found = only(rounds.name_server(contacts(declared(dns=DNS), names=names), "ns"))
+    found = only(rounds.check_name_server(contacts(declared(dns=DNS), names=names), "ns"))
     assert (found.state, names.asked) == (state, [("192.0.2.53", "web.lab.test")])
 
 
@@ -266,17 +266,17 @@ class TestDhcp:
         return {"lo": True, "eno1": False}
 
     def test_the_interfaces_are_those_of_our_own_network(self) -> None:
-        seen = rounds.cards()
+        seen = rounds.list_interfaces()
         assert seen["lo"] is True
         assert set(seen) == {name for _, name in socket.if_nameindex()}
 
     def test_an_interface_that_is_not_there(self, networks: dict[str, bool]) -> None:
-        found = only(rounds.dhcp_interface("eno2", networks))
+        found = only(rounds.check_dhcp_interface("eno2", networks))
         said = "this machine has no interface eno2, but eno1, lo"
         assert (found.state, found.said) == (State.WRONG, said)
 
     def test_one_that_is_down(self, networks: dict[str, bool]) -> None:
-        found = only(rounds.dhcp_interface("eno1", networks))
+        found = only(rounds.check_dhcp_interface("eno1", networks))
         assert (found.state, found.fix) == (State.WRONG, "ip link set eno1 up")
 
     @pytest.mark.parametrize(
@@ -290,7 +290,7 @@ class TestDhcp:
             raise OSError(code, os.strerror(code))
 
         monkeypatch.setattr(rounds.Wire, "open", refuse)
-        found = only(rounds.dhcp_interface("lo", networks))
+        found = only(rounds.check_dhcp_interface("lo", networks))
         assert (found.state, found.fix.startswith(fix)) == (State.WRONG, True)
 
     def test_one_that_can_be_used(
@@ -303,7 +303,7 @@ class TestDhcp:
                 closed.append(True)
 
         monkeypatch.setattr(rounds.Wire, "open", lambda _: Open())
-        assert only(rounds.dhcp_interface("lo", networks)).state is State.REACHED
+        assert only(rounds.check_dhcp_interface("lo", networks)).state is State.REACHED
         assert closed == [True]
 
 

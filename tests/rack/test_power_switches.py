@@ -1,0 +1,240 @@
+"""Power drills on real machines that have no BMC in their inventory, and ``hard-reset``.
+
+Each machine is behind a Shelly double on the loopback interface of the rack's network. The machines
+start when their power returns, as firmware with "Restore on AC Power Loss" does.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+import pytest
+from ruamel.yaml import YAML
+
+from blackstart.rack import client, enter
+from blackstart.rack.topology import PVE
+from blackstart.safety.open_faults import open_faults
+from tests.rack.command import boot_id, eventually, on, rack, reachable, slowness
+from tests.rack.drills import BOUND_S, COLOURING, INVENTORY, ROOT
+from tests.unit.switches.plugs import ShellyGen2, declare, serving
+
+PASSWORD = "the password of the plugs"
+NODE, NAS = "pve2", "nas1"
+NAMES = [machine.name for machine in PVE.machines]
+CONSENT = {"until": "2099-12-31"}
+RESET_S, BEGIN_S, BOOT_S = 120.0, 240.0, 300.0
+WITH_TERMINAL = "import fcntl, os, sys, termios; fcntl.ioctl(0, termios.TIOCSCTTY, 0); " + (
+    "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])"
+)
+
+
+def set_mains(machine, is_on):
+    client.call("POST", f"/machines/{machine}/{'on' if is_on else 'off'}", client.LONG_S)
+
+
+def machines_off():
+    machines = client.call("GET", "/")["machines"]
+    return {name for name, machine in machines.items() if machine["power"] == "Off"}
+
+
+class Bench:
+    """The rack's inventory with a plug instead of each BMC, and the commands that use it."""
+
+    def __init__(self, directory, plugs):
+        self.directory, self.plugs = directory, plugs
+        self.inventory, self.drills = directory / "rack.yaml", directory / "drills"
+        self.environment = {k: v for k, v in enter.environment().items() if k not in COLOURING}
+        self.environment |= {"PLUG_PASSWORD": PASSWORD, "PYTHONPATH": str(ROOT)}
+        self.declare()
+
+    def declare(self, **switches):
+        document = YAML().load(INVENTORY)
+        for name, node in document["nodes"].items():
+            del node["out_of_band"], node["ipmi"]
+            plug = declare(self.plugs[name], password="env:PLUG_PASSWORD")
+            node["power_switch"] = switches.get(name, plug)
+            faults = ("power-cut", "cold-start", "hard-reset")
+            node["may_break"] = {fault: dict(CONSENT) for fault in faults}
+        YAML().dump(document, self.inventory)
+
+    @contextmanager
+    def start(self, *words, terminal=None):
+        """Run ``blackstart WORDS`` in a session of its own, which is killed at the end."""
+        command = ["-m", "blackstart", *words, "--inventory", str(self.inventory)]
+        command += ["--drills", str(self.drills)] * (words[0] != "doctor")
+        with (self.directory / "output").open("wb") as output:
+            process = subprocess.Popen(
+                [sys.executable, *(["-c", WITH_TERMINAL] if terminal else []), *command],
+                cwd=self.directory,
+                env=self.environment,
+                stdin=terminal or subprocess.DEVNULL,
+                stdout=terminal or output,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
+        try:
+            yield process
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait(10)
+            print(f"$ blackstart {' '.join(words)}\n{self.output}")
+
+    def run(self, *words):
+        with self.start(*words) as process:
+            return process.wait(BOUND_S * slowness())
+
+    def cut(self, node, *options):
+        return self.run("drill", "-k", f"test_power_cut[{node}]", *options)
+
+    @property
+    def output(self):
+        return (self.directory / "output").read_text()
+
+    @property
+    def proof(self):
+        return json.loads(max(self.drills.glob("*/summary.json")).read_text())["proof"]
+
+    def assert_nothing_left(self):
+        assert machines_off() == set()
+        assert all(plug.is_on for plug in self.plugs.values())
+        assert open_faults(self.drills, PVE.site) == ()
+
+
+@pytest.fixture
+def bench(inside, tmp_path):
+    rack("reset", timeout=RESET_S)
+    with ExitStack() as stack:
+        plugs = {
+            name: stack.enter_context(
+                serving(ShellyGen2(PASSWORD, f"A8032AB1000{number}", partial(set_mains, name)))
+            )
+            for number, name in enumerate(NAMES)
+        }
+        yield Bench(tmp_path, plugs)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _reset_afterwards(pristine_again):
+    pass
+
+
+def test_power_cut_passes_and_after_a_kill_the_power_returns_by_itself(bench):
+    assert bench.cut(NODE, "--attended") == 0
+    assert "the timer of the Shelly plug of pve2" in bench.proof
+    bench.assert_nothing_left()
+
+    rack("reset", timeout=RESET_S)
+    before = boot_id(NODE)
+    with bench.start("drill", "-k", f"test_power_cut[{NODE}]") as harness:  # The plug is proven.
+        eventually(lambda: harness.poll() is not None or machines_off() == {NODE}, BEGIN_S)
+    assert machines_off() == {NODE}
+    requests = len(bench.plugs[NODE].requests)
+    eventually(lambda: not machines_off(), 30)
+    eventually(partial(reachable, NODE), BOOT_S)
+    assert boot_id(NODE) != before
+    assert not any("on=true" in request for request in bench.plugs[NODE].requests[requests:])
+    assert len(open_faults(bench.drills, PVE.site)) == 1
+    assert bench.run("recover") == 0
+    bench.assert_nothing_left()
+
+
+def test_hard_reset_passes_and_the_journal_shows_an_unclean_stop(bench):
+    assert bench.run("drill", "-k", f"test_hard_reset[{NODE}]") == 0
+    lines = on(NODE, "journalctl -b -o cat | grep -E 'uncleanly|recovering journal|recovery comp'")
+    print(lines)
+    assert lines
+    (journal,) = bench.drills.glob("*/journal.jsonl")
+    assert "its journal shows an unclean stop" in journal.read_text()
+
+
+def test_a_plug_that_switches_the_wrong_machine_names_it(bench):
+    bench.plugs[NODE].feeds = partial(set_mains, NAS)
+    assert bench.cut(NODE, "--attended") == 3
+    assert f"cut the power of {NAS} instead of {NODE}" in bench.output
+    assert reachable(NAS)
+    bench.assert_nothing_left()
+
+
+def test_a_plug_that_does_nothing_or_is_unreachable_is_named(bench):
+    before = boot_id(NODE)
+    bench.plugs[NODE].locked = True
+    assert bench.cut(NODE, "--attended") == 3
+    assert "accepted the command to switch off but stayed on" in bench.output
+    with serving(ShellyGen2()) as gone:
+        pass
+    bench.declare(**{NODE: declare(gone)})
+    assert bench.cut(NODE, "--attended") == 3
+    assert "Connection refused; nothing was switched off" in bench.output
+    assert boot_id(NODE) == before
+    bench.assert_nothing_left()
+
+
+def test_cold_start_passes(bench):
+    with bench.start("drill", "-k", "test_cold_start", "--attended") as harness:
+        eventually(lambda: harness.poll() is not None or machines_off() == set(NAMES), BEGIN_S)
+        assert harness.wait(2 * BOUND_S * slowness()) == 0
+    assert bench.proof.count("its firmware started it") == len(NAMES)
+    bench.assert_nothing_left()
+
+
+@pytest.mark.skipif(not Path("/usr/sbin/fence_redfish").exists(), reason="needs fence-agents")
+def test_power_cut_passes_through_a_real_fence_agent(bench, secrets):
+    bmc = YAML(typ="safe").load(INVENTORY)["nodes"][NAS]["out_of_band"]
+    options = {"ip": bmc["url"].removeprefix("https://"), "username": bmc["user"], "ssl_secure": 1}
+    fence = {"agent": "fence_redfish", "options": options, "secrets": {"password": bmc["password"]}}
+    bench.declare(**{NAS: {"fence": fence}})
+    bench.environment["REQUESTS_CA_BUNDLE"] = str(secrets / "ca.crt")
+    assert bench.cut(NAS, "--attended") == 0
+    assert "after blackstart restored the power" in bench.proof
+    bench.assert_nothing_left()
+
+
+def test_power_cut_passes_through_own_commands(bench):
+    url = f"http://127.0.0.1:{bench.plugs[NAS].port}/relay/0"
+    curl = 'printf \'user = "admin:%s"\' "$SECRET" | curl -fsS --digest -K - '
+    commands = {
+        "off": f"{curl}'{url}?turn=off'",
+        "on": f"{curl}'{url}?turn=on'",
+        "status": f"{curl}{url} | grep -oE 'ison.: [a-z]+' | cut -d' ' -f2",
+        "secrets": {"SECRET": "env:PLUG_PASSWORD"},
+    }
+    bench.declare(**{NAS: {"commands": commands, "reached_through": []}})
+    assert bench.cut(NAS, "--attended") == 0
+    assert "after blackstart restored the power" in bench.proof
+    bench.assert_nothing_left()
+
+
+def test_power_cut_passes_by_hand_in_a_terminal(bench):
+    def follow_requests(screen):
+        shown, requests = (
+            b"",
+            [(b"Pull the power plug of nas1", False), (b"nas1 back in now", True)],
+        )
+        with suppress(OSError):  # The terminal has closed.
+            while text := os.read(screen, 4096):
+                shown += text
+                if requests and requests[0][0] in shown:
+                    set_mains(NAS, requests.pop(0)[1])
+        return shown.decode(errors="replace")
+
+    bench.declare(**{NAS: {"by_hand": True}})
+    screen, terminal = os.openpty()
+    words = ("drill", "-k", f"test_power_cut[{NAS}]", "--attended")
+    with ThreadPoolExecutor() as pool, bench.start(*words, terminal=terminal) as harness:
+        os.close(terminal)
+        person = pool.submit(follow_requests, screen)
+        exit_code = harness.wait(BOUND_S * slowness())
+    os.close(screen)
+    print(person.result())
+    assert exit_code == 0
+    assert "after you restored the power" in bench.proof
+    bench.assert_nothing_left()

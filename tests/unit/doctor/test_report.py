@@ -1,0 +1,51 @@
+"""``doctor`` prints each cause once, however many endpoints it affects."""
+
+from __future__ import annotations
+
+from rich.console import Console
+
+from blackstart.doctor.report import show
+from blackstart.doctor.rounds import examine
+from blackstart.drivers.reach import wrong
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.runner import SshRunner
+from tests.unit.doctoring import contacts, declared
+
+ADDRESSES = {"pve1": "127.0.0.1", "pve2": "127.0.0.2", "pve12": "127.0.0.12"}
+SITE = declared(
+    nodes={name: {"address": address, "role": "host"} for name, address in ADDRESSES.items()},
+    proxmox=None,
+    ssh={"user": "root"},
+)
+
+
+def printed(results):
+    console = Console(record=True, width=400)
+    show(console, SITE, results, "lab.yaml")
+    return console.export_text()
+
+
+def test_a_missing_known_hosts_file_is_reported_once(tmp_path):
+    targets = {
+        name: SshTarget(address=it, port=1, user="root", key=None, known_hosts=tmp_path / "none")
+        for name, it in ADDRESSES.items()
+    }
+    with SshRunner(targets) as runner:
+        results = examine(contacts(SITE, runner))
+    text = printed(results)
+    assert text.count("known_hosts file") == text.count("ssh-keyscan") == 1
+    assert "the same applies to: ssh pve2, ssh pve12" in text
+    assert "3 wrong or refused" in text
+
+
+def test_different_causes_and_fixes_are_all_printed():
+    text = printed(
+        [
+            wrong("ssh pve1", "pve1: key refused", "ssh-copy-id root@127.0.0.1"),
+            wrong("api pve1", "pve1: key refused", "another fix"),
+            wrong("ssh pve2", "pve2: host key changed", "compare the keys"),
+        ]
+    )
+    assert text.count("key refused") == 1
+    for expected in ("ssh-copy-id root@127.0.0.1", "another fix", "host key changed", "compare"):
+        assert expected in text
