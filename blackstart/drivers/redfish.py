@@ -211,13 +211,14 @@ class _System:
         offered = self._list_reset_types()
         if offered and CYCLE not in offered:
             raise NotOffered(
-                f"{self._host}: its BMC offers {_format_types(offered)}, but not {CYCLE}, which cuts and "
-                "restores the power; use `reboot` or `hard-reset`, or declare a `power_switch:`"
+                f"{self._host}: its BMC offers {_format_types(offered)}, but not {CYCLE}, "
+                "which cuts and restores the power; use `reboot` or `hard-reset`, or declare a "
+                "`power_switch:`"
             )
         self._reset(CYCLE)
 
     def back_on_by(self) -> BackOn:
-        """Return ``timer`` if the BMC has one, or ``command`` if it offers ``ForceOff`` and ``On``."""
+        """Return ``timer`` if the BMC has one, or ``command`` if it can switch off and on."""
         if self._find_timer_action() is not None:
             return "timer"
         self._require_off_and_on()

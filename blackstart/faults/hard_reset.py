@@ -65,7 +65,7 @@ class HardReset(Reboot):
         notice = (
             f"{node} will restart without a shutdown; data that is not yet on its disks is lost"
         )
-        return replace(plan, parameters={**plan.parameters, "foretold": [notice]})
+        return replace(plan, parameters={**plan.parameters, "notices": [notice]})
 
     def inject(self, site: Site, plan: Plan) -> None:
         """Trigger the reset. If it works, the command never returns."""

@@ -10,6 +10,7 @@ from blackstart.drivers.switches.base import Switch, switch_of
 from blackstart.errors import DriverError, Refusal
 from blackstart.faults.base import Plan, Reversibility
 from blackstart.faults.boot_state import try_read_boot
+from blackstart.model.power_switch import PowerSwitch
 
 SWITCHES = "switches"
 """The plan parameter that maps each node with a power switch to the identity of that switch."""
@@ -53,7 +54,7 @@ def add_switches(site: Site, plan: Plan, off_s: Mapping[str, float]) -> Plan:
             "back_on_by": back_on_by,
             "off_s": dict(off_s),
             "boot_budgets_s": {name: nodes[name].boot_budget for name in boot_ids},
-            "foretold": [_firmware_notice(", ".join(declared))],
+            "notices": [_firmware_notice(", ".join(declared)), *_rescue_notices(declared)],
         },
         prior={**plan.prior, "boot_ids": boot_ids},
         off_s=min(off_s.values()),
@@ -62,10 +63,16 @@ def add_switches(site: Site, plan: Plan, off_s: Mapping[str, float]) -> Plan:
 
 def _firmware_notice(nodes: str) -> str:
     return (
-        f"firmware: a plug does not press the power button. The firmware of {nodes} must be set "
+        f"a plug does not press the power button, so the firmware of {nodes} must be set "
         'to start after a power loss ("Restore on AC Power Loss: Power On"), or the drill fails. '
         "Do not press the power button unless blackstart asks you to"
     )
+
+
+def _rescue_notices(switches: Mapping[str, PowerSwitch]) -> Iterator[str]:
+    for node, switch in switches.items():
+        if switch.device is not None:
+            yield f"if {node} stays without power, restore it by hand: {switch.on_by_hand(node)}"
 
 
 @dataclass(slots=True)

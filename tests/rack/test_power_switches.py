@@ -1,7 +1,8 @@
 """Power drills on real machines that have no BMC in their inventory, and ``hard-reset``.
 
 Each machine is behind a Shelly double on the loopback interface of the rack's network. The machines
-start when their power returns, as firmware with "Restore on AC Power Loss" does.
+start when their power returns, as firmware with "Restore on AC Power Loss" does. All guests but the
+name server are stopped, because they would triple the time of each drill.
 """
 
 from __future__ import annotations
@@ -19,18 +20,20 @@ from pathlib import Path
 import pytest
 from ruamel.yaml import YAML
 
+from blackstart.loader.inventory import load
 from blackstart.rack import client, enter
 from blackstart.rack.topology import PVE
 from blackstart.safety.open_faults import open_faults
-from tests.rack.command import boot_id, eventually, on, rack, reachable, slowness
+from tests.rack.command import boot_id, eventually, on, reachable, slowness
 from tests.rack.drills import BOUND_S, COLOURING, INVENTORY, ROOT
 from tests.unit.switches.plugs import ShellyGen2, declare, serving
 
 PASSWORD = "the password of the plugs"
-NODE, NAS = "pve2", "nas1"
+NODE, NAS, GUEST = "pve2", "nas1", "maas"
+SECTIONS = ("site", "rack", "domain", "probing", "ssh", "proxmox", "nodes", "mounts", "backups")
 NAMES = [machine.name for machine in PVE.machines]
 CONSENT = {"until": "2099-12-31"}
-RESET_S, BEGIN_S, BOOT_S = 120.0, 240.0, 300.0
+BEGIN_S, BOOT_S = 240.0, 300.0
 WITH_TERMINAL = "import fcntl, os, sys, termios; fcntl.ioctl(0, termios.TIOCSCTTY, 0); " + (
     "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])"
 )
@@ -56,7 +59,9 @@ class Bench:
         self.declare()
 
     def declare(self, **switches):
-        document = YAML().load(INVENTORY)
+        whole = YAML().load(INVENTORY)
+        document = {key: whole[key] for key in SECTIONS}
+        document |= {"guests": {GUEST: whole["guests"][GUEST]}, "hold": "3s"}
         for name, node in document["nodes"].items():
             del node["out_of_band"], node["ipmi"]
             plug = declare(self.plugs[name], password="env:PLUG_PASSWORD")
@@ -110,8 +115,10 @@ class Bench:
 
 
 @pytest.fixture
-def bench(inside, tmp_path):
-    rack("reset", timeout=RESET_S)
+def bench(few_guests, tmp_path):
+    for name in machines_off():  # after a test that failed
+        set_mains(name, True)
+    eventually(lambda: all(map(reachable, NAMES)), BOOT_S)
     with ExitStack() as stack:
         plugs = {
             name: stack.enter_context(
@@ -122,9 +129,16 @@ def bench(inside, tmp_path):
         yield Bench(tmp_path, plugs)
 
 
-@pytest.fixture(scope="module", autouse=True)
-def _reset_afterwards(pristine_again):
-    pass
+@pytest.fixture(scope="module")
+def few_guests(pristine_again, inside):
+    scripts = dict.fromkeys(NAMES, "sync")
+    for name, guest in load(INVENTORY).guests.items():
+        if name != GUEST:
+            tool = "qm" if guest.kind == "qemu" else "pct"
+            stop = f"{tool} set {guest.vmid} --onboot 0 && {tool} stop {guest.vmid}"
+            scripts[guest.node] = f"{stop} && {scripts[guest.node]}"
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(partial(on, timeout=BOOT_S), scripts, scripts.values()))
 
 
 def test_power_cut_passes_and_after_a_kill_the_power_returns_by_itself(bench):
@@ -132,7 +146,6 @@ def test_power_cut_passes_and_after_a_kill_the_power_returns_by_itself(bench):
     assert "the timer of the Shelly plug of pve2" in bench.proof
     bench.assert_nothing_left()
 
-    rack("reset", timeout=RESET_S)
     before = boot_id(NODE)
     with bench.start("drill", "-k", f"test_power_cut[{NODE}]") as harness:  # The plug is proven.
         eventually(lambda: harness.poll() is not None or machines_off() == {NODE}, BEGIN_S)
@@ -188,18 +201,18 @@ def test_cold_start_passes(bench):
 
 @pytest.mark.skipif(not Path("/usr/sbin/fence_redfish").exists(), reason="needs fence-agents")
 def test_power_cut_passes_through_a_real_fence_agent(bench, secrets):
-    bmc = YAML(typ="safe").load(INVENTORY)["nodes"][NAS]["out_of_band"]
+    bmc = YAML(typ="safe").load(INVENTORY)["nodes"][NODE]["out_of_band"]
     options = {"ip": bmc["url"].removeprefix("https://"), "username": bmc["user"], "ssl_secure": 1}
     fence = {"agent": "fence_redfish", "options": options, "secrets": {"password": bmc["password"]}}
-    bench.declare(**{NAS: {"fence": fence}})
+    bench.declare(**{NODE: {"fence": fence}})
     bench.environment["REQUESTS_CA_BUNDLE"] = str(secrets / "ca.crt")
-    assert bench.cut(NAS, "--attended") == 0
+    assert bench.cut(NODE, "--attended") == 0
     assert "after blackstart restored the power" in bench.proof
     bench.assert_nothing_left()
 
 
 def test_power_cut_passes_through_own_commands(bench):
-    url = f"http://127.0.0.1:{bench.plugs[NAS].port}/relay/0"
+    url = f"http://127.0.0.1:{bench.plugs[NODE].port}/relay/0"
     curl = 'printf \'user = "admin:%s"\' "$SECRET" | curl -fsS --digest -K - '
     commands = {
         "off": f"{curl}'{url}?turn=off'",
@@ -207,8 +220,8 @@ def test_power_cut_passes_through_own_commands(bench):
         "status": f"{curl}{url} | grep -oE 'ison.: [a-z]+' | cut -d' ' -f2",
         "secrets": {"SECRET": "env:PLUG_PASSWORD"},
     }
-    bench.declare(**{NAS: {"commands": commands, "reached_through": []}})
-    assert bench.cut(NAS, "--attended") == 0
+    bench.declare(**{NODE: {"commands": commands, "reached_through": []}})
+    assert bench.cut(NODE, "--attended") == 0
     assert "after blackstart restored the power" in bench.proof
     bench.assert_nothing_left()
 
@@ -217,18 +230,18 @@ def test_power_cut_passes_by_hand_in_a_terminal(bench):
     def follow_requests(screen):
         shown, requests = (
             b"",
-            [(b"Pull the power plug of nas1", False), (b"nas1 back in now", True)],
+            [(b"Pull the power plug of pve2", False), (b"pve2 back in now", True)],
         )
         with suppress(OSError):  # The terminal has closed.
             while text := os.read(screen, 4096):
                 shown += text
                 if requests and requests[0][0] in shown:
-                    set_mains(NAS, requests.pop(0)[1])
+                    set_mains(NODE, requests.pop(0)[1])
         return shown.decode(errors="replace")
 
-    bench.declare(**{NAS: {"by_hand": True}})
+    bench.declare(**{NODE: {"by_hand": True}})
     screen, terminal = os.openpty()
-    words = ("drill", "-k", f"test_power_cut[{NAS}]", "--attended")
+    words = ("drill", "-k", f"test_power_cut[{NODE}]", "--attended")
     with ThreadPoolExecutor() as pool, bench.start(*words, terminal=terminal) as harness:
         os.close(terminal)
         person = pool.submit(follow_requests, screen)
