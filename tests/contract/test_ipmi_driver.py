@@ -62,14 +62,16 @@ def test_the_restore_policy_is_told(bmc: Emulator) -> None:
     [(USER, "wrong", "Incorrect password"), ("nobody", PASSWORD, "Unauthorized name")],
 )
 def test_a_wrong_login_is_refused(user: str, password: str, said: str, bmc: Emulator) -> None:
-    with pytest.raises(Rejected, match=rf"refuses user {user} \({said}.*nodes\.one\.ipmi"):
+    with pytest.raises(
+        Rejected, match=rf"refuses the login of user {user} \({said}.*nodes\.one\.ipmi"
+    ):
         driver(bmc, user, password).power_cycle("one")
     assert bmc.commands() == []
 
 
 def test_one_that_is_gone_is_silent(bmc: Emulator) -> None:
     bmc.end()
-    with pytest.raises(TimedOut, match=f"one: controller 127.0.0.1 port {bmc.port}: no answer"):
+    with pytest.raises(TimedOut, match=f"one: BMC 127.0.0.1 port {bmc.port}: no response"):
         driver(bmc).state("one")
 
 
@@ -101,12 +103,14 @@ class Emulated(SimulatedPower):
 def test_a_power_cut_by_ipmi_is_a_drill_like_any_other(bmc: Emulator, tmp_path: Path) -> None:
     bench = Bench(tmp_path / "drill", power=lambda world: Emulated(world, bmc))
     bench.run(power_cut("a1"))
-    assert "boot id boot-1 became boot-2" in bench.proof("fault.active")
+    assert "boot ID boot-1 became boot-2" in bench.proof("fault.active")
 
 
 def test_a_controller_that_says_done_and_did_nothing(bmc: Emulator, tmp_path: Path) -> None:
     bmc.lie()
     bench = Bench(tmp_path / "drill", power=lambda world: Emulated(world, bmc))
-    with pytest.raises(DrillUnproven, match="the fault had no effect: a1 runs on with boot id"):
+    with pytest.raises(
+        DrillUnproven, match="the fault had no effect: a1 is still running with boot ID"
+    ):
         bench.run(power_cut("a1"))
     assert bmc.commands()[0] == "set power 0"

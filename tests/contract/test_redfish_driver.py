@@ -54,7 +54,7 @@ def test_off_for_a_while_is_held_by_the_controller(
 def test_a_time_that_the_controller_does_not_hold_is_refused_in_its_words(
     url: str, machine: RecordedMachine, pve_secrets: Path
 ) -> None:
-    with pytest.raises(Rejected, match="400: Seconds is 1 to 3600"):
+    with pytest.raises(Rejected, match="400: Seconds must be 1 to 3600"):
         driver(url, pve_secrets).off_for("one", 7200.0)
     assert machine.pressed == []
 
@@ -82,7 +82,7 @@ def test_a_cycle_of_a_machine_that_is_off_is_refused_in_the_controllers_words(
     url: str, machine: RecordedMachine, pve_secrets: Path
 ) -> None:
     machine.state = "Off"
-    with pytest.raises(Rejected, match="409: PowerCycle needs the power On; it is Off"):
+    with pytest.raises(Rejected, match="409: PowerCycle needs the power state On, but it is Off"):
         driver(url, pve_secrets).power_cycle("one")
     assert machine.pressed == []
 
@@ -92,6 +92,6 @@ def test_the_restore_policy_is_told(url: str, pve_secrets: Path) -> None:
 
 
 def test_a_wrong_password_is_refused(url: str, machine: RecordedMachine, pve_secrets: Path) -> None:
-    with pytest.raises(Rejected, match=f"refuses user {USER}"):
+    with pytest.raises(Rejected, match=f"refuses the login of user {USER}"):
         driver(url, pve_secrets, "wrong").power_cycle("one")
     assert machine.pressed == []

@@ -272,7 +272,7 @@ class TestDhcp:
 
     def test_an_interface_that_is_not_there(self, networks: dict[str, bool]) -> None:
         found = only(rounds.check_dhcp_interface("eno2", networks))
-        said = "this machine has no interface eno2, but eno1, lo"
+        said = "this machine has no interface eno2 (it has eno1, lo)"
         assert (found.state, found.said) == (State.WRONG, said)
 
     def test_one_that_is_down(self, networks: dict[str, bool]) -> None:

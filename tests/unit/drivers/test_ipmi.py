@@ -67,24 +67,24 @@ def test_power_on_is_fine_when_it_is_on() -> None:
     with answering({CONTROL: present_state, STATUS: ON}) as bmc:
         power(bmc.port).power_on("nas")
     error = refusal({CONTROL: present_state, STATUS: OFF}, lambda it: it.power_on("nas"))
-    assert "refuses: Command not supported in present state" in str(error)
+    assert "refuses the request: Command not supported in present state" in str(error)
 
 
 @pytest.mark.parametrize(
     ("status", "why"),
-    [(0x03, "overload"), (0x05, "open chassis"), (0x11, "last power command did not work")],
+    [(0x03, "overload"), (0x05, "open chassis"), (0x11, "last power command failed")],
 )
 def test_on_that_contradicts_itself_is_no_state(status: int, why: str) -> None:
     error = refusal({STATUS: (0, status, 0, 0)}, lambda it: it.state("nas"))
     assert isinstance(error, Rejected)
-    assert "says on, and also that" in str(error)
+    assert "the power is on, but also that" in str(error)
     assert why in str(error)
 
 
 def test_a_wrong_password() -> None:
     error = refusal({}, lambda it: it.state("nas"), password="battery-staple")
     assert isinstance(error, Rejected)
-    assert "refuses user ops (Incorrect password provided)" in str(error)
+    assert "refuses the login of user ops (Incorrect password provided)" in str(error)
     assert "correct `user:` and `password:` of nodes.nas.ipmi" in str(error)
     assert "battery-staple" not in str(error)
 
@@ -93,7 +93,7 @@ def test_a_wrong_password() -> None:
 def test_a_user_who_may_not_switch_power_is_found_by_a_question(code: int) -> None:
     error = refusal({PRIVILEGE: (code,), STATUS: ON}, lambda it: it.state("nas"))
     assert isinstance(error, Rejected)
-    assert "gives user ops no privilege level Operator" in str(error)
+    assert "does not give user ops the privilege level Operator" in str(error)
     assert "ipmitool channel setaccess CHANNEL USERID privilege=3" in str(error)
 
 
@@ -114,7 +114,7 @@ def test_a_session_that_is_cut_before_the_answer_is_bounded(
     monkeypatch.setattr(module, "OPERATION_S", 4.0)
     error = refusal({STATUS: None}, lambda it: it.state("nas"))
     assert isinstance(error, Unreachable)
-    assert "the session ended before the answer" in str(error)
+    assert "the session ended without a response" in str(error)
     assert "carried out" not in str(error)
 
 
@@ -122,14 +122,17 @@ def test_a_silent_controller() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
         silent.bind(("127.0.0.1", 0))
         port = silent.getsockname()[1]
-        with pytest.raises(TimedOut, match=f"nas: controller 127.0.0.1 port {port}") as caught:
+        with pytest.raises(TimedOut, match=f"nas: BMC 127.0.0.1 port {port}") as caught:
             power(port).state("nas")
     assert "IPMI over LAN switched on; else correct nodes.nas.ipmi" in str(caught.value.because)
 
 
 @pytest.mark.parametrize(
     ("answer", "said"),
-    [((0,), "answers without the power state"), ((0xC1,), "refuses: Invalid command")],
+    [
+        ((0,), "responded without the power state"),
+        ((0xC1,), "refuses the request: Invalid command"),
+    ],
 )
 def test_a_controller_without_a_power_state(answer: tuple[int, ...], said: str) -> None:
     assert said in str(refusal({STATUS: answer}, lambda it: it.state("nas")))
@@ -141,7 +144,7 @@ def test_a_program_that_fails_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> N
         return subprocess.CompletedProcess([], 1, stdout="", stderr=said)
 
     monkeypatch.setattr(subprocess, "run", fail)
-    with pytest.raises(Rejected, match=r"gave no answer of IPMI 2\.0: TypeError"):
+    with pytest.raises(Rejected, match=r"gave no valid IPMI 2\.0 response: TypeError"):
         power(9).state("nas")
 
 
@@ -155,6 +158,6 @@ def test_hosts_without_a_controller() -> None:
     driver = power(9)
     assert (driver.supports("nas"), driver.supports("pve1")) == (True, False)
     assert (list(driver.by_protocol("nas")), list(driver.by_protocol("pve1"))) == (["ipmi"], [])
-    with pytest.raises(Rejected, match="names no management controller"):
+    with pytest.raises(Rejected, match="declares no [A-Za-z]+ BMC"):
         driver.power_cycle("pve1")
     assert PASSWORD not in repr(Endpoint("127.0.0.1", 623, USER, PASSWORD))

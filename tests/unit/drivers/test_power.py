@@ -162,5 +162,5 @@ def test_a_host_without_any() -> None:
         ["ipmi"],
         [],
     ]
-    with pytest.raises(Rejected, match="box: the inventory names no management controller"):
+    with pytest.raises(Rejected, match="box: the inventory declares no BMC or power switch"):
         power.state("box")

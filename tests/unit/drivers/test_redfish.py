@@ -113,7 +113,7 @@ def test_a_cycle_whose_answer_was_lost_is_not_sent_again(
     controller: Server, authority: Authority
 ) -> None:
     controller.answers[f"POST {ACTION}"] = Reply(drop=True)
-    with pytest.raises(Unreachable, match="pve1: controller https://127"):
+    with pytest.raises(Unreachable, match="pve1: BMC https://127"):
         power(controller, authority.ca).power_cycle("pve1")
     assert posted(controller) == [{"ResetType": "PowerCycle"}]
 
@@ -214,7 +214,7 @@ def test_the_restore_policy(controller: Server, authority: Authority) -> None:
     controller.answers[f"GET {SYSTEM}"] = system("On", PowerRestorePolicy="LastState")
     assert power(controller, authority.ca).restore_policy("pve1") == "LastState"
     controller.answers[f"GET {SYSTEM}"] = system("On")
-    with pytest.raises(Rejected, match="does not tell PowerRestorePolicy"):
+    with pytest.raises(Rejected, match="does not report PowerRestorePolicy"):
         power(controller, authority.ca).restore_policy("pve1")
 
 
@@ -258,7 +258,7 @@ def test_a_list_of_commands_that_cannot_be_read_is_none(
     controller.answers[f"GET {SYSTEM}"] = system(INFO)
     controller.answers[f"GET {INFO}"] = Reply(404, "Not Found")
     driver = power(controller, authority.ca)
-    with pytest.raises(NotOffered, match="lists nothing"):
+    with pytest.raises(NotOffered, match="offers nothing"):
         driver.off("pve1")
     driver.power_cycle("pve1")
     assert posted(controller) == [{"ResetType": "PowerCycle"}]
@@ -283,7 +283,7 @@ def test_no_redirect_is_followed_with_the_password(
     with serving(authority.issue(tmp_path, "127.0.0.1")) as other:
         elsewhere = Reply(status, "Elsewhere", location=f"https://127.0.0.1:{other.port}/")
         controller.answers[f"POST {ACTION}"] = elsewhere
-        with pytest.raises(Rejected, match="redirects, and the password is not sent there"):
+        with pytest.raises(Rejected, match="redirects to another server"):
             power(controller, authority.ca).power_cycle("pve1")
         assert other.asked == []
     assert posted(controller) == [{"ResetType": "PowerCycle"}]
@@ -367,7 +367,7 @@ def test_refused_credentials_are_named_without_the_password(
     controller: Server, authority: Authority
 ) -> None:
     controller.answers[f"GET {SYSTEM}"] = Reply(401, "Unauthorized", b"{}")
-    assert "refuses user drill" in str(refusal(power(controller, authority.ca)))
+    assert "refuses the login of user drill" in str(refusal(power(controller, authority.ca)))
 
 
 def test_an_error_comes_with_the_controllers_words(
@@ -408,7 +408,7 @@ def test_a_password_is_never_sent_in_the_clear() -> None:
 def test_hosts_without_a_controller(controller: Server, authority: Authority) -> None:
     driver = power(controller, authority.ca)
     assert (driver.supports("pve1"), driver.supports("pve2")) == (True, False)
-    with pytest.raises(Rejected, match="names no management controller"):
+    with pytest.raises(Rejected, match="declares no [A-Za-z]+ BMC"):
         driver.power_cycle("pve2")
 
 

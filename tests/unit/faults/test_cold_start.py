@@ -30,10 +30,10 @@ def test_all_go_dark_and_come_back_by_their_timers_storage_last(tmp_path: Path) 
     nodes = bench.world.nodes
     assert nodes[STORE].power_at == pytest.approx(nodes["a2"].power_at + 120.0)
     assert bench.proof("fault.active").split("; ") == [
-        f"{host}: seen off, on by its controller's timer, boot id boot-1 became boot-2"
+        f"{host}: seen off, switched on by its BMC's timer, boot ID boot-1 became boot-2"
         for host in MACHINES
     ]
-    assert "by its controller's timer, as ordered: a1, a2, a0" in bench.proof("fault.revert-proven")
+    assert "by its BMC's timer, as planned: a1, a2, a0" in bench.proof("fault.revert-proven")
     assert "restore policy: a1 LastState" in bench.proof("fault.revert-proven")
     assert bench.left_open() == 0
 
@@ -94,7 +94,9 @@ def test_storage_is_held_off_longer_and_so_are_its_mounts(tmp_path: Path) -> Non
 
 def test_one_machine_that_swallowed_its_command_is_named(tmp_path: Path) -> None:
     bench = Bench(tmp_path, Lies(swallows=frozenset({"a2"})))
-    with pytest.raises(DrillUnproven, match=r"had no effect: a2 runs on with boot id boot-1"):
+    with pytest.raises(
+        DrillUnproven, match=r"had no effect: a2 is still running with boot ID boot-1"
+    ):
         bench.run(cold_start("lab", off_s=60.0))
     assert sorted(bench.sent(LIT)) == ["a0", "a1"]
     assert "never went down: a2" in bench.proof("fault.revert-proven")
@@ -105,12 +107,12 @@ def test_a_machine_that_stays_off_is_switched_on_and_not_said_to_have_come_back(
     tmp_path: Path,
 ) -> None:
     bench = Bench(tmp_path, Lies(forgets_timer=frozenset({STORE})))
-    with pytest.raises(DrillUnproven, match=r"a0 is off .* has not come back by itself"):
+    with pytest.raises(DrillUnproven, match=r"a0 is still off .* did not switch it on again"):
         bench.run(cold_start("lab"))
     assert bench.sent(LIT) == [STORE]
     said = bench.proof("fault.revert-proven")
-    assert "switched on by the harness, not by itself: a0" in said
-    assert "timer, as ordered: a1, a2" in said
+    assert "switched on by blackstart, not by itself: a0" in said
+    assert "timer, as planned: a1, a2" in said
     assert bench.left_open() == 0
 
 
@@ -174,7 +176,7 @@ def test_another_process_switches_on_at_once_what_is_still_off(tmp_path: Path) -
     assert bench.world.powered("a1")
     proof = reverter.prove_reverted(bench.site, plan)
     assert proof.holds
-    assert "switched on by the harness, not by itself: a1" in proof.detail
+    assert "switched on by blackstart, not by itself: a1" in proof.detail
 
 
 def test_halted_in_the_dark_it_switches_on_before_the_time(tmp_path: Path) -> None:
@@ -205,15 +207,17 @@ class ClaimsOff(SimulatedPower):
 
 def test_a_controllers_word_alone_proves_nothing(tmp_path: Path) -> None:
     bench = Bench(tmp_path, power=ClaimsOff)
-    with pytest.raises(DrillFailed, match=r"a1 is off .* has not come back by itself") as caught:
+    with pytest.raises(
+        DrillFailed, match=r"a1 is still off .* did not switch it on again"
+    ) as caught:
         bench.run(cold_start("lab"))
-    assert "a1: power off, systemd says running" in str(caught.value)
+    assert "a1: power off, systemd reports running" in str(caught.value)
     assert bench.left_open() == 1
 
 
 def test_a_boot_that_does_not_end_stays_open(tmp_path: Path) -> None:
     bench = Bench(tmp_path, Lies(never_settles=True))
-    with pytest.raises(DrillFailed, match="a1: power on, systemd says starting"):
+    with pytest.raises(DrillFailed, match="a1: power on, systemd reports starting"):
         bench.run(cold_start("lab"))
     assert bench.left_open() == 1
 
@@ -229,7 +233,7 @@ class Slow(SimulatedPower):
 
 def test_machines_that_were_never_dark_together_are_no_cold_start(tmp_path: Path) -> None:
     bench = Bench(tmp_path, power=Slow)
-    with pytest.raises(DrillUnproven, match="took 60 s: the first machine was back"):
+    with pytest.raises(DrillUnproven, match="took 60 s: the first machine was on again"):
         bench.run(cold_start("lab"))
     assert bench.left_open() == 0
 

@@ -37,7 +37,7 @@ def test_a_node_that_has_yet_to_go_down_is_not_back(tmp_path: Path) -> None:
 
     world.clock.on_tick.append(goes_down)
     proof = fault.prove_reverted(site, plan)
-    assert proof == Proof(True, "a1 has ended its boot: running")
+    assert proof == Proof(True, "a1 has finished booting: running")
     assert world.restarted("a1")
     assert world.settled("a1")
 
@@ -46,4 +46,4 @@ def test_a_node_that_never_went_down_is_well(tmp_path: Path) -> None:
     site = Bench(tmp_path).site
     fault = reboot("a1")
     proof = fault.prove_reverted(site, fault.plan(site))
-    assert proof == Proof(True, "a1 was not rebooted and runs on: running")
+    assert proof == Proof(True, "a1 was not rebooted and is still up: running")

@@ -54,7 +54,7 @@ def test_a_machine_beside_the_site_is_no_objection(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("address", "name"), [("10.0.0.11", "a1"), ("10.0.0.102", "box")])
 def test_the_harness_on_what_goes_down(tmp_path: Path, address: str, name: str) -> None:
     asked = under(request_for(tmp_path), **machine(addresses=(IPv4Address(address),)))
-    assert f"the harness runs on {name} itself ({address})" in refusal("own-path", asked)
+    assert f"blackstart runs on {name} itself ({address})" in refusal("own-path", asked)
 
 
 def test_the_harness_on_a_guest_that_stays(tmp_path: Path) -> None:
@@ -96,7 +96,7 @@ class TestNames:
     def test_no_name_server_is_known_to_stay(self, tmp_path: Path, left: tuple[str, ...]) -> None:
         asked = request_for(tmp_path, inventory=named_controllers())
         said = refusal("own-path", under(asked, **machine(resolvers=left)))
-        assert "controller a1-bmc.lab.test is asked by name" in said
+        assert "BMC a1-bmc.lab.test is declared by name" in said
 
     def test_one_that_stays_is_enough(self, tmp_path: Path) -> None:
         asked = request_for(tmp_path, inventory=named_controllers())
