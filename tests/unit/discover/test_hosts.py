@@ -278,10 +278,10 @@ def test_an_unknown_host_key_is_shown_with_the_command_that_adds_it(tmp_path: Pa
         assert (done.code, done.stdout) == (1, "")
         assert f"{TWO} ({TWO}:{home.ports[TWO]}): its host key is not in" in done.stderr
         command = f"ssh -p {home.ports[TWO]} -o UserKnownHostsFile={tmp_path}/some {ME}@{TWO} true"
-        assert f"once you have said yes: {command}" in done.stderr
+        assert f"accept the key, run: {command}" in done.stderr
         assert (tmp_path / "some").read_text() == keys[0], "never accepted silently"
         missing = home.discover(*words, known="none")
-        assert (missing.code, missing.stderr.count("once you have said yes")) == (1, 2)
+        assert (missing.code, missing.stderr.count("accept the key, run")) == (1, 2)
 
 
 def test_a_refused_login_names_user_and_remedy(tmp_path: Path) -> None:
@@ -290,7 +290,7 @@ def test_a_refused_login_names_user_and_remedy(tmp_path: Path) -> None:
         done = home.all()
     assert (done.code, done.stdout) == (1, "")
     assert f"refuses {ME} with {home.key}" in done.stderr
-    assert "once you have said yes" not in done.stderr, "its key is known"
+    assert "accept the key, run" not in done.stderr, "its key is known"
 
 
 def test_hosts_without_an_answer_are_left_out(
@@ -306,10 +306,10 @@ def test_hosts_without_an_answer_are_left_out(
     assert [*written(done).nodes] == ["a"]
     assert done.stderr.count("left out: ") == 4
     assert f"left out: {TWO}: " in done.stderr
-    assert "it runs no script: that takes sh and timeout(1)" in done.stderr
+    assert "scripts do not run there; they need sh and timeout(1)" in done.stderr
     assert "the name nowhere.invalid has no address" in done.stderr
     assert (alone.code, alone.stdout) == (3, "")
-    assert "no host answers, so there is nothing to write" in alone.stderr
+    assert "no host responded, so no inventory was written" in alone.stderr
 
 
 def test_a_host_with_busybox_alone_is_a_node_all_the_same(tmp_path: Path) -> None:
@@ -370,7 +370,7 @@ hold: 20s"""
         file.write_text(f"site: x\ndomain: lan\nnodes: {{first: {{address: {ONE}}}}}\n")
         braces = home.all("--merge", str(file))
     assert (done.code, again.code, wrong.code, braces.code) == (0, 0, 2, 2)
-    assert "2 entries added" in done.stderr
+    assert "added 2 entries" in done.stderr
     assert "lacks nothing" in again.stdout
     assert "line 3: cannot add to `nodes:`, which is empty or written in braces" in braces.stderr
     assert set(mine.splitlines()) <= set(text.splitlines())

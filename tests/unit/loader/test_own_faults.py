@@ -96,7 +96,7 @@ def test_a_fault_of_an_installed_package_is_found(home: Path) -> None:
             FAULT.replace('"quiet-log"', '"Quiet Log"'),
             r"ValueError: 'Quiet Log' is not a valid name",
         ),
-        (FAULT.replace("stop rsyslog", r"stop\nrsyslog"), "are one line of shell"),
+        (FAULT.replace("stop rsyslog", r"stop\nrsyslog"), "must each be one line of shell"),
     ],
 )
 def test_a_fault_that_cannot_be_read_is_named_with_its_line(
@@ -128,4 +128,7 @@ def test_one_without_effect_proves_nothing() -> None:
     site, _ = scripted({"sh -c a": 1, "sh -c d": 0})
     fault = make("a1")
     proof = fault.prove_active(site, fault.plan(site))
-    assert (proof.holds, proof.detail) == (False, "a1: no effect within 60 s: exit 1 of 'a'")
+    assert (proof.holds, proof.detail) == (
+        False,
+        "a1: the fault did not take effect within 60 s: exit 1 of 'a'",
+    )

@@ -102,7 +102,7 @@ def test_a_hypervisor_that_does_not_answer_is_a_gap(monkeypatch):
 
     census = census_of(monkeypatch, SimpleNamespace(run=run), lab(), QEMU)
     (gap,) = census.gaps_of("kvm1")
-    assert gap.problem.startswith("the libvirt guests of kvm1 cannot be listed")
+    assert gap.problem.startswith("the libvirt guests of kvm1 could not be listed")
 
 
 @pytest.mark.parametrize(

@@ -50,8 +50,8 @@ def test_a_time_that_was_read_is_what_a_drill_waits_for() -> None:
     ("known", "guest", "said"),
     [
         (lost(error="line 3: no statement"), "far", "line 3"),
-        (seen(120), "box", "the DHCP server in box was not read"),
-        (seen(86_400), "far", "held away for no longer than"),
+        (seen(120), "box", "the DHCP server in box was not inspected"),
+        (seen(86_400), "far", "blocks DHCP for at most"),
     ],
 )
 def test_without_one_nothing_is_proven(known: object, guest: str, said: str) -> None:

@@ -62,7 +62,7 @@ def test_leases_are_in_the_facts_before_and_after(tmp_path: Path) -> None:
     assert bench.tried == 2, "a snapshot that is repeated until it settles takes no lease"
     assert bench.facts("before").leases == bench.facts("after").leases == {"lan": GIVEN}
     said = [entry.data["said"] for entry in bench.harness.journal("one").of("leases.tried")]
-    assert said == [{"lan": "given and renewed"}] * 2
+    assert said == [{"lan": "granted and renewed"}] * 2
 
 
 def test_who_does_not_allow_it_is_only_asked_for_an_offer(tmp_path: Path) -> None:

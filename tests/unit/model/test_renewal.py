@@ -61,7 +61,7 @@ def test_a_silent_host_is_trouble_only_after_the_lease(
         renewal.renew()
         assert renewal.trouble() is None
     clock.sleep(0.5)
-    assert "nas1 could not be told for 12 s" in str(renewal.trouble())
+    assert "nas1 was not renewed for 12 s because the renewals failed" in str(renewal.trouble())
 
 
 def test_an_answer_in_time_begins_the_lease_anew(
@@ -93,9 +93,7 @@ def test_a_drill_that_hangs_is_not_renewed_and_learns_of_it(
     clock.sleep(12.5)
     renewal.renew()
     assert answers.asked == 0
-    assert "nas1 was not told for 12 s that the drill lives, for it stood still" in str(
-        renewal.trouble()
-    )
+    assert "nas1 was not renewed for 12 s because the drill hung" in str(renewal.trouble())
     answers.hangs = False
     renewal.renew()  # its dead-man has not looked yet: the host itself says so
     assert renewal.trouble() is None
@@ -165,7 +163,7 @@ def test_a_suspended_harness_whose_dead_man_fired_does_not_inject(tmp_path: Path
     assert not world.bitten
     assert not harness.open()
     (judged,) = harness.journal().of("judgement")
-    assert "the dead-man has fired before its time" in judged.data["reason"]
+    assert "the dead-man timer has fired too early" in judged.data["reason"]
 
 
 def test_a_harness_suspended_during_the_fault_learns_of_it(tmp_path: Path) -> None:
@@ -255,7 +253,7 @@ def test_a_household_without_names_is_told_of_a_drill_that_proves_nothing_else(
         "dead-man": "unproven",
         "never-down": "fail",
     }
-    assert "none of dns/dns1, dns/dns2 answered for" in judged["never-down"]["reason"]
+    assert "dns/dns1, dns/dns2 were all down at once for" in judged["never-down"]["reason"]
 
 
 def test_who_was_killed_is_told_though_the_hypervisor_was_deaf_for_longer_than_its_lease(

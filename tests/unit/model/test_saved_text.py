@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.cli.discover import _merge
+from blackstart.cli.discover import _merge_into_file
 from blackstart.drivers.ssh import known_hosts
 from blackstart.errors import DocumentError, InventoryError, UsageError
 from blackstart.loader.ansible import read_ansible
@@ -49,7 +49,7 @@ def test_every_file_may_have_a_byte_order_mark(tmp_path: Path, encoding: str) ->
     assert known_hosts.read(marked("@revoked * ssh-ed25519 AAAA\n")).revoked == {"AAAA"}
     (tmp_path / "copy").mkdir()
     assert load(declaring(marked(SITE), {"site": "other"}, tmp_path / "copy")).site == "other"
-    _merge(marked(SITE), {("nodes",): {"new": {"address": "192.0.2.10", "role": "host"}}})
+    _merge_into_file(marked(SITE), {("nodes",): {"new": {"address": "192.0.2.10", "role": "host"}}})
     assert list(load(tmp_path / "file").nodes) == ["box", "new"]
 
 

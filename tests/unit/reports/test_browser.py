@@ -145,7 +145,7 @@ def test_the_power_forecast_fits_and_its_labels_stay_apart(
     (tmp_path / "power/home.json").rename(tmp_path / "power/rack.json")
     shown = render_at_once(tmp_path / "drills", 0.0, tmp_path / "html", "later")
     browser.open(shown.as_uri(), size)
-    browser.shows("The shortest history that leaves something off")
+    browser.shows("The shortest outage sequence that leaves")
     clashes = """
         const all = [...document.querySelectorAll("svg.power text")];
         const box = it => it.getBoundingClientRect();

@@ -265,13 +265,15 @@ def test_the_command_packs_and_checks(
 
     check_it = ("evidence", "verify", "pack.zip", "--signers", str(folder / "signers"))
     assert run(*given) == (0, "pack.zip: 6 files; NOT SIGNED: add --key\n")
-    assert run(*check_it[:3])[1].startswith("NOT SIGNED: it is whole, and anybody may have made it")
+    assert run(*check_it[:3])[1].startswith(
+        "NOT SIGNED: the pack is intact, but anyone could have made it"
+    )
     assert run(*check_it) == (3, "pack.zip: not signed")
     assert run(*given, "--key", str(key))[0] == 0
     code, said = run(*check_it)
     assert code == 0
     assert said.startswith("signed by ops@home\n")
-    assert said.endswith("chain: 4 drills without a gap, 1 of them not passed\n")
+    assert said.endswith("chain: 4 drills of the site, none missing; 1 of them did not pass\n")
     assert SIGNATURE in unzip(Path("pack.zip"))
     assert run("evidence", "nothing", "-o", "x.zip")[0] == 2
     assert run("evidence", "verify", "missing.zip")[0] == 2
@@ -303,5 +305,7 @@ def test_a_key_is_checked_as_of_the_day_of_the_pack(
         assert f"not signed by anyone in {signers} as of 2026-01-02" in str(done.exception)
     else:
         assert done.exit_code == 0
-        assert done.output.startswith("signed by ops@home\nthe key was checked as of 2026-01-02")
+        assert done.output.startswith(
+            "signed by ops@home\nthe key's validity was checked as of 2026-01-02"
+        )
         assert ("HAS EXPIRED" in done.output) == (outcome == "expired")

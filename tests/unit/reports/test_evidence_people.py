@@ -113,7 +113,7 @@ def test_what_no_store_shows_is_not_said_to_be_missing(tmp_path: Path) -> None:
     found = backups_of(site)
     assert found["box"] == ("old", 9 * 86400.0, "")
     other = next(name for name in world.inventory.guests if name != "box")
-    assert found[other] == ("", None, "none was seen; not read: a2 (no answer)")
+    assert found[other] == ("", None, "no backup was found; could not read a2 (no answer)")
 
     directory = make(tmp_path / "drills", REFUSED)
     journal = Journal(directory, ScriptedClock())

@@ -76,7 +76,7 @@ def test_what_is_still_broken_comes_first_then_failures(tmp_path: Path) -> None:
         "PASS Reboot of pve2",
         "Real and stand-in components",
     ]
-    assert "NOT PUT BACK: reboot on pve4: the drill did not finish" in text
+    assert "NOT REVERTED: reboot on pve4: the drill did not finish" in text
     assert "refused, nothing was changed: consent: no" in text
 
 

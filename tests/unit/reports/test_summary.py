@@ -119,7 +119,7 @@ def test_damaged_journal_is_an_error_and_no_summary(tmp_path: Path) -> None:
     journal = directory / "journal.jsonl"
     lines = journal.read_text().splitlines(keepends=True)
     journal.write_text("".join([*lines[:3], *lines[4:]]))
-    with pytest.raises(JournalError, match="the chain breaks here"):
+    with pytest.raises(JournalError, match="the hash chain breaks here"):
         summarise(directory)
 
 
