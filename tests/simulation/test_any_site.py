@@ -14,7 +14,7 @@ INVENTORIES = [
     *sorted(SITES.glob("*/inventory.yaml")),
     Path(__file__).with_name("mixed.yaml"),
 ]
-ALONE = "no name server is declared beside "
+ALONE = "the inventory declares no DNS server other than "
 """Of a site with one name server; it has nothing that could answer while that is away."""
 
 

@@ -51,21 +51,22 @@ def test_a_drill_beside_it_passes_and_says_what_was_not_seen(tmp_path: Path, fam
     journal = here.journal()
     said = {it.data["guard"]: it.data["because"] for it in journal.of("guard.answer")}
     assert said["healthy"] == (
-        "nas1 answers its clients: /mnt/media on a2; not seen: the inside of nas1 (`ssh: none`)"
+        "the mounts from nas1 respond: /mnt/media on a2; not checked: the internal state of nas1 "
+        "(`ssh: none`)"
     )
-    assert said["busy"].endswith("; not seen: what is at work on nas1 (`ssh: none`)")
+    assert said["busy"].endswith("; not checked: maintenance on nas1 (`ssh: none`)")
     assert said["storage"].endswith("; not seen: arrays, pools and disks of nas1 (`ssh: none`)")
     (judged,) = (
         it.data for it in journal.of("judgement") if it.data["name"] == "nothing-else-changed"
     )
-    assert "that was seen; not seen: the inside of nas1 (`ssh: none`)" in judged["reason"]
+    assert "; not inspected: nas1 (`ssh: none`)" in judged["reason"]
     assert any("hosts/nas1/boot_id" in line for line in judged["evidence"])
 
 
 def test_one_that_does_not_serve_its_clients_prevents_it(tmp_path: Path) -> None:
     world = World(closed_site())
     world.hosts["nas1"].exported = set()
-    with pytest.raises(Refusal, match="nas1 does not answer its clients: /mnt/media on a2"):
+    with pytest.raises(Refusal, match="these mounts from nas1 do not respond: /mnt/media on a2"):
         harness(tmp_path, world).run(fault_of("reboot"))
     assert world.bitten == []
 

@@ -83,6 +83,6 @@ def test_a_domain_that_is_not_declared_must_run_again(tmp_path: Path, *, returns
     harness = Harness(tmp_path, world, without_k1(world))
     assert harness.run(fault_of("reboot", "a2")) == ("pass" if returns else "fail")
     (planned,) = harness.journal().of("fault.planned")
-    assert "guest k1, which is not declared" in planned.data["plan"]["blast_radius"]
+    assert "undeclared guest k1" in planned.data["plan"]["blast_radius"]
     said = [it.data["reason"] for it in harness.journal().of("judgement")]
     assert any("undeclared/a2/k1: runs -> does not run" in it for it in said) is not returns

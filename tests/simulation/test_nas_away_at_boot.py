@@ -28,5 +28,5 @@ def test_a_client_that_boots_without_it_passes(tmp_path: Path) -> None:
 def test_a_client_that_waits_for_it_fails(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(SCENARIO.__globals__, "has_booted", lambda *_: False)
     world = World(load(CASES / "inventory.yaml"))
-    with pytest.raises(DrillFailed, match="had not ended its boot without the NAS after"):
+    with pytest.raises(DrillFailed, match="did not finish booting within"):
         SCENARIO(Harness(tmp_path, world).drill(budget_s=900.0), "nas1")

@@ -25,8 +25,8 @@ def test_a_rehearsal_names_the_copy_and_what_it_lacks(tmp_path: Path) -> None:
     with suppress(DrillFailed):
         SCENARIO["test_restore"](harness.drill(budget_s=900.0), TURN)
     notes = harness.watcher.notes
-    assert "hold: at most 10m00s with the fault active" in notes
-    line = "still waits for the copy of dns1 to be ready (dns/dns1: nothing listens on port 53)"
+    assert "hold: at most 10m00s" in notes
+    line = "still waiting for the copy of dns1 to be ready (dns/dns1: nothing listens on port 53)"
     assert 15 <= notes.count(line) <= 20
 
 
@@ -35,7 +35,7 @@ def test_an_upgrade_names_its_step(tried, monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr("blackstart.drill.reminder.EVERY_S", 0.0)
     monkeypatch.setattr(Watcher, "note", lambda _, text: notes.append(text))
     tried(Told(job="running 1"), drilled=True)
-    prefix = "still waits for the copy of box "
+    prefix = "still waiting for the copy of box "
     steps = {it.removeprefix(prefix).partition(" (")[0] for it in notes if it.startswith(prefix)}
     assert steps >= {"to boot", "to stay up", "to finish the step 'install packages'"}
 
@@ -52,6 +52,6 @@ def test_an_own_condition_is_named_and_a_recovery_is_repeated(
     with drill.fault(reboot("a1")):
         drill.recovers(guests_boot("a1"))
         drill.hold_until(never, 5)
-    assert harness.watcher.notes.count("still waits for never()") == 2
-    shown = [it for it in harness.watcher.notes if " answer; waiting for " in it]
+    assert harness.watcher.notes.count("still waiting for never()") == 2
+    shown = [it for it in harness.watcher.notes if " probed targets respond; waiting for " in it]
     assert len(shown) > len(harness.journal().of("recover.progress")) + 3

@@ -91,7 +91,9 @@ def test_a_scenario_of_ones_own(tmp_path: Path) -> None:
     assert told["test_lamp[app1]"][0] == "pass", ran.said
     unknown = told["test_unknown_command[pve1]"]
     assert unknown[0] == "unproven"
-    assert "no simulated host knows this command, a real one may: zpool scrub tank" in unknown[1]
+    assert (
+        "does not support this command (it may work on a real host): zpool scrub tank" in unknown[1]
+    )
     assert told["test_promises_too_much[pve1]"][0] == "fail"
     assert (ran.code, ran.last_line) == (1, NOTHING_PROVEN)
 

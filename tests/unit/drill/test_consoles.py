@@ -83,13 +83,13 @@ def test_the_drill_ends_early_and_the_machine_is_back(tmp_path: Path, fault) -> 
     with pytest.raises(DrillFailed) as caught:
         made.run(fault)
     assert str(caught.value).count("FAIL boot [a1]") == 1
-    assert "its console: 'You are in emergency mode." in str(caught.value)
-    assert "not proven reverted" not in str(caught.value)
+    assert "its console shows: 'You are in emergency mode." in str(caught.value)
+    assert "revert could not be confirmed" not in str(caught.value)
     assert made.world.host_up("a1")
     assert made.left_open() == 0
     assert made.world.clock.now - began < made.inventory.nodes["a1"].boot_budget * 2
     (entry,) = read(tmp_path / "drills/one/journal.jsonl").of("boot.stopped")
-    assert entry.data["then"] == "restarted at its management controller"
+    assert entry.data["then"] == "its boot was stuck, so it was power-cycled"
     assert "Press Enter" in (tmp_path / "drills/one/console-a1.log").read_text()
 
 
@@ -112,7 +112,7 @@ def test_nothing_is_restarted_before_the_undo_is_sent(
 
 def test_one_that_stops_again_is_left_and_told(tmp_path: Path) -> None:
     made = bench(tmp_path, StopsTwice, "grub rescue> ")
-    with pytest.raises(DrillFailed, match="not proven reverted"):
+    with pytest.raises(DrillFailed, match="revert could not be confirmed"):
         made.run(reboot("a1"))
     assert made.world.bitten.count("boot a1") == 2
     assert made.left_open() == 1
@@ -144,7 +144,7 @@ def test_a_login_that_outlives_the_boot_is_no_sign_of_one(tmp_path: Path) -> Non
     while aborted is None:
         site.clock.sleep(10)
         aborted = consoles.aborts()
-    assert "its console: 'You are in emergency mode" in str(aborted)
+    assert "its console shows: 'You are in emergency mode" in str(aborted)
 
 
 def test_a_machine_that_answers_a_login_is_never_restarted_for_its_console(tmp_path: Path) -> None:

@@ -144,7 +144,9 @@ def test_a_guest_nobody_starts_is_not_waited_for(tmp_path: Path) -> None:
     with pytest.raises(DrillFailed):
         bench.run(reboot("a1"))
     assert bench.world.clock.monotonic() - began < 120
-    assert "a1 has started its guests, and box is stopped" in bench.watcher.notes
+    assert (
+        "box is still stopped, although a1 has finished starting its guests" in bench.watcher.notes
+    )
 
 
 def test_what_is_past_its_own_budget_is_not_waited_for(tmp_path: Path) -> None:
@@ -158,13 +160,13 @@ def test_what_is_past_its_own_budget_is_not_waited_for(tmp_path: Path) -> None:
 
 def test_a_boot_that_never_ends_stays_open_and_blocks_the_next_drill(tmp_path: Path) -> None:
     bench = Bench(tmp_path, World(small_site(), Lies(never_settles=True)))
-    with pytest.raises(DrillFailed, match="not proven reverted"):
+    with pytest.raises(DrillFailed, match="revert could not be confirmed"):
         bench.run(reboot("a1"))
     assert bench.open == 1
     again = Bench(tmp_path, World(small_site()))
     drill = again.drill()
     drill.terms = Terms(**{**again_terms(drill.terms), "directory": tmp_path / "drills" / "two"})
-    with pytest.raises(Refusal, match="not proven reverted: reboot on a1"):
+    with pytest.raises(Refusal, match="not confirmed reverted: reboot on a1"):
         drill.fault(reboot("a1")).__enter__()
 
 

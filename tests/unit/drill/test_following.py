@@ -43,7 +43,7 @@ def test_one_that_would_have_to_be_undone_is_refused_before_anything_is_touched(
 ) -> None:
     one = harness(tmp_path)
     for then in (nas_block("nas1"), stop_service("dns1", "named.service")):
-        with pytest.raises(UsageError, match="cannot follow another fault"):
+        with pytest.raises(UsageError, match="cannot be a follow-up fault"):
             one.run(FIRST, name=then.name, then=[then])
         assert one.verdict(then.name) == "unproven"
     assert not one.world.bitten
@@ -95,14 +95,16 @@ def test_one_whose_end_cannot_even_be_asked_stops_no_other(
     (still_open,) = one.open()
     assert still_open.plan.target == "k1"
     said = [it.data["reason"] for it in one.journal().of("judgement")]
-    assert said == ["not proven reverted, and open until it is: RuntimeError: a defect"]
+    assert said == [
+        "the revert could not be confirmed, so the fault stays open: RuntimeError: a defect"
+    ]
 
 
 def test_what_nobody_probes_counts_as_not_answering(tmp_path: Path) -> None:
     one = harness(tmp_path, Lies(blind=frozenset({"dhcp/lan"})))
     assert one.run(FIRST, then=[renew_lease("box")]) == "unproven"
     reasons = [it.data["reason"] for it in one.journal().of("judgement")]
-    assert "lease-renewal not tried: dhcp/lan did not answer again" in reasons
+    assert "lease-renewal was not injected, because dhcp/lan did not recover" in reasons
 
 
 def ended_by_others(world: World) -> None:
@@ -148,7 +150,7 @@ def test_a_host_beside_the_blast_radius_that_fell_during_the_hold_is_no_pass(
     assert one.run(fault_of("nas-block"), hold_s=70.0) == "unproven"
     wrong = {it.data["name"]: it.data for it in one.journal().of("judgement")}
     assert wrong["blast-radius"]["target"] == "guest/box"
-    assert "did not answer for 54s" in wrong["blast-radius"]["reason"]
+    assert "did not respond for 54s" in wrong["blast-radius"]["reason"]
     (box,) = [
         it.data
         for it in one.journal().of("judgement")

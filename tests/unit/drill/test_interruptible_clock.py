@@ -63,7 +63,7 @@ def test_a_group_that_nobody_could_ask_cuts_and_is_no_proof_of_harm() -> None:
     cut = condition()
     assert cut is not None
     assert not cut.harm
-    assert "not asked all the time: dns/dns2" in str(cut)
+    assert "not probed for the whole time: dns/dns2" in str(cut)
 
 
 def test_a_failure_before_and_one_after_a_silence_are_no_proof_of_harm() -> None:
@@ -124,7 +124,7 @@ def test_a_service_that_must_never_go_down_ends_the_drill(tmp_path: Path) -> Non
     assert judged.data["name"] == "stop-condition"
     assert judged.at - 1000.0 < 16.0 + 3.0 + 1.5
     assert (harm.data["name"], harm.data["verdict"]) == ("never-down", "fail")
-    assert "answered for 6.0s, and 3.0s are allowed" in harm.data["reason"]
+    assert "down at once for 6.0s; at most 3.0s is allowed" in harm.data["reason"]
     assert not harness.open()
     assert not world.left_behind()
 

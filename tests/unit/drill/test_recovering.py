@@ -107,7 +107,7 @@ def test_a_damaged_journal_stops_no_other_and_stays_known(harness: Harness) -> N
     path.write_text("\n".join([json.dumps(record), *lines[1:], ""]))
     (done,) = harness.recover()
     assert (done.fault.plan.fault, done.proof.holds) == ("nas-block", True)
-    with pytest.raises(JournalError, match="the chain breaks here"):
+    with pytest.raises(JournalError, match="the hash chain breaks here"):
         harness.open()
 
 
@@ -170,7 +170,7 @@ def test_hosts_are_asked_side_by_side_and_told_in_the_inventorys_order(harness: 
     found = replace(harness.recovering(), site=replace(harness.site, deadmen=looking)).strays()
     assert len(hosts) > 4
     assert list(found) == hosts
-    assert found[hosts[0]] == (f"cannot be looked at: {hosts[0]}: no answer within the bound",)
+    assert found[hosts[0]] == (f"could not be checked: {hosts[0]}: no answer within the bound",)
     assert found[hosts[1]] == (f"of {hosts[1]}",)
 
 
@@ -189,7 +189,7 @@ def test_a_host_that_never_answers_does_not_keep_the_others(
     looking: Any = Looking()
     found = replace(harness.recovering(), site=replace(harness.site, deadmen=looking)).strays()
     over.set()
-    assert found == {"a1": ("cannot be looked at: no answer within 0 s",)}
+    assert found == {"a1": ("could not be checked: no answer within 0 s",)}
 
 
 def test_where_nobody_logs_in_nobody_looks_for_strays(harness: Harness) -> None:

@@ -42,7 +42,7 @@ def test_notes_are_saved_before_anything_is_planned(tmp_path: Path) -> None:
     steps = [entry.step for entry in journal(tmp_path).entries]
     assert steps.index("rescue.saved") < steps.index("fault.planned")
     assert isinstance(made.observer, Watcher)
-    assert any("saved to put things back by hand" in note for note in made.observer.notes)
+    assert any("for manual recovery in" in note for note in made.observer.notes)
 
 
 def test_without_notes_nothing_is_touched(tmp_path: Path) -> None:
@@ -51,7 +51,7 @@ def test_without_notes_nothing_is_touched(tmp_path: Path) -> None:
     with pytest.raises(Refusal) as caught, made.fault(power_cut("a1")):
         pass
     assert caught.value.reasons == [
-        "rescue: what leads back by hand cannot be saved: a1 (fstab: exit 1)"
+        "rescue: could not save the configuration needed for manual recovery of a1 (fstab: exit 1)"
     ]
     assert world.nodes["a1"].boot == 1
     assert not journal(tmp_path).of("fault.planned")

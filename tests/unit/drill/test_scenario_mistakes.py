@@ -79,7 +79,7 @@ WRONG = {
             drill.recovers(everything_well(drill.inventory))
         """,
         2,
-        "a tuple is not an invariant; write a * before it",
+        "a tuple is not an invariant; unpack it with *",
     ),
     "a function": (
         """
@@ -112,7 +112,7 @@ WRONG = {
             drill.recovers("guests-boot")
         """,
         3,
-        "'guests-boot' is text, not an invariant",
+        "'guests-boot' is a string, not an invariant",
     ),
     "a generator": (
         """
@@ -120,7 +120,7 @@ WRONG = {
             drill.recovers(guests_boot(name) for name in drill.inventory.nodes)
         """,
         2,
-        "is not an invariant; write a * before it",
+        "is not an invariant; unpack it with *",
     ),
     "a fault": (
         """
@@ -128,7 +128,7 @@ WRONG = {
             drill.recovers(reboot(node))
         """,
         2,
-        "a fault is not an invariant",
+        "was given a fault instead of an invariant",
     ),
     "a name of no node": (
         """
@@ -136,7 +136,7 @@ WRONG = {
             drill.recovers(guests_boot("a9"))
         """,
         2,
-        "'a9' is not a node of the inventory; it has a1, a2",
+        "'a9' is not a node in the inventory; its nodes are: a1, a2",
     ),
     "a guest for a node": (
         """
@@ -144,7 +144,7 @@ WRONG = {
             drill.recovers(guests_boot("box"))
         """,
         2,
-        "'box' is a guest, not a node, of the inventory",
+        "'box' is a guest, not a node, in the inventory",
     ),
     "nothing": (
         """
@@ -152,7 +152,7 @@ WRONG = {
             drill.recovers()
         """,
         2,
-        "no invariant, which proves nothing; write drill.recovers(*everything_well(",
+        "at least one invariant; write drill.recovers(*everything_well(",
     ),
     "an empty list": (
         """
@@ -219,7 +219,7 @@ WRONG = {
             drill.recovers(*everything_well(drill))
         """,
         2,
-        "give it the inventory: everything_well(drill.inventory)",
+        "pass the inventory: everything_well(drill.inventory)",
     ),
     "a method that a drill has not": (
         """
@@ -227,7 +227,7 @@ WRONG = {
             drill.recover(guests_boot())
         """,
         2,
-        "a drill has no 'recover'; write recovers",
+        "drill has no attribute 'recover'; did you mean recovers?",
     ),
     "after the block": (
         """
@@ -265,7 +265,7 @@ WRONG = {
                 drill.recovers(guests_boot())
         """,
         3,
-        "within the block of another",
+        "blocks cannot be nested",
     ),
     "a duration as text": (
         """
@@ -283,7 +283,7 @@ WRONG = {
             drill.hold_until(True, 60)
         """,
         3,
-        "True is an answer, not a question",
+        "the condition must be a function, not True",
     ),
     "no bound": (
         """
@@ -301,7 +301,7 @@ WRONG = {
             (drill.recovers(it) for it in everything_well(drill.inventory))
         """,
         3,
-        "this runs nothing by itself",
+        "this expression is never executed",
     ),
     "a map that nothing goes through": (
         """
@@ -310,7 +310,7 @@ WRONG = {
             map(drill.recovers, everything_well(drill.inventory))
         """,
         3,
-        "this runs nothing by itself",
+        "this expression is never executed",
     ),
     "a function that only yields": (
         """
@@ -321,7 +321,7 @@ WRONG = {
             declare()
         """,
         5,
-        "this runs nothing by itself",
+        "this expression is never executed",
     ),
     "a method without its call": (
         """
@@ -330,7 +330,7 @@ WRONG = {
             drill.recovers
         """,
         3,
-        "this runs nothing by itself",
+        "this expression is never executed",
     ),
     "within a loop": (
         """
@@ -339,7 +339,7 @@ WRONG = {
                 drill.recovers(everything_well(drill.inventory))
         """,
         3,
-        "write a * before it",
+        "unpack it with *",
     ),
     "a value of the block": (
         """
@@ -348,7 +348,7 @@ WRONG = {
             drill.recovers(promised)
         """,
         3,
-        "write a * before it",
+        "unpack it with *",
     ),
     "faults without a star": (
         """
@@ -356,7 +356,7 @@ WRONG = {
             drill.recovers(names_resolve())
         """,
         1,
-        "a tuple is not a fault; write a * before it: drill.fault(",
+        "a tuple is not a fault; unpack it with *: drill.fault(",
     ),
     "a fault that is not called": (
         """
@@ -372,7 +372,7 @@ WRONG = {
             drill.recovers(names_resolve())
         """,
         1,
-        "reboot: 'a9' is not a node of the inventory; it has a1, a2",
+        "reboot: 'a9' is not a node in the inventory; its nodes are: a1, a2",
     ),
     "a fault on several": (
         """
@@ -388,7 +388,7 @@ WRONG = {
             drill.recovers(names_resolve())
         """,
         1,
-        "'box' is a guest, not a node, of the inventory",
+        "'box' is a guest, not a node, in the inventory",
     ),
     "units without a star": (
         """
@@ -396,7 +396,7 @@ WRONG = {
             drill.recovers(names_resolve())
         """,
         1,
-        "a unit is text, as docker.service; write a * before several",
+        "is not a unit name such as docker.service; unpack several names with *",
     ),
     "a share as a number": (
         """
@@ -412,14 +412,14 @@ WRONG = {
             drill.recovers(names_resolve())
         """,
         1,
-        "'photos' is not a restore of the inventory; it has none",
+        "'photos' is not a restore in the inventory; its restores are: none",
     ),
     "held without a fault": (
         """
         drill.hold(5)
         """,
         1,
-        "drill.hold belongs inside the block",
+        "call drill.hold inside the",
     ),
     "without with": (
         """
@@ -559,7 +559,7 @@ ONLY_THEN = {
         with drill.fault(reboot(node)):
             declare(drill)
         """,
-        "scenario.py:10: a tuple is not an invariant; write a * before it",
+        "scenario.py:10: a tuple is not an invariant; unpack it with *",
     ),
     "a wrong one, caught": (
         """
@@ -569,7 +569,7 @@ ONLY_THEN = {
             with suppress(Exception):
                 drill.recovers(*(it for it in promises))
         """,
-        "scenario.py:13: 'x' is text, not an invariant",
+        "scenario.py:13: 'x' is a string, not an invariant",
     ),
     "a return before one": (
         """
@@ -587,7 +587,7 @@ ONLY_THEN = {
             drill.recovers(names_resolve())
             drill.hold_until(plan.target.isupper(), 60)
         """,
-        "scenario.py:11: drill.hold_until: False is an answer, not a question",
+        "scenario.py:11: drill.hold_until: the condition must be a function, not False",
     ),
     "a function for an answer": (
         """
@@ -595,7 +595,7 @@ ONLY_THEN = {
             drill.recovers(names_resolve())
             drill.hold_until(lambda: has_booted, 60)
         """,
-        "drill.hold_until: the answer is <function has_booted",
+        "drill.hold_until: the condition returned the function <function has_booted",
     ),
     "one fault in another, by a function": (
         """
@@ -606,7 +606,7 @@ ONLY_THEN = {
             drill.recovers(names_resolve())
             also(drill)
         """,
-        "scenario.py:10: a fault within the block of another one",
+        "scenario.py:10: drill.fault blocks cannot be nested",
     ),
     "one that judges nothing": (
         """
@@ -617,7 +617,7 @@ ONLY_THEN = {
         with drill.fault(reboot(node)):
             drill.recovers(names_resolve(), Mine())
         """,
-        "UNPROVEN mine [a1]: this invariant proves nothing: it judged nothing",
+        "UNPROVEN mine [a1]: the invariant could not be evaluated: it returned no result",
     ),
     "one that breaks": (
         """
@@ -627,7 +627,7 @@ ONLY_THEN = {
         with drill.fault(reboot(node)):
             drill.recovers(names_resolve(), Mine())
         """,
-        "UNPROVEN Mine [a1]: this invariant proves nothing: AttributeError",
+        "UNPROVEN Mine [a1]: the invariant could not be evaluated: AttributeError",
     ),
 }
 

@@ -49,4 +49,4 @@ def test_one_look_without_an_answer_refuses_no_drill(tmp_path, hides, busy_looks
         with pytest.raises(Refusal, match="no answer within 8 s"), drill.fault(power_cut("a1")):
             pass
     assert len(looks) == 2
-    assert any("asking once more" in note for note in watcher.notes)
+    assert any("trying once more" in note for note in watcher.notes)

@@ -24,7 +24,7 @@ def test_a_guest_that_stays_off_does_not_count_among_those_that_answer() -> None
         lost_guests=lambda: {"box": "its node has started its guests, and box is stopped"},
     )
     wait.run(bound_s=2.0)
-    assert told == ["1 of 3 answer; waiting for guest/k1"]
+    assert told == ["1 of 3 probed targets respond; waiting for guest/k1"]
 
 
 def test_a_wait_ends_soon_after_the_hold_time_and_not_before() -> None:

@@ -21,8 +21,8 @@ def usage(busy: int, before: object, after: object) -> str:
     [
         (usage(200, 5, 9), True, "4.0 of 4 processors are busy"),
         (usage(150, 5, 9), False, "3.0 of 4 processors are busy"),
-        (usage(200, 5, 5), False, "uses no processor time"),
-        (usage(200, "[not set]", "[not set]"), False, "reports no processor time"),
+        (usage(200, 5, 5), False, "is not using any CPU time"),
+        (usage(200, "[not set]", "[not set]"), False, "reports no CPU time"),
     ],
     ids=["loaded", "throttled", "busy-with-others", "unit-gone"],
 )

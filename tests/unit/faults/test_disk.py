@@ -75,7 +75,7 @@ def test_a_file_that_takes_no_space_is_no_proof(free: int, holds: bool) -> None:
 
 def test_a_disk_that_is_full_already_is_refused() -> None:
     site, _ = scripted({"df -B1M": df(3900, 100), "stat -f": 0})
-    with pytest.raises(Rejected, match="is 95% full already"):
+    with pytest.raises(Rejected, match="is already at least 95% full"):
         fill_disk("box", "95%").plan(site)
 
 

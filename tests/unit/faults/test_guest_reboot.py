@@ -121,18 +121,18 @@ def test_the_same_start_does_not() -> None:
     site = replace(site, guests=Api(running()))
     proof = reboot_guest("box").prove_active(site, plan)
     assert not proof.holds
-    assert "shows no new start in 120 s: it has run for" in proof.detail
+    assert "did not restart within 120 s: the guest has been running for" in proof.detail
 
 
 def test_one_that_stays_off_was_hit_and_is_not_back() -> None:
     site, api, plan = planned(OFF)
     assert reboot_guest("box").prove_active(site, plan).detail == (
-        "box was shut down, and is off 120 s later"
+        "box was shut down and is still off 120 s later"
     )
     api.status_ = seen("stopped")
     proof = reboot_guest("box").prove_reverted(site, plan)
     assert not proof.holds
-    assert "box is not back after 120 s: it is stopped" in proof.detail
+    assert "box did not come back within 120 s: the guest is stopped" in proof.detail
 
 
 def test_an_api_that_says_nothing_proves_nothing() -> None:

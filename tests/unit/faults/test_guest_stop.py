@@ -48,7 +48,7 @@ def test_it_is_changed_and_undone_on_its_hypervisor() -> None:
 @pytest.mark.parametrize("running", ["", "pct 102\n", "qm 101\n"])
 def test_one_that_does_not_run_there_refuses(running: str) -> None:
     site, _ = scripted(rules(qm_list=running))
-    with pytest.raises(Rejected, match=r"box \(qm 102\) does not run on a1"):
+    with pytest.raises(Rejected, match=r"box \(qm 102\) is not running on a1"):
         stop_guest("box").plan(site)
 
 
@@ -69,13 +69,13 @@ def test_lost_containers_need_their_own_consent() -> None:
 @pytest.mark.parametrize(("guest", "project"), [("box", "shop"), ("dns1", "web")])
 def test_a_project_that_is_not_its_own_refuses(guest: str, project: str) -> None:
     site, _ = scripted(rules())
-    with pytest.raises(Rejected, match=f"{guest} runs no Compose project {project}"):
+    with pytest.raises(Rejected, match=f"declares no Compose project {project} on {guest}"):
         stop_guest(guest, wipe=project).plan(site)
 
 
 def test_a_project_that_does_not_run_refuses() -> None:
     site, _ = scripted(rules(docker_inspect="/opt/web\n"))
-    with pytest.raises(Rejected, match="web does not run now"):
+    with pytest.raises(Rejected, match="web is not running"):
         stop_guest("box", wipe="web").plan(site)
 
 
@@ -125,7 +125,7 @@ def test_a_site_that_redeploys_by_itself_passes() -> None:
     fault.revert(site, plan)
     proof = fault.prove_reverted(site, plan)
     assert proof.holds
-    assert proof.detail.endswith("the site itself redeployed web")
+    assert proof.detail.endswith("web was redeployed without help from the drill")
     assert not any(UP in command for _, command in shell.asked)
 
 
@@ -151,7 +151,7 @@ def test_a_guest_that_does_not_start_is_not_excused_by_its_containers() -> None:
     fault = stop_guest("box", wipe="web")
     site, shell, plan = planned(fault)
     shell.rules |= {"qm status": 1, "systemctl is-active --quiet blackstart-start": 1}
-    assert "not undone after 60 s: start-guest" in fault.prove_reverted(site, plan).detail
+    assert "undo not confirmed after 60 s: start-guest" in fault.prove_reverted(site, plan).detail
 
 
 def test_every_service_of_the_project_is_asked_for() -> None:

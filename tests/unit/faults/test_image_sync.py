@@ -134,9 +134,9 @@ class TestPlan:
     @pytest.mark.parametrize(
         ("changes", "said"),
         [
-            ({"sshd": "0\n"}, "may take its sshd"),
-            ({"guests": ""}, "no guest runs"),
-            ({"kmsg": 1}, "kernel's log cannot be read"),
+            ({"sshd": "0\n"}, "could kill sshd"),
+            ({"guests": ""}, "has no running guest"),
+            ({"kmsg": 1}, "kernel log of a1 could not be read"),
         ],
     )
     def test_a_hypervisor_that_could_not_be_healed_refuses(
@@ -147,7 +147,7 @@ class TestPlan:
 
     def test_a_guest_without_maas_refuses(self) -> None:
         one = bench(300)
-        with pytest.raises(Rejected, match="box is not the guest that MAAS"):
+        with pytest.raises(Rejected, match="does not declare box as the guest that runs MAAS"):
             sync_images("box").plan(one.site)
         with pytest.raises(Rejected, match="declares no MAAS"):
             sync_images("dns1").plan(replace(one.site, images=None))
@@ -155,7 +155,7 @@ class TestPlan:
     def test_an_import_that_runs_already_refuses(self) -> None:
         one = bench(300)
         one.images.runs = True
-        with pytest.raises(Rejected, match="imports images already"):
+        with pytest.raises(Rejected, match="is already importing images"):
             one.plan()
 
     def test_a_maas_that_does_not_answer_refuses(self) -> None:
@@ -198,7 +198,7 @@ class TestProof:
         plan = one.plan()
         one.images.begun = 8
         proof = sync_images("dns1").prove_active(one.site, plan)
-        assert (proof.holds, proof.detail) == (True, "MAAS says that it imports images")
+        assert (proof.holds, proof.detail) == (True, "MAAS reports an image import")
 
     def test_an_image_that_is_not_whole_any_more(self) -> None:
         one = bench(300)
@@ -208,14 +208,14 @@ class TestProof:
         one.images.lacking = ("debian amd64", IMAGE)
         proof = sync_images("dns1").prove_active(one.site, plan)
         assert proof.holds
-        assert proof.detail.endswith(f"not whole any more: {IMAGE}")
+        assert proof.detail.endswith(f"have become incomplete: {IMAGE}")
 
     def test_what_maas_says(self) -> None:
         one = bench(300)
         plan = one.plan()
         one.images.runs = True
         proof = sync_images("dns1").prove_active(one.site, plan)
-        assert (proof.holds, proof.detail) == (True, "MAAS says that it imports images")
+        assert (proof.holds, proof.detail) == (True, "MAAS reports an image import")
 
     def test_a_kill_of_its_guest_with_the_kernels_line(self) -> None:
         one = bench(300, None)
@@ -245,7 +245,7 @@ class TestProof:
         one = bench(300)
         proof = sync_images("dns1").prove_active(one.site, one.plan())
         assert not proof.holds
-        assert "no import in 180 s" in proof.detail
+        assert "no image import started within 180 s" in proof.detail
 
 
 class TestEnd:
@@ -259,7 +259,7 @@ class TestEnd:
         assert any("qm start 101" in line for _, line in one.shell.asked)
         proof = reverter_of(plan).prove_reverted(one.site, plan)
         assert proof.holds
-        assert proof.detail.endswith("MAAS imports nothing")
+        assert proof.detail.endswith("MAAS is not importing images")
 
     def test_a_guest_that_does_not_start_is_not_reverted(self) -> None:
         one = bench(300)
@@ -273,7 +273,7 @@ class TestEnd:
         one.images.runs = True
         proof = reverter_of(plan).prove_reverted(one.site, plan)
         assert not proof.holds
-        assert "MAAS says that it imports images" in proof.detail
+        assert "MAAS is still importing images" in proof.detail
 
     def test_of_a_maas_that_is_away_its_memory_tells(self) -> None:
         one = bench(300, 400, 500)

@@ -119,9 +119,9 @@ class TestPlan:
     @pytest.mark.parametrize(
         ("lease", "said"),
         [
-            (shown(FOR_EVER, 990), "DHCP gave it none"),
-            (shown(100, 990, None), "DHCP gave it none"),
-            (shown(100, 990, mac="bc:24:11:ff:ff:ff"), "DHCP gave it none"),
+            (shown(FOR_EVER, 990), "has no DHCP lease to renew"),
+            (shown(100, 990, None), "has no DHCP lease to renew"),
+            (shown(100, 990, mac="bc:24:11:ff:ff:ff"), "has no DHCP lease to renew"),
             ("command not found", "cannot be read"),
             ("[]\n", "cannot be read"),
             (f'[{{"address": "{MAC}"}}]\n990.0\n', "cannot be read"),
@@ -134,7 +134,7 @@ class TestPlan:
 
     def test_a_guest_nobody_may_log_into_refuses(self) -> None:
         site, _, _ = site_with()
-        with pytest.raises(Rejected, match="no ssh: true"):
+        with pytest.raises(Rejected, match="set `ssh: true`"):
             renew_lease("dns1").plan(site)
 
     def test_only_who_opted_in_renews(self) -> None:
@@ -167,7 +167,7 @@ class TestProof:
 
     def test_a_connection_that_breaks_is_expected_and_a_no_is_not(self) -> None:
         injected(renew=GONE)
-        with pytest.raises(Rejected, match="its DHCP client: refused"):
+        with pytest.raises(Rejected, match="renew the DHCP lease failed: refused"):
             injected(renew=1)
 
     def test_a_lease_renewed_before_the_restart_does_not(self) -> None:
@@ -176,7 +176,7 @@ class TestProof:
         shell.rules["ip -j address"] = shown(115, 1005)
         proof = fault.prove_active(site, plan)
         assert not proof.holds
-        assert "keeps its old lease" in proof.detail
+        assert "still has its old lease" in proof.detail
 
     @pytest.mark.parametrize(
         ("changes", "said"),
@@ -190,7 +190,7 @@ class TestProof:
         shell.rules |= {"ip -j address": shown(118, 1003), **changes}
         proof = fault.prove_active(site, plan)
         assert not proof.holds
-        assert "no new lease in 120 s" in proof.detail
+        assert "no new DHCP lease within 120 s" in proof.detail
         assert said in proof.detail
 
     @pytest.mark.parametrize(
@@ -205,7 +205,7 @@ class TestProof:
         outside.interfaces = seen({MAC.upper(): addresses})
         proof = fault.prove_active(site, plan)
         assert proof.holds
-        assert proof.detail == f"box asked anew and {said}"
+        assert proof.detail == f"box requested a new lease and now {said}"
 
     @pytest.mark.parametrize("interfaces", [seen({MAC: (HOME,)}), lost(error="agent silent")])
     def test_from_outside_the_same_address_or_nothing_proves_nothing(
@@ -257,7 +257,7 @@ class TestClients:
         fault.inject(site, plan)
         shell.rules["ip -j address"] = shown(118, 1003)
         proof = fault.prove_active(site, plan)
-        assert (proof.holds, "still has the invocation aaa" in proof.detail) == (False, True)
+        assert (proof.holds, "invocation id is still aaa" in proof.detail) == (False, True)
         shell.rules["InvocationID"] = "bbb\n"
         assert fault.prove_active(site, plan).holds
 
@@ -274,7 +274,7 @@ class TestClients:
         self, rules: dict[str, Rule]
     ) -> None:
         site, _ = self.client("networking.service", **rules)
-        with pytest.raises(Rejected, match="would not bring back"):
+        with pytest.raises(Rejected, match="would lose these settings"):
             renew_lease("box").plan(site)
 
     def test_a_virtual_address_is_no_obstacle_where_the_lease_alone_is_renewed(self) -> None:

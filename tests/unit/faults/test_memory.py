@@ -81,20 +81,23 @@ class TestUntilOom:
     @pytest.mark.parametrize(
         ("changes", "said"),
         [
-            ({"sshd": "0\n"}, r"may take its sshd \(oom_score_adj 0\).*OOMScoreAdjust=-1000"),
-            ({"sshd": "-899\n"}, "may take its sshd"),
-            ({"sshd": 1}, "cannot be seen.*OOMScoreAdjust=-1000"),
-            ({"sshd": "\n"}, "cannot be seen"),
-            ({"possible": 1}, "not possible as it is now"),
-            ({"guests": ""}, "no guest runs"),
-            ({"guests": 1}, "cannot be listed"),
-            ({"groups": "\n"}, "its guests cannot be counted"),
+            ({"sshd": "0\n"}, r"could kill sshd \(oom_score_adj 0\).*OOMScoreAdjust=-1000"),
+            ({"sshd": "-899\n"}, "could kill sshd"),
+            ({"sshd": 1}, "could not check that sshd is protected.*OOMScoreAdjust=-1000"),
+            ({"sshd": "\n"}, "could not check that sshd is protected"),
+            ({"possible": 1}, "cannot be injected on .* in its current state"),
+            ({"guests": ""}, "has no running guest"),
+            ({"guests": 1}, "could not be listed"),
+            ({"groups": "\n"}, "guests on a1 could not be counted"),
             ({"killers": "earlyoom /\n"}, "earlyoom kills .*: systemctl stop earlyoom.service;"),
             ({"killers": "systemd-oomd /\n"}, "stop systemd-oomd.socket systemd-oomd.service"),
-            ({"killers": "systemd-oomd /system.slice\n"}, "systemd-oomd kills for want of memory"),
-            ({"killers": 1}, "what kills for want of memory cannot be seen"),
-            ({"kmsg": BOOT}, "kernel's log cannot be read"),
-            ({"meminfo": ""}, "memory cannot be read"),
+            (
+                {"killers": "systemd-oomd /system.slice\n"},
+                "systemd-oomd kills processes on low memory",
+            ),
+            ({"killers": 1}, "could not check for userspace OOM killers"),
+            ({"kmsg": BOOT}, "kernel log of a1 could not be read"),
+            ({"meminfo": ""}, "memory use of a1 could not be read"),
         ],
     )
     def test_what_refuses_it(self, changes: dict[str, Any], said: str) -> None:
@@ -121,7 +124,7 @@ class TestUntilOom:
         proof = fault.prove_active(site, plan)
         assert (proof.holds, proof.detail) == (
             False,
-            "a guest of a1 is gone, and not by its kernel",
+            "a guest on a1 stopped, but the kernel's OOM killer did not kill it",
         )
         assert site.clock.monotonic() - began < 10
 
@@ -155,7 +158,9 @@ class TestUntilOom:
         shell.rules["/dev/kmsg"] = kernel(oom(450, group))
         proof = fault.prove_active(site, plan)
         assert proof.holds
-        assert f"killed {name}, down until the harness starts it: oom-kill:" in proof.detail
+        assert (
+            f"killed {name}, which stays down until the drill starts it: oom-kill:" in proof.detail
+        )
         assert group in proof.detail
 
     @pytest.mark.parametrize(
@@ -163,7 +168,7 @@ class TestUntilOom:
         [
             ((), "killed nothing within"),
             ((oom(399, "/qemu.slice/101.scope"),), "killed nothing"),
-            ((oom(450, "/system.slice/pvedaemon.service", "perl"),), "killed perl, and no guest"),
+            ((oom(450, "/system.slice/pvedaemon.service", "perl"),), "killed perl, but no guest"),
             ((oom(450, "/system.slice/blackstart-fill-memory.service", "head"),), "killed head"),
             ((oom(450, "/qemu.slice/999.scope"),), "no guest is down"),
             (
@@ -194,7 +199,7 @@ class TestUntilOom:
         fault = memory_until_oom("a1")
         plan = fault.plan(site)
         shell.rules["/dev/kmsg"] = kernel(oom(450, "/qemu.slice/101.scope"), boot="other")
-        assert fault.prove_active(site, plan).detail == "a1 has booted anew"
+        assert fault.prove_active(site, plan).detail == "a1 has rebooted"
 
     def test_a_host_that_answers_late_is_asked_again(self) -> None:
         site, shell = scripted(rules())
@@ -228,7 +233,7 @@ class TestShare:
 
     def test_more_in_use_already_refuses(self) -> None:
         site, _ = scripted(rules())
-        with pytest.raises(Rejected, match="2048 of 4096 MiB are in use already, 50% or more"):
+        with pytest.raises(Rejected, match="at least 50% of its memory .2048 of 4096 MiB"):
             memory_share("a1", "50%").plan(site)
 
     def test_another_killer_matters_only_to_a_share_that_wakes_it(self) -> None:
@@ -239,7 +244,7 @@ class TestShare:
 
     def test_an_sshd_that_may_be_killed_refuses(self) -> None:
         site, _ = scripted(rules(sshd="0\n"))
-        with pytest.raises(Rejected, match="may take its sshd"):
+        with pytest.raises(Rejected, match="could kill sshd"):
             memory_share("a1", "80%").plan(site)
 
     @pytest.mark.parametrize(("now_mib", "holds"), [(700, True), (1060, True), (1080, False)])

@@ -166,7 +166,7 @@ def test_a_client_that_is_away_proves_nothing(
     machine.away = {"pve"}
     proof = fault.prove_active(site, plan)
     assert not proof.holds
-    assert "mount/vms could not be asked: pve: No route to host" in proof.detail
+    assert "mount/vms could not be tested: pve: No route to host" in proof.detail
 
 
 def test_a_soft_mount_fails_in_place_of_hanging(machine: NasMachine) -> None:
@@ -193,7 +193,7 @@ def test_a_hang_is_not_the_stale_handle_that_was_asked_for(machine: NasMachine) 
 def test_without_a_declared_mount_nobody_could_see_it(
     machine: NasMachine, make: Callable[[str], NasFault]
 ) -> None:
-    with pytest.raises(Rejected, match=r"declares no mount of it.*add mounts: {NAME: {host: HOST"):
+    with pytest.raises(Rejected, match=r"declares no mount from.*add mounts: {NAME: {host: HOST"):
         make("nas").plan(site_with(machine, mounts={}))
     assert machine.ran == []
 
@@ -223,25 +223,29 @@ def test_a_mount_that_is_dead_already_refuses(
 
 def test_a_client_without_the_programs_refuses(machine: NasMachine) -> None:
     tool(machine.root, "timeout", "echo 'sh: 1: timeout: not found' >&2; exit 127")
-    with pytest.raises(Rejected, match=r"pve cannot ask for its mounts: .*timeout: not found"):
+    with pytest.raises(
+        Rejected, match=r"the mounts on pve could not be tested: .*timeout: not found"
+    ):
         nas_block("nas").plan(site_with(machine))
 
 
 def test_a_server_that_is_not_active_cannot_be_stopped(machine: NasMachine) -> None:
     (machine.state / "nfs-server.service").write_text("inactive\n")
-    with pytest.raises(Rejected, match=r"no NFS server of systemd is active .*use nas-block"):
+    with pytest.raises(Rejected, match=r"no active NFS server unit .*use the fault nas-block"):
         nas_stop("nas").plan(site_with(machine))
 
 
 def test_an_export_that_a_restart_would_lose_refuses(machine: NasMachine) -> None:
     machine.etc_exports = "# by hand: exportfs 10.0.0.0/24:/export/media\n/export/vms *(rw)\n"
-    with pytest.raises(Rejected, match="/export/media is in no /etc/exports"):
+    with pytest.raises(Rejected, match="/export/media is not listed in /etc/exports"):
         nas_stop("nas").plan(site_with(machine))
 
 
 def test_a_table_of_ours_that_is_there_already_refuses(machine: NasMachine) -> None:
     (machine.state / "table").touch()
-    with pytest.raises(Rejected, match="nas-block is not possible as it is now"):
+    with pytest.raises(
+        Rejected, match="nas-block cannot be injected on nas.* in its current state"
+    ):
         nas_block("nas").plan(site_with(machine))
 
 
@@ -288,7 +292,7 @@ def test_a_name_below_no_root_is_no_export(machine: NasMachine) -> None:
 @pytest.mark.parametrize("text", ["rw'; reboot; '", 'x"}; reboot; {"', "$(reboot)", "rw`reboot`"])
 def test_an_export_that_is_no_plain_text_refuses(machine: NasMachine, text: str) -> None:
     machine.exported(MEDIA, f"/export/vms  *({text.replace(' ', '')})")
-    with pytest.raises(Rejected, match="in a form that cannot be restored"):
+    with pytest.raises(Rejected, match="an export that the drill could not restore"):
         nas_stale("nas").plan(site_with(machine))
 
 

@@ -67,7 +67,7 @@ def test_parts_of_the_share_and_other_connections_are_no_obstacle() -> None:
     ("mounts", "home", "refusal"),
     [
         ([MEDIA, "/mnt/x nas1:/srv/media2 nfs4 addr=10.9.0.13"], "/root", "would be cut off too"),
-        ([MEDIA], "/mnt/media/ops", "/mnt/media/ops is on nas1:/srv/media, and a login"),
+        ([MEDIA], "/mnt/media/ops", "/mnt/media/ops is on nas1:/srv/media, so logins"),
         (
             [MEDIA, "/var nas1:/srv/media/var nfs addr=10.9.0.13"],
             "/root",
@@ -78,7 +78,7 @@ def test_parts_of_the_share_and_other_connections_are_no_obstacle() -> None:
             "/root",
             "no share is mounted at /mnt/media",
         ),
-        (["/mnt/media nas1:/srv/media nfs4 rw"], "/root", "its mounts are not readable"),
+        (["/mnt/media nas1:/srv/media nfs4 rw"], "/root", "mount table of .* could not be parsed"),
     ],
     ids=["undeclared", "home", "dead-man", "elsewhere", "no-address"],
 )
@@ -89,7 +89,7 @@ def test_it_refuses(mounts: list[str], home: str, refusal: str) -> None:
 
 @pytest.mark.parametrize("arguments", [("a1",), ("a2", "a1")])
 def test_without_a_declared_mount_it_refuses(arguments: tuple[str, ...]) -> None:
-    with pytest.raises(Rejected, match="declares nothing that it mounts from"):
+    with pytest.raises(Rejected, match="declares no mount on .* from"):
         nas_cut_off(*arguments).plan(client(MEDIA))
 
 
@@ -114,5 +114,5 @@ def test_a_rule_without_an_effect_is_unproven(tmp_path: Path) -> None:
 
 
 def test_faults_of_the_nfs_server_do_not_count_an_smb_share() -> None:
-    with pytest.raises(Rejected, match="declares no mount of it"):
+    with pytest.raises(Rejected, match="declares no mount from"):
         nas_block("nas1").plan(site_of(smb_site(login=True)))

@@ -62,7 +62,7 @@ def test_the_uplink_is_below_the_address(links: list[dict[str, Any]], uplinks: l
 
 
 def test_the_ports_of_guests_are_never_taken_for_it() -> None:
-    with pytest.raises(Rejected, match="no uplink was found"):
+    with pytest.raises(Rejected, match="could not find the uplink"):
         lose_packets("a1").plan(host(BRIDGE, *GUESTS))
 
 

@@ -59,7 +59,7 @@ def test_the_import_begins_once_memory_is_short() -> None:
 
 def test_without_that_it_does_not_begin() -> None:
     one, plan = planned()
-    with pytest.raises(Rejected, match="memory is not short, so no import was begun"):
+    with pytest.raises(Rejected, match="import was not started, because filling memory failed"):
         FAULT.inject(one.site, plan)
     assert one.images.asked == []
 
@@ -67,7 +67,7 @@ def test_without_that_it_does_not_begin() -> None:
 def test_what_is_in_use_already_refuses() -> None:
     one, _ = planned()
     one.shell.rules["MemTotal"] = SHORT
-    with pytest.raises(Rejected, match="are in use already, 50% or more"):
+    with pytest.raises(Rejected, match="already uses at least 50% of its memory"):
         sync_images_pressed("dns1", "50%").plan(one.site)
 
 

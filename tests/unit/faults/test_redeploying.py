@@ -76,13 +76,15 @@ class TestAsDeployed:
         twin = container("web", project="staging")
         assert planned(engine(twin, WEB, DATABASE)).project == "web"
         site, _ = scripted(engine(twin, WEB, DATABASE))
-        with pytest.raises(Rejected, match="cannot be told, for /opt/web holds staging, web"):
+        with pytest.raises(
+            Rejected, match="is ambiguous, because /opt/web has the Compose projects staging, web"
+        ):
             redeployment(site, "shop", DECLARED)
 
     def test_a_directory_behind_a_link(self) -> None:
         moved = container("web", project__working_dir="/srv/web")
         assert planned(engine(moved, real="/srv/web")).directory == "/srv/web"
-        assert "does not run now" in refused(engine(moved))
+        assert "is not running" in refused(engine(moved))
 
     def test_paths_of_an_older_compose_are_relative_to_the_project(self) -> None:
         old = container("web", project__config_files="a.yml", project__environment_file="")
@@ -109,11 +111,14 @@ class TestAsDeployed:
         ],
     )
     def test_what_is_declared_must_run(self, gone: str) -> None:
-        assert "web does not run now: no Compose project in /opt/web" in refused(engine(gone))
+        assert "web is not running: no Compose project in /opt/web" in refused(engine(gone))
 
     def test_an_engine_that_cannot_be_asked_refuses(self) -> None:
         said = refused({"docker inspect": CommandResult(1, "", "docker.service is not active\n")})
-        assert said == "box: what Docker runs for web cannot be seen: docker.service is not active"
+        assert (
+            said
+            == "box: could not determine which containers belong to web: docker.service is not active"
+        )
 
     def test_a_plan_of_an_older_version_still_leads_back(self) -> None:
         old = {"kind": "redeploy", "guest": "box", "directory": "/opt/web", "services": ["web"]}
@@ -128,7 +133,7 @@ class TestDefinition:
     def test_one_that_compose_refuses(self) -> None:
         wrong = CommandResult(15, "", "a warning\nno such file: a.yaml\n")
         said = refused(engine(definition=wrong))
-        assert "its definition is refused: no such file: a.yaml; repair it" in said
+        assert "Compose rejects its definition: no such file: a.yaml; fix the definition" in said
 
     @pytest.mark.parametrize(
         ("definition", "what"),
@@ -137,7 +142,10 @@ class TestDefinition:
             ({**DEFINITION, "volumes": {}} | {"x": 1}, None),
             (changed("db", volumes=[]), "web_data at /var/lib/postgresql, /opt/web/wal at /wal"),
             (changed("db", environment={"POSTGRES_DB": ""}), "the variable POSTGRES_DB"),
-            ({**DEFINITION, "services": {"web": DEFINITION["services"]["web"]}}, "db runs with"),
+            (
+                {**DEFINITION, "services": {"web": DEFINITION["services"]["web"]}},
+                "service db differs from its current definition",
+            ),
         ],
     )
     def test_other_data_or_settings(self, definition: Any, what: str | None) -> None:
@@ -170,7 +178,7 @@ volumes:
         again = planned(rules)
         assert again.command().startswith("docker-compose --project-name web --project-directory")
         rules["docker-compose --project-name web"] = "services: {web: {}}"
-        assert "db runs with" in refused(rules)
+        assert "service db differs from its current definition" in refused(rules)
 
     def test_a_dollar_is_written_twice_by_compose(self) -> None:
         paid = container("web", environment=["PRICE=5$"])
@@ -234,7 +242,7 @@ class TestData:
 
     def test_what_cannot_be_seen_refuses(self) -> None:
         said = refused(engine() | {"docker diff": 1})
-        assert "whether web keeps data in its containers cannot be seen" in said
+        assert "could not determine whether web keeps data in its containers" in said
 
 
 class TestInTheShell:

@@ -29,13 +29,13 @@ def test_the_first_unit_that_is_active_is_restarted() -> None:
 
 def test_a_host_without_it_refuses() -> None:
     site, _ = scripted(rules("x.service"))
-    with pytest.raises(Rejected, match=r"none of these is active: docker\.service, snap"):
+    with pytest.raises(Rejected, match=r"none of these units is active: docker\.service, snap"):
         restart_service("a1", *DOCKER).plan(site)
 
 
 def test_a_unit_without_an_invocation_refuses() -> None:
     site, _ = scripted(rules("docker.service", "\n"))
-    with pytest.raises(Rejected, match="shows no invocation id"):
+    with pytest.raises(Rejected, match="reports no invocation id"):
         restart_service("a1", *DOCKER).plan(site)
 
 
@@ -57,7 +57,7 @@ def test_without_one_it_did_not_bite(answer: Rule) -> None:
     shell.rules["InvocationID"] = answer
     proof = fault.prove_active(site, plan)
     assert not proof.holds
-    assert "not restarted within 90 s" in proof.detail
+    assert "did not restart within 90 s" in proof.detail
 
 
 def test_no_unit_is_an_error_of_the_scenario() -> None:

@@ -76,9 +76,9 @@ class TestPlan:
         ("shown", "said"),
         [
             ({f"'{PEBBLE}'": blocks(unit(PEBBLE, RequiredBy="site.target"))}, "site.target would"),
-            ({f"'{PEBBLE}'": "Id=x\n"}, "does not say how"),
-            ({f"'{PEBBLE}'": ""}, "cannot be looked at: 0 answers"),
-            ({f"'{PEBBLE}'": 1}, "cannot be looked at"),
+            ({f"'{PEBBLE}'": "Id=x\n"}, "reports no state for"),
+            ({f"'{PEBBLE}'": ""}, "could not be read: systemctl described 0 of"),
+            ({f"'{PEBBLE}'": 1}, "could not be read"),
             (
                 {
                     f"'{PEBBLE}'": blocks(
@@ -99,12 +99,12 @@ class TestPlan:
 
     def test_one_that_is_still_starting_refuses(self) -> None:
         site, _ = scripted(rules(MAAS_SHOWN, others=3))
-        with pytest.raises(Rejected, match="not possible as it is now"):
+        with pytest.raises(Rejected, match="cannot be injected on .* in its current state"):
             stop_service("dns1", *MAAS).plan(site)
 
     def test_a_host_without_it_refuses(self) -> None:
         site, _ = scripted({"is-active": 3})
-        with pytest.raises(Rejected, match="none of these is active"):
+        with pytest.raises(Rejected, match="none of these units is active"):
             stop_service("dns1", *DNS).plan(site)
 
     def test_no_unit_is_an_error_of_the_scenario(self) -> None:
@@ -140,7 +140,7 @@ class TestProof:
     def test_one_that_runs_does_not(self, state: str) -> None:
         holds, detail = self.prove(blocks(unit(NAMED, state)))
         assert not holds
-        assert f"after 90 s: {NAMED} not stopped" in detail
+        assert f"within 90 s: still running: {NAMED}" in detail
 
     @pytest.mark.parametrize("answer", ["", 1, Unreachable("dns1: gone")])
     def test_nor_one_that_cannot_be_seen(self, answer: Rule) -> None:
@@ -153,6 +153,6 @@ class TestProof:
         shell.rules[f"-- '{NAMED}'"] = blocks(unit(NAMED))
         proof = self.fault.prove_lasting(site, plan)
         assert not proof.holds
-        assert f"{NAMED} was started again" in proof.detail
+        assert f"something else restarted {NAMED}" in proof.detail
         shell.rules[f"-- '{NAMED}'"] = blocks(unit(NAMED, "inactive"))
         assert self.fault.prove_lasting(site, plan).holds

@@ -45,9 +45,9 @@ def test_a_timer_is_a_witness_and_so_is_a_person_who_attends(
 @pytest.mark.parametrize(
     ("by", "attended", "refusal"),
     [
-        ("command", False, "a2 has no timed power-on: if the harness dies, nothing switches it on"),
-        ("nothing", False, "a2: its controller lists"),
-        ("nothing", True, "a2: its controller lists"),
+        ("command", False, "a2 cannot be switched on by a timer, so it would stay off"),
+        ("nothing", False, "a2: its BMC offers only"),
+        ("nothing", True, "a2: its BMC offers only"),
     ],
 )
 def test_it_names_a_witness_or_does_not_start(

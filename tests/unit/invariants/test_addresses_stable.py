@@ -34,7 +34,9 @@ def both(path: str, value: object) -> Evidence:
 def test_all_is_well() -> None:
     judged = box(good())
     assert judged.verdict is Verdict.PASS
-    assert judged.reason == (f"{MAC} has 192.0.2.61; box.lab.test in DNS; certificate api verified")
+    assert judged.reason == (
+        f"{MAC} has 192.0.2.61; DNS agrees for box.lab.test; certificate api verified"
+    )
 
 
 @pytest.mark.parametrize(
@@ -85,7 +87,7 @@ BROKEN = {
     ),
     "one address more": (
         put(good(), "after", INTERFACES, agent("192.0.2.61", "192.0.2.220")),
-        f"{MAC} has 192.0.2.220, 192.0.2.61 (agent of box); before the fault 192.0.2.61",
+        f"{MAC} has 192.0.2.220, 192.0.2.61 (agent of box); before the fault it had 192.0.2.61",
     ),
     "DNS elsewhere": (
         put(good(), "after", NAME, seen(("192.0.2.220",), "dns ns")),
@@ -97,7 +99,7 @@ BROKEN = {
     ),
     "certificate that does not verify": (
         put(good(), "after", VERIFIED, seen(False, "tls api")),
-        "certificate api does not verify (tls api)",
+        "certificate api failed verification (tls api)",
     ),
 }
 
@@ -112,40 +114,40 @@ def test_a_broken_promise_is_red(name: str) -> None:
 UNKNOWN = {
     "agent silent": (
         put(good(), "after", INTERFACES, lost("agent of box", "not running")),
-        "interfaces of box not seen: not running (agent of box)",
+        "the NICs of box could not be read: not running (agent of box)",
     ),
     "not read": (
         put(good(), "after", "guests.box", None),
-        "interfaces of box not seen: not read",
+        "the NICs of box could not be read: no data was collected",
     ),
     "not read before": (
         put(good(), "before", INTERFACES, lost()),
-        "interfaces of box before the fault not seen: no answer (read)",
+        "the NICs of box before the fault could not be read: no answer (read)",
     ),
     "elsewhere before already": (
         both(INTERFACES, agent("192.0.2.220")),
-        f"{MAC} had 192.0.2.220 before the fault; declared 192.0.2.61",
+        f"{MAC} had 192.0.2.220 before the fault, but the inventory declares 192.0.2.61",
     ),
     "DNS silent": (
         put(good(), "after", NAME, lost("dns ns", "timeout")),
-        "answer of ns to box.lab.test not seen: timeout (dns ns)",
+        "the answer of DNS server ns for box.lab.test could not be read: timeout (dns ns)",
     ),
     "endpoint silent": (
         put(good(), "after", CARRIED, lost("tls api", "refused")),
-        "addresses in certificate api not seen: refused (tls api)",
+        "the addresses in certificate api could not be read: refused (tls api)",
     ),
     "verification not tried": (
         put(good(), "after", VERIFIED, lost("tls api", "refused")),
-        "validity of certificate api not seen: refused (tls api)",
+        "the validity of certificate api could not be read: refused (tls api)",
     ),
     "certificate not looked at": (
         put(good(), "after", "certificates.api", None),
-        "addresses in certificate api not seen: not read; "
-        "validity of certificate api not seen: not read",
+        "the addresses in certificate api could not be read: no data was collected; "
+        "the validity of certificate api could not be read: no data was collected",
     ),
     "certificate wrong before already": (
         both(VERIFIED, seen(False, "tls api")),
-        "certificate api does not verify before the fault (tls api)",
+        "certificate api failed verification before the fault (tls api)",
     ),
 }
 

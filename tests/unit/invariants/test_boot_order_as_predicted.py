@@ -61,15 +61,18 @@ def test_what_went_as_predicted_passes_stage_by_stage() -> None:
     found = judged(drill())
     assert list(found) == STAGES
     assert {item.verdict for item in found.values()} == {PASS}
-    assert found["stage 3"].reason == ("2 came back after what they need: guest/dns2, guest/maas")
-    assert "guest/maas: predicted 70s, came between 69s and 70s" in found["stage 3"].evidence
+    assert found["stage 3"].reason == (
+        "2 came back after their dependencies, as predicted: guest/dns2, guest/maas"
+    )
+    assert "guest/maas: predicted 70s, came back after 69s to 70s" in found["stage 3"].evidence
 
 
 def test_before_what_it_needs_shows_a_graph_that_is_wrong() -> None:
     found = judged(drill(guest__docker1=60.0))["stage 5"]
     assert found.verdict is FAIL
     assert found.reason.startswith(
-        "guest/docker1 answered 60s after power, lease/lab not before 76s, and it has its "
+        "guest/docker1 responded 60s after power returned, while lease/lab was down until at "
+        "least 76s; this contradicts the boot graph, which says that it has its "
         "address by DHCP: api GET nodes/pve1/qemu/102/config: ipconfig0: ip=dhcp"
     )
 
@@ -82,7 +85,8 @@ def test_far_later_than_measured_is_not_as_predicted() -> None:
     found = judged(drill(guest__maas=230.0, dns__maas=231.0))
     assert found["stage 3"].verdict is FAIL
     assert found["stage 3"].reason == (
-        "guest/maas was predicted for 70s after power, and was not there after 3m49s"
+        "guest/maas was predicted to be back 70s after power returned, but was still down after "
+        "3m49s"
     )
     assert judged(drill(guest__maas=190.0))["stage 3"].verdict is PASS
 
@@ -90,7 +94,7 @@ def test_far_later_than_measured_is_not_as_predicted() -> None:
 def test_times_that_nobody_measured_are_told_and_not_judged() -> None:
     found = judged(drill(guest__maas=230.0), prediction(measured=False))["stage 3"]
     assert found.verdict is PASS
-    assert "guest/maas: predicted at least 0.0s, came between 3m49s and 3m50s" in found.evidence
+    assert "guest/maas: predicted at least 0.0s, came back after 3m49s to 3m50s" in found.evidence
 
 
 def test_predicted_to_come_back_and_did_not() -> None:
@@ -112,7 +116,7 @@ def test_what_gets_its_power_late_is_not_late() -> None:
 def test_a_deadlock_that_is_none_is_red() -> None:
     found = judged(drill(), prediction(by_name(inputs(3), "pve1", "pve2")))["never"]
     assert found.verdict is FAIL
-    assert "dns/maas was predicted never to start and came back after 75s" in found.evidence
+    assert "dns/maas was predicted never to start, but came back after 75s" in found.evidence
 
 
 def test_a_deadlock_that_is_one_is_as_predicted() -> None:
@@ -129,11 +133,11 @@ def without(evidence: Evidence, part: str) -> Evidence:
 UNKNOWN = {
     "not asked": (
         without(drill(), "guest/maas"),
-        "nothing asked guest/maas during the drill",
+        "guest/maas was not probed during the drill",
     ),
     "never dark": (
         with_series(drill(), series("guest/maas", ended=ENDED)),
-        "icmp guest/maas was not seen down when power was back",
+        "probe icmp guest/maas was not failing when power returned, so its boot could not be timed",
     ),
     "the probe broke": (
         with_series(drill(), came("guest/maas", 70.0).model_copy(update={"broken": "no socket"})),
@@ -154,7 +158,9 @@ def test_what_was_not_known_before_is_unproven() -> None:
     assert all_of_it["stage 1"].verdict is PASS, "a machine boots whatever it mounts"
     found = all_of_it["stage 3"]
     assert found.verdict is UNPROVEN
-    assert found.reason.startswith("not all was known of boot/pve1: what its boot mounts")
+    assert found.reason.startswith(
+        "the boot graph is incomplete for boot/pve1: what its boot mounts"
+    )
     of_guest = judged(drill(), prediction(sites.unreadable(inputs(3), "maas")))["stage 3"]
     assert of_guest.verdict is UNPROVEN
 
@@ -174,10 +180,10 @@ def test_a_name_is_waited_for_until_the_first_resolver_only() -> None:
     no_resolver = drill(dns__maas=210.0, dns__dns2=210.0, guest__maas=80.0, mount__pve1_vms=75.0)
     early = judged(no_resolver, prediction(given, measured=False))
     assert [name for name, item in early.items() if item.verdict is FAIL] == ["stage 5"]
-    assert "name/nas1.lab.test for pve1 not before 3m26s" in early["stage 5"].reason
+    assert "name/nas1.lab.test for pve1 was down until at least 3m26s" in early["stage 5"].reason
 
 
 def test_nothing_to_judge_is_unproven() -> None:
     empty = prediction().model_copy(update={"probed": frozenset()})
     (found,) = boot_order_as_predicted(empty).judge(drill())
-    assert (found.verdict, found.reason) == (UNPROVEN, "the graph has no part that is probed")
+    assert (found.verdict, found.reason) == (UNPROVEN, "no part of the boot graph is probed")

@@ -41,27 +41,31 @@ def then(before: tuple[Container, ...], after: tuple[Container, ...]) -> Evidenc
 def test_all_is_well(evidence: Evidence) -> None:
     judged = shop(evidence)
     assert (judged.target, judged.verdict) == ("shop", Verdict.PASS)
-    assert judged.reason == "web as before, sentinel unchanged"
+    assert judged.reason == "web running as before, and the sentinel file is unchanged"
 
 
 BROKEN = {
     "no containers, data intact": (
         then((WEB,), ()),
-        "the engine knows no container of it, its data is intact; re-apply the definition: "
+        "Docker has lost all containers of the project (the data is intact); redeploy it: "
         "docker compose --project-directory /opt/shop up -d",
     ),
     "no containers, data not seen": (
         put(then((WEB,), ()), "after", SENTINEL, lost()),
-        "the engine knows no container of it, its data was not seen intact; re-apply the "
-        "definition: docker compose --project-directory /opt/shop up -d",
+        "Docker has lost all containers of the project (the data could not be confirmed intact); "
+        "redeploy it: docker compose --project-directory /opt/shop up -d",
     ),
-    "exited": (then((WEB,), (EXITED,)), "web: 0 of 1 run (exited)"),
-    "gone": (then((WEB, OTHER), (WEB,)), "db: 0 of 1 run (gone)"),
-    "one of two": (then((WEB, WEB), (WEB, EXITED)), "web: 1 of 2 run (exited, running)"),
-    "one more": (then((WEB,), (WEB, OTHER)), "db: 1 of 0 run (running)"),
+    "exited": (then((WEB,), (EXITED,)), "web: 0 of 1 containers are running (exited)"),
+    "gone": (then((WEB, OTHER), (WEB,)), "db: 0 of 1 containers are running (gone)"),
+    "one of two": (
+        then((WEB, WEB), (WEB, EXITED)),
+        "web: 1 of 2 containers are running (exited, running)",
+    ),
+    "one more": (then((WEB,), (WEB, OTHER)), "db: 1 of 0 containers are running (running)"),
     "restart no": (
         then((NO_POLICY,), (NO_POLICY.model_copy(update={"state": "exited"}),)),
-        "web: 0 of 1 run (exited), restart policy no: no engine starts it again; "
+        "web: 0 of 1 containers are running (exited); with restart policy no, Docker does not "
+        "start it again; "
         "set restart: unless-stopped",
     ),
     "restart policy unset": (
@@ -69,20 +73,21 @@ BROKEN = {
             (WEB.model_copy(update={"restart_policy": ""}),),
             (EXITED.model_copy(update={"restart_policy": ""}),),
         ),
-        "web: 0 of 1 run (exited), restart policy no: no engine starts it again; "
+        "web: 0 of 1 containers are running (exited); with restart policy no, Docker does not "
+        "start it again; "
         "set restart: unless-stopped",
     ),
     "other policy": (
         then((WEB,), (NO_POLICY,)),
-        "web has restart policy no; before the fault unless-stopped",
+        "web has restart policy no; before the fault it had unless-stopped",
     ),
     "wiped volume": (
         put(good(), "after", SENTINEL, seen("")),
-        "sentinel /opt/shop/data/sentinel is gone: the volume was wiped or is not mounted",
+        "the sentinel file /opt/shop/data/sentinel is gone: the volume was wiped or is not mounted",
     ),
     "other content": (
         put(good(), "after", SENTINEL, seen("def")),
-        "sentinel /opt/shop/data/sentinel has other content than before the fault",
+        "the sentinel file /opt/shop/data/sentinel has different content than before the fault",
     ),
 }
 
@@ -97,26 +102,26 @@ def test_a_broken_promise_is_red(name: str) -> None:
 UNKNOWN = {
     "containers not read": (
         put(good(), "after", CONTAINERS, lost("ssh box", "timeout")),
-        "containers of shop not seen: timeout (ssh box)",
+        "the containers of shop could not be read: timeout (ssh box)",
     ),
     "sentinel not read": (
         put(good(), "after", SENTINEL, lost("ssh box", "permission denied")),
-        "sentinel /opt/shop/data/sentinel not seen: permission denied (ssh box)",
+        "the sentinel file /opt/shop/data/sentinel could not be read: permission denied (ssh box)",
     ),
     "not read": (
         put(good(), "after", "compose.shop", None),
-        "containers of shop not seen: not read; "
-        "sentinel /opt/shop/data/sentinel not seen: not read",
+        "the containers of shop could not be read: no data was collected; "
+        "the sentinel file /opt/shop/data/sentinel could not be read: no data was collected",
     ),
     "not read before": (
         put(good(), "before", CONTAINERS, lost()),
-        "containers of shop before the fault not seen: no answer (read)",
+        "the containers of shop before the fault could not be read: no answer (read)",
     ),
-    "not running before": (then((EXITED,), (WEB,)), "web did not run before the fault"),
-    "none before": (then((), (WEB,)), "web did not run before the fault"),
+    "not running before": (then((EXITED,), (WEB,)), "web was not running before the fault"),
+    "none before": (then((), (WEB,)), "web was not running before the fault"),
     "no sentinel before": (
         put(put(good(), "before", SENTINEL, seen("")), "after", SENTINEL, seen("")),
-        "sentinel /opt/shop/data/sentinel was not there before the fault; write one",
+        "the sentinel file /opt/shop/data/sentinel did not exist before the fault; create it",
     ),
 }
 

@@ -52,7 +52,8 @@ def test_all_is_well() -> None:
     judged = maas(drill())
     assert judged.verdict is PASS
     assert judged.reason == (
-        "offers, and no undeclared server does; back after 30s to 31s, budget 60s"
+        "the server offers addresses, and no undeclared server does; recovered after 30s to 31s, "
+        "budget 60s"
     )
 
 
@@ -70,26 +71,26 @@ def test_a_partner_that_leaves_new_clients_to_the_other_is_no_failure() -> None:
     evidence = replace(evidence, during=(*evidence.during, series("dhcp/spare")))
     maas, spare = dhcp_answers().judge(evidence)
     assert (maas.verdict, spare.verdict) == (PASS, UNPROVEN)
-    assert "may leave that to its partner 192.0.2.61" in spare.reason
+    assert "may be leaving that to its partner 192.0.2.61" in spare.reason
 
 
 BROKEN = {
     "offers no more": (
         drill(after=NOT_READ),
-        "192.0.2.61 offers no address (dhcp eno1)",
+        "DHCP server 192.0.2.61 offers no address (dhcp eno1)",
     ),
     "another one as well": (
         drill(after=TWO),
-        "192.0.2.9 offers addresses, undeclared (dhcp eno1)",
+        "the undeclared DHCP server 192.0.2.9 offers addresses (dhcp eno1)",
     ),
     "another one instead": (
         drill(after=seen(("192.0.2.9",), "dhcp eno1")),
-        "192.0.2.61 offers no address (dhcp eno1); "
-        "192.0.2.9 offers addresses, undeclared (dhcp eno1)",
+        "DHCP server 192.0.2.61 offers no address (dhcp eno1); "
+        "the undeclared DHCP server 192.0.2.9 offers addresses (dhcp eno1)",
     ),
     "too late": (
         drill(answers=series(DHCP, (101.0, 171.0))),
-        "icmp dhcp/maas still failed 70s after the fault; its budget is 60s",
+        "probe icmp dhcp/maas was still failing 70s after the fault; its budget is 60s",
     ),
 }
 
@@ -104,20 +105,23 @@ def test_a_broken_promise_is_red(name: str) -> None:
 UNKNOWN = {
     "this machine cannot ask": (
         drill(after=lost("dhcp eno1", "Operation not permitted")),
-        "offers on eno1 not seen: Operation not permitted (dhcp eno1)",
+        "the DHCP offers on eno1 could not be read: Operation not permitted (dhcp eno1)",
     ),
-    "not read": (drill(after=None), "offers on eno1 not seen: not read"),
+    "not read": (
+        drill(after=None),
+        "the DHCP offers on eno1 could not be read: no data was collected",
+    ),
     "not read before": (
         drill(before=lost("dhcp eno1")),
-        "offers on eno1 before the fault not seen: no answer (dhcp eno1)",
+        "the DHCP offers on eno1 before the fault could not be read: no answer (dhcp eno1)",
     ),
     "silent before": (
         drill(before=NOT_READ),
-        "192.0.2.61 offered no address before the fault",
+        "DHCP server 192.0.2.61 offered no address before the fault",
     ),
     "two before": (
         drill(before=TWO, after=TWO),
-        "192.0.2.9 offered addresses before the fault, undeclared",
+        "the undeclared DHCP server 192.0.2.9 offered addresses before the fault",
     ),
     "not asked": (
         with_series(drill(), series(DHCP).model_copy(update={"samples": (), "asked": 0})),
@@ -156,42 +160,49 @@ LEASES = {
     "given": (
         leased(WELL, WELL),
         PASS,
-        "offers, gives and renews leases, and no undeclared server does; "
-        "back after 30s to 31s, budget 60s",
+        "the server offers, grants and renews leases, and no undeclared server does; "
+        "recovered after 30s to 31s, budget 60s",
     ),
     "no longer given": (
         leased(WELL, ILL),
         FAIL,
-        "192.0.2.61 offered, and gave no lease: 192.0.2.61 did not answer within 6 s "
+        "the test lease from 192.0.2.61 failed: offered, and gave no lease: 192.0.2.61 did not "
+        "answer within 6 s "
         "(dhcp eno1: REQUEST)",
     ),
     "not given before": (
         leased(ILL, ILL),
         UNPROVEN,
-        "192.0.2.61 before the fault: offered, and gave no lease: "
+        "the test lease from 192.0.2.61 failed before the fault: offered, and gave no lease: "
         "192.0.2.61 did not answer within 6 s",
     ),
     "given only after": (
         leased(ILL, WELL),
         UNPROVEN,
-        "192.0.2.61 before the fault: offered, and gave no lease: "
+        "the test lease from 192.0.2.61 failed before the fault: offered, and gave no lease: "
         "192.0.2.61 did not answer within 6 s",
     ),
     "not known": (
         leased(WELL, lost("dhcp eno1", "this machine cannot ask: Operation not permitted")),
         UNPROVEN,
-        "lease of maas not seen: this machine cannot ask: Operation not permitted (dhcp eno1)",
+        "the test lease from maas could not be read: this machine cannot ask: Operation not "
+        "permitted (dhcp eno1)",
     ),
     "not known before": (
         leased(lost("dhcp eno1"), WELL),
         UNPROVEN,
-        "lease of maas before the fault not seen: no answer (dhcp eno1)",
+        "the test lease from maas before the fault could not be read: no answer (dhcp eno1)",
     ),
-    "nobody tried": (leased(WELL, None), UNPROVEN, "lease of maas not seen: not read"),
+    "nobody tried": (
+        leased(WELL, None),
+        UNPROVEN,
+        "the test lease from maas could not be read: no data was collected",
+    ),
     "no longer given, and nobody knows who offers": (
         leased(WELL, ILL, after=lost()),
         FAIL,
-        "192.0.2.61 offered, and gave no lease: 192.0.2.61 did not answer within 6 s "
+        "the test lease from 192.0.2.61 failed: offered, and gave no lease: 192.0.2.61 did not "
+        "answer within 6 s "
         "(dhcp eno1: REQUEST)",
     ),
 }

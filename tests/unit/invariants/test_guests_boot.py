@@ -23,13 +23,15 @@ def box(evidence: Evidence) -> tuple[Verdict, str]:
 def test_all_is_well() -> None:
     verdict, reason = box(good())
     assert verdict is PASS
-    assert reason == "runs and is booted; back after 30s to 31s, budget 60s"
+    assert reason == "the guest is running and has booted; recovered after 30s to 31s, budget 60s"
 
 
 def test_the_whole_site_without_what_is_meant_to_be_off() -> None:
     judged = {item.target: item for item in guests_boot().judge(good())}
     assert set(judged) == {"box", "far"}
-    assert judged["far"].reason == "runs and is booted; never failed, budget 60s"
+    assert (
+        judged["far"].reason == "the guest is running and has booted; no probe failed, budget 60s"
+    )
 
 
 def test_no_guests_are_unproven() -> None:
@@ -54,19 +56,19 @@ BROKEN = {
     ),
     "not booted": (
         put(good(), "after", "guests.box.booted", seen(False)),
-        "box runs and has not booted",
+        "box is running but has not booted",
     ),
     "elsewhere": (
         put(good(), "after", "guests.box.node", seen("a2")),
-        "box runs on a2; before the fault on a1",
+        "box is running on a2; before the fault it ran on a1",
     ),
     "too late": (
         with_series(good(), series("guest/box", (101.0, 171.0))),
-        "icmp guest/box still failed 70s after the fault; its budget is 60s",
+        "probe icmp guest/box was still failing 70s after the fault; its budget is 60s",
     ),
     "down at the end": (
         with_series(good(ended_at=150.0), series("guest/box", (101.0, 999.0), ended=150.0)),
-        "icmp guest/box did not answer when the drill ended",
+        "probe icmp guest/box was still failing when the drill ended",
     ),
 }
 
@@ -91,31 +93,31 @@ UNKNOWN = {
     ),
     "not booted before": (
         put(good(), "before", "guests.box.booted", seen(False)),
-        "box ran and was not booted before the fault",
+        "box was running but had not booted before the fault",
     ),
     "status not read": (
         put(good(), "after", "guests.box.status", lost("api a1", "595")),
-        "status of box not seen: 595 (api a1)",
+        "the status of box could not be read: 595 (api a1)",
     ),
     "agent not asked": (
         put(good(), "after", "guests.box.booted", lost("api a1", "403")),
-        "boot state of box not seen: 403 (api a1)",
+        "the boot state of box could not be read: 403 (api a1)",
     ),
     "node not read": (
         put(good(), "after", "guests.box.node", lost()),
-        "node of box not seen: no answer (read)",
+        "the node of box could not be read: no answer (read)",
     ),
     "not read before": (
         put(good(), "before", "guests.box.status", lost()),
-        "status of box before the fault not seen: no answer (read)",
+        "the status of box before the fault could not be read: no answer (read)",
     ),
     "not read": (
         put(good(), "after", "guests.box", None),
-        "status of box not seen: not read",
+        "the status of box could not be read: no data was collected",
     ),
     "not asked": (
         good(during=()),
-        "nothing asked guest/box during the drill",
+        "guest/box was not probed during the drill",
     ),
     "no samples": (
         with_series(good(), series("guest/box").model_copy(update={"samples": ()})),
@@ -131,11 +133,11 @@ UNKNOWN = {
     ),
     "not held": (
         with_series(good(ended_at=140.0), series("guest/box", (101.0, 135.0), ended=140.0)),
-        "icmp guest/box was good for 5.0s of the 10s to hold",
+        "probe icmp guest/box succeeded for only 5.0s of the 10s hold time",
     ),
     "fell silent": (
         with_series(good(), series("guest/box", ended=180.0)),
-        "icmp guest/box fell silent before the drill ended",
+        "probe icmp guest/box stopped reporting results before the drill ended",
     ),
     "budget between the bounds": (
         with_series(
@@ -151,19 +153,21 @@ UNKNOWN = {
                 }
             ),
         ),
-        "icmp guest/box recovered between 59s and 61s; its budget of 60s lies between",
+        "probe icmp guest/box recovered after 59s to 61s, so it may or may not have met its "
+        "budget of 60s",
     ),
     "never seen down under a reboot": (
         with_series(good(), series("guest/box")),
-        "a1 rebooted and no answer failed: another host was probed",
+        "a1 rebooted, but no probe of its guest failed, so the probe must have reached another "
+        "host",
     ),
     "never seen down, boot not read": (
         put(with_series(good(), series("guest/box")), "after", "hosts.a1.boot_id", lost()),
-        "boot id of a1 not seen: no answer (read)",
+        "the boot id of a1 could not be read: no answer (read)",
     ),
     "never seen down, boot not read before": (
         put(with_series(good(), series("guest/box")), "before", "hosts.a1.boot_id", lost()),
-        "boot id of a1 before the fault not seen: no answer (read)",
+        "the boot id of a1 before the fault could not be read: no answer (read)",
     ),
 }
 
@@ -187,7 +191,7 @@ def test_every_probe_of_a_guest_must_recover() -> None:
     evidence = good(during=(*good().during, slow))
     verdict, reason = box(evidence)
     assert verdict is FAIL
-    assert reason == "agent box still failed 80s after the fault; its budget is 60s"
+    assert reason == "probe agent box was still failing 80s after the fault; its budget is 60s"
 
 
 def test_the_reason_stays_short_and_the_evidence_is_whole() -> None:

@@ -39,11 +39,11 @@ def test_a_host_that_is_back_in_time() -> None:
 BROKEN = {
     "never back": (
         drill(101.0, 999.0),
-        "icmp node/a1 still failed 1m40s after the fault; its budget is 60s",
+        "probe icmp node/a1 was still failing 1m40s after the fault; its budget is 60s",
     ),
     "waits in emergency mode": (
         put(drill(101.0, 135.0), "after", "hosts.a1.system_state", seen("maintenance")),
-        "a1 has not ended its boot: systemd says maintenance",
+        "a1 has not finished booting: systemd reports maintenance",
     ),
 }
 
@@ -64,4 +64,4 @@ def test_what_is_not_known_is_unproven() -> None:
 def test_hypervisors_and_a_nas_are_judged_by_what_they_serve() -> None:
     judged = only(good())
     assert (judged.target, judged.verdict) == ("home", Verdict.UNPROVEN)
-    assert judged.reason == "the inventory declares no plain host"
+    assert judged.reason == "the inventory declares no host without guests or exports"

@@ -67,31 +67,33 @@ BROKEN = {
     ),
     "from another server": (
         mounted("after", {"source": "192.0.2.99:/export/media"}),
-        "/mnt/media on box is 192.0.2.99:/export/media (nfs4); declared is server nas",
+        "/mnt/media on box is mounted from 192.0.2.99:/export/media (nfs4), but the inventory "
+        "declares server nas",
     ),
     "a local disk": (
         mounted("after", {"source": "/dev/sda1", "fstype": "ext4"}),
-        "/mnt/media on box is /dev/sda1 (ext4); declared is server nas",
+        "/mnt/media on box is mounted from /dev/sda1 (ext4), but the inventory declares server nas",
     ),
     "another export": (
         mounted("after", {"source": "nas:/export/other"}),
-        "/mnt/media on box is nas:/export/other; declared is export /export/media",
+        "/mnt/media on box is mounted from nas:/export/other, but the inventory declares export "
+        "/export/media",
     ),
     "no answer": (
         mounted("after", {"answers": False}),
-        "/mnt/media on box is mounted and does not answer",
+        "/mnt/media on box is mounted but does not respond",
     ),
     "something else over it": (
         mounted("after", {}, {"source": "/dev/sdb1", "fstype": "xfs"}),
-        "/mnt/media on box is /dev/sdb1 (xfs); declared is server nas",
+        "/mnt/media on box is mounted from /dev/sdb1 (xfs), but the inventory declares server nas",
     ),
     "never back": (
         with_series(good(), series(MEDIA, (101.0, 999.0))),
-        "icmp mount/media still failed 1m40s after the fault; its budget is 60s",
+        "probe icmp mount/media was still failing 1m40s after the fault; its budget is 60s",
     ),
     "too late": (
         with_series(good(), series(MEDIA, (101.0, 171.0))),
-        "icmp mount/media still failed 70s after the fault; its budget is 60s",
+        "probe icmp mount/media was still failing 70s after the fault; its budget is 60s",
     ),
 }
 
@@ -105,34 +107,34 @@ def test_a_broken_promise_is_red(name: str) -> None:
 
 NAS_DRILL = {"fault": "nas-block", "target": "nas", "blast_radius": (MEDIA,)}
 UNKNOWN = {
-    "not asked": (good(during=()), "nothing asked mount/media during the drill"),
+    "not asked": (good(during=()), "mount/media was not probed during the drill"),
     "not held": (
         with_series(good(ended_at=140.0), series(MEDIA, (101.0, 135.0), ended=140.0)),
-        "icmp mount/media was good for 5.0s of the 10s to hold",
+        "probe icmp mount/media succeeded for only 5.0s of the 10s hold time",
     ),
     "not read before": (
         put(good(), "before", "mounts.media", lost()),
-        "/mnt/media on box before the fault not seen: no answer (read)",
+        "/mnt/media on box before the fault could not be read: no answer (read)",
     ),
     "not read after": (
         put(good(), "after", "mounts.media", lost()),
-        "/mnt/media on box not seen: no answer (read)",
+        "/mnt/media on box could not be read: no answer (read)",
     ),
     "not read": (
         put(good(), "after", "mounts.media", None),
-        "/mnt/media on box not seen: not read",
+        "/mnt/media on box could not be read: no data was collected",
     ),
     "not mounted before": (
         mounted("before"),
-        "before the fault nothing is mounted at /mnt/media on box; mount it: mount /mnt/media",
+        "before the fault, nothing is mounted at /mnt/media on box; mount it: mount /mnt/media",
     ),
     "dead before": (
         mounted("before", {"answers": False}),
-        "before the fault /mnt/media on box is mounted and does not answer",
+        "before the fault, /mnt/media on box is mounted but does not respond",
     ),
     "a fault that nobody noticed": (
         with_series(good(**NAS_DRILL), series(MEDIA)),
-        "nas-block was to take it down and no answer failed",
+        "nas-block should have interrupted this mount, but no probe failed",
     ),
 }
 

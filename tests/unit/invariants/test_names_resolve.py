@@ -23,7 +23,7 @@ def ns(evidence: Evidence) -> Judgement:
 def test_all_is_well() -> None:
     judged = ns(good())
     assert (judged.name, judged.target, judged.verdict) == ("names-resolve", "ns", Verdict.PASS)
-    assert judged.reason == "3 names resolve; never failed, budget 60s"
+    assert judged.reason == "3 names resolve; no probe failed, budget 60s"
 
 
 def test_the_order_of_addresses_is_of_no_matter() -> None:
@@ -33,28 +33,28 @@ def test_the_order_of_addresses_is_of_no_matter() -> None:
 BROKEN = {
     "refused zone": (
         put(good(), "after", BOX, SERVFAIL),
-        "ns gives box.lab.test no address (dns @192.0.2.62: box.lab.test A: SERVFAIL); "
+        "ns resolves box.lab.test to no address (dns @192.0.2.62: box.lab.test A: SERVFAIL); "
         "before the fault 192.0.2.61",
     ),
     "other address": (
         put(good(), "after", BOX, seen(("192.0.2.99",), "dns")),
-        "ns gives box.lab.test 192.0.2.99 (dns); before the fault 192.0.2.61",
+        "ns resolves box.lab.test to 192.0.2.99 (dns); before the fault: 192.0.2.61",
     ),
     "one address of two": (
         put(good(), "after", WWW, seen(("192.0.2.61",), "dns")),
-        "ns gives www.lab.test 192.0.2.61 (dns); before the fault 192.0.2.61, 192.0.2.62",
+        "ns resolves www.lab.test to 192.0.2.61 (dns); before the fault: 192.0.2.61, 192.0.2.62",
     ),
     "one address too many": (
         put(good(), "after", BOX, seen(("192.0.2.61", "192.0.2.62"), "dns")),
-        "ns gives box.lab.test 192.0.2.61, 192.0.2.62 (dns); before the fault 192.0.2.61",
+        "ns resolves box.lab.test to 192.0.2.61, 192.0.2.62 (dns); before the fault: 192.0.2.61",
     ),
     "too late": (
         with_series(good(), series("dns/ns", (101.0, 171.0))),
-        "icmp dns/ns still failed 70s after the fault; its budget is 60s",
+        "probe icmp dns/ns was still failing 70s after the fault; its budget is 60s",
     ),
     "down at the end": (
         with_series(good(ended_at=150.0), series("dns/ns", (101.0, 999.0), ended=150.0)),
-        "icmp dns/ns did not answer when the drill ended",
+        "probe icmp dns/ns was still failing when the drill ended",
     ),
 }
 
@@ -69,25 +69,27 @@ def test_a_broken_promise_is_red(name: str) -> None:
 UNKNOWN = {
     "no answer": (
         put(good(), "after", BOX, lost("dns ns", "timeout")),
-        "answer of ns to box.lab.test not seen: timeout (dns ns)",
+        "the answer of DNS server ns for box.lab.test could not be read: timeout (dns ns)",
     ),
     "not asked": (
         put(good(), "after", BOX, None),
-        "answer of ns to box.lab.test not seen: not read",
+        "the answer of DNS server ns for box.lab.test could not be read: no data was collected",
     ),
     "no answer before": (
         put(good(), "before", BOX, lost("dns ns", "timeout")),
-        "answer of ns to box.lab.test before the fault not seen: timeout",
+        "the answer of DNS server ns for box.lab.test before the fault could not be read: timeout",
     ),
     "not asked before": (
         put(good(), "before", BOX, None),
-        "answer of ns to box.lab.test before the fault not seen: not asked",
+        "the answer of DNS server ns for box.lab.test before the fault could not be read: not "
+        "queried",
     ),
     "wrong before already": (
         put(put(good(), "before", BOX, seen(())), "after", BOX, seen(())),
-        "ns gave box.lab.test no address before the fault already; declared 192.0.2.61",
+        "ns already resolved box.lab.test to no address before the fault; the inventory declares "
+        "192.0.2.61",
     ),
-    "no samples": (good(during=()), "nothing asked dns/ns during the drill"),
+    "no samples": (good(during=()), "dns/ns was not probed during the drill"),
 }
 
 
@@ -102,7 +104,7 @@ def test_a_name_that_was_ill_does_not_hide_another_that_fails() -> None:
     evidence = put(good(), "before", BOX, seen(()))
     judged = ns(put(evidence, "after", WWW, seen((), "dns")))
     assert judged.verdict is FAIL
-    assert judged.reason.startswith("ns gives www.lab.test no address (dns)")
+    assert judged.reason.startswith("ns resolves www.lab.test to no address (dns)")
 
 
 def test_every_server_is_judged() -> None:
@@ -123,4 +125,4 @@ def test_every_server_is_judged() -> None:
 def test_nothing_declared_is_unproven(dns: object) -> None:
     judged = ns(good(inventory=site(dns=dns)))
     assert judged.verdict is UNPROVEN
-    assert judged.reason == "the inventory declares no DNS server, or no name to ask for"
+    assert judged.reason == "the inventory declares no DNS server, or no name to resolve"

@@ -53,7 +53,7 @@ def test_what_counts_is_the_time_in_which_all_are_down_together(
 def test_a_breach_is_told_with_its_length_and_what_is_allowed() -> None:
     both = [series(name, (120.0, 137.0)) for name in MEMBERS]
     assert judged(evidence(*both)).reason == (
-        "none of guest/box, guest/far answered for 16s, and 5.0s are allowed"
+        "guest/box, guest/far were all down at once for 16s; at most 5.0s is allowed"
     )
 
 
@@ -82,7 +82,7 @@ def silent(subject: str, began: float, ended: float) -> Series:
 def test_a_silence_of_all_is_unproven() -> None:
     found = judged(evidence(*(silent(name, 120.0, 130.0) for name in MEMBERS)))
     assert found.verdict is Verdict.UNPROVEN
-    assert "for 10s no answer of guest/box, guest/far is known" in found.reason
+    assert "guest/box, guest/far may all have been down at once for 10s" in found.reason
 
 
 def test_a_silence_of_one_beside_an_outage_of_the_other_is_unproven() -> None:
@@ -96,7 +96,7 @@ def test_a_silence_between_two_failed_answers_is_unproven() -> None:
     both = (answering(answering(it, 120.0, ok=False), 140.0, ok=False) for it in members)
     found = judged(evidence(*both))
     assert found.verdict is Verdict.UNPROVEN
-    assert "no answer of" in found.reason
+    assert "may all have been down" in found.reason
 
 
 def test_a_silence_that_goes_over_into_an_outage_is_one_stretch() -> None:
@@ -109,13 +109,13 @@ def test_a_silence_that_goes_over_into_an_outage_is_one_stretch() -> None:
 def test_a_member_whom_nobody_asked_is_unproven() -> None:
     found = judged(evidence(series("guest/box")))
     assert found.verdict is Verdict.UNPROVEN
-    assert "guest/far was not asked" in found.reason
+    assert "guest/far was not probed" in found.reason
 
 
 def test_a_member_whom_nobody_asked_may_have_answered_while_the_other_was_down() -> None:
     found = judged(evidence(series("guest/box", (120.0, 140.0))))
     assert found.verdict is Verdict.UNPROVEN
-    assert "guest/far was not asked" in found.reason
+    assert "guest/far was not probed" in found.reason
 
 
 def test_a_probe_that_broke_is_unproven() -> None:

@@ -53,7 +53,7 @@ def test_a_process_of_no_guest_fails_too() -> None:
     line = KILL.format(group="/system.slice/pvedaemon.service")
     item = judged(with_lines(line))["a1"]
     assert item.verdict is Verdict.FAIL
-    assert "killed a process of no guest" in item.reason
+    assert "killed a process outside any guest" in item.reason
 
 
 def test_a_guest_that_nobody_declared_is_named_by_its_number() -> None:
@@ -77,7 +77,7 @@ def test_a_kill_that_journald_lost_is_known_by_the_kernels_count() -> None:
         item = judged(put(evidence, "after", "hosts.a1.oom_kills", seen(5)))["a1"]
         assert item.verdict is Verdict.FAIL
         assert "the kernel of a1 killed 2 processes" in item.reason
-        assert "the journal does not say which" in item.reason
+        assert "the system journal does not name" in item.reason
 
 
 def test_a_journal_that_was_cut_is_no_alarm_where_the_count_stands_still() -> None:
@@ -119,7 +119,7 @@ def test_the_newest_kill_is_seen_behind_months_of_others(tmp_path: Path) -> None
 def test_a_boot_hides_what_was_before_it() -> None:
     item = judged(good())["a1"]
     assert item.verdict is Verdict.UNPROVEN
-    assert "a1 has booted anew" in item.reason
+    assert "a1 has rebooted" in item.reason
 
 
 def test_a_site_without_guests_proves_nothing() -> None:

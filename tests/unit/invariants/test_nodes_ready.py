@@ -74,8 +74,8 @@ def judged(evidence: Evidence) -> dict[str, Judgement]:
 def test_all_is_well() -> None:
     found = judged(drill())
     assert {item.verdict for item in found.values()} == {PASS}
-    assert found["k3s"].reason == "2 nodes ready, at the addresses they had"
-    assert found["box"].reason == "its API is ready, its certificate verified"
+    assert found["k3s"].reason == "2 k3s nodes are ready and have kept their addresses"
+    assert found["box"].reason == "the k3s API server is ready and its certificate is valid"
 
 
 GONE = node("box", ready=False, why="NodeStatusUnknown: Kubelet stopped posting node status.")
@@ -88,17 +88,17 @@ BROKEN = {
     "no node any more": (
         drill(after=with_nodes(node("far"))),
         "k3s",
-        f"box is not a node of the cluster any more ({SOURCE})",
+        f"box has left the k3s cluster ({SOURCE})",
     ),
     "joined again from another address": (
         drill(after=with_nodes(node("box", addresses=("192.0.2.220",)), node("far"))),
         "k3s",
-        f"box is known at 192.0.2.220 ({SOURCE}); before the fault at 192.0.2.61",
+        f"k3s lists box at 192.0.2.220 ({SOURCE}); before the fault it was at 192.0.2.61",
     ),
     "without an address": (
         drill(after=with_nodes(node("box", addresses=()), node("far"))),
         "k3s",
-        f"box is known at no address ({SOURCE}); before the fault at 192.0.2.61",
+        f"k3s lists box at no address ({SOURCE}); before the fault it was at 192.0.2.61",
     ),
     "server without its datastore": (
         drill(after=with_server(failing=seen(("etcd failed",), "readyz box"))),
@@ -108,7 +108,7 @@ BROKEN = {
     "certificate of another address": (
         drill(after=with_server(verified=seen(False, "tls box: IP address mismatch"))),
         "box",
-        "certificate of box does not verify (tls box: IP address mismatch)",
+        "the certificate of box failed verification (tls box: IP address mismatch)",
     ),
 }
 
@@ -131,13 +131,17 @@ UNKNOWN = {
     "refused": (
         drill(after=WELL.model_copy(update={"nodes": lost(SOURCE, "403 nodes is forbidden")})),
         "k3s",
-        f"nodes not seen: 403 nodes is forbidden ({SOURCE})",
+        f"the k3s node list could not be read: 403 nodes is forbidden ({SOURCE})",
     ),
-    "not read": (drill(after=None), "k3s", "nodes not seen: not read"),
+    "not read": (
+        drill(after=None),
+        "k3s",
+        "the k3s node list could not be read: no data was collected",
+    ),
     "not read before": (
         drill(before=WELL.model_copy(update={"nodes": lost(SOURCE)})),
         "k3s",
-        f"nodes before the fault not seen: no answer ({SOURCE})",
+        f"the k3s node list before the fault could not be read: no answer ({SOURCE})",
     ),
     "no node before": (
         drill(before=with_nodes()),
@@ -153,7 +157,7 @@ UNKNOWN = {
     "server silent": (
         drill(after=with_server(failing=lost("readyz box", "refused"))),
         "box",
-        "readiness of box not seen: refused (readyz box)",
+        "the readiness of box could not be read: refused (readyz box)",
     ),
     "server ill before": (
         drill(before=with_server(failing=seen(("etcd failed",)))),
@@ -163,7 +167,7 @@ UNKNOWN = {
     "certificate unseen": (
         drill(after=with_server(verified=lost("tls box", "refused"))),
         "box",
-        "certificate of box not seen: refused (tls box)",
+        "certificate of box could not be read: refused (tls box)",
     ),
 }
 

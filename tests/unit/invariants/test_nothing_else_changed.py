@@ -27,7 +27,7 @@ def test_the_boot_of_the_rebooted_node_is_expected() -> None:
     judged = home(good())
     assert (judged.name, judged.target) == ("nothing-else-changed", "home")
     assert judged.verdict is Verdict.PASS
-    assert judged.reason == "differs as declared in 1, and in nothing else"
+    assert judged.reason == "no unexpected changes (expected or tolerated changes: 1)"
     assert judged.evidence == ("expected: hosts/a1/boot_id: first -> second",)
 
 
@@ -174,4 +174,4 @@ def test_only_a_nas_that_was_left_alone_may_have_no_login(
     judged = home(replace(evidence, inventory=inventory, blast_radius=fallen))
     assert judged.verdict is verdict
     if verdict is Verdict.PASS:
-        assert "not seen: the inside of a2 (`ssh: none`)" in judged.reason
+        assert "not inspected: a2 (`ssh: none`)" in judged.reason

@@ -40,7 +40,7 @@ def judged(item: Evidence) -> Judgement:
 def test_a_server_that_answered_all_the_time_passes() -> None:
     found = judged(evidence())
     assert (found.target, found.verdict) == ("two", Verdict.PASS)
-    assert "3 names resolved meanwhile; never failed, budget 5.0s" in found.reason
+    assert "3 names resolved during the outage; no probe failed, budget 5.0s" in found.reason
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,9 @@ def test_a_cache_is_no_second_server() -> None:
     )
     found = judged(with_series(evidence(), whole.model_copy(update={"samples": samples})))
     assert found.verdict is Verdict.FAIL
-    assert f"two forwards to what was away, and answers {detail}" in found.reason
+    assert (
+        f"two forwards to the server that was down, and could only answer {detail}" in found.reason
+    )
 
 
 def test_no_samples_are_no_pass() -> None:
@@ -78,14 +80,14 @@ def test_no_samples_are_no_pass() -> None:
     kept = tuple(item for item in none.during if item.subject != "dns/two")
     found = judged(replace(none, during=kept))
     assert found.verdict is Verdict.UNPROVEN
-    assert "nothing asked dns/two" in found.reason
+    assert "dns/two was not probed" in found.reason
 
 
 def test_fewer_answers_than_names_are_no_pass() -> None:
     seldom = series("dns/two", period=30.0)
     found = judged(with_series(evidence(hold_s=1.0), seldom))
     assert found.verdict is Verdict.UNPROVEN
-    assert "was asked 2 times in 60s, and 3 names are declared" in found.reason
+    assert "was queried only 2 times in 60s, too few for 3 declared names" in found.reason
 
 
 def test_a_fault_that_was_not_held_proves_nothing() -> None:
@@ -96,4 +98,4 @@ def test_without_another_server_nothing_is_proven() -> None:
     for inventory in (site(), site(dns=None, certificates={})):
         (found,) = others_resolve().judge(evidence(inventory=inventory))
         assert found.verdict is Verdict.UNPROVEN
-        assert "no name server is declared beside far" in found.reason
+        assert "the inventory declares no DNS server other than far" in found.reason

@@ -28,15 +28,15 @@ def test_all_is_well() -> None:
 BROKEN = {
     "never back": (
         with_series(good(), series(SHOP, (101.0, 999.0))),
-        "icmp service/shop still failed 1m40s after the fault; its budget is 60s",
+        "probe icmp service/shop was still failing 1m40s after the fault; its budget is 60s",
     ),
     "too late": (
         with_series(good(), series(SHOP, (101.0, 171.0))),
-        "icmp service/shop still failed 70s after the fault; its budget is 60s",
+        "probe icmp service/shop was still failing 70s after the fault; its budget is 60s",
     ),
     "down at the end": (
         with_series(good(ended_at=150.0), series(SHOP, (101.0, 999.0), ended=150.0)),
-        "icmp service/shop did not answer when the drill ended",
+        "probe icmp service/shop was still failing when the drill ended",
     ),
 }
 
@@ -49,10 +49,10 @@ def test_a_broken_promise_is_red(name: str) -> None:
 
 
 UNKNOWN = {
-    "not asked": (good(during=()), "nothing asked service/shop during the drill"),
+    "not asked": (good(during=()), "service/shop was not probed during the drill"),
     "not held": (
         with_series(good(ended_at=140.0), series(SHOP, (101.0, 135.0), ended=140.0)),
-        "icmp service/shop was good for 5.0s of the 10s to hold",
+        "probe icmp service/shop succeeded for only 5.0s of the 10s hold time",
     ),
 }
 

@@ -55,7 +55,7 @@ ALL_WELL = {"box": PASS, "far": PASS, "home": PASS}
 def test_one_that_moved_is_no_change_of_anybody() -> None:
     assert verdicts(moved()) == ALL_WELL
     assert held(moved()).verdict is PASS
-    assert held(moved()).reason == f"{VIP} is held by far, before the fault by box"
+    assert held(moved()).reason == f"{VIP} is held by far; before the fault it was held by box"
 
 
 def test_one_that_stayed_is_held() -> None:
@@ -92,7 +92,7 @@ def test_on_nodes_it_is_looked_for_by_interface() -> None:
     virtual = {"names": {"address": VIP, "held_by": ["a1", "a2"]}}
     evidence = replace(evidence, inventory=site(virtual_addresses=virtual))
     assert verdicts(evidence) == ALL_WELL
-    assert held(evidence).reason == f"{VIP} is held by a2, before the fault by a1"
+    assert held(evidence).reason == f"{VIP} is held by a2; before the fault it was held by a1"
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ def test_cards_of_a_group_over_ipv6_are_not_compared(card: str, compared: bool) 
 
 
 BROKEN = {
-    "nobody has it": (moved(after=()), f"{VIP} is held by no holder"),
+    "nobody has it": (moved(after=()), f"{VIP} is held by no host"),
     "two have it": (moved(after=("box", "far")), f"{VIP} is held by box and far"),
 }
 
@@ -121,15 +121,15 @@ def test_a_broken_promise_is_red(name: str) -> None:
 UNKNOWN = {
     "its only holder was not seen": (
         put(moved(after=()), "after", "guests.far.interfaces", lost("agent of far", "off")),
-        "addresses of far not seen: off (agent of far)",
+        "addresses of far could not be read: off (agent of far)",
     ),
     "who else has it was not seen": (
         put(moved(), "after", "guests.box", None),
-        "addresses of box not seen: not read",
+        "the addresses of box could not be read: no data was collected",
     ),
     "nobody had it before": (
         put(moved(), "before", "guests.box.interfaces", shown("box")),
-        f"{VIP} was held by no holder before the fault",
+        f"{VIP} was held by no host before the fault",
     ),
     "two had it before": (
         put(moved(), "before", "guests.far.interfaces", shown("far", VIP)),

@@ -194,7 +194,7 @@ def test_what_is_no_fresh_lease_fires_undoes_and_leaves_nothing(
     assert host.left == []
     assert not (host.root / "var/blackstart").exists()
     assert not (host.root / "run").exists()
-    assert any("undone and proven" in call for call in host.calls)
+    assert any("undo confirmed" in call for call in host.calls)
     assert not host.has("hacked")
 
 
@@ -212,7 +212,7 @@ def test_an_undo_that_fails_is_tried_again_and_only_its_proof_ends_it(host: Host
     host.tick()
     assert host.calls.count("systemctl start maas.service") == 2
     assert "undo.sh" in host.left
-    assert not any("undone and proven" in call for call in host.calls)
+    assert not any("undo confirmed" in call for call in host.calls)
     (host.root / "refuses").unlink()
     host.tick()
     assert host.left == []
@@ -348,7 +348,7 @@ def test_what_runs_elsewhere_is_not_its_own(host: Host) -> None:
     elsewhere = Redeploy(guest="docker1", directory="/opt/web", services=("web",))
     arm(host, StartUnit(unit="maas.service"), elsewhere)
     assert "docker" not in (host.home / "undo.sh").read_text()
-    with pytest.raises(ValueError, match="guards nothing"):
+    with pytest.raises(ValueError, match="at least one undo action"):
         arm(host, elsewhere)
 
 

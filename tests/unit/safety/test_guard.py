@@ -49,7 +49,12 @@ def test_an_expired_consent_is_none(tmp_path: Path) -> None:
         world.clock.epoch = 4_102_444_800.0  # 2100-01-01
 
     said = refusals(request_for(tmp_path, spoil=years_later))
-    assert said == {"consent": "the consent of a1 to power-cut ended on 2099-12-31"}
+    assert said == {
+        "consent": (
+            "the consent of a1 to power-cut expired on 2099-12-31; extend `until:` under its "
+            "may_break in the inventory"
+        )
+    }
 
 
 def test_something_open_in_a_journal(tmp_path: Path) -> None:
@@ -66,7 +71,7 @@ def test_one_ill_guest_is_no_reason_to_reboot_its_hypervisor(tmp_path: Path) -> 
 
     said = refusals(request_for(tmp_path, spoil=stop_box))["healthy"]
     assert said.startswith(
-        "guest box is stopped: look at that guest first (qm start 102 on a1, its logs)"
+        "guest box is stopped; fix that guest first (qm start 102 on a1, and check its logs)"
     )
 
 
@@ -77,7 +82,9 @@ def test_one_guest_that_hangs_in_its_boot_is_looked_at_by_its_console(tmp_path: 
     guests = {**request.facts.guests, "box": hangs}
     seen = replace(request, facts=request.facts.model_copy(update={"guests": guests}))
     said = refusals(seen)["healthy"]
-    assert "has not booted: look at that guest first (qm terminal 102 on a1, its logs)" in said
+    assert (
+        "has not booted; fix that guest first (qm terminal 102 on a1, and check its logs)" in said
+    )
 
 
 @pytest.mark.parametrize(
@@ -112,7 +119,7 @@ def test_a_host_that_does_not_answer(tmp_path: Path) -> None:
     def lose_a2(world: World) -> None:
         world.nodes["a2"].up_at = world.clock.now + 1000
 
-    assert "a2 does not answer" in refusals(request_for(tmp_path, spoil=lose_a2))["healthy"]
+    assert "a2 does not respond" in refusals(request_for(tmp_path, spoil=lose_a2))["healthy"]
 
 
 def test_quorum_lost_already(tmp_path: Path) -> None:
@@ -128,14 +135,14 @@ def test_why_quorum_cannot_be_seen_is_told(tmp_path: Path) -> None:
         cluster = request.facts.cluster.model_copy(update={part: why})
         facts = request.facts.model_copy(update={"cluster": cluster})
         assert refusal("quorum", replace(request, facts=facts)) == (
-            "whether the cluster has quorum cannot be seen "
+            "could not determine whether the cluster has quorum "
             "(api GET cluster/status: a2 in no cluster with a1)"
         )
 
 
 def test_quorum_that_would_be_lost(tmp_path: Path) -> None:
     said = refusals(request_for(tmp_path, lies=Lies(votes=2)))
-    assert "1 votes would be left without a1 and 2 are needed" in said["quorum"]
+    assert "without a1, 1 votes would remain and quorum needs 2" in said["quorum"]
 
 
 def test_votes_that_cannot_be_seen_refuse(tmp_path: Path) -> None:
@@ -180,4 +187,4 @@ def test_halted_drills_say_who_and_why(tmp_path: Path) -> None:
 def test_votes_are_counted_for_every_node_that_falls(tmp_path: Path) -> None:
     request = request_for(tmp_path, lies=Lies(votes=3))
     both = replace(request, plan=replace(request.plan, nodes_down=("a1", "a2")))
-    assert "1 votes would be left without a1, a2 and 2 are needed" in refusal("quorum", both)
+    assert "without a1, a2, 1 votes would remain and quorum needs 2" in refusal("quorum", both)

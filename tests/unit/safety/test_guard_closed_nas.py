@@ -46,21 +46,20 @@ def test_what_a_client_has_mounted_shows_that_it_works(tmp_path: Path, mount: Mo
     said = answer("healthy", asked(tmp_path, mount, dns=dns))
     assert said.refusal is None
     assert said.because == (
-        "nas answers its clients: /mnt/m on box; not seen: the inside of nas (`ssh: none`)"
+        "the mounts from nas respond: /mnt/m on box; not checked: the internal state of nas "
+        "(`ssh: none`)"
     )
 
 
 def test_the_others_say_what_they_do_not_see(tmp_path: Path) -> None:
     request = asked(tmp_path, mounted())
-    assert answer("busy", request).because.endswith(
-        "not seen: what is at work on nas (`ssh: none`)"
-    )
+    assert answer("busy", request).because.endswith("not checked: maintenance on nas (`ssh: none`)")
     assert "not seen: arrays, pools and disks of nas" in answer("storage", request).because
 
 
 def test_a_mount_that_hangs(tmp_path: Path) -> None:
     said = refusal("healthy", asked(tmp_path, mounted(answers=False)))
-    assert "nas does not answer its clients: /mnt/m on box" in said
+    assert "these mounts from nas do not respond: /mnt/m on box" in said
 
 
 @pytest.mark.parametrize(
@@ -68,13 +67,13 @@ def test_a_mount_that_hangs(tmp_path: Path) -> None:
 )
 def test_nothing_is_mounted_from_it(tmp_path: Path, mount: Mount) -> None:
     said = refusal("healthy", asked(tmp_path, mount))
-    assert "whether nas works is not known" in said
+    assert "could not determine whether nas works" in said
     assert "declare `ssh:` with a user and a key" in said
 
 
 def test_a_client_that_cannot_be_read(tmp_path: Path) -> None:
     said = refusal("healthy", asked(tmp_path, box=unseen("no route to host")))
-    assert "what box has mounted cannot be seen (no route to host)" in said
+    assert "the mounts on box could not be read (no route to host)" in said
 
 
 @pytest.mark.parametrize(
@@ -85,9 +84,11 @@ def test_a_client_that_cannot_be_read(tmp_path: Path) -> None:
 def test_a_drill_that_touches_it_is_refused(tmp_path: Path, hit: dict[str, Any]) -> None:
     request = planned(asked(tmp_path, mounted()), **hit)
     said = refusal("healthy", request)
-    assert "this drill touches it, and without a login nobody sees whether it comes back" in said
-    assert "what is at work on nas cannot be seen" in refusal("busy", request)
-    assert "the state of the storage on nas cannot be seen" in refusal("storage", request)
+    assert (
+        "this drill affects that host, and its recovery cannot be verified without a login" in said
+    )
+    assert "could not determine the maintenance activity on nas" in refusal("busy", request)
+    assert "could not determine the state of the storage on nas" in refusal("storage", request)
 
 
 def test_a_hypervisor_without_a_login_is_no_such_nas(tmp_path: Path) -> None:
@@ -97,4 +98,4 @@ def test_a_hypervisor_without_a_login_is_no_such_nas(tmp_path: Path) -> None:
     closed = {"address": "10.0.0.14", "ssh": "none"}
     request = request_for(tmp_path, inventory=small_site(nodes={**nodes, "old": closed}))
     said = refusal("healthy", under(request, mounted={"box": seen((mounted("old:/srv"),))}))
-    assert "old does not answer" in said
+    assert "old does not respond" in said

@@ -28,24 +28,26 @@ class TestSurvivorMemory:
 
     def test_no_guest_that_fails_over_is_no_objection(self, tmp_path: Path) -> None:
         said = answer("survivor-memory", request_for(tmp_path))
-        assert said.wording == "no objection: no guest fails over"
+        assert said.wording == "passed: no guest fails over"
 
     def test_too_little_is_left(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:101"), "memory": seen(memory(3, vm101=4))}
         said = refusal("survivor-memory", cluster(request_for(tmp_path), **told))
-        assert said.startswith("vm:101 would fail over with 4.0 GiB and a2 has 3.0 GiB left")
+        assert said.startswith("vm:101 needs 4.0 GiB to fail over, but a2 has only 3.0 GiB free")
 
     def test_each_would_fit_alone_and_both_do_not(self, tmp_path: Path) -> None:
         sure = memory(6, vm101=4, vm102=4)
         told = {"high_availability": managing("vm:101", "vm:102"), "memory": seen(sure)}
-        assert "a2 has 2.0 GiB left" in refusal(
+        assert "a2 has only 2.0 GiB free" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
     def test_what_fits_is_no_objection(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:101"), "memory": seen(memory(6, vm101=4))}
         said = answer("survivor-memory", cluster(request_for(tmp_path), **told))
-        assert said.because == "1 guests fail over and fit"
+        assert (
+            said.because == "the surviving nodes have enough memory for the 1 guests that fail over"
+        )
 
     def test_the_node_that_falls_takes_nobody_in(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:101"), "memory": seen(memory(0, vm101=1))}
@@ -56,7 +58,7 @@ class TestSurvivorMemory:
     def test_no_survivor_shows_its_memory(self, tmp_path: Path) -> None:
         alone = Memory(nodes={"a1": Capacity(total=9, used=0)}, guests={"vm:101": 1})
         told = {"high_availability": managing("vm:101"), "memory": seen(alone)}
-        assert "no node has any GiB left" in refusal(
+        assert "no node remains" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
@@ -69,11 +71,11 @@ class TestSurvivorMemory:
     )
     def test_what_cannot_be_seen_refuses(self, tmp_path: Path, told: dict[str, object]) -> None:
         asked = cluster(request_for(tmp_path), **told)  # type: ignore[arg-type]
-        assert "cannot be seen (simulation: 403 Sys.Audit)" in refusal("survivor-memory", asked)
+        assert "(simulation: 403 Sys.Audit)" in refusal("survivor-memory", asked)
 
     def test_a_guest_of_unknown_size_refuses(self, tmp_path: Path) -> None:
         told = {"high_availability": managing("vm:101"), "memory": seen(memory(60))}
-        assert "vm:101 may take cannot be seen" in refusal(
+        assert "could not read the memory size of vm:101" in refusal(
             "survivor-memory", cluster(request_for(tmp_path), **told)
         )
 
@@ -100,7 +102,7 @@ class TestFencing:
     def test_an_armed_cluster_refuses_a_power_cut(self, tmp_path: Path) -> None:
         asked = cluster(request_for(tmp_path), high_availability=managing("vm:103", node="a2"))
         said = refusal("ha-fencing", asked)
-        assert "it may answer power-cut by fencing a1" in said
+        assert "power-cut may cause it to fence a1" in said
         assert "node-maintenance enable a1" in said
 
     @pytest.mark.parametrize("fault", ["memory", "cold-start", "service-restart"])
@@ -111,7 +113,7 @@ class TestFencing:
     def test_a_node_that_shuts_down_in_order_is_not_fenced(self, tmp_path: Path) -> None:
         asked = cluster(request_for(tmp_path, cut=False), high_availability=managing("vm:101"))
         said = answer("ha-fencing", asked)
-        assert said.because == "a1 shuts down in order, and the others keep quorum"
+        assert said.because == "a1 shuts down cleanly, and the other nodes keep quorum"
 
     @pytest.mark.parametrize("ha", [{"disarmed": True}, {"managed": ()}])
     def test_survivors_without_quorum_fence_themselves(
@@ -119,19 +121,21 @@ class TestFencing:
     ) -> None:
         asked = request_for(tmp_path, cut=False, lies=Lies(votes=2))
         said = refusal("ha-fencing", cluster(asked, high_availability=managing("vm:103")))
-        assert "nodes without quorum reset themselves, and 1 votes would be left" in said
+        assert (
+            "nodes that lose quorum will reset themselves: without a1, 1 votes would remain" in said
+        )
         harmless = managing("vm:103", **ha)
         assert answer("ha-fencing", cluster(asked, high_availability=harmless)).refusal is None
 
     def test_a_guest_or_a_share_fences_no_node(self, tmp_path: Path) -> None:
         asked = planned(request_for(tmp_path), fault="guest-stop")
         said = answer("ha-fencing", cluster(asked, high_availability=unseen()))
-        assert said.because == "guest-stop of a1 fences no node"
+        assert said.because == "guest-stop of a1 cannot cause a node to be fenced"
 
     def test_maintenance_of_the_node_itself_spares_it(self, tmp_path: Path) -> None:
         spared = managing("vm:101", maintenance=("a1",))
         asked = cluster(request_for(tmp_path), high_availability=spared)
-        assert answer("ha-fencing", asked).because == "a1 in maintenance"
+        assert answer("ha-fencing", asked).because == "a1 is in HA maintenance mode"
         other = managing("vm:101", maintenance=("a2",))
         assert refusal("ha-fencing", cluster(request_for(tmp_path), high_availability=other))
 
@@ -194,9 +198,9 @@ class TestVotes:
         two = "         1          2         NR a1 (local)"
         one = "         2          1         NR a2"
         said = refusal("quorum", self.told(tmp_path / "1", two, one))
-        assert said.startswith("1 votes would be left without a1 and 2 are needed")
+        assert said.startswith("without a1, 1 votes would remain and quorum needs 2")
         other = self.told(tmp_path / "2", two[:-8], f"{one} (local)", node="a2")
-        assert answer("quorum", other).because == "2 votes stay and 2 are needed"
+        assert answer("quorum", other).because == "2 votes remain and quorum needs 2"
 
     @pytest.mark.parametrize(
         ("host", "stays"),
@@ -220,20 +224,21 @@ class TestVotes:
         said = answer("quorum", self.told(tmp_path, *rows, host))
         assert (said.refusal is None) is stays
         if not stays:
-            assert "1 votes would be left without a1, the quorum device" in said.wording
+            assert "without a1, the quorum device, 1 votes would remain" in said.wording
 
     def test_a_device_that_is_silent_has_no_vote_to_lose(self, tmp_path: Path) -> None:
         own = "         1          1    A,V,NMW a1 (local)"
         silent = "         0          0            Qdevice (votes 1)"
         asked = self.told(tmp_path, own, silent, "device 10.0.0.11")
-        assert answer("quorum", asked).because == "2 votes stay and 2 are needed"
+        assert answer("quorum", asked).because == "2 votes remain and quorum needs 2"
 
     def test_a_node_that_does_not_tell_refuses(self, tmp_path: Path) -> None:
         said = refusal("quorum", self.told(tmp_path, "         2          1         NR a2"))
         assert (
-            said == "could not be answered: a1: its votes cannot be seen (corosync-quorumtool -s)"
+            said
+            == "this guard could not be evaluated: the quorum votes of a1 could not be read (corosync-quorumtool -s)"
         )
 
     def test_a_node_without_a_cluster_takes_no_quorum_from_anyone(self, tmp_path: Path) -> None:
         asked = request_for(tmp_path, cut=False, lies=Lies(votes=1))
-        assert answer("quorum", asked).because == "no other node votes"
+        assert answer("quorum", asked).because == "the cluster has no other voting node"

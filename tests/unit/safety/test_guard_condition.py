@@ -36,10 +36,10 @@ class TestMounts:
     @pytest.mark.parametrize(
         ("told", "why"),
         [
-            ({}, "cannot be seen (no facts)"),
-            ({"m": unseen("no route to host")}, "cannot be seen (no route to host)"),
+            ({}, "could not be read (no data)"),
+            ({"m": unseen("no route to host")}, "could not be read (no route to host)"),
             ({"m": seen(())}, "is not mounted"),
-            ({"m": seen((SEEN.model_copy(update={"answers": False}),))}, "does not answer"),
+            ({"m": seen((SEEN.model_copy(update={"answers": False}),))}, "does not respond"),
         ],
     )
     def test_one_that_does_not(
@@ -59,16 +59,16 @@ class TestGuestLocks:
 
     def test_a_configuration_that_cannot_be_read(self, tmp_path: Path) -> None:
         request = request_for(tmp_path, lies=Lies(unreadable=frozenset({"box"})))
-        assert "whether guest box is locked cannot be seen" in refusal("guest-locks", request)
+        assert "could not determine whether guest box is locked" in refusal("guest-locks", request)
 
     def test_a_guest_that_stays_may_be_unreadable(self, tmp_path: Path) -> None:
         request = request_for(tmp_path, lies=Lies(unreadable=frozenset({"dns2"})))
-        assert answer("guest-locks", request).because == "guests looked at: 2, none is locked"
+        assert answer("guest-locks", request).because == "no affected guest is locked (2 checked)"
 
     def test_a_guest_without_facts(self, tmp_path: Path) -> None:
         request = request_for(tmp_path)
         blind = replace(request, facts=request.facts.model_copy(update={"guests": {}}))
-        assert "no facts" in refusal("guest-locks", blind)
+        assert "no data" in refusal("guest-locks", blind)
 
 
 class TestLeftovers:
@@ -84,11 +84,14 @@ class TestLeftovers:
     def test_a_dead_man_on_the_target(self, tmp_path: Path) -> None:
         asked = at(request_for(tmp_path), deadmen=self.armed_on("a1"))
         said = refusal("leftovers", asked)
-        assert "left by another drill on a1: old-drill; run: blackstart recover" in said
+        assert (
+            "left a dead-man timer on a1: old-drill; on the machine that ran that drill, run: "
+            "blackstart recover" in said
+        )
 
     def test_a_dead_man_where_the_undo_will_run(self, tmp_path: Path) -> None:
         asked = at(request_for(tmp_path), deadmen=self.armed_on("a2"))
-        assert answer("leftovers", asked).because == "no dead-man on a1"
+        assert answer("leftovers", asked).because == "no leftover dead-man timer on a1"
         assert "a2: old-drill" in refusal("leftovers", planned(asked, undo_host="a2"))
 
     def test_a_dead_man_in_a_guest(self, tmp_path: Path) -> None:
@@ -101,7 +104,9 @@ class TestLeftovers:
                 raise Unreachable(f"{host}: no route to host")
 
         asked = at(request_for(tmp_path), deadmen=Silent(World(small_site())))
-        assert refusal("leftovers", asked) == "could not be answered: a1: no route to host"
+        assert (
+            refusal("leftovers", asked) == "this guard could not be evaluated: a1: no route to host"
+        )
 
 
 class TestDrift:
@@ -109,16 +114,22 @@ class TestDrift:
 
     def test_a_drift_that_is_applied(self, tmp_path: Path) -> None:
         said = refusal("drift", drifted(request_for(tmp_path), CommandResult(0, "gone@efi\n", "")))
-        assert said.startswith("the drift gone@efi is applied, by a replay that runs or was killed")
+        assert said.startswith("the misconfiguration gone@efi is still applied to the rack")
         assert said.endswith("run: blackstart rack reset")
 
     def test_none(self, tmp_path: Path) -> None:
         given = answer("drift", drifted(request_for(tmp_path), CommandResult(0, "", "")))
-        assert (given.refusal, given.because) == (None, "no mark of a drift on a2")
+        assert (given.refusal, given.because) == (
+            None,
+            "no incident replay has modified the rack (checked on a2)",
+        )
 
     def test_a_mark_that_cannot_be_read(self, tmp_path: Path) -> None:
         said = refusal("drift", drifted(request_for(tmp_path), CommandResult(1, "", "I/O error\n")))
-        assert said == "whether a drift is applied cannot be seen (a2: I/O error)"
+        assert (
+            said
+            == "could not determine whether an incident replay has modified the rack (a2: I/O error)"
+        )
 
     def test_another_site_is_not_asked(self, tmp_path: Path) -> None:
         given = answer("drift", request_for(tmp_path))
@@ -134,7 +145,10 @@ class TestNeverDown:
 
     def test_a_member_elsewhere_is_enough(self, tmp_path: Path) -> None:
         request = request_for(tmp_path, **self.site("dns/dns1", "dns/dns2"))  # type: ignore[arg-type]
-        assert answer("never-down", request).because == "1 declared, each keeps a member"
+        assert (
+            answer("never-down", request).because
+            == "every never_down group keeps a running member (1 declared)"
+        )
 
     @pytest.mark.parametrize(
         "members",
@@ -160,4 +174,7 @@ class TestNeverDown:
     def test_a_cold_start_takes_it_on_purpose_and_says_so(self, tmp_path: Path) -> None:
         request = request_for(tmp_path, **self.site("dns/dns1"))  # type: ignore[arg-type]
         said = answer("never-down", planned(request, fault="cold-start"))
-        assert said.because == "a cold start takes it down on purpose: names (dns/dns1)"
+        assert (
+            said.because
+            == "a cold start deliberately takes down these never_down groups: names (dns/dns1)"
+        )

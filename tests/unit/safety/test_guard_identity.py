@@ -63,9 +63,12 @@ def test_the_declared_one(tmp_path: Path, facts: dict[str, Observed[Any]]) -> No
             f"qemu 102 is not box ({BOX}) but nextcloud ({OTHERS_CARD})",
         ),
         ({"config": card(OTHERS_CARD), "interfaces": LOST}, "is not box"),
-        ({"config": seen({}), "interfaces": LOST}, "a guest without a name (no network card)"),
-        ({"config": LOST, "interfaces": LOST}, "whether vmid 102 is box cannot be seen (403"),
-        ({"node": seen("a2")}, "box is on a2 and declared on a1"),
+        ({"config": seen({}), "interfaces": LOST}, "a guest without a name (no NIC)"),
+        (
+            {"config": LOST, "interfaces": LOST},
+            "could not confirm that vmid 102 is the guest box (403",
+        ),
+        ({"node": seen("a2")}, "box is on a2, but the inventory declares it on a1"),
     ],
 )
 def test_another_guest(tmp_path: Path, facts: dict[str, Observed[Any]], said: str) -> None:
@@ -76,7 +79,9 @@ def test_one_that_goes_down_with_its_node_counts(tmp_path: Path) -> None:
     taken = request_for(tmp_path / "1", lies=Lies(replaced={"dns1": 0.0}))
     assert "is not dns1" in refusal(GUARD, taken)
     elsewhere = request_for(tmp_path / "2", lies=Lies(replaced={"k1": 0.0}))
-    assert answer(GUARD, elsewhere).because == "guests looked at: 2, as declared"
+    assert (
+        answer(GUARD, elsewhere).because == "every affected guest matches the inventory (2 checked)"
+    )
 
 
 @pytest.mark.parametrize("family", ["guest-stop", "guest-reboot", "guest-wipe"])

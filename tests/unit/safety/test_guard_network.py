@@ -73,12 +73,15 @@ def test_a_script_needs_a_controller_if_declared_or_undone_by_a_network_change(
 
 
 def test_a_guest_has_the_console_of_its_hypervisor(tmp_path: Path) -> None:
-    assert answer("out-of-band", asked(tmp_path, vlan_off("box"))).because == "it is not needed"
+    assert (
+        answer("out-of-band", asked(tmp_path, vlan_off("box"))).because
+        == "this fault needs no BMC or power switch"
+    )
 
 
 def test_a_rehearsal_needs_no_controller(tmp_path: Path) -> None:
     request = asked(tmp_path, rehearse(Turn(host="a1", copies=copies("box"))))
-    assert answer("out-of-band", request).because == "it is not needed"
+    assert answer("out-of-band", request).because == "this fault needs no BMC or power switch"
 
 
 def test_restarting_a_service_needs_one_where_it_is_the_network(tmp_path: Path) -> None:

@@ -20,15 +20,17 @@ class TestEtcPveBackup:
 
     def test_a_fresh_one_is_no_objection(self, tmp_path: Path) -> None:
         said = answer("etc-pve-backup", request_for(tmp_path))
-        assert said.because == "the newest in a2:/srv/backups/etc-pve is 24h00m old"
+        assert (
+            said.because == "the newest backup of /etc/pve in a2:/srv/backups/etc-pve is 24h00m old"
+        )
 
     def test_too_old(self, tmp_path: Path) -> None:
         said = refusal("etc-pve-backup", under(request_for(tmp_path), **self.aged(9)))
-        assert "is 9.0 days old and may be 8.0; make one before the drill" in said
+        assert "is 9.0 days old (limit: 8.0); make a backup before the drill" in said
 
     def test_from_the_future(self, tmp_path: Path) -> None:
         said = refusal("etc-pve-backup", under(request_for(tmp_path), **self.aged(-1)))
-        assert "from the future" in said
+        assert "dated in the future" in said
 
     @pytest.mark.parametrize("why", ["there is no file in it", "no route to host"])
     def test_none_to_be_seen(self, tmp_path: Path, why: str) -> None:
@@ -55,7 +57,8 @@ class TestBusy:
     def test_a_task_of_any_kind(self, tmp_path: Path, kind: str) -> None:
         said = refusal("busy", cluster(request_for(tmp_path), tasks=seen((task(kind),))))
         assert said == (
-            f"at work now: {kind} of 101 by root@pam on a2; wait for its end, then try again"
+            f"maintenance may be running: {kind} of 101 by root@pam on a2; wait for it to finish, "
+            "then try again"
         )
 
     def test_an_open_console_is_no_work(self, tmp_path: Path) -> None:
@@ -83,7 +86,7 @@ class TestBusy:
 
     def test_a_host_that_cannot_be_asked(self, tmp_path: Path) -> None:
         asked = under(request_for(tmp_path), at_work={"a2": unseen("zfs: no answer within 8 s")})
-        assert "on a2 cannot be seen (simulation: zfs: no answer" in refusal("busy", asked)
+        assert "on a2 (simulation: zfs: no answer" in refusal("busy", asked)
 
 
 class TestStorage:
@@ -91,7 +94,9 @@ class TestStorage:
 
     def test_absence_is_told(self, tmp_path: Path) -> None:
         said = answer("storage", request_for(tmp_path))
-        assert said.because.startswith("2 stores active; a1: no md, no zfs, no btrfs, no ceph")
+        assert said.because.startswith(
+            "2 storages are active; a1: no md, no zfs, no btrfs, no ceph"
+        )
 
     def test_an_array_without_a_disk(self, tmp_path: Path) -> None:
         ill = StorageHealth(damage=("md0 has 1 of 2 disks",), seen=("md looked at",))
@@ -107,7 +112,7 @@ class TestStorage:
         request = request_for(tmp_path)
         assert "403" in refusal("storage", cluster(request, stores=unseen("403")))
         asked = under(request, arrays={"a1": unseen("zpool: not found")})
-        assert "a1 cannot be seen (simulation: zpool: not found)" in refusal("storage", asked)
+        assert "storage on a1 (simulation: zpool: not found)" in refusal("storage", asked)
 
 
 class TestUps:
@@ -125,20 +130,20 @@ class TestUps:
     @pytest.mark.parametrize("status", ["OB", "OB LB", "OB DISCHRG", "OL LB", "FSD OL", "WAIT"])
     def test_anything_but_mains(self, tmp_path: Path, status: str) -> None:
         asked = under(request_for(tmp_path, inventory=self.SITE), supply=seen(status))
-        assert f"says {status}; wait until it is on mains (OL)" in refusal("ups", asked)
+        assert f"reports {status}; wait until it is on mains power (OL)" in refusal("ups", asked)
 
     @pytest.mark.parametrize(
         ("status", "remedy"),
         [
             ("OL CAL", "calibrate"),
             ("CAL ONLINE", "calibrate"),
-            ("OL BYPASS", "back from bypass"),
+            ("OL BYPASS", "switch bypass off"),
             ("OL OVER", "overloaded"),
             ("OL DISCHRG", "draining"),
             ("FSD OL", "restart upsd"),
             ("ONLINE NOBATT", "connect its battery"),
             ("ONBATT", "on mains"),
-            ("COMMLOST", "its connection"),
+            ("COMMLOST", "check the connection"),
         ],
     )
     def test_no_protection(self, tmp_path: Path, status: str, remedy: str) -> None:

@@ -76,19 +76,23 @@ def test_a_whole_day() -> None:
 
 
 def test_none_declared(tmp_path: Path) -> None:
-    assert answer("window", request_for(tmp_path)).because == "no window is declared"
+    assert (
+        answer("window", request_for(tmp_path)).because
+        == "the inventory declares no maintenance window"
+    )
 
 
 def test_outside(tmp_path: Path) -> None:
     said = refusal("window", asked_at(tmp_path, "2026-11-20T03:00:00+01:00", MORNING))
     assert said == (
-        "outside the window (sat, sun 02:00-05:00 Europe/Berlin); come back then, or waive window"
+        "the current time is outside the maintenance window (sat, sun 02:00-05:00 "
+        "Europe/Berlin); run the drill during the window, or waive the guard window"
     )
 
 
 def test_the_whole_budget_must_fit(tmp_path: Path) -> None:
     asked = asked_at(tmp_path, "2026-11-21T04:57:00+01:00", MORNING)
     said = refusal("window", asked)
-    assert "closes in 3m00s and the drill may take 5m00s; begin earlier" in said
+    assert "closes in 3m00s, but the drill may take 5m00s; start earlier" in said
     shorter = replace(asked, terms=replace(asked.terms, budget_s=180.0))
-    assert answer("window", shorter).because == "the window is open for 3m00s more"
+    assert answer("window", shorter).because == "the maintenance window is open for another 3m00s"

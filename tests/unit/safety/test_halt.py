@@ -42,10 +42,10 @@ def test_a_running_drill_reverts_first_and_proves_nothing(harness: Harness) -> N
 def test_what_is_no_text_or_no_file_halts_all_the_same(tmp_path: Path) -> None:
     path = tmp_path / "lab.halted"
     path.write_bytes(b"\xff\xfe")
-    assert halted(tmp_path, "lab") == "halted, by an unreadable file"
+    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
     path.unlink()
     path.mkdir()
-    assert halted(tmp_path, "lab") == "halted, by an unreadable file"
+    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
 
 
 def test_where_nothing_can_be_written_it_says_so(tmp_path: Path) -> None:
@@ -63,7 +63,7 @@ def test_where_nothing_can_be_written_it_says_so(tmp_path: Path) -> None:
 @pytest.mark.parametrize("family", ["nas-block", "reboot", "cold-start", "guest-stop"])
 def test_a_new_one_is_refused_until_resume(harness: Harness, family: str) -> None:
     halt(harness.leases, "lab", "maintenance")
-    with pytest.raises(Refusal, match="maintenance; go on with: blackstart resume"):
+    with pytest.raises(Refusal, match="maintenance; to allow drills again, run: blackstart resume"):
         harness.run(fault_of(family))
     assert not harness.world.bitten
     assert resume(harness.leases, "lab")
@@ -122,4 +122,4 @@ def test_another_site_is_not_halted(tmp_path: Path) -> None:
 @pytest.mark.parametrize("text", ["", "{", "[]", '"x"', '{"who": "me"}'])
 def test_what_cannot_be_read_halts_all_the_same(tmp_path: Path, text: str) -> None:
     (tmp_path / "lab.halted").write_text(text)
-    assert halted(tmp_path, "lab") == "halted, by an unreadable file"
+    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"

@@ -33,7 +33,7 @@ def test_a_second_drill_is_refused_and_told_who_holds_it(tmp_path: Path) -> None
 def test_a_holder_that_cannot_be_read_refuses_all_the_same(tmp_path: Path, left: str) -> None:
     with hold("lab", "x", CLOCK, tmp_path):
         (tmp_path / "lab.json").write_text(left)
-        with pytest.raises(Refusal, match="held by another process"):
+        with pytest.raises(Refusal, match="locked by another process"):
             hold("lab", "y", CLOCK, tmp_path).__enter__()
 
 

@@ -124,14 +124,14 @@ def test_a_plan_lists_nothing(here: Harness) -> None:
 
 
 LOST: dict[str, tuple[Callable[[Path], object], str]] = {
-    "removed": (shutil.rmtree, "is gone, and what it left may be broken"),
-    "emptied": (lambda drill: (drill / "journal.jsonl").write_text(""), "does not begin with"),
+    "removed": (shutil.rmtree, "is missing, and its drill may have left a fault active"),
+    "emptied": (lambda drill: (drill / "journal.jsonl").write_text(""), "does not start with"),
     "no file": (
         lambda drill: (
             (drill / "journal.jsonl").unlink(),
             os.mkfifo(drill / "journal.jsonl"),
         ),
-        "this is not a file",
+        "is not a regular file",
     ),
 }
 
@@ -160,7 +160,7 @@ def test_a_journal_that_is_lost_blocks_until_a_person_decides(
 def test_an_entry_that_cannot_be_read_blocks(here: Harness, text: str) -> None:
     here.leases.mkdir(parents=True)
     (here.leases / "lab.0.open").write_text(text)
-    with pytest.raises(Refusal, match=r"lab\.0\.open names an open drill and cannot be read"):
+    with pytest.raises(Refusal, match=r"lab\.0\.open records an open drill but cannot be read"):
         here.run(fault_of("guest-stop"))
     assert entries(here)
 
@@ -187,13 +187,13 @@ def test_after_a_kill_the_open_drill_is_named_first(
         with pytest.raises(Refusal) as refused:
             harness.run(fault_of(family), name="next")
         first = refused.value.reasons[0]
-        assert first.startswith("nothing-open: not proven reverted: ")
-        assert first.endswith("put it back with: blackstart recover")
+        assert first.startswith("nothing-open: an earlier fault is not confirmed reverted: ")
+        assert first.endswith("revert it with: blackstart recover")
 
 
 def test_without_an_open_drill_what_is_not_possible_is_said_as_it_is(here: Harness) -> None:
     here.world.guests["box"].up_at = None
-    with pytest.raises(Rejected, match="does not run on a1"):
+    with pytest.raises(Rejected, match="is not running on a1"):
         here.run(fault_of("guest-stop"))
 
 
@@ -239,7 +239,7 @@ def test_another_user_is_told_who_can_put_it_back(
     said = as_stranger(drill)
     assert said.startswith("Refusal: nothing-open: ")
     assert "cannot be read by this user" in said
-    assert "blackstart recover" in said.partition("let its owner or root run: ")[2]
+    assert "blackstart recover" in said.partition("as its owner or as root, run: ")[2]
 
 
 def test_a_root_shell_and_the_owners_see_the_same(

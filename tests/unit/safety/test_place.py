@@ -84,9 +84,9 @@ def test_nothing_is_followed_out_of_it(tmp_path: Path) -> None:
     victim.write_text("precious")
     for name in ("lab.json", "lab.halted"):
         (tmp_path / name).symlink_to(victim)
-    with pytest.raises(UsageError, match="cannot keep"), hold("lab", "x", CLOCK, tmp_path):
+    with pytest.raises(UsageError, match="cannot write"), hold("lab", "x", CLOCK, tmp_path):
         pass
-    assert halted(tmp_path, "lab") == "halted, by an unreadable file"
+    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
     halt(tmp_path, "lab", "stop")
     assert victim.read_text() == "precious"
     assert "stop" in str(halted(tmp_path, "lab"))
@@ -97,7 +97,7 @@ def test_a_pipe_keeps_nothing_waiting(tmp_path: Path) -> None:
         os.mkfifo(tmp_path / name)
     with pytest.raises(UsageError, match="not a regular file"), hold("lab", "x", CLOCK, tmp_path):
         pass
-    assert halted(tmp_path, "lab") == "halted, by an unreadable file"
+    assert halted(tmp_path, "lab") == "drills are halted (the halt file could not be read)"
     with pytest.raises(OSError, match="not a regular file"):
         read_shared(tmp_path / "lab.json")
 
@@ -166,7 +166,7 @@ def test_a_lock_counts_for_every_user(shared: Path, modes: int) -> None:
 def test_a_lock_that_cannot_be_looked_at_is_never_taken_for_free(shared: Path) -> None:
     with hold("lab", "a power cut", CLOCK, shared):
         (shared / "lab.json").chmod(0o600)
-        assert str(stranger_drills(shared)).startswith("UsageError: cannot keep")
+        assert str(stranger_drills(shared)).startswith("UsageError: cannot write")
 
 
 @needs_root
@@ -181,7 +181,9 @@ def test_the_first_user_may_be_any_and_root_takes_the_place_over(shared: Path) -
 def test_a_stop_counts_for_every_user_and_only_its_own_or_root_lifts_it(shared: Path) -> None:
     halt(shared, "lab", "the heating is off")
     assert "the heating is off" in str(as_stranger(lambda: halted(shared, "lab")))
-    assert "only that user or root may lift it" in str(as_stranger(lambda: resume(shared, "lab")))
+    assert "only that user or root can resume drills" in str(
+        as_stranger(lambda: resume(shared, "lab"))
+    )
     assert as_stranger(lambda: halt(shared, "lab", "me too")) is None
     assert "the heating is off" in str(halted(shared, "lab"))
     assert resume(shared, "lab")

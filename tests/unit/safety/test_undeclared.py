@@ -32,7 +32,7 @@ from tests.simulation.drilling import Harness
 from tests.simulation.families import fault_of, shared_site
 from tests.simulation.site import site_of
 
-K1 = "guest 104 k1, which is not declared"
+K1 = "undeclared guest 104 k1"
 
 
 def without_k1(**changes: Any) -> Inventory:
@@ -135,7 +135,7 @@ def test_a_declared_guest_that_has_moved_there_falls_as_well() -> None:
 
 def test_one_without_a_name() -> None:
     plan = plan_of(told(a2="qm 999\n"), "a2")
-    assert plan.blast_radius[-1] == "guest 999, which is not declared"
+    assert plan.blast_radius[-1] == "undeclared guest 999"
 
 
 def test_storage_has_no_guests_and_is_not_asked() -> None:
@@ -151,7 +151,7 @@ def test_what_the_kernel_may_kill_is_in_the_blast_radius() -> None:
     world = World(shared_site())
     plan = memory_until_oom("a2").plan(site_of(world))
     known = with_all_guests(seen_by(world, without_k1()), plan)
-    assert "guest 104, which is not declared" in known.blast_radius
+    assert "undeclared guest 104" in known.blast_radius
 
 
 class TestAfterwards:
@@ -179,7 +179,7 @@ class TestAfterwards:
         site, said = told(a1="", a2="qm 999\n"), []
         site = replace(site, guests=still_starting, facts=lambda: SiteFacts(taken_at=9.0))
         Judging(site, Headlines(site.clock.monotonic, said.append)).settled_facts(self.BEFORE)
-        assert said[0].endswith("guests that ran before, and are not declared: a2/998")
+        assert said[0].endswith("undeclared guests to start again: a2/998")
         assert 10 <= len(said) <= 13, "a line every 30 s"
         assert all("a2/998" in line and "999" not in line for line in said)
 
