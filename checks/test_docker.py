@@ -53,7 +53,7 @@ def test_volumes_have_their_containers(
     boot = HostView(host_boots, host)
     docker = engine_of(boot)
     declared = touched(inventory, host)
-    kept = [f"{len(docker.volumes)} volumes"] * bool(docker.volumes)
+    kept = [f"{len(docker.volumes)} volume{'s' * (len(docker.volumes) > 1)}"] * bool(docker.volumes)
     kept += [f"project {name}" for name in declared]
     boot.expect(
         bool(docker.containers) or not kept,

@@ -442,8 +442,8 @@ def test_bridge_ports_exist(host: str, host_boots: HostBoots) -> None:
     boot.expect(
         not wrong,
         "; ".join(
-            f"{stanza.name} is configured with port {port}, which does not exist and will not "
-            "connect it after a reboot"
+            f"{stanza.name} is configured with port {port}, which does not exist, so that "
+            "link is down after a reboot"
             for stanza, port in wrong
         ),
         lines=[stanza for stanza, _ in wrong],

@@ -47,8 +47,8 @@ def test_guests_fit_their_host(
     merged = value_of(memory).merged
     expect(
         needed <= room,
-        f"the guests that start with {hypervisor} ({len(starting)}) need {_format_gib(needed)} of "
-        f"memory, but only {_format_gib(room)} is available"
+        f"the guests that start with {hypervisor} ({len(starting)} in total) need "
+        f"{_format_gib(needed)} of memory, but only {_format_gib(room)} is available"
         + (
             f" (KSM saves {_format_gib(merged)} now, but nothing right after a boot)"
             if merged

@@ -27,26 +27,32 @@ NO_RESTORE_POLICY = Cause(
 
 @pytest.mark.claim(severity="warning", breaks="visibility")
 def test_controller_answers(machine: str, readiness: Readiness, inventory: Inventory) -> None:
-    """The machine's BMC accepts the configured login.
+    """The machine's BMC and power switch accept the configured login.
 
-    The BMC is the only remote access when the machine itself is down.
+    They are the only remote access when the machine itself is down.
 
     Notes: Each declared protocol is tried. Not checked: serial consoles, and the BMC's own address.
     """
-    controllers = inventory.nodes[machine].controllers
-    if not controllers:
-        pytest.skip(f"the inventory declares no BMC for {machine}")
+    node = inventory.nodes[machine]
+    fixes = [
+        f"correct nodes.{machine}.{key}, or the account on {controller.host}"
+        for key, controller in node.controllers.items()
+    ]
+    devices = ["BMC"] if fixes else []
+    if node.power_switch is not None and node.power_switch.device:
+        fixes.append(f"correct nodes.{machine}.power_switch")
+        devices.append("power switch")
+    if not devices:
+        pytest.skip(f"the inventory declares no BMC or power switch for {machine}")
+    device = f"the {' or '.join(devices)} of {machine}"
     if machine not in readiness.controllers:
-        raise Unproven(f"the BMC of {machine} was not queried")
+        raise Unproven(f"{device} was not queried")
     answers = readiness.controllers[machine].answers
     expect(
         value_of(answers),
-        f"the BMC of {machine} refuses the configured login",
+        f"{device} refuses the configured login",
         evidence=answers.source,
-        fix="; ".join(
-            f"correct nodes.{machine}.{key}, or the account on {controller.host}"
-            for key, controller in controllers.items()
-        ),
+        fix="; ".join(fixes),
     )
 
 

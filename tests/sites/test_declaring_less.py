@@ -294,7 +294,7 @@ def test_a_guest_that_is_hidden_from_the_token_allows_nothing(lab_of, pytester):
     entry = {"path": "/vms/105", "type": "token", "ugid": lab.api.who, "roleid": "NoAccess"}
     lab.changed["access/acl"] = [entry]
     (unseen,) = verify(pytester, lab.document, "pve1").unseen
-    assert unseen.problem == "the token may not see /vms/105, so guests may be missing"
+    assert unseen.problem == "the API token has no access to /vms/105, so guests may be missing"
     assert drill(lab.document, "pve1")[0] == "refused"
     del lab.document["proxmox"]
     assert drill(lab.document, "pve1")[0] == "pass"
@@ -318,7 +318,7 @@ def test_a_census_that_fails_allows_nothing(lab_of, pytester):
     assert verify(pytester, alone, "pve1").word == "unproven"
     verdict, reason = drill(alone, "pve1")
     assert verdict == "refused"
-    assert "cannot be listed" in reason
+    assert "could not be listed" in reason
 
 
 def test_a_guest_that_is_off_without_autostart_is_left_alone(lab_of, pytester):

@@ -52,42 +52,48 @@ def crypttab(line: str) -> HostBootFacts:
 
 RED: list[tuple[str, Drift, str]] = [
     # fstab, as it is written
-    ("fstab_is_understood", lambda: fstab("UUID=1 /srv"), "/etc/fstab:1 is misread: UUID=1 /srv"),
-    ("fstab_is_understood", lambda: fstab("#", "/a /b ext4 ro\r"), r"/etc/fstab:2 is misread"),
+    ("fstab_is_understood", lambda: fstab("UUID=1 /srv"), "/etc/fstab:1 is malformed: UUID=1 /srv"),
+    ("fstab_is_understood", lambda: fstab("#", "/a /b ext4 ro\r"), r"/etc/fstab:2 is malformed"),
     (
         "network_mount_names_its_server_by_address",
         lambda: fstab("", f"nas.lab.test:/export {NFS}"),
-        "/mnt/media is mounted from nas.lab.test (ssh a1: /etc/fstab:2)",
+        "/mnt/media is mounted from nas.lab.test, so the mount fails if DNS is not up yet at "
+        "boot (ssh a1: /etc/fstab:2)",
     ),
     (
         "network_mount_is_not_required",
         lambda: fstab("192.0.2.20:/e /mnt/media nfs defaults,_netdev"),
-        "required at boot: /mnt/media (ssh a1: /etc/fstab:1)",
+        "requires /mnt/media, so it hangs or fails if the file server is down (ssh a1: "
+        "/etc/fstab:1)",
     ),
     (
         "network_mount_is_bounded",
         lambda: fstab("192.0.2.20:/e /mnt/media nfs nofail"),
-        "media lacks a bound, and stays away when its server boots later (ssh a1: /etc/fstab:1)",
+        "media lacks a mount timeout, and stays unmounted if its server boots later than this "
+        "host (ssh a1: /etc/fstab:1)",
     ),
     (
         "disk_is_named_by_what_it_is",
         lambda: fstab("/dev/sdb1 /srv/local ext4 defaults 0 2"),
-        "/srv/local is /dev/sdb1 (ssh a1: /etc/fstab:1)",
+        "/srv/local uses /dev/sdb1, and such a name may be a different disk after a reboot (ssh "
+        "a1: /etc/fstab:1)",
     ),
     (
         "disk_is_named_by_what_it_is",
         lambda: crypttab("c /dev/sdc2 k"),
-        "c is /dev/sdc2 (ssh a1: /etc/crypttab:1)",
+        "c uses /dev/sdc2, and such a name may be a different disk after a reboot (ssh a1: "
+        "/etc/crypttab:1)",
     ),
     (
         "required_device_is_there",
         lambda: fstab("UUID=gone /srv/local ext4 defaults"),
-        "no such device: UUID=gone (/srv/local) (ssh a1: /etc/fstab:1; ssh a1: lsblk)",
+        "a missing device: UUID=gone (/srv/local) (ssh a1: /etc/fstab:1; ssh a1: lsblk)",
     ),
     (
         "declared_type_is_the_real_one",
         lambda: rewritten("files", "/srv/local ext4", "/srv/local xfs"),
-        "/srv/local is ext4, declared as xfs (ssh a1: /etc/fstab:5; ssh a1: lsblk)",
+        "/srv/local will not be mounted: it is ext4, but fstab says xfs (ssh a1: /etc/fstab:5; "
+        "ssh a1: lsblk)",
     ),
     # what is mounted
     (
@@ -98,17 +104,17 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "what_is_mounted_comes_back",
         lambda: rewritten("files", "5:UUID", "5:#UUID"),
-        "mounted by hand: /srv/local",
+        "will not be mounted after a reboot: /srv/local",
     ),
     (
         "what_is_mounted_comes_back",
         lambda: rewritten("files", "/srv/local ext4 defaults", "/srv/local ext4 noauto"),
-        "mounted by hand: /srv/local (needed by web-web-1, its clients (NFS))",
+        "will not be mounted after a reboot: /srv/local (needed by web-web-1, NFS clients)",
     ),
     (
         "mount_holds_something",
         lambda: rewritten("content", ". /mnt/media", "nothing /mnt/media"),
-        "nothing is in /mnt/media (ssh a1: /etc/fstab:6",
+        "empty, so possibly the wrong disk or share: /mnt/media (ssh a1: /etc/fstab:6",
     ),
     (
         "no_encrypted_volume_waits_for_a_person",
@@ -124,7 +130,7 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "own_name_is_an_address_of_its_own",
         lambda: saying("own_name", "a1", "127.0.1.1 STREAM a1"),
-        "a1 resolves to 127.0.1.1, which is not an address",
+        "a1 resolves to 127.0.1.1 instead of an address",
     ),
     (
         "own_name_is_an_address_of_its_own",
@@ -139,18 +145,18 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "next_kernel_is_whole",
         lambda: rewritten("kernels", "initrd 6.14.11-4-pve\n", ""),
-        "6.14.11-4-pve: no initrd",
+        "6.14.11-4-pve boots next, but has no initrd",
     ),
-    ("next_kernel_is_whole", lambda: saying("kernels", "running 6.1"), "no kernel is in /boot"),
+    ("next_kernel_is_whole", lambda: saying("kernels", "running 6.1"), "no kernel in /boot"),
     (
         "reboot_keeps_the_kernel",
         lambda: rewritten("kernels", "running 6.14.11-4", "running 6.8.12-15"),
-        "6.8.12-15-pve runs, 6.14.11-4-pve boots next",
+        "6.8.12-15-pve is running, but 6.14.11-4-pve boots next",
     ),
     (
         "every_boot_partition_is_there",
         lambda: rewritten("files", "1:8D3F-2A10", "1:0000-0000"),
-        "no partition with UUID 0000-0000",
+        "does not exist: UUID 0000-0000",
     ),
     (
         "boot_has_room",
@@ -165,28 +171,29 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "somebody_can_log_in_when_a_mount_fails",
         lambda: saying("root", "locked"),
-        "a boot waits for /srv/local, and root is locked (ssh a1: /etc/fstab:5",
+        "/srv/local fails to mount at boot, nobody can log in to the emergency shell: root is "
+        "locked (ssh a1: /etc/fstab:5",
     ),
     ("clock_is_in_sync", lambda: saying("clock", "NTPSynchronized=no"), "not in sync"),
     # units
     ("no_unit_has_failed", lambda: saying("failed", "a.mount loaded failed failed A"), "a.mount"),
-    ("what_runs_is_enabled", lambda: unit("x.service", "disabled"), "not be started: x.service"),
+    ("what_runs_is_enabled", lambda: unit("x.service", "disabled"), "not start at boot: x.service"),
     (
         "what_runs_is_enabled",
         lambda: unit("docker.service", "disabled", TriggeredBy="docker.socket"),
-        "not be started: docker.service",
+        "not start at boot: docker.service",
     ),
     (
         "no_needed_unit_is_masked",
         lambda: rewritten(
             "unit_files", "pve-cluster.service enabled", "pve-cluster.service masked"
         ),
-        "masked: pve-cluster.service",
+        "masked and will not start at boot: pve-cluster.service",
     ),
     (
         "no_unit_file_waits_for_a_reload",
         lambda: unit("x.service", "enabled", NeedDaemonReload="yes"),
-        "not reloaded: x.service",
+        "x.service changed on disk",
     ),
     # since the last boot
     (
@@ -199,11 +206,11 @@ RED: list[tuple[str, Drift, str]] = [
         lambda: saying("failures", "systemd[1]: 102.scope: Failed with result 'oom-kill'."),
         "102.scope: Failed",
     ),
-    ("last_boot_ended_in_order", lambda: saying("last_end", "abrupt"), "just stopped"),
+    ("last_boot_ended_in_order", lambda: saying("last_end", "abrupt"), "without a shutdown"),
     (
         "last_boot_ended_in_order",
         lambda: saying("last_end", "nothing kept"),
-        "does not survive a boot",
+        "is not persistent",
     ),
     (
         "no_crash_is_on_record",
@@ -215,27 +222,29 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "interface_that_is_up_comes_up_again",
         lambda: rewritten("files", "6:auto vmbr0", "6:"),
-        "up now and not after a boot: vmbr0",
+        "will stay down after a reboot: vmbr0",
     ),
     (
         "bridge_ports_exist",
         lambda: rewritten("files", "bridge-ports eno1", "bridge-ports enp3s0"),
-        "vmbr0 has port enp3s0, which is not there (ssh a1: /etc/network/interfaces:7",
+        "vmbr0 is configured with port enp3s0, which does not exist, so that link is down after "
+        "a reboot (ssh a1: /etc/network/interfaces:7",
     ),
     (
         "bridge_ports_are_pinned",
         lambda: rewritten("files", "5:Name=eno1", "5:"),
-        "not pinned: eno1",
+        "eno1 is not pinned",
     ),
     (
         "vlans_are_as_written",
         lambda: rewritten("bridging", '{"vlan":10}', '{"vlan":100}'),
-        "eno1 passes, and is not written: VLAN 100; eno1 is written, and does not pass: VLAN 10",
+        "eno1 carries VLAN 100, which is not configured; eno1 does not carry the configured VLAN "
+        "10",
     ),
     (
         "vlans_are_as_written",
         lambda: rewritten("files", "bridge-vlan-aware yes", ""),
-        "vmbr0 is VLAN-aware, written as not VLAN-aware",
+        "vmbr0 is VLAN-aware now, but configured as not VLAN-aware",
     ),
     (
         "links_are_free_of_errors",
@@ -245,19 +254,19 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "resolver_is_not_a_guest_of_its_own",
         lambda: but(resolvers=("192.0.2.61", "127.0.0.1")),
-        "every resolver is its own: 192.0.2.61, 127.0.0.1",
+        "itself or its own guests (192.0.2.61, 127.0.0.1)",
     ),
-    ("resolver_is_not_a_guest_of_its_own", lambda: but(resolvers=()), "there is none"),
+    ("resolver_is_not_a_guest_of_its_own", lambda: but(resolvers=()), "has no DNS resolver"),
     (
         "host_has_a_second_resolver",
         lambda: but(resolvers=("192.0.2.62",)),
-        "the only resolver is far (192.0.2.62)",
+        "the only DNS resolver is far (192.0.2.62)",
     ),
     # Docker
     (
         "volumes_have_their_containers",
         lambda: engine(volumes=("media-data",)),
-        "no container at all, with 1 volumes",
+        "no containers at all, although it has 1 volume (",
     ),
     (
         "engine_accepts_its_settings",
@@ -274,37 +283,37 @@ RED: list[tuple[str, Drift, str]] = [
     (
         "containers_can_be_made_again",
         lambda: engine(container("hand", project="", service="")),
-        "only Docker knows how hand was made",
+        "no Compose file or unit defines hand",
     ),
     (
         "definitions_cover_what_runs",
         lambda: engine(container("hand", project="shop")),
-        "hand has no definition",
+        "hand has no Compose file",
     ),
     (
         "definitions_cover_what_runs",
         lambda: engine(container("old", service="old")),
-        "old is not a service of /opt/c.yaml any more",
+        "old is no longer a service in /opt/c.yaml",
     ),
     (
         "definitions_cover_what_runs",
         lambda: saying("definitions", "active", "project web", "missing /opt/web/compose.yaml"),
-        "web-web-1 was made from /opt/web/compose.yaml, which is gone",
+        "web-web-1 was created from /opt/web/compose.yaml, which is gone",
     ),
     # monitoring
     (
         "disks_are_watched",
         lambda: rewritten("units", "Id=smartmontools", "Id=other"),
-        "/dev/sda is not watched",
+        "nothing monitors the health of /dev/sda",
     ),
     (
         "node_is_measured",
         lambda: unmeasured("prometheus-node-exporter.service"),
-        "nothing listens on port 9100, though the exporter",
+        "listens on port 9100, although one is installed",
     ),
     (
         "controller_events_are_told",
         lambda: rewritten("units", "Id=ipmievd", "Id=other"),
-        "ipmievd does not run",
+        "ipmievd is not running",
     ),
 ]

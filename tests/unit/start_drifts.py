@@ -132,7 +132,8 @@ START_RED: list[tuple[str, Drift, str]] = [
     (
         "containers_wait_for_network_mounts",
         lambda: engine(container("web", "/mnt/media/films"), units=MEDIA),
-        "Docker does not wait for /mnt/media, used by web (ssh a1: /etc/fstab:6; ssh a1: docker",
+        "Docker does not wait for /mnt/media, used by web, so containers may start on an empty "
+        "directory (ssh a1: /etc/fstab:6; ssh a1: docker",
     ),
     (
         "containers_wait_for_network_mounts",
@@ -145,7 +146,8 @@ START_RED: list[tuple[str, Drift, str]] = [
     (
         "containers_wait_for_local_mounts",
         lambda: engine(container("web", "/srv/local/web"), units=nofail("/srv/local")),
-        "does not wait for /srv/local, used by web (ssh a1: /etc/fstab:5",
+        "does not wait for /srv/local, used by web, so containers may start on an empty "
+        "directory (ssh a1: /etc/fstab:5",
     ),
     (
         "containers_wait_for_local_mounts",
@@ -155,17 +157,18 @@ START_RED: list[tuple[str, Drift, str]] = [
     (
         "published_addresses_are_up_first",
         lambda: engine(container(address="192.0.2.11"), units=without_waiter()),
-        "web publishes a port at 192.0.2.11, which may not be up when Docker starts (ssh a1",
+        "web may fail to start at boot: it publishes a port on 192.0.2.11, which may not be up "
+        "when Docker starts (ssh a1",
     ),
     (
         "published_addresses_are_up_first",
         lambda: engine(container(address="192.0.2.250")),
-        "web publishes a port at 192.0.2.250",
+        "web may fail to start at boot: it publishes a port on 192.0.2.250",
     ),
     (
         "shared_network_is_there_first",
         lambda: engine(*VPN, about=['["version","28.5.2"]']),
-        "Docker 28.5.2 may start torrent before the container whose network is joined",
+        "Docker 28.5.2 may start torrent before the container whose network it shares",
     ),
     (
         "containers_get_devices_by_a_lasting_name",
@@ -173,7 +176,8 @@ START_RED: list[tuple[str, Drift, str]] = [
             container(devices=["/dev/ttyUSB0"]),
             links=[f"{STICK} ../../ttyUSB0"],
         ),
-        "web gets /dev/ttyUSB0 (ssh a1: docker inspect; ssh a1: find /dev",
+        "web uses /dev/ttyUSB0, which may be a different device after a reboot (ssh a1: docker "
+        "inspect; ssh a1: find /dev",
     ),
     (
         "next_up_makes_the_same_containers",
@@ -181,52 +185,60 @@ START_RED: list[tuple[str, Drift, str]] = [
             container(made_of="5f"),
             definitions=["active", "project web", "unset DB_PASSWORD", "service web 6a"],
         ),
-        "web: no value for DB_PASSWORD (ssh a1: docker inspect; ssh a1: docker compose config)",
+        "web has no value for DB_PASSWORD, so the next `up` would recreate its containers with "
+        "empty values (ssh a1: docker inspect; ssh a1: docker compose config)",
     ),
     (
         "network_mounts_wait_for_the_network",
         lambda: saying("units", *without_waiter().split("\n")),
-        "nothing waits for the network before /mnt/media (ssh a1: /etc/fstab:6; ssh a1: systemctl",
+        "/mnt/media may start too early: nothing waits for the network at boot (ssh a1: "
+        "/etc/fstab:6; ssh a1: systemctl",
     ),
     (
         "services_wait_for_the_network",
         lambda: saying("units", *without_waiter().split("\n")),
-        "nothing waits for the network before docker.service",
+        "docker.service may start too early",
     ),
     (
         "network_mount_outlasts_the_boot_of_its_server",
         lambda: rewritten("files", "mount-timeout=15", "mount-timeout=5"),
-        "/mnt/media is tried for 5.0s, and its server may take 10s to boot (ssh a1: /etc/fstab:6",
+        "/mnt/media is tried only for 5.0s, but its server may take 10s to boot (ssh a1: "
+        "/etc/fstab:6",
     ),
     (
         "next_kernel_has_the_modules_in_use",
         lambda: saying("built_modules", built("6.8.12-15-pve")),
-        "6.14.11-4-pve has no r8125 (ssh a1: /lib/modules/*/modules.dep",
+        "6.14.11-4-pve has no module r8125, which is in use now and would be missing after a "
+        "reboot (ssh a1: /lib/modules/*/modules.dep",
     ),
     (
         "grub_reads_the_pool_with_the_kernels",
         lambda: saying("boot_pool", "not read"),
-        "GRUB cannot read the pool that it loads the kernel from (ssh a1: grub-probe",
+        "GRUB cannot read the ZFS pool that holds the kernel, so the host would not boot (ssh "
+        "a1: grub-probe",
     ),
     (
         "no_stopped_container_takes_a_port",
         lambda: engine(container("new"), container("old").replace("running", "exited")),
-        "old is stopped, and starts at boot with port 80/tcp of new (ssh a1: docker inspect)",
+        "old is stopped now, but starts at boot and may take port 80/tcp from new (ssh a1: "
+        "docker inspect)",
     ),
     (
         "engine_keeps_its_directory",
         lambda: engine(container(), about=['["next","/srv/docker"]']),
-        "Docker's data is in /var/lib/docker, and after a boot it looks in /srv/docker (ssh a1",
+        "Docker's data is in /var/lib/docker, but after a reboot Docker will use /srv/docker and "
+        "not find its containers (ssh a1",
     ),
     (
         "swarm_wants_no_key",
         lambda: engine(container(), about=['["locked",true]']),
-        "its swarm is locked after a boot until its key is typed (ssh a1: docker info)",
+        "stays locked until someone enters the key (ssh a1: docker info)",
     ),
     (
         "containers_keep_their_data",
         lambda: engine(container("web", "/tmp/web")),
-        "web has /tmp/web, which a boot empties (ssh a1: docker inspect; ssh a1: /proc/self/mou",
+        "web keeps data in /tmp/web, which is emptied at boot (ssh a1: docker inspect; ssh a1: "
+        "/proc/self/mou",
     ),
     (
         "devices_keep_their_drivers",
@@ -241,22 +253,22 @@ START_RED: list[tuple[str, Drift, str]] = [
     (
         "selinux_lets_units_start",
         lambda: saying("labels", "docker.service u:r:user_home_t:s0 - /home/a/run"),
-        "docker.service would not start: /home/a/run is user_home_t",
+        "docker.service would not start: /home/a/run has the SELinux label user_home_t",
     ),
     (
         "ups_orders_no_shutdown",
         lambda: with_ups(saying("ups", "ups a@nas ends FSD OL")),
-        "a@nas orders a shutdown: FSD OL",
+        "a@nas reports a forced shutdown (FSD OL)",
     ),
     (
         "due_packages_keep_containers_running",
         lambda: saying("upgrades", "due docker-ce 5:29.0.1-1", "client web traefik:v3 2025-03-01"),
-        "docker-ce 5:29.0.1-1 is due, and refuses the old API of web",
+        "docker-ce 5:29.0.1-1 drops the old Docker API version used by web",
     ),
     (
         "remote_unlock_has_its_own_address",
         lambda: unlocked(saying("unlock_address", "/proc/cmdline:1:dhcp")),
-        "root is opened over ssh",
+        "root is unlocked over ssh",
     ),
 ]
 

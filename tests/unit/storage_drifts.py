@@ -35,7 +35,7 @@ STORAGE_RED: list[tuple[str, Drift, str]] = [
     (
         "no_mount_hangs",
         lambda: rewritten("content", ". /mnt/pve/iso", "lost /mnt/pve/iso"),
-        "to unmount it: /mnt/pve/iso (192.0.2.20:/export/iso)",
+        "no response from /mnt/pve/iso (192.0.2.20:/export/iso)",
     ),
     (
         "arrays_are_whole",
@@ -60,12 +60,12 @@ STORAGE_RED: list[tuple[str, Drift, str]] = [
     (
         "pools_have_their_disks",
         lambda: saying("pools", "lvm DEGRADED vg-data", "lvm ONLINE vg-old"),
-        "works, and bears no further loss: volume vg-data is DEGRADED",
+        "degraded but still working: volume vg-data is DEGRADED",
     ),
     (
         "arrays_are_declared",
         lambda: rewritten("files", "UUID=1f2e3d4c:", "UUID=99999999:"),
-        "1f2e3d4c:00000001:00000002:00000003 runs and is not declared; 99999999:",
+        "1f2e3d4c:00000001:00000002:00000003 is running but is not in mdadm.conf; array 99999999:",
     ),
     (
         "thin_pools_start_after_an_unclean_stop",
@@ -75,47 +75,49 @@ STORAGE_RED: list[tuple[str, Drift, str]] = [
     (
         "no_encrypted_dataset_waits_for_a_person",
         lambda: saying("datasets", "asked prompt tank/my vault"),
-        "tank/my vault waits for prompt (ssh a1: zfs get keylocation, canmount)",
+        "tank/my vault stays locked at boot: it waits for its key (prompt) (ssh a1: zfs get "
+        "keylocation, canmount)",
     ),
     (
         "no_encrypted_dataset_waits_for_a_person",
         lambda: rewritten("datasets", "there", "gone"),
-        "tank/vault waits for file:///etc/zfs/key",
+        "tank/vault stays locked at boot: it waits for its key (file:///etc/zfs/key)",
     ),
     (
         "zfs_pools_are_imported_at_boot",
         lambda: zfs("zfs-mount.service"),
-        "tank/vault is mounted, and not enabled: zfs-import-cache.service or",
+        "tank/vault will not be mounted at boot because a unit is not enabled: "
+        "zfs-import-cache.service or",
     ),
     (
         "zfs_pools_are_imported_at_boot",
         lambda: zfs("zfs-import-scan.service"),
-        "and not enabled: zfs-mount.service",
+        "is not enabled: zfs-mount.service",
     ),
     (
         "exports_survive_a_reboot",
         lambda: rewritten("files", "2:/srv/local", "2:#/srv/local"),
-        "exported by hand: /srv/local",
+        "exported by hand, and lost at the next boot: /srv/local",
     ),
     (
         "exports_survive_a_reboot",
         lambda: rewritten("files", "1:/srv/local\t192.0.2.0/24(rw,sync,no_subtree_check)", "1:"),
-        "written and not exported: /srv/local",
+        "configured but not exported now: /srv/local",
     ),
-    ("generated_network_is_read", lambda: sdn(included=False), "cluster generated are not made"),
+    ("generated_network_is_read", lambda: sdn(included=False), "SDN networks are not created"),
     (
         "grub_does_not_wait_for_a_person",
         lambda: rewritten("menus", "timeout=30", "timeout=-1"),
-        "GRUB waits for a key: set timeout=-1 (ssh a1: /boot/grub/grub.cfg:58)",
+        "GRUB waits for a key press at boot: set timeout=-1 (ssh a1: /boot/grub/grub.cfg:58)",
     ),
     (
         "grub_does_not_wait_for_a_person",
         lambda: saying("menus", "/boot/grub2/grub.cfg:9:set timeout=-1"),
-        "GRUB waits for a key: set timeout=-1 (ssh a1: /boot/grub2/grub.cfg:9)",
+        "GRUB waits for a key press at boot: set timeout=-1 (ssh a1: /boot/grub2/grub.cfg:9)",
     ),
     (
         "corosync_starts_with_the_clusters_file",
         lambda: saying("cluster_file", "differs"),
-        "corosync's own configuration is not the cluster's",
+        "the local corosync.conf differs from the cluster's",
     ),
 ]

@@ -86,7 +86,7 @@ a backup is being written, and the one before is whole:
 the only backup that is new enough failed its verification:
   check: backup_of_the_guest_is_fresh web
   right: fail
-  says: that can be restored
+  says: restorable backup
   storage =: [{storage: pbs, type: pbs, server: 192.0.2.9, datastore: d, content: backup}]
   nodes/*/storage =:
     - {storage: pbs, type: pbs, active: 1, enabled: 1, shared: 1, content: backup, total: 100, used: 9, avail: 91}

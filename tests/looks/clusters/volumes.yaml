@@ -81,7 +81,7 @@ the image of a container needs one:
 a container's own mount, and its directory is gone:
   check: host_paths_of_the_guest_are_there pihole
   right: fail
-  says: delete its lxc.mount.entry in /etc/pve/lxc/101.conf
+  says: delete the lxc.mount.entry line in /etc/pve/lxc/101.conf
   nodes/pve2/lxc/101/config: {lxc: [[lxc.mount.entry, "/mnt/keys var/lib/keys none bind,rw 0 0"]]}
 
 a container's own mount, and its device is there:

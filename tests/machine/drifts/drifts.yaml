@@ -17,7 +17,7 @@ drifts:
       says: wiki.service
   no_needed_unit_is_masked:
     - do: systemctl mask pve-cluster
-      says: "masked: pve-cluster.service"
+      says: "masked and will not start at boot: pve-cluster.service"
   conditions_of_units_hold:
     - do: rm /etc/app/environment
       says: "app.service would not start: EnvironmentFile=/etc/app/environment"
@@ -51,10 +51,10 @@ drifts:
       says: gone.service
   no_stopped_service_takes_a_port:
     - do: systemctl enable apache2
-      says: apache2.service is stopped, and starts at boot with port 80
+      says: apache2.service is stopped now, but starts at boot and may take port 80
   units_of_users_start_at_boot:
     - do: rm /home/owner/.config/systemd/user/default.target.wants/bot.service
-      says: bot.service of user 1000 is not enabled
+      says: "bot.service of user 1000 will not start at boot: it is not enabled"
   docker_of_a_user_starts_at_boot:
     - do: |
         write /usr/lib/systemd/user/docker.socket '[Socket]' ListenStream=%t/docker.sock
@@ -69,18 +69,18 @@ drifts:
       says: /mnt/f
   what_is_mounted_comes_back:
     - do: network_mount backup@192.0.2.20:/photos /mnt/photos
-      says: "mounted by hand: /mnt/photos"
+      says: "will not be mounted after a reboot: /mnt/photos"
       reads: [/etc/cron.d/books, /opt/scripts/mount.sh]
   storage_answers_its_clients:
     - do: network_mount backup@192.0.2.21:/music /mnt/music
-      says: "no answer from nas: /mnt/music on a1"
+      says: "mounts from nas do not respond: /mnt/music on a1"
       step: 2
   files_of_mounts_are_there:
     - do: rm /etc/keys/nas.key
-      says: /mnt/media needs /etc/keys/nas.key
+      says: "/mnt/media will not be mounted at boot: it needs /etc/keys/nas.key"
   units_that_mounts_require_exist:
     - do: append /etc/fstab 'tmpfs /mnt/a tmpfs x-systemd.requires=vpn.service 0 0'
-      says: /mnt/a requires vpn.service
+      says: "/mnt/a will not be mounted at boot: it requires vpn.service"
   mount_options_are_valid:
     - do: append /etc/fstab 'tmpfs /mnt/g tmpfs siez=1m 0 0'
       says: siez
@@ -90,17 +90,17 @@ drifts:
       reads: [/etc/hosts]
   network_mount_is_not_required:
     - do: append /etc/fstab '192.0.2.20:/c /mnt/c nfs defaults 0 0'
-      says: "required at boot: /mnt/c"
+      says: the boot requires /mnt/c
   disk_is_named_by_what_it_is:
     - do: append /etc/fstab '/dev/sdq1 /mnt/d ext4 nofail 0 0'
-      says: /mnt/d is /dev/sdq1
+      says: /mnt/d uses /dev/sdq1
   required_device_is_there:
     - do: append /etc/fstab 'LABEL=gone /mnt/e ext4 defaults 0 0'
-      says: "no such device: LABEL=gone"
+      says: "a missing device: LABEL=gone"
       reads: [/run/udev/data]
   declared_type_is_the_real_one:
     - do: sed -i 's|/srv/data ext4|/srv/data xfs|' /etc/fstab
-      says: /srv/data is ext4, declared as xfs
+      says: "/srv/data will not be mounted: it is ext4, but fstab says xfs"
   no_encrypted_volume_waits_for_a_person:
     - do: rm /etc/keys/vault.key
       says: vault
@@ -110,15 +110,15 @@ drifts:
       says: /etc/lvm/lvm.conf:2
   exports_survive_a_reboot:
     - do: append /var/lib/nfs/etab '/srv/more 192.0.2.0/24(rw)'
-      says: "exported by hand: /srv/more"
+      says: "exported by hand, and lost at the next boot: /srv/more"
       reads: [/etc/exports]
       undo: sed -i /more/d /var/lib/nfs/etab
     - step: 2
       do: write /etc/exports.d/new.exports '/srv/new 192.0.2.0/24(rw)'
-      says: "written and not exported: /srv/new"
+      says: "configured but not exported now: /srv/new"
   kubelet_starts_without_swap:
     - do: append /etc/fstab '/swapfile none swap sw 0 0'
-      says: kubelet does not start beside it
+      says: kubelet refuses to start with swap on
       reads: [/var/lib/kubelet/config.yaml]
   boot_has_room:
     - do: fallocate -l 64M /boot/filler
@@ -131,36 +131,36 @@ drifts:
   # --- Kernel and boot loader
   next_kernel_is_whole:
     - do: kernel 99.0.0; rm /boot/initrd.img-99.0.0
-      says: "99.0.0: no initrd"
+      says: kernel 99.0.0 boots next, but has no initrd
   next_kernel_has_the_modules_in_use:
     - do: kernel 99.0.0 kernel/fs/xfs/xfs.ko:; rm /boot/initrd.img-99.0.0
-      says: 99.0.0 has no bridge
+      says: 99.0.0 has no module bridge
       reads: [/lib/modules/99.0.0/modules.dep]
   grub_does_not_wait_for_a_person:
     - do: sed -i 's/timeout=5/timeout=-1/' /boot/grub/grub.cfg
       says: GRUB waits for a key
   every_boot_partition_is_there:
     - do: append /etc/kernel/proxmox-boot-uuids 1A2B-3C4D
-      says: no partition with UUID 1A2B-3C4D
+      says: "does not exist: UUID 1A2B-3C4D"
 
   # --- Names and network
   name_is_the_written_one:
     - do: write /etc/hostname renamed
-      says: it is called a1, and renamed after a boot
+      says: the hostname is a1 now, but will be renamed
   own_name_is_an_address_of_its_own:
     - do: sed -i 's/^192.0.2.11/127.0.1.1/' /etc/hosts
       says: a1 resolves to 127.0.1.1
   no_network_change_is_staged:
     - do: write /etc/network/interfaces.new 'auto lo'
-      says: a changed network configuration
+      says: a changed, untested network configuration
   generated_network_is_read:
     - do: write /etc/network/interfaces.d/sdn 'auto vnet1' 'iface vnet1'
-      says: networks that the cluster generated are not made at boot
+      says: SDN networks are not created at boot
   interface_that_is_up_comes_up_again:
     - do: |
         write /etc/network/interfaces.d/vmbr1.cfg 'iface vmbr1 inet manual' '    bridge-ports none'
         ip link add vmbr1 up type bridge
-      says: "up now and not after a boot: vmbr1"
+      says: "up now, but will stay down after a reboot: vmbr1"
   addresses_in_use_are_configured:
     - host: packages # on the server, kubelet may add addresses
       do: |
@@ -170,23 +170,23 @@ drifts:
       reads: [/etc/network/interfaces]
   bridge_ports_exist:
     - do: sed -i 's/bridge-ports eno1/& eno9/' /etc/network/interfaces
-      says: vmbr0 has port eno9
+      says: vmbr0 is configured with port eno9
       undo: sed -i 's/ eno9//' /etc/network/interfaces
     - do: write /opt/network/vmbr2 'auto vmbr2' 'iface vmbr2 inet manual' '    bridge-ports eno8'
-      says: vmbr2 has port eno8
+      says: vmbr2 is configured with port eno8
       step: 2
   vlans_are_as_written:
     - do: sed -i '/bridge-ports eno1/a bridge-vlan-aware yes' /etc/network/interfaces
       says: vmbr0
   network_mounts_wait_for_the_network:
     - do: systemctl disable --now networking
-      says: nothing waits for the network before /mnt/media
+      says: "/mnt/media may start too early: nothing waits for the network"
       step: 2
   ssh_waits_for_its_address:
     - do: |
         tunnel tun0 198.51.100.1
         write /etc/ssh/sshd_config.d/listen.conf 'ListenAddress 198.51.100.1'
-      says: sshd listens at 198.51.100.1 alone
+      says: sshd listens only on 198.51.100.1
       undo: rm /etc/ssh/sshd_config.d/listen.conf
   ssh_login_survives_a_reboot:
     - do: write /etc/ssh/sshd_config.d/users.conf 'AllowUsers owner'
@@ -194,21 +194,21 @@ drifts:
       step: 2
   saved_firewall_accepts_the_same_connections:
     - do: sed -i 's/policy accept/policy drop/' /etc/nftables.conf
-      says: the firewall rules of /etc/nftables.conf would block
+      says: the firewall rules in /etc/nftables.conf would block
   servers_wait_for_their_address:
     - do: |
         tunnel tun1 198.51.100.2
         sed -i s/localhost/198.51.100.2/ /etc/postgresql/15/main/postgresql.conf
-      says: postgresql@15-main.service listens at 198.51.100.2
+      says: postgresql@15-main.service listens on 198.51.100.2
   firewall_lets_the_same_in:
     - host: firewalld
       do: firewall-cmd --add-port=8080/tcp
-      says: "closed after a boot: port=8080/tcp"
+      says: "only until the next boot: port=8080/tcp"
 
   # --- Cluster and power
   corosync_starts_with_the_clusters_file:
     - do: sed -i s/2/1/ /etc/corosync/corosync.conf
-      says: corosync's own configuration is not the cluster's
+      says: the local corosync.conf differs from the cluster's
       reads: [/etc/pve/corosync.conf]
   reboot_leaves_the_ups_outlets_on:
     - do: systemctl stop nut-monitor; write /etc/killpower upsmon-shutdown-file
@@ -223,7 +223,7 @@ drifts:
     - host: docker
       do: |
         sed -i 's|^{|{"data-root": "/srv/docker", |' /etc/docker/daemon.json
-      says: after a boot it looks in /srv/docker
+      says: after a reboot Docker will use /srv/docker
   containers_start_with_the_engine:
     - host: docker
       do: run_container once
@@ -231,18 +231,18 @@ drifts:
   definitions_cover_what_runs:
     - host: docker
       do: sed -i 's/  web:/  site:/' /opt/shop/compose.yaml
-      says: is not a service of /opt/shop/compose.yaml
+      says: is no longer a service in /opt/shop/compose.yaml
   no_stopped_container_takes_a_port:
     - host: docker
       do: |
         run_container old --restart always -p 8081:80
         docker stop -t 0 old
         run_container new --restart always -p 8081:80
-      says: old is stopped, and starts at boot with port 8081/tcp of new
+      says: old is stopped now, but starts at boot and may take port 8081/tcp from new
   containers_keep_their_data:
     - host: docker
       do: run_container notes --restart always -v /tmp/notes:/data
-      says: notes has /tmp/notes, which a boot empties
+      says: notes keeps data in /tmp/notes, which is emptied at boot
   containers_wait_for_network_mounts:
     - host: docker
       do: |
@@ -253,7 +253,7 @@ drifts:
   published_addresses_are_up_first:
     - host: docker
       do: tunnel tun0 198.51.100.1; run_container private --restart always -p 198.51.100.1:8082:80
-      says: private publishes a port at 198.51.100.1
+      says: "private may fail to start at boot: it publishes a port on 198.51.100.1"
   shared_network_is_there_first:
     - host: docker
       only: dockerd --version | grep -qE 'version (1.|2[0-8])\.'
@@ -262,29 +262,29 @@ drifts:
   swarm_wants_no_key:
     - host: docker
       do: docker swarm init --autolock --advertise-addr 127.0.0.1 --listen-addr 127.0.0.1
-      says: its swarm is locked
+      says: Docker Swarm has autolock on
   due_packages_keep_containers_running:
     - host: docker
       do: |
         image=traefik:v2 run_container proxy --restart always -v /run/docker.sock:/run/docker.sock
         offered docker.io 29.0.1; apt_update
-      says: docker.io 29.0.1 is due, and refuses the old API of proxy
+      says: docker.io 29.0.1 drops the old Docker API version used by proxy
       reads: [/etc/apt/sources.list.d/current.list]
   volumes_have_their_containers:
     - host: docker
       do: docker rm -f $(docker ps -aq)
-      says: no container at all
+      says: no containers at all
       step: 2
   podman_starts_its_containers:
     - host: podman
       do: systemctl disable podman-restart
-      says: "wiki has restart: always, and podman-restart.service starts none"
+      says: "wiki will not start at boot: it has restart: always, and podman-restart.service starts no containers"
 
   # --- Pending upgrades
   no_package_is_half_installed:
     - host: packages
       do: state=half-configured installed editor 1
-      says: "an installation has not finished: editor"
+      says: "a package installation has not finished: editor"
       reads: [/var/lib/dpkg/status]
   upgrade_removes_nothing_vital:
     - host: packages
@@ -302,18 +302,18 @@ drifts:
   due_kernel_gets_an_initrd:
     - host: packages
       do: chmod -x /etc/kernel/postinst.d/initramfs-tools
-      says: no hook below /etc/kernel would make its initrd
+      says: no hook in /etc/kernel would build its initrd
   due_kernel_has_the_modules_in_use:
     - host: packages
       do: |
         mkdir /sys/module/nvidia
         echo updates/dkms/nvidia.ko: >>"/lib/modules/$running/modules.dep"
-      says: is due without linux-headers-99.0.0-1-amd64
+      says: would be installed without linux-headers-99.0.0-1-amd64
   due_packages_are_of_one_release:
     - host: packages
       do: |
         apt_source next trixie; installed libc6 2.36; suite=next offered libc6 2.41; apt_update
-      says: the sources mix the releases
+      says: the package sources mix the releases
       reads: [/etc/apt/sources.list.d/next.list]
   upgrade_can_be_planned:
     - host: packages

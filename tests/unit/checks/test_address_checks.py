@@ -44,13 +44,14 @@ RED = [
     (
         "every_source",
         "with_guest('box', interfaces=seen({BOX: ('192.0.2.7',)}))",
-        "*box is declared at 192.0.2.61*seen says 192.0.2.7 (read)*",
+        "*box is declared at 192.0.2.61*'seen' shows 192.0.2.7 (read)*",
     ),
     (
         "outlives",
         "agreeing(dhcp={'far': dhcp(declared=seen(()), recorded=seen((entry(dynamic=True),)))}, "
         f"{NOWHERE})",
-        "*box will move at the next dhcpd start*dynamic host entry*reserve 192.0.2.61*",
+        "*box will change its address when dhcpd next starts*dynamic host entry*reserve "
+        "192.0.2.61*",
     ),
     (
         "dynamic_range",
@@ -60,12 +61,12 @@ RED = [
     (
         "left_over",
         "agreeing(dhcp={'far': dhcp(leases=seen((lease(STRANGER, '192.0.2.90'),)))})",
-        "*192.0.2.90 has a lease for bc:24:11:00:00:99*declare it under dns.names*",
+        "*192.0.2.90 has a lease for bc:24:11:00:00:99*declare the address under dns.names*",
     ),
     (
         "second_server",
         "agreeing(dhcp={'far': dhcp(partners=seen(()))})",
-        "*comes from far alone*add a second rack controller*",
+        "*far is the only DHCP server*add a second rack controller*",
     ),
 ]
 
@@ -92,7 +93,7 @@ def test_one_server_that_the_owner_accepts_is_green_and_told(pytester: pytest.Py
     result.stdout.fnmatch_lines(
         [
             "*accepted by the owner*",
-            "*comes from far alone*accepted until 2099-12-31: the second arrives in spring",
+            "*far is the only DHCP server*accepted until 2099-12-31: the second arrives in spring",
         ]
     )
 
@@ -102,7 +103,9 @@ def test_one_server_that_was_accepted_until_yesterday_is_red(pytester: pytest.Py
     result = check(pytester, ONE_SERVER, "second_server", accept=[leave])
     result.assert_outcomes(failed=1)
     assert result.ret == 1
-    result.stdout.fnmatch_lines(["*alone*which was accepted until 1969-12-31*add a second*"])
+    result.stdout.fnmatch_lines(
+        ["*only DHCP server*was accepted only until 1969-12-31*add a second*"]
+    )
     result.stdout.no_fnmatch_line("*accepted by the owner*")
 
 

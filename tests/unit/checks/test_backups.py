@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from blackstart.model.inventory import Attestation, Inventory
+from blackstart.model.power_switch import PowerSwitch
 from blackstart.model.proxmox_facts import Volume
 from blackstart.model.redundancy import critical_guests, groups
 from tests.unit.calling import call, checks_in
@@ -92,63 +93,63 @@ RED: list[tuple[str, Given, str]] = [
     (
         "configuration_copy_is_fresh",
         site(readiness=copied(age_s=9 * DAY_S)),
-        "9.0 days old and may be 8.0",
+        "9.0 days old; the limit is 8.0",
     ),
-    ("configuration_copy_is_fresh", site(readiness=copied(age_s=-DAY_S)), "from the future"),
+    ("configuration_copy_is_fresh", site(readiness=copied(age_s=-DAY_S)), "in the future"),
     (
         "configuration_copy_is_fresh",
         site(readiness=copied(path="", age_s=0.0, files=(), parsed={})),
-        "there is no copy of /etc/pve at all",
+        "there is no backup of /etc/pve",
     ),
     (
         OUT,
         site(inventory=inventory(backups={"etc_pve": {"host": "a2", "path": "/srv/x"}})),
-        "is on a2, which is part of the cluster itself",
+        "is on a2, which is part of the cluster",
     ),
     (
         OUT,
         site(inventory=inventory(backups={"etc_pve": {"host": "box", "path": "/srv/x"}})),
-        "is on box, which is part of the cluster itself",
+        "is on box, which is part of the cluster",
     ),
     *(
         (
             "configuration_copy_is_complete",
             site(readiness=copied(files=tuple(it for it in COPY.files if part not in it))),
-            f"lacks .*{part}",
+            f"is missing .*{part}",
         )
         for part in ("corosync.conf", "storage.cfg", "user.cfg", "102.conf")
     ),
     (
         "configuration_copy_can_be_read",
         site(readiness=copied(parsed={"storage.cfg": ()})),
-        "nothing can be made of storage.cfg",
+        "no usable content in storage.cfg",
     ),
-    ("configuration_copy_can_be_read", site(readiness=copied(parsed={})), "made of any file"),
+    ("configuration_copy_can_be_read", site(readiness=copied(parsed={})), "content in any file"),
     (
         "configuration_copy_brings_guests_back",
         site(readiness=copied(parsed={"nodes/a9/qemu-server/101.conf": ("memory", "scsi0")})),
         "lacks efidisk0, scsi1, tpmstate0 of qemu/101",
     ),
-    (JOBS, jobs(enabled=False), r"no job that is enabled backs box up \(nightly is disabled\)"),
-    (JOBS, jobs(excluded=(101,)), "no job that is enabled backs box up"),
-    (JOBS, jobs(everything=False, vmids=(102,)), "no job that is enabled backs box up"),
-    (JOBS, jobs(pool="prod"), "no job that is enabled backs box up"),
-    (JOBS, jobs(node="a2"), "no job that is enabled backs box up"),
-    (JOBS, site(cluster(uncovered=seen((101,), "api n"))), "no job that is enabled backs box"),
+    (JOBS, jobs(enabled=False), r"no enabled backup job covers box \(disabled: nightly\)"),
+    (JOBS, jobs(excluded=(101,)), "no enabled backup job covers box"),
+    (JOBS, jobs(everything=False, vmids=(102,)), "no enabled backup job covers box"),
+    (JOBS, jobs(pool="prod"), "no enabled backup job covers box"),
+    (JOBS, jobs(node="a2"), "no enabled backup job covers box"),
+    (JOBS, site(cluster(uncovered=seen((101,), "api n"))), "no enabled backup job covers box"),
     (FRESH, snapshot(made_at=NOW - 9 * DAY_S), "newest backup of box is 9.0 days old.*vzdump 101"),
     (FRESH, site(saved()), "there is no backup of box"),
-    (FRESH, promising("12h"), "is 1.0 days old and may be 0.5"),
+    (FRESH, promising("12h"), "is 1.0 days old; the limit is 0.5"),
     (
         FRESH,
         site(saved(backup(age_s=DAY_S, verified="failed"), backup(age_s=9 * DAY_S))),
-        "the newest backup that can be restored of box is 9.0 days old",
+        "the newest restorable backup of box is 9.0 days old",
     ),
-    (FRESH, snapshot(verified="failed"), "there is no backup that can be restored of box"),
+    (FRESH, snapshot(verified="failed"), "there is no restorable backup of box"),
     (WHOLE, snapshot(size=1), "pbs:backup/vm/101, the newest backup of box, is empty or was never"),
     (WHOLE, site(saved(backup(age_s=DAY_S, size=0), backup(age_s=2 * DAY_S))), "vzdump 101"),
-    (VERIFIED, snapshot(verified="failed"), "pbs:backup/vm/101 is failed"),
+    (VERIFIED, snapshot(verified="failed"), "pbs:backup/vm/101 ended as failed"),
     (VERIFIED, snapshot(verified=None), "is not verified yet"),
-    ("missed_backups_are_made_up_for", jobs(repeats_missed=False), "nightly does not make up"),
+    ("missed_backups_are_made_up_for", jobs(repeats_missed=False), "nightly does not catch up"),
     (
         "backup_server_is_not_on_what_it_protects",
         site(stores(pbs={"servers": ("192.0.2.62",)})),
@@ -162,17 +163,17 @@ RED: list[tuple[str, Given, str]] = [
     (
         "backup_key_is_kept_elsewhere",
         site(readiness=copied(files=tuple(it for it in COPY.files if ".enc" not in it))),
-        "the key of pbs is in no copy",
+        "key of pbs is not in the backup",
     ),
     (
         "controller_answers",
         site(readiness=controller(answers=seen(False, "redfish a1: refuses user ops"))),
-        "the controller of a1 refuses us",
+        "the BMC of a1 refuses the configured login",
     ),
     (
         POWER,
         site(readiness=controller(restore_policy=seen("AlwaysOff", "redfish a1"))),
-        "a1 would stay off: its policy is AlwaysOff",
+        "a1 would stay off.* policy is AlwaysOff",
     ),
     (
         POWER,
@@ -180,9 +181,9 @@ RED: list[tuple[str, Given, str]] = [
             readiness=controller(restore_policy=seen("LastState", "redfish a1")),
             inventory=inventory(ups={"host": "nas", "name": "ups"}),
         ),
-        "its policy is LastState and the UPS shuts it down first",
+        "policy is LastState and the UPS shuts it down first",
     ),
-    (POWER, attested("2020-01-01"), "that nas starts by itself was attested until 2020-01-01"),
+    (POWER, attested("2020-01-01"), "that nas switches on by itself expired on 2020-01-01"),
 ]
 
 
@@ -214,15 +215,22 @@ class TestPower:
         call(checks_in(*FILES)[POWER], attested("2099-12-31"))
 
     def test_nobody_says_anything(self) -> None:
-        told = "nas has no controller; see in its firmware"
+        told = "nas has no BMC; check in the firmware"
         assert_unproven(FILES, POWER, nas(power_returns=None), told)
 
     def test_last_state_will_do_without_a_ups(self) -> None:
         told = controller(restore_policy=seen("LastState", "redfish a1"))
         call(checks_in(*FILES)[POWER], site(readiness=told))
 
+    def test_a_power_switch_is_queried_like_a_bmc(self) -> None:
+        given = nas(power_switch=PowerSwitch.model_validate({"shelly": {"address": "192.0.2.40"}}))
+        refusing = controller(answers=seen(False, "shelly nas"))
+        readiness = refusing.model_copy(update={"controllers": {"nas": refusing.controllers["a1"]}})
+        told = "the power switch of nas refuses.*correct nodes.nas.power_switch"
+        assert_red(FILES, "controller_answers", {**given, "readiness": readiness}, told)
+
     def test_a_machine_without_a_controller_is_not_asked(self) -> None:
-        with pytest.raises(pytest.skip.Exception, match="no management controller of nas"):
+        with pytest.raises(pytest.skip.Exception, match="no BMC or power switch for nas"):
             call(checks_in(*FILES)["controller_answers"], site(machine="nas"))
 
 
@@ -237,16 +245,16 @@ class TestWhatATokenIsNotShown:
         """Without Pool.Audit no guest seems to be in any."""
         by_pool = seen((JOB.model_copy(update={"pool": "prod"}),), "api backup")
         blind = {**RIGHTS, "/pool/prod": seen(("VM.Audit",))}
-        told = "in pool prod, which nightly backs up: pveum .*Pool.Audit.* /pool/prod "
+        told = "in pool prod, which job nightly backs up: pveum .*Pool.Audit.* /pool/prod "
         assert_unproven(FILES, JOBS, site(cluster(jobs=by_pool, rights=blind)), told)
         uncovered = seen((101,), "api not-backed-up")
         given = site(cluster(jobs=by_pool, rights=blind, uncovered=uncovered))
-        assert_red(FILES, JOBS, given, "no job that is enabled backs box up")
+        assert_red(FILES, JOBS, given, "no enabled backup job covers box")
 
     def test_a_backup_may_lie_in_a_store_that_is_hidden(self) -> None:
         hidden = seen({"/storage/nas2": "pveum acl delete /storage/nas2"}, "api acl")
         given = site(saved(hidden=hidden))
-        assert_unproven(FILES, FRESH, given, "the token may not see /storage/nas2")
+        assert_unproven(FILES, FRESH, given, "no permission to see /storage/nas2")
 
     def test_without_the_privilege_on_the_guest(self) -> None:
         space = seen(("Datastore.Audit", "Datastore.AllocateSpace"))
@@ -256,7 +264,7 @@ class TestWhatATokenIsNotShown:
     def test_a_store_that_nobody_could_look_into(self) -> None:
         places = {key: it for key, it in cluster().content.items() if "pbs" not in key}
         given = site(cluster(content=places))
-        assert_unproven(FILES, FRESH, given, "pbs could not be read: not active anywhere")
+        assert_unproven(FILES, FRESH, given, "pbs could not be read: it is not active on any node")
 
     def test_a_list_that_could_not_be_read(self) -> None:
         places = {**cluster().content, "a1/pbs": lost("api pbs"), "a2/pbs": lost("api pbs")}
@@ -303,7 +311,7 @@ class TestGroups:
 
 
 def test_no_store_encrypts() -> None:
-    with pytest.raises(pytest.skip.Exception, match="no store encrypts"):
+    with pytest.raises(pytest.skip.Exception, match="no storage encrypts"):
         call(checks_in(*FILES)["backup_key_is_kept_elsewhere"], site(stores(pbs={"key": False})))
 
 

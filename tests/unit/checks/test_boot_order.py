@@ -43,7 +43,7 @@ def check(
 def test_a_healthy_site_is_green_and_a_nas_starts_no_guests(pytester: pytest.Pytester) -> None:
     result = check(pytester, inputs(3))
     result.assert_outcomes(passed=2 + 3, skipped=1)
-    result.stdout.fnmatch_lines(["*nas1 starts no guests (inventory: nodes.nas1.role)*"])
+    result.stdout.fnmatch_lines(["*nas1 is not a hypervisor (inventory: nodes.nas1.role)*"])
     assert result.ret == 0
 
 
@@ -57,8 +57,8 @@ def test_a_boot_that_waits_for_its_own_guest_is_red(pytester: pytest.Pytester) -
             "*::test_boot_does_not_wait_for_itself?pve1? FAILED*",
             "*::test_boot_does_not_wait_for_itself?pve2? PASSED*",
             "*::test_guest_start_does_not_wait_for_itself?maas? PASSED*",
-            "*the boot of pve1 waits for itself; mount/pve1-vms > boot/pve1 > start/maas > "
-            "guest/maas > dns/maas > name/nas1.lab.test for pve1 > mount/pve1-vms*",
+            "*the boot of pve1 has a circular dependency; mount/pve1-vms > boot/pve1 > "
+            "start/maas > guest/maas > dns/maas > name/nas1.lab.test for pve1 > mount/pve1-vms*",
         ]
     )
     output = result.stdout.str()
@@ -78,7 +78,7 @@ def test_a_guest_that_starts_before_what_it_needs_is_red(pytester: pytest.Pytest
     result.stdout.fnmatch_lines(
         [
             "*::test_guest_start_does_not_wait_for_itself?docker1? FAILED*",
-            "*docker1 needs what starts after it; start/docker1 > start/maas > guest/maas*",
+            "*docker1 depends on * starts only after it; start/docker1 > start/maas > guest/maas*",
         ]
     )
 
@@ -93,8 +93,10 @@ def test_what_cannot_be_read_is_unproven(pytester: pytest.Pytester) -> None:
             "*::test_boot_does_not_wait_for_itself?pve2? PASSED*",
             "*::test_guest_start_does_not_wait_for_itself?maas? PASSED*",
             "*::test_guest_start_does_not_wait_for_itself?docker1? FAILED*",
-            "*boot/pve1: what its boot mounts (no route to host) (ssh pve1: /etc/fstab)*",
-            "*start/docker1: whether and from where it starts (403 Permission denied) (api)*",
+            "*boot/pve1: could not read what it mounts at boot (no route to host) (ssh pve1: "
+            "/etc/fstab)*",
+            "*start/docker1: could not read its autostart setting and disks (403 Permission "
+            "denied) (api)*",
         ]
     )
 
@@ -124,6 +126,6 @@ def test_where_nobody_looks_at_a_host_its_boot_is_unproven(pytester: pytest.Pyte
             "*::test_boot_does_not_wait_for_itself?a1? FAILED*",
             "*::test_boot_does_not_wait_for_itself?a2? FAILED*",
             "*::test_a_prediction_is_made_of_what_was_looked_at PASSED*",
-            "boot/a1: what its boot mounts (not read) (ssh a1: /etc/fstab)",
+            "boot/a1: could not read what it mounts at boot (not read) (ssh a1: /etc/fstab)",
         ]
     )

@@ -113,7 +113,8 @@ def test_a_check_that_fails_shows_its_sentence_and_no_source(
     lines = result.outlines
     said = lines[next(at for at, line in enumerate(lines) if " FAILURES " in line) + 1 : -1]
     assert [line for line in said if not line.startswith("___")] == [
-        "box would stay off (api config); qm set 101 --onboot 1",
+        "box would stay off after its node reboots: onboot is not set (api config); qm set 101 "
+        "--onboot 1",
         "no supply guards the mains (upsc ups@nas)",
         "assert 'absent' == 'online'",
         "  ",
@@ -145,7 +146,7 @@ def test_a_site_without_the_api_is_not_applicable(pytester: pytest.Pytester) -> 
     nodes = well.document()["nodes"]
     plain = {name: {k: v for k, v in it.items() if k != "api"} for name, it in nodes.items()}
     result = check(pytester, "-rs", "-k", "cluster or volumes", proxmox=None, nodes=plain)
-    result.stdout.fnmatch_lines(["*the inventory declares no Proxmox VE*"])
+    result.stdout.fnmatch_lines(["*the inventory declares no Proxmox VE API*"])
     assert "failed" not in result.parseoutcomes()
 
 

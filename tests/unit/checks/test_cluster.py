@@ -119,7 +119,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "cluster_links_are_addresses",
         site(linked("192.0.2.11", "a1.lab.test")),
-        "corosync finds a1 by name: a1.lab.test",
+        "corosync reaches a1 by name.*: a1.lab.test",
     ),
     (
         "every_enabled_store_is_active",
@@ -141,37 +141,37 @@ RED: list[tuple[str, Given, str]] = [
     (
         "directory_store_on_a_mount_says_so",
         site(stores(local={"mountpoint": None}), facts=mounted(mount("/"), mount("/srv"))),
-        r"local \(/srv/vz is on /srv\) would be an empty directory",
+        r"local \(/srv/vz is on /srv\) lacks is_mountpoint",
     ),
     (
         "no_store_comes_from_a_guest",
         site(stores(nas={"servers": ("192.0.2.62",)})),
-        "nas from far",
+        "nas from guest far",
     ),
     (
         "no_store_comes_from_a_guest",
         site(facts=mounted(mount("/"), mount("/srv/vz", "192.0.2.62:/export", "nfs4"))),
-        "local from far",
+        "local from guest far",
     ),
     (
         "network_store_is_known_without_a_resolver",
         site(stores(nas={"servers": ("nas.lab.test",)})),
-        "a1 must resolve nas.lab.test for nas.*/etc/hosts of a1",
+        "a1 must resolve nas.lab.test for storage nas.*/etc/hosts on a1",
     ),
     (
         CRITICAL,
         site(facts=mounted(mount("/"), mount("/srv/vz", NAS, "nfs4"))),
-        r"box serves DNS and lies on local \(192.0.2.20:/export\)",
+        r"box serves DNS, .*storage is up: local \(192.0.2.20:/export\)",
     ),
     (
         CRITICAL,
         site(stores(local={"kind": "nfs", "servers": ("192.0.2.20",)})),
-        r"lies on local \(nfs\)",
+        r"storage is up: local \(nfs\)",
     ),
     (
         "guests_fit_their_host",
         site(config(memory="15360")),
-        "1 guests need 15.0 GiB and a1 has 13.4 GiB",
+        r"a1 \(1 in total\) need 15.0 GiB of memory, but only 13.4 GiB",
     ),
     (
         "guests_fit_their_host",
@@ -181,25 +181,25 @@ RED: list[tuple[str, Given, str]] = [
     (
         "guests_of_a_lost_node_fit_elsewhere",
         site(config(memory="12288"), hypervisor="a2"),
-        r"without a2 no node has room for qemu/102 \(2.0 GiB\)",
+        r"if a2 is lost, no other node has enough memory for qemu/102 \(2.0 GiB\)",
     ),
-    (QUORUM, site(facts=counted(2)), "without a1 1 votes are left and 2 are needed"),
+    (QUORUM, site(facts=counted(2)), "while a1 is down .*1 left, 2 needed"),
     (
         "quorum_outlives_the_loss_of_a_node",
         site(facts=counted(2)),
-        "if a1 does not come back, 1 votes are left and 2 are needed",
+        "if a1 does not come back, .*1 left, 2 needed",
     ),
-    (QUORUM, site(votes(), facts=UNCOUNTED), "left and 2 are needed.*pvecm qdevice setup"),
-    (QUORUM, site(votes("Disconnected"), facts=UNCOUNTED), "without a1 1 votes are left"),
+    (QUORUM, site(votes(), facts=UNCOUNTED), "left, 2 needed.*pvecm qdevice setup"),
+    (QUORUM, site(votes("Disconnected"), facts=UNCOUNTED), "while a1 is down .*votes: 1 left"),
     (
         QUORUM,
         site(votes("Connected", "Fifty-Fifty split", a1=2, a2=1), facts=UNCOUNTED),
-        "without a1 2 votes are left and 3 are needed",
+        "while a1 is down .*2 left, 3 needed",
     ),
-    (QUORUM, site(away("a3", a1=1, a2=1, a3=1), facts=UNCOUNTED), "1 votes are left and 2 are"),
-    ("quorum_device_is_connected", site(votes("Connect failed")), "device is Connect failed"),
+    (QUORUM, site(away("a3", a1=1, a2=1, a3=1), facts=UNCOUNTED), "1 left, 2 needed"),
+    ("quorum_device_is_connected", site(votes("Connect failed")), "its state is Connect failed"),
     ("node_is_online", site(cluster(online=seen({"a1": False}, "api"))), "a1 is offline"),
-    ("node_is_online", site(cluster(online=seen({"b": True}, "api"))), "a1 is no node"),
+    ("node_is_online", site(cluster(online=seen({"b": True}, "api"))), "a1 is not a member"),
     (
         "certificates_outlive_the_window",
         site(
@@ -209,10 +209,10 @@ RED: list[tuple[str, Given, str]] = [
                 )
             )
         ),
-        r"pve-ssl.pem \(3 days\)",
+        r"pve-ssl.pem \(3 days left\)",
     ),
-    ("clock_is_right", site(node(clock_ahead_s=seen(-30.0, "api time"))), "-30 s off"),
-    ("clock_is_right", site(node(clock_ahead_s=seen(3.0, "api time"))), r"\+3 s off"),
+    ("clock_is_right", site(node(clock_ahead_s=seen(-30.0, "api time"))), "by -30 s"),
+    ("clock_is_right", site(node(clock_ahead_s=seen(3.0, "api time"))), r"by \+3 s"),
     (UNIT, site(units(corosync=("masked", "active"))), r"corosync \(masked, active\)"),
     (UNIT, site(units(pvescheduler=("disabled", "active"))), r"pvescheduler \(disabled, active\)"),
     (UNIT, site(units(pvestatd=("enabled", "failed"))), r"pvestatd \(enabled, failed\)"),
@@ -221,22 +221,22 @@ RED: list[tuple[str, Given, str]] = [
     (
         "managed_guest_can_move",
         site(managing()),
-        r"box is tied to a1 by .*scsi0 on local.*hostpci0.*policy conditional",
+        r"box cannot fail over: it is tied to a1 by .*scsi0 on local.*hostpci0.*policy conditional",
     ),
     (
         "replication_is_fresh",
         site(replicated(failures=3, error="no route")),
-        "101-0 failed 3 times: no route",
+        "101-0 on a1 failed 3 times: no route",
     ),
     (
         "replication_is_fresh",
         site(replicated(last_sync=NOW - 2 * DAY_S)),
-        "101-0 was not copied when it was due",
+        "101-0 on a1 is overdue",
     ),
     (
         "replication_is_fresh",
         site(cluster(disabled_replication=seen(("102-0",), "api jobs"))),
-        "102-0 is disabled",
+        "102-0 on a1 is disabled",
     ),
 ]
 
@@ -291,11 +291,11 @@ class TestMemory:
     def test_the_cache_of_zfs_is_counted(self) -> None:
         files = {"a1": seen(HostFiles(there={}, arc_least=12 * GIB), "ssh a1")}
         given = site(readiness=readiness(files=files))
-        assert_red(FILES, "guests_fit_their_host", given, "a1 has 2.4 GiB")
+        assert_red(FILES, "guests_fit_their_host", given, "only 2.4 GiB is available")
 
     def test_zfs_without_its_limit_read_is_unproven(self) -> None:
         given = site(readiness=readiness(files={"a1": lost("ssh a1")}))
-        assert_unproven(FILES, "guests_fit_their_host", given, "its cache was not read")
+        assert_unproven(FILES, "guests_fit_their_host", given, "its cache could not be read")
 
     def test_a_guest_that_does_not_start_takes_none(self) -> None:
         plans = {**cluster().plans, "qemu/103": plan({"memory": "99999"})}
@@ -318,7 +318,7 @@ class TestClusters:
         assert_unproven(FILES, QUORUM, site(unknown, facts=UNCOUNTED), "api status: no answer")
 
     def test_a_node_that_the_votes_do_not_name(self) -> None:
-        assert_unproven(FILES, QUORUM, site(votes(b1=1, b2=1)), "a1 has no votes there")
+        assert_unproven(FILES, QUORUM, site(votes(b1=1, b2=1)), "no quorum votes are listed for a1")
 
     def test_a_node_on_its_own_needs_no_corosync(self) -> None:
         alone = units(corosync=("disabled", "inactive"))
@@ -329,20 +329,22 @@ class TestClusters:
 
     def test_units_that_are_not_listed(self) -> None:
         given = site(node(services=seen(SERVICES[:1], "api services")))
-        assert_unproven(FILES, UNIT, given, "does not tell of pve-cluster")
+        assert_unproven(FILES, UNIT, given, "does not list pve-cluster")
 
     def test_an_empty_list_of_stores_proves_nothing(self) -> None:
         given = site(node(stores=seen((), "api a1 storage")))
-        assert_unproven(FILES, "every_enabled_store_is_active", given, "every node has one")
+        assert_unproven(
+            FILES, "every_enabled_store_is_active", given, "every node has at least one"
+        )
 
 
 @pytest.mark.parametrize("name", ["every_enabled_store_is_active", "stores_have_room"])
 def test_a_store_of_which_nobody_knows_is_unproven(name: str) -> None:
     doubted = (state("local"), state("nas", active=None))
-    told = "whether nas can be used is not known: api a1 storage"
+    told = "whether storage nas is usable: api a1 storage"
     assert_unproven(FILES, name, site(node(stores=seen(doubted, "api a1 storage"))), told)
     hidden = cluster(hidden=seen({"/storage/x": "pveum acl delete /storage/x"}, "api acl"))
-    assert_unproven(FILES, name, site(hidden), "the token may not see /storage/x: pveum")
+    assert_unproven(FILES, name, site(hidden), "no permission to see /storage/x: pveum")
 
 
 def test_a_name_in_the_nodes_own_file_needs_no_resolver() -> None:

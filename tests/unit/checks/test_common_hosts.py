@@ -190,14 +190,14 @@ ILL: list[tuple[str, Drift, str]] = [
     (
         "vlans_are_as_written",
         lambda: interfaces(*OWN_VLANS[:1], " bridge-vids 2-5", *OWN_VLANS[2:]),
-        "eno1 is written, and does not pass: VLAN 5",
+        "eno1 does not carry the configured VLAN 5",
     ),
     (
         "interface_that_is_up_comes_up_again",
         lambda: interfaces("allow-manual vmbr5", "iface vmbr5", up=("vmbr5",)),
-        "up now and not after a boot: vmbr5",
+        "will stay down after a reboot: vmbr5",
     ),
-    ("disk_is_named_by_what_it_is", lambda: fstab("/dev/sdc1 /b ext4 nofail"), "/b is /dev/sdc1"),
+    ("disk_is_named_by_what_it_is", lambda: fstab("/dev/sdc1 /b ext4 nofail"), "/b uses /dev/sdc1"),
 ]
 
 
@@ -210,7 +210,7 @@ def test_what_looks_alike_and_is_ill_is_red(check: str, host: Drift, words: str)
 
 def test_a_kill_that_the_journal_has_lost_is_not_taken_for_none() -> None:
     said = ask("nothing_was_killed_for_memory", long_up("2"))
-    assert (said.verdict, "the journal no longer says what" in said.words) == ("fail", True)
+    assert (said.verdict, "the journal no longer names" in said.words) == ("fail", True)
 
 
 def test_a_real_disk_that_nobody_watches_is_red() -> None:

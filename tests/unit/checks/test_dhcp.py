@@ -50,7 +50,7 @@ def test_a_silent_partner_of_a_server_that_offers_is_unproven(pytester: pytest.P
     result = check(pytester, {"eno1": seen("10.0.0.1")}, servers)
     result.assert_outcomes(passed=3, failed=1)
     assert result.ret == 3
-    result.stdout.fnmatch_lines(["*10.0.0.2 leaves new clients to 10.0.0.1*"])
+    result.stdout.fnmatch_lines(["*10.0.0.2 left the request to 10.0.0.1*"])
 
 
 def test_silence_and_a_stranger_are_red_and_what_is_unknown_unproven(
@@ -72,10 +72,10 @@ def test_silence_and_a_stranger_are_red_and_what_is_unknown_unproven(
     assert result.ret == 1
     result.stdout.fnmatch_lines_random(
         [
-            "*silent (10.0.0.1) offers no address (dhcp); check that it runs*",
-            "*10.1.0.9 offers addresses too (dhcp); switch its DHCP off*",
+            "*silent (10.0.0.1) offers no address (dhcp); check that the DHCP server is running*",
+            "*also offers addresses: 10.1.0.9 (dhcp); turn off that DHCP server*",
             "*dhcp eno3: not permitted*",
-            "*no DHCP server was asked on eno4*",
+            "*no DHCP request was sent on eno4*",
         ]
     )
     dark = {name: servers[name] for name in ("dark", "unasked")}
@@ -85,4 +85,4 @@ def test_silence_and_a_stranger_are_red_and_what_is_unknown_unproven(
 def test_a_site_without_dhcp_is_skipped_with_the_reason(pytester: pytest.Pytester) -> None:
     result = check(pytester, {}, {})
     result.assert_outcomes(skipped=2)
-    result.stdout.fnmatch_lines(["*declares nothing that serves dhcp*"])
+    result.stdout.fnmatch_lines(["*declares no DHCP server*"])

@@ -25,7 +25,7 @@ EXPORTER = {"listening": "0016", "systemd +": "node_exporter.service running ena
         ("bridge_ports_are_pinned", LOOSE | DEBIAN, "10-eno1.link", "pve-network"),
         ("bridge_ports_are_pinned", LOOSE, "pve-network-interface-pinning", "dracut"),
         ("bridge_ports_are_pinned", LOOSE | FEDORA, "dracut -f", "update-initramfs"),
-        ("no_network_change_is_staged", {"staged": "staged"}, "GUI", "netplan try"),
+        ("no_network_change_is_staged", {"staged": "staged"}, "web interface", "netplan try"),
         ("arrays_are_declared", FEDORA | {"links": ""}, "dracut -f", "update-initramfs"),
         ("settings_are_written", NAT | DEBIAN, "netfilter-persistent save", "dnf"),
         ("settings_are_written", NAT | FEDORA, "iptables-services", "apt "),

@@ -25,7 +25,7 @@ def fix(check: str, facts: HostBootFacts) -> str:
         ("2.29.1", False, "docker compose up -d"),
         ("1.29.2", False, "docker-compose up -d"),
         ("", False, "docker update --restart=unless-stopped app"),
-        ("", True, "in place of --rm"),
+        ("", True, "instead of --rm"),
     ],
 )
 def test_a_restart_policy(compose: str, command: str, *, removed: bool) -> None:

@@ -181,7 +181,7 @@ def test_what_maas_no_longer_reserves_is_not_safe() -> None:
     """Its dhcpd.conf has the host until MAAS writes it anew."""
     found = judged(agreeing(maas=maas(reservations=seen((), "maas"))))
     (gap,) = [item for item in found.gaps if item.kind == "moves"]
-    assert "has a host entry and MAAS no reservation" in gap.text
+    assert "has a host entry, but MAAS has no reservation" in gap.text
 
 
 @pytest.mark.parametrize(("kind", "told"), [("static-link", 0), ("reservedip", 1)])
@@ -208,4 +208,4 @@ def test_a_name_may_have_several_addresses_and_no_other_names(name: str, told: i
     site = site.model_copy(update={"guests": {**site.guests, "box": box}})
     records = seen((record(name, FAR_AT),), "maas")
     found = findings(address_book(site, agreeing(maas=maas(dns_records=records)))).findings
-    assert len([item for item in found if f"{name} in MAAS) says {FAR_AT}" in item.text]) == told
+    assert len([item for item in found if f"{name} in MAAS)' shows {FAR_AT}" in item.text]) == told

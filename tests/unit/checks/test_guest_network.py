@@ -33,11 +33,14 @@ def test_a_bridge_that_is_not_vlan_aware_gets_an_interface_for_the_tag() -> None
 
 
 RED: list[tuple[dict[str, Any], str]] = [
-    (given(net0=TAGGED.replace("vmbr0", "vmbr9")), "box: net0: there is no vmbr9 on a1"),
-    (given(net0=TAGGED.replace("tag=3", "tag=77")), "net0: vmbr0 passes VLAN 2-4 10 and not 77"),
+    (
+        given(net0=TAGGED.replace("vmbr0", "vmbr9")),
+        "box would not start.*: net0: there is no bridge vmbr9 on a1",
+    ),
+    (given(net0=TAGGED.replace("tag=3", "tag=77")), "net0: vmbr0 does not carry VLAN 77 .*2-4 10"),
     (
         given(rewritten("files", "iface vmbr0", "iface vmbr1"), net1=TAGGED),
-        "net1: vmbr0 was made by hand, no boot makes it again",
+        "net1: vmbr0 was created by hand and is gone after a reboot",
     ),
 ]
 
@@ -50,7 +53,7 @@ def test_red_with_where_it_is_written(case: dict[str, Any], told: str) -> None:
 
 
 def test_a_guest_without_a_bridge_does_not_apply() -> None:
-    with pytest.raises(pytest.skip.Exception, match="box is on no bridge"):
+    with pytest.raises(pytest.skip.Exception, match="box is not connected to a bridge"):
         call(CHECK, given())
 
 

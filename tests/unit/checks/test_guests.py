@@ -57,7 +57,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "guest_is_started_by_high_availability",
         site(managing(requested="stopped")),
-        "box is requested stopped and is started",
+        "box: the requested state is stopped and the current state is started",
     ),
     (
         "guest_is_started_by_high_availability",
@@ -67,7 +67,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "guest_is_started_by_high_availability",
         site(managing(requested="ignored", state="ignored")),
-        "box is requested ignored and is ignored",
+        "box: the requested state is ignored and the current state is ignored",
     ),
     (
         "node_reports_the_status_of_the_guest",
@@ -87,17 +87,17 @@ RED: list[tuple[str, Given, str]] = [
     (
         "guest_runs_once_it_is_started",
         site(facts=guest_facts(config=seen({"freeze": "1"}, "api config"))),
-        "set to freeze.*qm set 101 --delete freeze",
+        "has freeze set.*qm set 101 --delete freeze",
     ),
     (
         "guest_boots_from_a_disk_that_it_has",
         site(config(boot="order=virtio0;net0", **NET)),
-        "would boot none of its disks.*order=scsi0;scsi1;net0",
+        "would boot from none of its disks.*order=scsi0;scsi1;net0",
     ),
     (
         "guest_boots_from_a_disk_that_it_has",
         site(config(boot="order=ide2;sata0;scsi0")),
-        "would boot sata0",
+        "would boot from sata0",
     ),
     (
         "no_change_waits_for_the_next_start",
@@ -107,7 +107,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "guest_lives_where_it_is_declared",
         site(cluster(guests=seen((row(101, "a2"),), "api resources"))),
-        "declared on a1 and is on a2",
+        "declared on a1 but is on a2",
     ),
     (
         "guest_lives_where_it_is_declared",
@@ -117,9 +117,9 @@ RED: list[tuple[str, Given, str]] = [
     (
         "pinned_machine_is_known",
         site(config(machine="pc-q35-4.0")),
-        "a1 has no machine pc-q35-4.0, and box starts on no other.*qm set 101 --machine",
+        "box would not start: .*pc-q35-4.0, which QEMU on a1 does not have.*qm set 101 --machine",
     ),
-    (EFI, site(config(efidisk0=None)), "box has no efidisk0.*qm set 101 --efidisk0"),
+    (EFI, site(config(efidisk0=None)), "box uses UEFI but has no efidisk0.*qm set 101 --efidisk0"),
     (
         EFI,
         site(content("a1/local", *without("disk-0"))),
@@ -129,7 +129,7 @@ RED: list[tuple[str, Given, str]] = [
         (
             SECURE,
             site(config(efidisk0=f"local:101/vm-101-disk-0.raw,pre-enrolled-keys=1{more}")),
-            f"box knows the certificates of {told} alone.*qm enroll-efi-keys 101",
+            f"box has only the Secure Boot certificates of {told},.*qm enroll-efi-keys 101",
         )
         for more, told in (("", "2011"), (",ms-cert=2023w", "2023w"))
     ),
@@ -149,18 +149,22 @@ RED: list[tuple[str, Given, str]] = [
     (
         STORE,
         site(config(scsi0="local-lvm:101/vm-101-disk-1.raw,size=4G")),
-        "store local-lvm does not exist.*pvesm add",
+        "storage local-lvm does not exist.*pvesm add",
     ),
     (STORE, site(stores(local={"disabled": True})), "is disabled.*pvesm set local --disable 0"),
-    (STORE, site(config(scsi2="fast:vm-101-disk-3")), "store fast is for a2 only"),
+    (STORE, site(config(scsi2="fast:vm-101-disk-3")), "storage fast is restricted to a2"),
     (
         STORE,
         site(stores(local={"content": ("images", "snippets")})),
-        "store local is not for iso.*pvesm set local --content",
+        "storage local does not allow the content type iso.*pvesm set local --content",
     ),
-    (STORE, site(stores(local={"content": ("none",)})), "store local is not for images"),
-    (STORE, in_store(active=False), "store local is not active on a1.*pvesm status"),
-    (STORE, in_store(used=100 * GIB), r"store local is full on a1 \(100%\)"),
+    (
+        STORE,
+        site(stores(local={"content": ("none",)})),
+        "storage local does not allow the content type images",
+    ),
+    (STORE, in_store(active=False), "storage local is not active on a1.*pvesm status"),
+    (STORE, in_store(used=100 * GIB), r"storage local is full on a1 \(100%\)"),
     (
         "host_paths_of_the_guest_are_there",
         site(readiness=readiness(files={"a1": seen(HostFiles(there={}, arc_least=0), "ssh a1")})),
@@ -177,7 +181,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "mapped_devices_are_there",
         site(node(mappings=seen({"pci": ()}, "api a1 mappings"))),
-        "hostpci0: there is no mapping gpu",
+        "hostpci0: there is no resource mapping gpu",
     ),
     (
         "mapped_devices_are_there",
@@ -187,7 +191,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "mapped_devices_are_there",
         site(config(virtiofs0="dirid=media,cache=auto")),
-        "virtiofs0: there is no mapping media",
+        "virtiofs0: there is no resource mapping media",
     ),
 ]
 
@@ -213,7 +217,7 @@ class TestWhatIsNoFinding:
 
     @pytest.mark.parametrize("machine", [None, "q35", "q35,viommu=virtio", "pc", "virt"])
     def test_a_guest_that_takes_any_machine(self, machine: str | None) -> None:
-        with pytest.raises(pytest.skip.Exception, match="box takes any machine"):
+        with pytest.raises(pytest.skip.Exception, match="box is not pinned"):
             self.green("pinned_machine_is_known", site(config(machine=machine)))
 
     def green(self, name: str, given: Given) -> None:
@@ -244,7 +248,7 @@ class TestWhatIsNoFinding:
         moved = ha(managed=(away,)).model_copy(
             update={"guests": seen((row(101, "a2"),), "api resources")}
         )
-        with pytest.raises(pytest.skip.Exception, match="moves by itself"):
+        with pytest.raises(pytest.skip.Exception, match="high availability moves box"):
             self.green("guest_lives_where_it_is_declared", site(moved))
 
 
@@ -270,14 +274,16 @@ class TestWhatATokenIsNotShown:
 
     def test_rights_that_nobody_read(self) -> None:
         given = site(content("a1/local", *without("disk-1"), rights={}))
-        assert_unproven(FILES, VOLUME, given, "the token's privileges on")
+        assert_unproven(FILES, VOLUME, given, "token's privileges on")
 
     def test_a_store_that_nobody_looked_into(self) -> None:
         places = {key: it for key, it in cluster().content.items() if key != "a1/local"}
-        assert_unproven(FILES, VOLUME, site(cluster(content=places)), "local on a1 was not read")
+        assert_unproven(
+            FILES, VOLUME, site(cluster(content=places)), "local on a1 could not be read"
+        )
 
     def test_a_store_of_which_nobody_knows_whether_it_is_active(self) -> None:
-        assert_unproven(FILES, STORE, in_store(active=None), "whether local can be used is not")
+        assert_unproven(FILES, STORE, in_store(active=None), "whether storage local is usable")
 
     def test_a_list_that_could_not_be_read(self) -> None:
         places = {**cluster().content, "a1/local": lost("api a1 local")}
@@ -306,11 +312,11 @@ class TestWhatATokenIsNotShown:
             paths = ("/pool/prod",)
         fixes = {path: f"pveum acl delete {path}" for path in paths}
         given = site(whole.model_copy(update={"hidden": seen(fixes, "api acl")}))
-        assert_unproven(FILES, name, given, "the token may not see /.*: pveum acl delete /")
+        assert_unproven(FILES, name, given, "no permission to see /.*: pveum acl delete /")
         other = seen({"/vms/999": "x", "/storage/other": "x"}, "api acl")
         if name != VOLUME:
             assert_red(FILES, name, site(whole.model_copy(update={"hidden": other})), "box|gone")
 
     def test_a_guest_that_is_in_no_list(self) -> None:
         given = site(cluster(guests=seen((), "api resources")))
-        assert_unproven(FILES, VOLUME, given, "there is no qemu 101")
+        assert_unproven(FILES, VOLUME, given, "has no qemu guest 101")

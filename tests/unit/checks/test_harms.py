@@ -180,7 +180,7 @@ class TestUsualSites:
         nodes = {**document()["nodes"], "a1": {"address": "192.0.2.11"}}
         facts = well().model_copy(update={"unit_files": seen({"ssh.service": "enabled"})})
         given = {"machine": "a1", "host_boots": {"a1": facts}, "inventory": site(nodes=nodes)}
-        with pytest.raises(pytest.skip.Exception, match="no node of Proxmox VE"):
+        with pytest.raises(pytest.skip.Exception, match="not a Proxmox VE node"):
             call(EVERY["own_name_is_an_address_of_its_own"], given)
 
     def test_the_clusters_own_ceph_needs_no_nas(self) -> None:

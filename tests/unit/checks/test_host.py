@@ -167,23 +167,24 @@ UNSURE: list[tuple[str, Drift, str]] = [
     (
         "mount_holds_something",
         lambda: rewritten("content", ". /mnt/media", "lost /mnt/media"),
-        "no answer of /mnt/media",
+        "could not list /mnt/media",
     ),
     ("mount_holds_something", lambda: rewritten("content", ". /srv/local\n", ""), "/srv/local"),
     (
         "declared_type_is_the_real_one",
         lambda: rewritten("devices", '"fstype":"vfat"', '"fstype":null'),
-        "no type is known of UUID=8D3F-2A10",
+        "no file system type is reported for UUID=8D3F-2A10",
     ),
     (
         "grub_does_not_wait_for_a_person",
         lambda: saying("menus"),
-        "nothing sets a timeout, and GRUB is there (/boot/grub, /usr/sbin/grub-install)",
+        "no menu timeout was found, although GRUB is installed (/boot/grub, "
+        "/usr/sbin/grub-install)",
     ),
     (
         "network_mount_names_its_server_by_address",
         lambda: fstab("/nowhere /mnt/media nfs nofail"),
-        "whose server is not understood: ssh a1: /etc/fstab:1",
+        "cannot identify the server in these fstab lines: ssh a1: /etc/fstab:1",
     ),
     (
         "definitions_cover_what_runs",
@@ -193,7 +194,7 @@ UNSURE: list[tuple[str, Drift, str]] = [
     (
         "containers_start_with_the_engine",
         lambda: saying("docker", "down"),
-        "docker.service does not run; asking would start it",
+        "docker.service is not running, and querying Docker would start it",
     ),
 ]
 
@@ -245,47 +246,51 @@ def test_what_is_meant_so_is_green(check: str, drift: Drift) -> None:
 def test_a_project_that_is_declared_and_has_no_container_is_red() -> None:
     said = ask("volumes_have_their_containers", engine(), site(), host="box")
     assert said.verdict == "fail"
-    assert "with project shop" in said.words
+    assert "it has project shop" in said.words
 
 
 NOT_HERE: list[tuple[str, Drift, str]] = [
     ("clock_is_in_sync", lambda: saying("container", "container lxc"), "a container (lxc"),
     ("network_mount_is_bounded", lambda: fstab("#"), "no network mount in ssh a1: /etc/fstab"),
-    ("containers_start_with_the_engine", lambda: saying("docker", "absent"), "no docker"),
-    ("containers_start_with_the_engine", engine, "no container runs"),
+    ("containers_start_with_the_engine", lambda: saying("docker", "absent"), "not installed"),
+    ("containers_start_with_the_engine", engine, "no container is running"),
     (
         "disks_are_watched",
         lambda: rewritten("devices", '"tran":"sata"', '"tran":"virtio"'),
-        "no disk with SMART (ssh a1: lsblk: /dev/sda virtio)",
+        "no disk supports SMART (ssh a1: lsblk: /dev/sda virtio)",
     ),
     ("controller_events_are_told", lambda: saying("controller", "no"), "no /dev/ipmi0"),
-    ("last_boot_ended_in_order", lambda: saying("last_end", "no earlier boot"), "begins with"),
+    ("last_boot_ended_in_order", lambda: saying("last_end", "no earlier boot"), "no earlier boot"),
     ("bridge_ports_exist", lambda: rewritten("files", "bridge-ports eno1", ""), "no bridge"),
-    ("arrays_are_whole", lambda: saying("arrays"), "no array (ssh a1: /proc/mdstat)"),
-    ("arrays_are_declared", lambda: rewritten("files", "ARRAY", "#"), "names no array"),
-    ("thin_pools_start_after_an_unclean_stop", lambda: saying("lvm"), "no options of its own"),
+    ("arrays_are_whole", lambda: saying("arrays"), "no software RAID array (ssh a1: /proc/mdstat)"),
+    ("arrays_are_declared", lambda: rewritten("files", "ARRAY", "#"), "lists no array"),
+    ("thin_pools_start_after_an_unclean_stop", lambda: saying("lvm"), "is not customised"),
     (
         "grub_does_not_wait_for_a_person",
         lambda: rewritten("loader", "named GRUB 2.12-9", "named systemd-boot 257.9-1"),
-        "systemd-boot 257.9-1 loaded this kernel (ssh a1: LoaderInfo",
+        "systemd-boot 257.9-1, not GRUB (ssh a1: LoaderInfo",
     ),
-    ("grub_does_not_wait_for_a_person", without_grub, "no GRUB is installed (ssh a1: LoaderInfo"),
-    ("no_encrypted_dataset_waits_for_a_person", lambda: saying("datasets"), "no encrypted datas"),
-    ("zfs_pools_are_imported_at_boot", lambda: saying("mounted"), "no ZFS is mounted"),
+    ("grub_does_not_wait_for_a_person", without_grub, "GRUB is not installed (ssh a1: LoaderInfo"),
+    (
+        "no_encrypted_dataset_waits_for_a_person",
+        lambda: saying("datasets"),
+        "no encrypted ZFS datas",
+    ),
+    ("zfs_pools_are_imported_at_boot", lambda: saying("mounted"), "no ZFS dataset is mounted"),
     (
         "exports_survive_a_reboot",
         lambda: rewritten("units", "Id=nfs-server", "Id=other"),
-        "no NFS server runs",
+        "no NFS server is running",
     ),
     (
         "corosync_starts_with_the_clusters_file",
         lambda: saying("cluster_file", "none"),
-        "no part of a cluster",
+        "not in a cluster",
     ),
     (
         "corosync_starts_with_the_clusters_file",
         lambda: saying("cluster_file", "alone"),
-        "no node of Proxmox VE",
+        "not a Proxmox VE node",
     ),
 ]
 
@@ -316,7 +321,7 @@ def test_a_finding_names_the_declared_mounts_it_touches() -> None:
 def test_a_resolver_that_nothing_here_takes_down_needs_no_second_one() -> None:
     """A router, as every installer leaves it; with a machine of the site it is another matter."""
     router = ask("host_has_a_second_resolver", but(resolvers=("192.0.2.1",)))
-    assert (router.verdict, "not another machine of the site" in router.words) == ("n/a", True)
+    assert (router.verdict, "not use another machine" in router.words) == ("n/a", True)
     guest = ask("host_has_a_second_resolver", but(resolvers=("192.0.2.62",)))
     assert (guest.verdict, guest.touches) == ("fail", ("far",))
 
@@ -353,7 +358,7 @@ def asked_of_all(check: str, boots: dict[str, HostBootFacts]) -> str:
     return "pass"
 
 
-LOST_DISK = ("works, and bears no further loss: ", ("cold-start",))
+LOST_DISK = ("degraded but still working: ", ("cold-start",))
 BTRFS = "0d3f1c2b-0001-4a6e-8a3b-6f1c0c4e53a2"
 MD = "md0 : active raid1 sdc1[1] sdd1[0]"
 

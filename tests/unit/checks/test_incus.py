@@ -68,11 +68,11 @@ class TestInventory:
     @pytest.mark.parametrize(
         ("given", "problem"),
         [
-            ({"instance": "a; reboot"}, "is not a valid instance"),
-            ({"instance": "--all"}, "is not a valid instance"),
-            ({"vmid": 100}, "`vmid` is of Proxmox VE"),
-            ({"domain": "web"}, "`domain` is of libvirt"),
-            ({"api": "libvirt", "instance": "web"}, "`instance` is of Incus"),
+            ({"instance": "a; reboot"}, "is not a valid Incus instance"),
+            ({"instance": "--all"}, "is not a valid Incus instance"),
+            ({"vmid": 100}, "`vmid` applies to Proxmox VE"),
+            ({"domain": "web"}, "`domain` applies to libvirt"),
+            ({"api": "libvirt", "instance": "web"}, "`instance` applies to Incus"),
             ({"name": "12"}, "is a number"),
         ],
     )
@@ -113,11 +113,11 @@ class TestBooted:
 
     def test_a_deleted_instance_is_unknown(self, tmp_path: Path) -> None:
         facts = self.web(tmp_path, ('"name": "web"', '"name": "other"'))
-        assert facts.status.error == "there is no instance web"
+        assert facts.status.error == "Incus has no instance web"
 
     def test_an_answer_that_is_cut_off_is_unknown(self, tmp_path: Path) -> None:
         facts = self.web(tmp_path, ('"expanded_config"', '"'))
-        assert str(facts.status.error).startswith("not understood")
+        assert str(facts.status.error).startswith("the output could not be parsed")
 
 
 class TestDoctor:

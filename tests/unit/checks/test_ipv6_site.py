@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from blackstart.collect.here import look_here
-from blackstart.collect.host.state import _addresses as host_addresses
+from blackstart.collect.host.state import _parse_addresses as host_addresses
 from blackstart.collect.name_round import look_at_names
 from blackstart.drivers.proxmox.answers import agent_interfaces
 from blackstart.errors import InventoryError, ProbeBroken, Unproven

@@ -86,18 +86,19 @@ ILL: list[tuple[K3sNode, K3sServer, str]] = [
     (
         node("silent", "10.0.0.1", ready=False, why="NodeStatusUnknown: no news"),
         server("10.0.0.1"),
-        "*silent is not ready: NodeStatusUnknown: no news (api nodes); journalctl -u k3s on it*",
+        "*silent is not ready: NodeStatusUnknown: no news (api nodes); on 10.0.0.1:6443: "
+        "journalctl -u k3s*",
     ),
     (
         node("alone", "10.0.0.2"),
         server("10.0.0.2", failing=seen(("etcd failed",), "readyz alone")),
-        "*10.0.0.2:6443 fails etcd failed (readyz alone)*",
+        "*10.0.0.2:6443 fails these k3s readiness checks: etcd failed (readyz alone)*",
     ),
     (
         node("k1", "10.0.0.220"),
         server("10.0.0.104"),
-        "*k1 is known at 10.0.0.220, the inventory declares 10.0.0.104 (api nodes); "
-        "reserve 10.0.0.104 for its MAC*",
+        "*registered k1 with 10.0.0.220, but the inventory declares 10.0.0.104 (api nodes); "
+        "reserve 10.0.0.104 for the server's MAC*",
     ),
     (
         node("moved", "10.0.0.4"),
@@ -107,7 +108,7 @@ ILL: list[tuple[K3sNode, K3sServer, str]] = [
     (
         node("late", "10.0.0.5"),
         server("10.0.0.5", verified=seen(False, "tls late: certificate has expired")),
-        "*10.0.0.5:6443's certificate fails (tls late: certificate has expired)*",
+        "*10.0.0.5:6443's certificate fails verification (tls late: certificate has expired)*",
     ),
 ]
 
@@ -116,7 +117,9 @@ def test_each_is_red_with_both_sides_and_its_fix(pytester: pytest.Pytester) -> N
     servers = {"k1" if item[0].name == "k1" else f"{item[1].address}:6443": item[1] for item in ILL}
     lines = [said for _, _, said in ILL]
     servers["10.0.0.6:6443"] = server("10.0.0.6")
-    lines.append("*no node is named 10.0.0.6:6443 or known at 10.0.0.6 (api nodes: silent, *)*")
+    lines.append(
+        "*no node named 10.0.0.6:6443 and no node with the address 10.0.0.6 (api nodes: silent, *)*"
+    )
     ill = cluster([item[0] for item in ILL], servers)
     result = check(pytester, ill, list(servers))
     # The server without a node fails two of its three checks, every other one of its; and the
@@ -158,7 +161,7 @@ def test_what_cannot_be_read_is_unproven(pytester: pytest.Pytester) -> None:
         [
             "*api nodes: 401 Unauthorized*",
             "*carried of k1: 401*",
-            "*10.0.0.9:6443 was not read*",
+            "*10.0.0.9:6443 was not inspected*",
         ]
     )
 
@@ -166,5 +169,5 @@ def test_what_cannot_be_read_is_unproven(pytester: pytest.Pytester) -> None:
 def test_a_site_without_k3s_is_skipped_with_the_reason(pytester: pytest.Pytester) -> None:
     result = check(pytester, None)
     result.assert_outcomes(skipped=4)
-    result.stdout.fnmatch_lines(["*declares nothing that serves k3s*"])
+    result.stdout.fnmatch_lines(["*declares no k3s server*"])
     assert result.ret == 3, "a run of skips alone proves nothing"

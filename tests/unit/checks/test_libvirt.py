@@ -188,14 +188,18 @@ RED: list[tuple[str, Given, str]] = [
             *(domain(), domain("pet", OTHER)),
             needs=tuple(need("1:2", kind="usb", role="stick", domain=it) for it in (UUID, OTHER)),
         ),
-        "^pet would not start: box has the stick 1:2, too",
+        "^pet would not start: box also uses the stick 1:2",
     ),
     (
         "needs_of_domains_come_back",
         given(needs=(need("/tmp/kernel"),), host_boots={"a1": well_host()}),
         "^box would not start at boot: the kernel /tmp/kernel is in /tmp",
     ),
-    ("needs_of_domains_come_in_order", given(needs=(need("/dev/sdb"),)), "may be another device"),
+    (
+        "needs_of_domains_come_in_order",
+        given(needs=(need("/dev/sdb"),)),
+        "may be a different device",
+    ),
     *(
         (
             VLANS,
@@ -237,8 +241,8 @@ RED: list[tuple[str, Given, str]] = [
     (
         VLANS,
         given(host_boots=boots(100, untagged=100)),
-        "^box loses VLAN 100 at its next start: it was set on vnet0 by hand"
-        ".*virsh edit box: <vlan><tag id='100'/></vlan> in the interface with 52:54:00:aa:bb:cc",
+        "^box loses VLAN 100 at its next start: it was set on vnet0 by hand.*virsh edit box, and "
+        "add <vlan><tag id='100'/></vlan> to the interface with MAC 52:54:00:aa:bb:cc",
     ),
     (
         VLANS,
@@ -266,13 +270,17 @@ RED: list[tuple[str, Given, str]] = [
     (
         AGAIN,
         given(OFF, ends=ended("shutdown", WENT_DOWN - 60)),
-        r"^box is off and ran until its host went down \(shutting down.*virsh start box",
+        r"^box is off and was running until its host went down \(shutting down.*virsh start box",
     ),
-    (AGAIN, given(OFF, ends=ended("", WENT_DOWN - 9e6)), "ran when its host went down"),
+    (AGAIN, given(OFF, ends=ended("", WENT_DOWN - 9e6)), "was running when its host went down"),
     (AGAIN, given(OFF, ends=ended("crashed", BOOTED + 60)), "has crashed since the boot"),
     (HOOKS, given(hooks=(hook("skipped"),)), r"hooks/qemu is not executable.*chmod \+x"),
-    (HOOKS, given(hooks=(hook("missing"),)), "is a link to nothing"),
-    (HOOKS, given(hooks=(hook(), hook("broken", "/x"))), "^/x cannot be executed.*no guest starts"),
+    (HOOKS, given(hooks=(hook("missing"),)), "is a broken link"),
+    (
+        HOOKS,
+        given(hooks=(hook(), hook("broken", "/x"))),
+        "^hook /x cannot be executed.*no guest would start",
+    ),
 ]
 
 
@@ -341,7 +349,7 @@ def test_a_guest_that_is_meant_to_be_off(case: Given) -> None:
 
 def test_without_the_journal_it_is_not_known_what_ran() -> None:
     case = given(OFF, ends=ended("shutdown", WENT_DOWN - 60, before=None))
-    with pytest.raises(Unproven, match="whether these ran then is not known: box"):
+    with pytest.raises(Unproven, match="whether these guests were running then: box"):
         call(checks_in(*FILES)[AGAIN], case)
 
 
@@ -352,7 +360,7 @@ def test_vlans_that_a_hook_sets_or_that_no_bridge_has() -> None:
     for case, said in ((hooked, "qemu.d/vlans sets VLANs"), (plain, "no guest is on a VLAN-aware")):
         with pytest.raises(pytest.skip.Exception, match=said):
             call(checks_in(*FILES)[VLANS], case)
-    with pytest.raises(Unproven, match="whether the network lan of libvirt sets VLANs"):
+    with pytest.raises(Unproven, match="whether the libvirt network lan sets VLANs"):
         call(
             checks_in(*FILES)[VLANS],
             given(host_boots=by_hand, cards=(guest_card(network="lan"),)),
@@ -370,12 +378,12 @@ def test_without_the_cards_of_containers_their_vlans_are_not_known() -> None:
 
 
 def test_where_a_volume_is_is_not_known() -> None:
-    with pytest.raises(Unproven, match="volumes of storage pools"):
+    with pytest.raises(Unproven, match="storage pool volumes"):
         call(checks_in(*FILES)[IMAGES], given(disks=(disk("box", kind="volume"),)))
 
 
 def test_an_image_that_the_login_may_not_see() -> None:
-    with pytest.raises(Unproven, match="may not see /var/lib"):
+    with pytest.raises(Unproven, match="no permission to inspect /var/lib"):
         call(checks_in(*FILES)[THERE], given(disks=(disk(there=None),)))
 
 

@@ -59,12 +59,13 @@ def test_each_is_red_with_its_fix(pytester: pytest.Pytester) -> None:
     assert result.ret == 1
     result.stdout.fnmatch_lines_random(
         [
-            "*the key's owner is not an administrator (maas whoami); take the key of one*",
-            "*dns_rack of maas is dead: named is not running; dhcpd of maas is off, and a subnet "
-            "is to have its DHCP from there (maas racks); on it: snap logs*",
-            "*not whole: ubuntu/noble amd64 20260901 (maas images); import them*",
+            "*key does not belong to an administrator*(maas whoami); use an administrator's key*",
+            "*dns_rack of maas is dead: named is not running; dhcpd of maas is off, although it "
+            "should serve DHCP for a subnet (maas racks); on the MAAS host: snap logs*",
+            "*incomplete: ubuntu/noble amd64 20260901 (maas images); import the images*",
             "*overlapping: lan (192.0.2.0/24) and lan (192.0.2.128/25) (maas subnets)*",
-            "*MAAS imports boot images by itself, every hour (maas config); maas ADMIN maas set*",
+            "*MAAS imports boot images automatically every hour*(maas config); maas ADMIN maas "
+            "set*",
         ]
     )
 
@@ -92,7 +93,7 @@ def test_no_rack_controller_at_all_is_red(pytester: pytest.Pytester) -> None:
             unread(MaasFacts, "maas GET x/", "MAAS: Connection refused"),
             "*x/: MAAS: Connection ref*",
         ),
-        (None, "*MAAS was not asked*"),
+        (None, "*MAAS was not queried*"),
     ],
     ids=["down", "not asked"],
 )
@@ -180,7 +181,7 @@ def test_a_maas_that_started_seconds_ago_is_unproven(
 ) -> None:
     result = services_run(pytester, (on_one_machine(**states),))
     assert result.ret == 3
-    result.stdout.fnmatch_lines(["*no state is reported for*dhcpd of maas*look again*"])
+    result.stdout.fnmatch_lines(["*no state is reported for*dhcpd of maas*try again*"])
 
 
 def test_a_recorded_maas_on_one_machine_is_green(pytester: pytest.Pytester) -> None:
@@ -195,4 +196,4 @@ def test_a_recorded_maas_on_one_machine_is_green(pytester: pytest.Pytester) -> N
 def test_a_site_without_maas_is_skipped_with_the_reason(pytester: pytest.Pytester) -> None:
     result = check(pytester, None, declared=False)
     result.assert_outcomes(skipped=5)
-    result.stdout.fnmatch_lines(["*the inventory declares no MAAS*"])
+    result.stdout.fnmatch_lines(["*the inventory does not declare MAAS*"])

@@ -52,11 +52,17 @@ def test_a_filter_may_block_by_giving_no_address(said: str) -> None:
 @pytest.mark.parametrize(
     ("change", "told"),
     [
-        ({"ads": seen((), "dns: SERVFAIL")}, "ads.example.net is no address"),
-        ({"web": seen(("192.0.2.9",), "dns")}, "to one web.lab.test is 192.0.2.9 and not 192.0.2"),
-        ({"web": seen((), "dns: NXDOMAIN")}, r"web.lab.test is no address .*\(dns: NXDOMAIN\)"),
-        ({"ads": seen(("198.51.100.7",), "dns")}, "ads.example.net is 198.51.100.7 and not 0.0.0."),
-        ({"web": seen((), "dns"), "ads": lost("dns")}, "web.lab.test is no address"),
+        ({"ads": seen((), "dns: SERVFAIL")}, "ads.example.net to no address"),
+        (
+            {"web": seen(("192.0.2.9",), "dns")},
+            "one resolves web.lab.test to 192.0.2.9 instead of 192.0.2",
+        ),
+        ({"web": seen((), "dns: NXDOMAIN")}, r"web.lab.test to no address .*\(dns: NXDOMAIN\)"),
+        (
+            {"ads": seen(("198.51.100.7",), "dns")},
+            "ads.example.net to 198.51.100.7 instead of 0.0.0.",
+        ),
+        ({"web": seen((), "dns"), "ads": lost("dns")}, "web.lab.test to no address"),
     ],
 )
 def test_another_answer_is_red_and_touches_its_guest(change: dict[str, Any], told: str) -> None:
@@ -69,7 +75,7 @@ def test_another_answer_is_red_and_touches_its_guest(change: dict[str, Any], tol
     ("given", "told"),
     [
         (answering(**{**WELL, "web": lost("dns @192.0.2.61", "timeout")}), "61: timeout"),
-        (answering(web=WELL["web"]), "one was not asked for ads.example.net"),
+        (answering(web=WELL["web"]), "one was not queried for ads.example.net"),
     ],
 )
 def test_no_answer_is_unproven(given: SiteFacts, told: str) -> None:
@@ -78,5 +84,5 @@ def test_no_answer_is_unproven(given: SiteFacts, told: str) -> None:
 
 
 def test_no_name_to_ask_for_is_unproven() -> None:
-    with pytest.raises(Unproven, match="declares no name"):
+    with pytest.raises(Unproven, match="declares no DNS name"):
         CHECK("one", answering(**WELL), site(dns=None))

@@ -110,9 +110,9 @@ def test_a_quorum_device_outside_of_the_cluster(host: str) -> None:
 @pytest.mark.parametrize(
     ("boots", "told"),
     [
-        (tables(a1="203.0.113.5 other"), "which machine qnet is, .* nor /etc/hosts of a1$"),
-        ({"a1": unread(HostBootFacts, "ssh a1", "no route")}, "none was read"),
-        (tables(nas="192.0.2.20 qnet"), "none was read"),
+        (tables(a1="203.0.113.5 other"), "qnet was not found in .* /etc/hosts of a1$"),
+        ({"a1": unread(HostBootFacts, "ssh a1", "no route")}, "none could be read"),
+        (tables(nas="192.0.2.20 qnet"), "none could be read"),
     ],
     ids=["no line", "not read", "of another machine"],
 )

@@ -18,6 +18,7 @@ from tests.unit.graph import sites
 from tests.unit.graph.sites import inputs, lost, seen, with_fstab, with_guest
 
 CHECK = checks_in("test_redundancy")["group_survives_any_one_loss"]
+K3S_FAILS = "Found: group k3s has a single point of failure: it needs"
 
 
 def said(given: BootInputs, group: str = "dns", **changes: Any) -> str:
@@ -45,7 +46,8 @@ def test_a_server_that_is_no_guest_keeps_the_group_up() -> None:
 def test_a_pair_on_one_host_is_one_thing_and_its_local_store_is_none() -> None:
     told = said(with_guest(inputs(3), "dns2", node=seen("pve1", "api")))
     assert told.startswith(
-        "Found: dns needs 1 of 2; without node/pve1 it loses guest/dns2, guest/maas ("
+        "Found: group dns has a single point of failure: it needs 1 of 2 members; without "
+        "node/pve1 it loses guest/dns2, guest/maas ("
     )
     assert "store/local" not in told.partition(" (")[0]
 
@@ -66,7 +68,7 @@ def test_a_pair_behind_one_server_that_nobody_declares_is_red() -> None:
 
 def test_a_host_with_the_majority_of_k3s_is_red() -> None:
     told = said(inputs(7), "k3s")
-    assert told.startswith("Found: k3s needs 2 of 3; without node/pve2 it loses guest/k3s1")
+    assert told.startswith(f"{K3S_FAILS} 2 of 3 members; without node/pve2 it loses guest/k3s1")
 
 
 def test_what_cannot_be_read_is_unproven() -> None:
@@ -78,7 +80,8 @@ def test_what_cannot_be_read_is_unproven() -> None:
 def test_a_member_of_which_nobody_sees_where_it_is_now_is_unproven() -> None:
     told = said(with_guest(inputs(3), "dns2", node=lost("api GET cluster/resources", "403 no")))
     assert told == (
-        "Unproven: start/dns2: which node starts it (403 no) (api GET cluster/resources)"
+        "Unproven: start/dns2: could not read which node starts it (403 no) (api GET "
+        "cluster/resources)"
     )
 
 
@@ -94,7 +97,8 @@ def test_a_member_of_which_nobody_knows_where_it_runs_is_unproven() -> None:
     k3s = given.inventory.k3s.model_copy(update={"servers": ("10.0.0.9:6443", "k3s1")})
     told = said(given, "k3s", inventory=given.inventory.model_copy(update={"k3s": k3s}))
     assert told == (
-        "Unproven: where 10.0.0.9:6443 of k3s runs is not known: name its guest instead"
+        "Unproven: cannot tell where 10.0.0.9:6443 of group k3s runs; list its guest in the "
+        "inventory instead"
     )
 
 
@@ -124,8 +128,8 @@ def test_k3s_with_an_external_database_needs_one_server() -> None:
 
 
 def test_only_members_of_etcd_vote() -> None:
-    assert said(with_etcd_on("k3s1", "k3s2", "k3s3"), "k3s").startswith("Found: k3s needs 2 of 3")
-    assert said(with_etcd_on("k3s1"), "k3s").startswith("Found: k3s needs 1 of 1")
+    assert said(with_etcd_on("k3s1", "k3s2", "k3s3"), "k3s").startswith(f"{K3S_FAILS} 2 of 3")
+    assert said(with_etcd_on("k3s1"), "k3s").startswith(f"{K3S_FAILS} 1 of 1")
 
 
 def test_a_lost_majority_is_unproven_while_the_database_is_unknown() -> None:

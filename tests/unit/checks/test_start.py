@@ -147,12 +147,12 @@ UNSEEN: list[tuple[str, Drift, str]] = [
     (
         "containers_wait_for_network_mounts",
         lambda: engine(ON_MEDIA, units=MEDIA, files=first("/bin/sleep 30")),
-        "docker.service.d/override.conf:2: it is not known whether Docker waits for /mnt/media",
+        "docker.service.d/override.conf:2 makes Docker wait for /mnt/media",
     ),
     (
         "containers_wait_for_network_mounts",
         lambda: engine(ON_MEDIA, units=owned("wait-for-nas.service")),
-        "wait-for-nas.service: it is not known whether Docker waits for /mnt/media",
+        "whether wait-for-nas.service makes Docker wait for /mnt/media",
     ),
     (
         "containers_wait_for_local_mounts",
@@ -160,19 +160,19 @@ UNSEEN: list[tuple[str, Drift, str]] = [
             container("web", "/srv/local"),
             units=nofail("/srv/local").replace("After=basic.target", "X="),
         ),
-        "the order of docker.service is not known",
+        "the start order of docker.service could not be read",
     ),
     (
         "shared_network_is_there_first",
         lambda: engine(*VPN),
-        "the engine's version is not known",
+        "the Docker version could not be read",
     ),
     (
         "network_mounts_wait_for_the_network",
         lambda: saying(
             "units", *without_waiter().replace("Id=ssh.service", "Id=dhcpcd.service").split("\n")
         ),
-        "it is not known whether dhcpcd.service waits for an address",
+        "cannot tell whether dhcpcd.service waits for an address",
     ),
 ]
 
@@ -191,12 +191,12 @@ ILL: list[tuple[str, Drift, str]] = [
     (
         "containers_get_devices_by_a_lasting_name",
         lambda: engine(container(devices=["/dev/dri/renderD129"]), links=TWO),
-        "/dev/dri:/dev/dri in place of /dev/dri/renderD129",
+        "/dev/dri:/dev/dri instead of /dev/dri/renderD129",
     ),
     (
         "containers_get_devices_by_a_lasting_name",
         lambda: engine(container(devices=["/dev/ttyUSB0"]), links=[f"{STICK} ../../ttyUSB0"]),
-        f"write {STICK}:/dev/ttyUSB0 in place of /dev/ttyUSB0 into its definition",
+        f"use {STICK}:/dev/ttyUSB0 instead of /dev/ttyUSB0 in the container's definition",
     ),
     (
         "containers_get_devices_by_a_lasting_name",
@@ -217,7 +217,7 @@ ILL: list[tuple[str, Drift, str]] = [
         lambda: engine(
             container(address="192.0.2.250"), files=sysctl("net.ipv4.ip_nonlocal_bind=0")
         ),
-        "write net.ipv4.ip_nonlocal_bind=1 into /etc/sysctl.d/90-docker.conf",
+        "add net.ipv4.ip_nonlocal_bind=1 to /etc/sysctl.d/90-docker.conf",
     ),
     # ifupdown is enabled, and something else has the network.
     (

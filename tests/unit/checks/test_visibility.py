@@ -42,7 +42,7 @@ def test_one_machine_under_two_names(pytester: pytest.Pytester) -> None:
     result = check(pytester, a1=booted(FIRST), a2=booted(FIRST))
     result.assert_outcomes(failed=2)
     assert result.ret == 1
-    result.stdout.fnmatch_lines(["*a1 and a2 are one and the same machine*"])
+    result.stdout.fnmatch_lines(["*a1 and a2 are the same machine*"])
 
 
 def test_a_closed_one_and_one_nobody_looked_at_are_unproven(pytester: pytest.Pytester) -> None:
@@ -50,4 +50,4 @@ def test_a_closed_one_and_one_nobody_looked_at_are_unproven(pytester: pytest.Pyt
     result.assert_outcomes(failed=2)
     assert result.ret == 3
     result.stdout.fnmatch_lines([f"*{CLOSED}*"])
-    result.stdout.fnmatch_lines(["*a1 was not read*"])
+    result.stdout.fnmatch_lines(["*a1 was not inspected*"])

@@ -53,7 +53,7 @@ def test_a_site_without_proxmox_can_be_seen_whole(
     unseen = {item.check: item.problem for item in found if item.verdict != "pass"}
     assert unseen == {}
     reasons = {item.check: item.not_applicable for item in found}
-    assert reasons["guest_is_not_locked"] == "the inventory declares no Proxmox VE"
+    assert reasons["guest_is_not_locked"] == "the inventory declares no Proxmox VE API"
     assert reasons["arrays_are_whole"] is None
 
 
@@ -93,6 +93,6 @@ def test_a_site_of_libvirt_can_be_seen_whole(pytester: pytest.Pytester) -> None:
     found = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
     assert {item.check: item.problem for item in found if item.verdict != "pass"} == {}
     reasons = {item.check: item.not_applicable for item in found}
-    assert reasons["guest_starts_with_its_node"] == "the inventory declares no Proxmox VE"
+    assert reasons["guest_starts_with_its_node"] == "the inventory declares no Proxmox VE API"
     assert reasons["domains_start_with_their_host"] is None
     assert reasons["images_are_on_the_host_itself"] is None
