@@ -58,7 +58,7 @@ def test_the_installed_command_verifies_a_host_without_the_source(command: str, 
         assert done.returncode in codes, done.stdout + done.stderr
         return done.stdout
 
-    run(["git", "clone", "--quiet", "--depth=1", wheel.ROOT.as_uri(), clone], tmp_path)
+    run(["git", "clone", "--quiet", wheel.ROOT, clone], tmp_path)
     work.mkdir()
     arguments = shlex.split(command.replace(EXAMPLE_URL, clone.as_uri()))
     run(arguments, work if EXAMPLE_URL in command else clone)
