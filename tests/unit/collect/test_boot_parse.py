@@ -64,7 +64,10 @@ def test_a_container_is_not_asked_for_its_kernels_lines() -> None:
     ("count", "lines"),
     [
         (Answer(lines=("0",)), ()),
-        (Answer(lines=("1",)), ("killed since the boot: 1; the journal no longer says what",)),
+        (
+            Answer(lines=("1",)),
+            ("out-of-memory kills since boot: 1; the journal no longer names the processes",),
+        ),
         (Answer(lines=("surprise",)), None),
         (Answer(lines=()), None),
         (Answer(error="no answer within 5 s"), None),

@@ -48,7 +48,10 @@ class TestNewestFile:
         assert seen.age_s < -8000
 
     def test_no_file(self, tmp_path: Path) -> None:
-        assert HERE.newest_file("nas", str(tmp_path)).error == "there is no file in it"
+        assert (
+            HERE.newest_file("nas", str(tmp_path)).error
+            == "the directory contains no non-empty file"
+        )
 
     def test_no_directory(self, tmp_path: Path) -> None:
         assert "missing" in str(HERE.newest_file("nas", str(tmp_path / "missing")).error)
@@ -117,7 +120,7 @@ def test_this_machine_knows_where_it_is() -> None:
 def test_notes_of_several_hosts() -> None:
     notes = HERE.by_hand({"a": (), "b": ("99999999",)})
     assert notes["a"].value is not None
-    assert "guest 99999999 has no configuration here" in str(notes["b"].error)
+    assert "guest 99999999 is not defined on this host" in str(notes["b"].error)
 
 
 @needs_own_root

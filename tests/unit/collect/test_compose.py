@@ -106,7 +106,7 @@ def test_an_engine_that_fails_is_an_error(project: ComposeProject, engine: Path)
 def test_a_surprise_is_not_a_container(project: ComposeProject, engine: Path) -> None:
     holding(engine, (project.directory, "False", "web"))
     facts = collect_compose_project(LocalRunner(engine), project, timeout_s=30)
-    assert "not understood" in str(facts.containers.error)
+    assert "could not be parsed" in str(facts.containers.error)
 
 
 def test_a_wiped_volume_is_seen(project: ComposeProject, engine: Path) -> None:

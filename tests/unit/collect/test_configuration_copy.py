@@ -125,6 +125,6 @@ def test_an_answer_that_is_not_understood() -> None:
         mark = script.partition("mark=")[2].partition("\n")[0].strip("'")
         return CommandResult(0, f"{mark} begin copy\nwhat\n\n{mark} end copy 0\n", "")
 
-    assert "not understood" in str(
+    assert "could not be parsed" in str(
         collect_config_backup(ScriptedRunner({"nas": odd}), declared).error
     )

@@ -73,7 +73,7 @@ def test_keys_stay_on_the_server_and_lines_keep_their_numbers(
     Path(places[1][0]).write_text(damaged + "key b { algorithm hmac-md5; secret Zm9vYmFy; }\n")
     facts = look(places, runner)
     line = damaged.splitlines().index("omapi-kex omapi_key;") + 1
-    assert facts.declared.error == f"line {line}: no statement that dhcpd knows"
+    assert facts.declared.error == f"line {line}: unknown dhcpd statement"
     assert "algorithm" in runner.heard
     assert "c2VjcmV0" not in runner.heard
     assert "Zm9vYmFy" not in runner.heard
@@ -92,7 +92,7 @@ def test_a_file_that_is_too_large_is_not_read_in_part(
 ) -> None:
     monkeypatch.setattr(module, "MAX_LEASES", 100)
     size = len(LEASES.encode())
-    said = f"exit 1: {places[1][1]} has {size} bytes, and at most 100 are read"
+    said = f"exit 1: {places[1][1]} has {size} bytes; the limit is 100"
     assert str(look(places).leases.error) == said
 
 
@@ -119,7 +119,7 @@ def test_a_file_that_comes_in_part_is_unknown(places: tuple[tuple[str, str], ...
             stdin = str(stdin).replace("| base64", "| head -c 90 | base64")
             return super().run(host, command, timeout_s=timeout_s, stdin=stdin)
 
-    assert look(places, Cut()).leases.error == "the file did not come whole"
+    assert look(places, Cut()).leases.error == "the lease file was not transferred completely"
 
 
 def test_a_server_without_its_lease_file_is_unknown(places: tuple[tuple[str, str], ...]) -> None:

@@ -36,14 +36,14 @@ def test_a_host_that_is_away_is_an_error_in_each_fact() -> None:
 def test_a_damaged_reservation_hides_no_other_and_is_told_with_its_place() -> None:
     facts = served("dnsmasq", {"/etc/dnsmasq.conf": f"{POOL}\ndhcp-host=bc:24:11:0:1,192.0.2.61"})
     assert facts is not None
-    said = "/etc/dnsmasq.conf line 2: no MAC address where one belongs"
+    said = "/etc/dnsmasq.conf line 2: invalid MAC address"
     assert facts.declared.error == said
 
 
 def test_files_that_include_each_other_come_to_an_end() -> None:
     facts = served("dnsmasq", {"/etc/dnsmasq.conf": f"{POOL}\nconf-file=/etc/dnsmasq.conf"})
     assert facts is not None
-    assert "files that include each other" in str(facts.declared.error)
+    assert "includes are nested more than" in str(facts.declared.error)
 
 
 def test_passwords_of_kea_stay_on_the_server() -> None:
@@ -62,7 +62,9 @@ def test_passwords_of_kea_stay_on_the_server() -> None:
     facts = served("PASSWORD=hunter2 kea-dhcp4", {"/etc/kea/kea-dhcp4.conf": conf}, Heard())
     assert facts is not None
     assert (facts.declared.value, facts.lease_s.value) == ((), 900)
-    assert facts.leases.error == "its leases are in a database"
+    assert (
+        facts.leases.error == "Kea keeps its leases in a database, which blackstart does not read"
+    )
     assert '"user"' in "".join(heard)
     assert "hunter2" not in "".join(heard)
 

@@ -136,7 +136,7 @@ def test_without_the_whole_journal_only_the_count_proves_that_nothing_was_killed
     lines = run(LocalRunner(tmp_path), "here", [OOM], timeout_s=60)["oom"].lines
     assert read_oom(lines, 0) == ()
     for kills in (None, 1):
-        with pytest.raises(ValueError, match="no kernel lines"):
+        with pytest.raises(ValueError, match="no kernel messages"):
             read_oom(lines, kills)
     with pytest.raises(ValueError, match="lost the beginning"):
         read_oom((HAS_LINES,), None)
@@ -165,8 +165,11 @@ def test_what_came_before_the_time_was_over_is_kept() -> None:
 
     facts = look_at_host(ScriptedRunner({"pve1": slow}), "pve1", timeout_s=5).facts
     assert facts.kernel.value == "6.12"
-    assert facts.memory_available_kib.error == "the output ends in the middle"
-    assert facts.addresses.error == "the host did not get to it"
+    assert (
+        facts.memory_available_kib.error
+        == "the script timed out or ended while this command was running"
+    )
+    assert facts.addresses.error == "the script timed out or ended before it reached this command"
 
 
 def test_a_host_that_cannot_be_reached_is_an_error_in_every_fact() -> None:

@@ -333,7 +333,10 @@ def test_nodes_are_asked_and_guests_with_leave(tmp_path: Path) -> None:
     assert sorted(facts) == ["a1", "a2", "box", "nas"]
     for name in HostBootFacts.model_fields:
         assert getattr(facts["a1"], name).error == "No route to host"
-        assert getattr(facts["a2"], name).error == "the host did not get to it"
+        assert (
+            getattr(facts["a2"], name).error
+            == "the script timed out or ended before it reached this command"
+        )
         assert getattr(facts["a2"], name).source.startswith("ssh a2: ")
 
 

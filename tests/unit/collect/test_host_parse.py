@@ -46,7 +46,7 @@ def test_every_fact_says_where_it_was_read() -> None:
     for name in HostFacts.model_fields:
         fact = getattr(facts, name)
         assert fact.source.startswith("ssh pve1: ")
-        assert fact.error == "the host did not get to it"
+        assert fact.error == "the script timed out or ended before it reached this command"
 
 
 def test_a_host_that_does_not_answer_is_an_error_everywhere() -> None:

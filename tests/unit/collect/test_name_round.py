@@ -96,7 +96,7 @@ def test_a_silent_server_is_not_asked_the_rest() -> None:
     assert set(answers.names) == {f"maas/{name}" for name in NAMES}
     assert all(not answer.known for answer in answers.names.values())
     for last in (answers.names[f"maas/{NAMES[-1]}"], answers.reverse[f"maas/{ADDRESS}"]):
-        assert "left 2 questions in a row unanswered" in str(last.error)
+        assert "did not answer the previous 2 queries" in str(last.error)
 
 
 def test_one_lost_answer_does_not_silence_a_server() -> None:

@@ -192,7 +192,7 @@ class TestHostFiles:
             return CommandResult(0, out, "")
 
         seen = collect_path_states(ScriptedRunner({"a1": short}), "a1", ["/srv"])
-        assert seen.error == "not understood: /srv"
+        assert seen.error == "the output could not be parsed: /srv"
 
 
 def test_nothing_of_a_cluster_is_nothing_known() -> None:

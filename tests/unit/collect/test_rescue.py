@@ -97,7 +97,7 @@ def test_configurations_of_the_wanted_guests(tmp_path: Path) -> None:
     lines = read(tmp_path, "100 101")["guests"].lines
     assert [line for line in lines if line.startswith("name")] == ["name: g100", "name: g101"]
     assert read(tmp_path, "")["guests"] == Answer()
-    assert "guest 999 has no configuration here" in str(read(tmp_path, "999")["guests"].error)
+    assert "guest 999 is not defined on this host" in str(read(tmp_path, "999")["guests"].error)
 
 
 @pytest.mark.parametrize("wanted", ["web", "8f2c1111-2222-4333-8444-555566667777"])
@@ -122,7 +122,7 @@ def test_a_domain_of_libvirt_without_its_owners_notes(tmp_path: Path, wanted: st
 def test_this_machine_is_written_down() -> None:
     seen = by_hand(LocalRunner(), "here", ())
     assert seen.value is not None, seen.error
-    assert seen.value.startswith("# here, as it was before the drill.")
+    assert seen.value.startswith("# State of here before the drill.")
     for section in SECTIONS:
         assert f"\n## {section.name}\n" in seen.value
     assert "127.0.0.1" in seen.value

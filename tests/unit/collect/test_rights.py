@@ -77,7 +77,7 @@ def test_what_may_be_there_is_not_missing(
 ) -> None:
     (top / "etc" / file).write_text(text.format(top / "closed") + "\n")
     fact = getattr(seen(top, section), field)
-    assert (fact.error, fact.because) == (f"no right to look into {top}/closed", only_root("a1"))
+    assert (fact.error, fact.because) == (f"no permission to read {top}/closed", only_root("a1"))
     (top / "etc" / file).write_text(text.format(top / "none") + "\n")
     assert getattr(seen(top, section), field).error is None
 

@@ -115,10 +115,16 @@ def test_arguments_reach_the_sections_as_they_are() -> None:
 @pytest.mark.parametrize(
     ("stdout", "error"),
     [
-        ("", "the host did not get to it"),
-        ("hello from .bashrc\n", "the host did not get to it"),
-        (f"@@{TOKEN} begin x\nhalf a li", "the output ends in the middle"),
-        (f"@@{TOKEN} begin x\n@@{TOKEN} end y 0\n", "the output ends in the middle"),
+        ("", "the script timed out or ended before it reached this command"),
+        ("hello from .bashrc\n", "the script timed out or ended before it reached this command"),
+        (
+            f"@@{TOKEN} begin x\nhalf a li",
+            "the script timed out or ended while this command was running",
+        ),
+        (
+            f"@@{TOKEN} begin x\n@@{TOKEN} end y 0\n",
+            "the script timed out or ended while this command was running",
+        ),
     ],
 )
 def test_output_that_was_cut_is_no_answer(stdout: str, error: str) -> None:

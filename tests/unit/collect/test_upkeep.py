@@ -98,7 +98,7 @@ class TestWork:
 
     def test_programs_and_locks(self) -> None:
         told = {**IDLE, "programs": ("restic", "restic"), "packages": ("/var/lib/dpkg/lock",)}
-        assert work_in(told) == ("restic runs", "/var/lib/dpkg/lock is held")
+        assert work_in(told) == ("restic is running", "/var/lib/dpkg/lock is locked")
 
 
 class TestDamage:
@@ -119,7 +119,7 @@ class TestDamage:
         }
         health = health_in(told)
         assert health.damage == ()
-        assert health.seen[0] == "md looked at"
+        assert health.seen[0] == "md checked"
 
     def test_what_a_controllers_firmware_keeps_around_its_arrays_is_no_damage(self) -> None:
         text = MD_SOUND.replace(
@@ -167,7 +167,7 @@ class TestDamage:
     def test_pools(self) -> None:
         assert health_in({**NOTHING, "zfs": lines(ZFS_ILL)}).damage == ("pool tank is DEGRADED",)
         odd = health_in({**NOTHING, "zfs": ("something else",)})
-        assert odd.damage == ("zpool says: something else",)
+        assert odd.damage == ("zpool reports: something else",)
 
     def test_btrfs(self) -> None:
         told = ("[/dev/sda].write_io_errs    0", "[/dev/sdb].corruption_errs  7")
@@ -176,7 +176,7 @@ class TestDamage:
 
     @pytest.mark.parametrize("said", ["HEALTH_WARN 1 osds down", ""])
     def test_ceph(self, said: str) -> None:
-        assert health_in({**NOTHING, "ceph": (said,)}).damage[0].startswith("ceph says")
+        assert health_in({**NOTHING, "ceph": (said,)}).damage[0].startswith("Ceph reports")
 
 
 def moved(sections: tuple[Section, ...], name: str, *moves: tuple[str, Path]) -> Section:
@@ -304,6 +304,6 @@ class TestScripts:
 
     def test_half_an_answer_is_none(self) -> None:
         runner = ScriptedRunner({"a1": lambda _: CommandResult(0, "", "")})
-        assert "arrays: the host did not get to it" in str(
+        assert "arrays: the script timed out or ended before it reached this command" in str(
             collect_running_maintenance(runner, "a1").error
         )

@@ -182,7 +182,7 @@ async def test_another_server_does_not_answer_for_it() -> None:
 
 @pytest.mark.parametrize("mac", ["bc:24:11:77:00:35", "01:62:6c:6b:73:74", "02:62", "x", ""])
 def test_a_mac_that_may_be_a_machines_is_refused(mac: str) -> None:
-    with pytest.raises(UsageError, match="not locally administered"):
+    with pytest.raises(UsageError, match="not a locally administered"):
         DhcpClient(Wire("lo"), mac)
 
 

@@ -73,23 +73,25 @@ SILENT = "127.0.0.1 did not answer within 0.4 s"
 REFUSED = {
     "it cannot write its lease file": (
         lambda asked: giving(asked) if asked.kind == Kind.DISCOVER else [],
-        f"offered, and gave no lease: {SILENT}",
+        f"offered an address but granted no lease: {SILENT}",
     ),
     "it takes the offer back": (
         lambda asked: giving(asked) if asked.kind == Kind.DISCOVER else nak(asked),
-        "offered, and gave no lease: 127.0.0.1 refuses 192.0.2.220 (NAK)",
+        "offered an address but granted no lease: 127.0.0.1 refused the request "
+        "for 192.0.2.220 (NAK)",
     ),
     "it forgets what it gave": (
         lambda asked: [] if renewing(asked) else giving(asked),
-        f"gave a lease, but did not renew: {SILENT}",
+        f"granted a lease but did not renew it: {SILENT}",
     ),
     "it refuses the renewal": (
         lambda asked: nak(asked) if renewing(asked) else giving(asked),
-        "gave a lease, but did not renew: 127.0.0.1 refuses 192.0.2.220 (NAK)",
+        "granted a lease but did not renew it: 127.0.0.1 refused the request for 192.0.2.220 (NAK)",
     ),
     "it renews another": (
         lambda asked: moved(asked) if renewing(asked) else giving(asked),
-        "gave a lease, but did not renew: 127.0.0.1 gave 192.0.2.221 for 192.0.2.220",
+        "granted a lease but did not renew it: 127.0.0.1 assigned 192.0.2.221 "
+        "instead of 192.0.2.220",
     ),
 }
 
@@ -109,13 +111,16 @@ def test_a_server_that_only_offers_is_told_and_gets_everything_back(name: str) -
 )
 def test_nothing_is_taken_from_who_was_not_asked(script: Script) -> None:
     found, server = attempt(script)
-    assert found.value == LeaseTrial(refused="made no offer within 0.4 s")
+    assert found.value == LeaseTrial(refused="made no DHCP offer within 0.4 s")
     assert {asked.kind for asked in server.asked} == {Kind.DISCOVER}
 
 
 def test_this_machines_own_trouble_is_not_the_servers() -> None:
     found = DhcpLeases(answer_s=ANSWER_S).attempt("no-such-card", IPv4Address(SERVER))
-    assert (found.value, found.error) == (None, "this machine cannot ask: No such device")
+    assert (found.value, found.error) == (
+        None,
+        "this machine cannot send DHCP requests: No such device",
+    )
 
 
 def test_a_client_that_hangs_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:

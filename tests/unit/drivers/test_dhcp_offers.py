@@ -25,5 +25,8 @@ def test_nobody_is_an_answer() -> None:
 
 def test_an_interface_that_is_not_there_is_unknown() -> None:
     found = DhcpOffers(window_s=0.3).look("no-such-card")
-    assert (found.value, found.error) == (None, "this machine cannot ask: No such device")
+    assert (found.value, found.error) == (
+        None,
+        "this machine cannot send DHCP requests: No such device",
+    )
     assert found.source == "dhcp no-such-card: DISCOVER, 0.3 s"

@@ -53,7 +53,9 @@ def test_a_question_whose_connection_broke_is_asked_once_more(node: Server, api:
 def test_it_is_not_asked_a_third_time(node: Server, api: JsonApi) -> None:
     replies = breaking(2)
     node.otherwise = lambda _: next(replies)
-    with pytest.raises(Unreachable, match=r"^one: the connection broke$"):
+    with pytest.raises(
+        Unreachable, match=r"^one: the connection was closed before the response arrived$"
+    ):
         api.ask("GET", "/", BOUNDS)
     assert len(node.asked) == 2
 
@@ -61,7 +63,9 @@ def test_it_is_not_asked_a_third_time(node: Server, api: JsonApi) -> None:
 def test_a_command_whose_connection_broke_is_never_sent_again(node: Server, api: JsonApi) -> None:
     replies = breaking(1)
     node.otherwise = lambda _: next(replies)
-    with pytest.raises(Unreachable, match=r"^one: the connection broke$"):
+    with pytest.raises(
+        Unreachable, match=r"^one: the connection was closed before the response arrived$"
+    ):
         api.ask("POST", "/", BOUNDS)
     assert node.lines() == ["POST /"]
 
@@ -112,7 +116,8 @@ def test_a_ca_file_without_a_certificate_is_named(
     with pytest.raises(Untrusted) as caught:
         asking(node, tmp_path / "ca.crt").ask("GET", "/", BOUNDS)
     assert str(caught.value) == (
-        "one: certificate verify failed: no certificate can be read in the CA file; see `ca:` of it"
+        "one: certificate verify failed: the CA file contains no readable "
+        "certificate; see `ca:` of it"
     )
 
 

@@ -266,12 +266,12 @@ class TestControl:
 
     def test_what_cannot_be_seen_is_an_error(self, host: Host) -> None:
         control = LibvirtGuests(host, site())
-        with pytest.raises(Rejected, match="a running guest without a process"):
+        with pytest.raises(Rejected, match="its process was not found"):
             control.vitals("web")
         (host.root / "dominfo.error").write_text("error: failed to get domain 'web'")
         with pytest.raises(Rejected, match="failed to get domain"):
             control.status("web")
-        with pytest.raises(Rejected, match="no such guest"):
+        with pytest.raises(Rejected, match="has no libvirt guest"):
             control.status("box")
 
     def test_a_reboot_is_a_shutdown_and_a_start(self, host: Host) -> None:

@@ -69,7 +69,7 @@ def test_a_script(tmp_path: Path, text: str | None, mode: str, state: str, does:
     if does:
         must_survive_a_restart(host, "kvm1")
     else:
-        with pytest.raises(Rejected, match="would end every guest"):
+        with pytest.raises(Rejected, match="would stop every guest"):
             must_survive_a_restart(host, "kvm1")
 
 

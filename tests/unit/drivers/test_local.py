@@ -21,7 +21,7 @@ def test_a_command_gets_its_input_and_gives_all_that_it_says() -> None:
 
 def test_a_command_that_hangs_ends_with_its_processes(tmp_path: Path) -> None:
     began = time.monotonic()
-    with pytest.raises(TimedOut, match="nas: the command had not ended after 1 s") as late:
+    with pytest.raises(TimedOut, match="nas: the command timed out after 1 s") as late:
         HERE.run("nas", f"echo begun; sleep 3; touch {tmp_path}/on", timeout_s=1)
     assert late.value.stdout == "begun\n"
     time.sleep(max(0.0, 4 - (time.monotonic() - began)))
@@ -29,5 +29,5 @@ def test_a_command_that_hangs_ends_with_its_processes(tmp_path: Path) -> None:
 
 
 def test_another_host_is_asked_over_ssh() -> None:
-    with pytest.raises(Unreachable, match="pi: the inventory declares no ssh access to it"):
+    with pytest.raises(Unreachable, match="pi: the inventory declares no ssh access to this host"):
         HERE.run("pi", "true", timeout_s=1)

@@ -197,7 +197,7 @@ def test_a_link_that_has_no_address_yet_reserves_none(number: int) -> None:
 
 
 def test_a_kind_nobody_knows_is_rejected() -> None:
-    with pytest.raises(Rejected, match=r"alloc_type 9 of 192\.0\.2\.30"):
+    with pytest.raises(Rejected, match=r"alloc_type 9 of the address 192\.0\.2\.30"):
         answers.parse_ip_addresses([{**HELD, "alloc_type": 9}], "here")
 
 
@@ -235,7 +235,7 @@ def test_a_subnet_without_name_servers_of_its_own() -> None:
 
 
 def test_no_subnet_at_all_is_no_answer() -> None:
-    with pytest.raises(Rejected, match="the list of subnets is empty"):
+    with pytest.raises(Rejected, match="MAAS lists no subnets"):
         answers.parse_subnets([])
 
 

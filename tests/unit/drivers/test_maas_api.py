@@ -95,7 +95,11 @@ def test_a_redirect_is_not_followed_with_the_key(
         elsewhere = f"https://127.0.0.1:{other.port}{BASE}/version/"
         node.otherwise = Reply(302, "Found", headers={"Location": elsewhere})
         error = refusal(api)
-    assert str(error) == "302 it redirects, and the key is not sent there; correct `url:`"
+    assert (
+        str(error)
+        == "302 the server redirects, and blackstart does not send the API key to a redirect "
+        "target; correct `url:`"
+    )
     assert other.asked == []
 
 
@@ -104,7 +108,7 @@ def test_a_gateways_answer_is_no_answer_of_maas(status: int, node: Server, api: 
     node.otherwise = Reply(status, "busy", b"<title>\nBad  Gateway</title><body>long</body>")
     assert (type(refusal(api)), str(refusal(api))) == (
         Unreachable,
-        f"MAAS answers {status}: Bad Gateway",
+        f"MAAS responded with status {status}: Bad Gateway",
     )
 
 
@@ -119,7 +123,7 @@ def test_an_error_of_its_own_is_cut_to_a_line(node: Server, api: MaasApi) -> Non
 @pytest.mark.parametrize("body", [b"<html><title>captive portal</title>", b"", b"[" * 100_000])
 def test_what_is_no_json_is_rejected(body: bytes, node: Server, api: MaasApi) -> None:
     node.otherwise = Reply(body=body)
-    assert str(refusal(api)).startswith("the answer is not the API's JSON: ")
+    assert str(refusal(api)).startswith("MAAS did not respond with JSON: ")
 
 
 def test_a_dropped_connection_is_unreachable_and_a_post_is_not_sent_again(
@@ -231,8 +235,8 @@ def test_without_tls_where_the_inventory_says_so(plain: str) -> None:
 def test_https_to_a_port_without_tls(plain: str, authority: Authority) -> None:
     error = refusal(MaasApi(f"https://{plain}/MAAS", key=KEY, ca=authority.ca))
     assert str(error) == (
-        "MAAS: this port answers without TLS; name the one that has it, "
-        f"or write http://{plain}/MAAS"
+        "MAAS: this port does not speak TLS; use the server's TLS port, "
+        f"or set the URL to http://{plain}/MAAS"
     )
     assert failed("maas", error).state is State.WRONG
 
@@ -248,7 +252,7 @@ def test_http_to_a_port_with_tls(
         monkeypatch.setattr(JsonApi, "ask", lambda *_, **__: answer)
     url = f"127.0.0.1:{node.port}/MAAS"
     error = refusal(MaasApi(f"http://{url}", key=KEY, ca=None))
-    assert str(error) == f"MAAS: this port answers with TLS only; write https://{url}"
+    assert str(error) == f"MAAS: this port accepts only TLS; set the URL to https://{url}"
     assert failed("maas", error).state is State.WRONG
     assert node.asked == []
 

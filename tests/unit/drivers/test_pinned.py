@@ -75,7 +75,7 @@ def test_another_one_is_refused_and_nothing_was_sent(
     error = refusal(pinned(node, fingerprint(other)))
     assert isinstance(error, Unreachable)
     assert str(error) == (
-        "pve1: the certificate is not the pinned one: it has "
+        "pve1: the server's certificate is not the pinned one: its fingerprint is "
         f"{fingerprint(certificate)}; see `fingerprint:` of proxmox"
     )
     assert node.asked == []
@@ -147,7 +147,10 @@ def test_the_token_goes_nowhere_else(node: Server, certificate: Path, scheme: st
         node.answers[VERSION] = Reply(302, "Found", location=elsewhere)
         error = refusal(pinned(node, fingerprint(certificate)))
         assert isinstance(error, Rejected)
-        assert str(error) == "pve1: it redirects, and the token is not sent there"
+        assert (
+            str(error)
+            == "pve1: the server redirects; the API token is not sent to redirect targets"
+        )
         assert other.asked == []
         assert len(node.asked) == 1
 
@@ -170,7 +173,7 @@ def test_another_maas_is_sent_nothing(node: Server, certificate: Path, tmp_path:
     with pytest.raises(Unreachable) as caught:
         other.get("version/")
     assert str(caught.value) == (
-        "MAAS: the certificate is not the pinned one: it has "
+        "MAAS: the server's certificate is not the pinned one: its fingerprint is "
         f"{fingerprint(certificate)}; see `fingerprint:` of maas"
     )
     assert len(node.asked) == 1

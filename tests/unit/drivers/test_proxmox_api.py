@@ -105,9 +105,9 @@ def test_the_vendors_reason_phrase_is_the_message(
 
 def test_what_is_no_json_is_rejected(node: Server, authority: Authority) -> None:
     node.answers[f"GET {BASE}/version"] = Reply(body=b"<html>captive portal</html>")
-    assert "not the API's JSON" in str(refusal(one(node, authority)))
+    assert "not the JSON of the Proxmox VE API" in str(refusal(one(node, authority)))
     node.answers[f"GET {BASE}/version"] = Reply(body=b'{"other": 1}')
-    assert "not the API's JSON" in str(refusal(one(node, authority)))
+    assert "not the JSON of the Proxmox VE API" in str(refusal(one(node, authority)))
 
 
 def test_a_certificate_of_another_ca_is_refused(

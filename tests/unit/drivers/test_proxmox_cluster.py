@@ -90,7 +90,7 @@ class TestTasks:
 
     def test_no_node_is_no_answer(self, node: Server, api: ProxmoxApi) -> None:
         node.answers |= {TASKS: data([]), STATUS: data([])}
-        assert ProxmoxCluster(api).tasks().error == "cluster/status names no node"
+        assert ProxmoxCluster(api).tasks().error == "cluster/status lists no nodes"
 
 
 class TestANodeThatIsOffline:
@@ -107,7 +107,7 @@ class TestANodeThatIsOffline:
             f"{BASE}/nodes/pve1/storage": data([{"storage": "local", "active": 1}]),
         }
         seen = getattr(ProxmoxCluster(api), question)()
-        assert (seen.value, seen.error) == (None, "pve2 is offline in cluster/status")
+        assert (seen.value, seen.error) == (None, "cluster/status reports pve2 as offline")
         node.answers[STATUS] = ONE_NODE
         assert getattr(ProxmoxCluster(api), question)().value is not None
 
@@ -116,8 +116,9 @@ class TestApart:
     """Two nodes that stand alone: whichever answers knows only itself."""
 
     SAID = (
-        "pve2 in no cluster with pve1 (cluster/status); all nodes of an inventory with "
-        "`api: proxmox` are one cluster, so give a node that stands alone an inventory of its own"
+        "pve2: not in the same cluster as pve1 (cluster/status); all nodes with "
+        "`api: proxmox` in an inventory must form one cluster, so give a standalone node its own "
+        "inventory"
     )
 
     @pytest.fixture
@@ -147,7 +148,7 @@ class TestApart:
         members = [{"type": "node", "name": name, "online": 1} for name in ("pve1", "pve9")]
         node.answers[STATUS] = data([{"type": "cluster", "quorate": 1}, *members])
         said = str(ProxmoxCluster(two).quorate().error)
-        assert said.startswith("pve2 in no cluster with pve1, pve9 (cluster/status)")
+        assert said.startswith("pve2: not in the same cluster as pve1, pve9 (cluster/status)")
 
 
 class TestStores:
@@ -177,7 +178,7 @@ class TestStores:
 
     def test_an_empty_list_proves_nothing(self, node: Server, api: ProxmoxApi) -> None:
         node.answers[self.PATH] = data([])
-        assert ProxmoxCluster(api).stores().error == "pve1: the list of its stores is empty"
+        assert ProxmoxCluster(api).stores().error == "pve1: the API lists no storage for this node"
 
     def test_a_token_that_may_not_see(self, node: Server, api: ProxmoxApi) -> None:
         node.answers |= {self.PATH: data([{"storage": "local", "active": 1}]), RIGHTS: data({})}
@@ -240,7 +241,7 @@ class TestMemory:
     @needs_captures
     def test_a_token_that_sees_nothing(self, node: Server, api: ProxmoxApi) -> None:
         node.answers[self.PATH] = replay("200-token-resources")
-        assert "no node shows its memory" in str(ProxmoxCluster(api).memory().error)
+        assert "no node reports its memory" in str(ProxmoxCluster(api).memory().error)
 
     def test_a_node_that_is_away_takes_nobody_in(self, node: Server, api: ProxmoxApi) -> None:
         figures = {"type": "node", "maxmem": 10, "mem": 4}
@@ -286,4 +287,4 @@ def test_memory_that_is_no_number_is_unknown(
     node.answers[f"{BASE}/cluster/resources"] = data([entry])
     seen = ProxmoxCluster(api).memory()
     assert seen.value is None
-    assert "is not understood" in str(seen.error)
+    assert "could not be parsed" in str(seen.error)

@@ -42,13 +42,14 @@ def refusal(api: ProxmoxApi | MaasApi, path: str) -> DriverError:
         (
             "595-pvedaemon-down",
             "nodes/pve1/qemu/100/status/current",
-            "pvedaemon does not run on pve1: systemctl status pvedaemon; systemctl start pvedaemon",
+            "pvedaemon is not running on pve1: systemctl status pvedaemon; "
+            "systemctl start pvedaemon",
         ),
-        ("595-pvedaemon-down", "cluster/status", "pvedaemon does not run on pve1: systemctl"),
+        ("595-pvedaemon-down", "cluster/status", "pvedaemon is not running on pve1: systemctl"),
         (
             "595-refused",
             "nodes/pve2/status",
-            "pveproxy or pvedaemon does not run on pve2: systemctl status pveproxy pvedaemon; ",
+            "pveproxy or pvedaemon is not running on pve2: systemctl status pveproxy pvedaemon; ",
         ),
     ],
 )

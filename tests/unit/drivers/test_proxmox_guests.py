@@ -61,7 +61,7 @@ def test_a_token_that_sees_nothing_proves_nothing(node: Server, api: ProxmoxApi)
     }
     facts = guests(api, web=guest()).observe()["web"]
     assert not facts.node.known
-    assert "the token may not see it" in str(facts.node.error)
+    assert "the API token may not see it" in str(facts.node.error)
     for fact in (facts.status, facts.config, facts.onboot, facts.booted, facts.interfaces):
         assert fact.value is None
         assert "403 Permission check failed (/vms/100, VM.Audit)" in str(fact.error)
@@ -72,8 +72,8 @@ def test_an_empty_list_proves_nothing(node: Server, api: ProxmoxApi) -> None:
     facts = guests(api, web=guest()).observe()["web"]
     assert facts.status.value is None
     said = str(facts.status.error)
-    assert "names no node pve1: the token may not see it (Sys.Audit on /nodes/pve1), or" in said
-    assert "give a node that stands alone an inventory of its own" in said
+    assert "list the node pve1: either the API token lacks Sys.Audit on /nodes/pve1, or" in said
+    assert "give a standalone node its own inventory" in said
 
 
 def test_a_guest_missing_from_the_list_is_asked_for_on_its_declared_node(

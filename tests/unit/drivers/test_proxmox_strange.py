@@ -70,20 +70,20 @@ def test_what_checks_look_at(path: str, alone: Server, api: ProxmoxApi) -> None:
     of = facts.hypervisors["pve1"] if path.startswith("nodes/") or "mapping" in path else facts
     seen = facts.content[fact] if path.endswith("content") else getattr(of, fact)
     assert seen.value is None
-    assert "not understood" in str(seen.error)
+    assert "could not be parsed" in str(seen.error)
     assert path in f"{seen.source} {seen.error}"
 
 
 @pytest.mark.parametrize("vmid", ["box", None])
 def test_a_first_look_at_guests(vmid: object, alone: Server, api: ProxmoxApi) -> None:
     alone.answers[f"{BASE}/cluster/resources"] = resources({**BOX, "vmid": vmid})
-    with pytest.raises(Rejected, match="cluster/resources: the answer is not understood"):
+    with pytest.raises(Rejected, match="cluster/resources: the API response could not be parsed"):
         survey(api)
 
 
 def test_a_first_look_at_the_rest(alone: Server, api: ProxmoxApi) -> None:
     alone.answers[f"{BASE}/cluster/backup-info/not-backed-up"] = data([{"vmid": "box"}])
-    assert "not understood" in str(survey(api).uncovered.error)
+    assert "could not be parsed" in str(survey(api).uncovered.error)
 
 
 def test_switches_given_as_text(alone: Server, api: ProxmoxApi) -> None:
@@ -98,5 +98,5 @@ def test_switches_given_as_text(alone: Server, api: ProxmoxApi) -> None:
 
 def test_a_status_that_says_nothing(alone: Server, api: ProxmoxApi) -> None:
     alone.answers[f"{VM}/status/current"] = data({"vmid": 100})
-    with pytest.raises(Rejected, match="not understood"):
+    with pytest.raises(Rejected, match="could not be parsed"):
         guests(api, box=guest()).status("box")

@@ -81,7 +81,7 @@ class TestTasks:
     def test_a_guest_that_nobody_declared_is_never_touched(
         self, node: Server, api: ProxmoxApi
     ) -> None:
-        with pytest.raises(Rejected, match="no such guest in the inventory"):
+        with pytest.raises(Rejected, match="the inventory has no guest with this name"):
             guests(api, web=guest()).stop("other", timeout_s=5)
         assert node.asked == []
 
@@ -141,7 +141,7 @@ class TestCluster:
     def test_an_empty_answer_is_no_answer(self, node: Server, api: ProxmoxApi) -> None:
         node.answers[self.PATH] = data([])
         assert ProxmoxCluster(api).quorate().value is None
-        assert ProxmoxCluster(api).online().error == "the answer names no node"
+        assert ProxmoxCluster(api).online().error == "the API response lists no nodes"
 
     def test_a_refusal_is_told(self, node: Server, api: ProxmoxApi) -> None:
         node.answers[self.PATH] = Reply(403, "Permission check failed (/, Sys.Audit)")

@@ -155,7 +155,7 @@ def test_a_connection_that_breaks_under_a_command_is_unreachable(
     runner.run("box", "true", timeout_s=PATIENT_S)
     threading.Timer(0.7, sshd.kill_sessions).start()
     began = time.monotonic()
-    with pytest.raises(Unreachable, match="broke while the command ran"):
+    with pytest.raises(Unreachable, match="lost while the command was running"):
         runner.run("box", "sleep 50", timeout_s=PATIENT_S)
     assert time.monotonic() - began < 45
     assert runner.run("box", "echo again", timeout_s=PATIENT_S).stdout == "again\n"

@@ -51,7 +51,7 @@ def test_a_changed_host_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
     sshd.write_known_hosts(f"[127.0.0.1]:{sshd.port} {other}")
     error = refusal(sshd.target())
     assert isinstance(error, LoginRefused)
-    assert "shows another host key" in str(error)
+    assert "its host key differs" in str(error)
     assert sshd.logins() == 0
 
 
@@ -181,7 +181,7 @@ def test_a_host_that_accepts_and_stays_silent_is_bounded(sshd: Sshd) -> None:
         error = refusal(sshd.target(port=port), timeout_s=2)
         assert time.monotonic() - began < 60  # it is silent for ever
     assert isinstance(error, TimedOut)
-    assert "no ssh handshake within the bound" in str(error)
+    assert "the ssh handshake timed out" in str(error)
 
 
 def test_an_address_that_swallows_packets_is_known_sooner_than_the_commands_bound(
@@ -196,7 +196,7 @@ def test_an_address_that_swallows_packets_is_known_sooner_than_the_commands_boun
             error = refusal(sshd.target(port=place[1]), timeout_s=30)
             assert time.monotonic() - began < 25
     assert type(error) is Unreachable
-    assert "no answer there" in str(error)
+    assert "the connection attempt timed out" in str(error)
 
 
 def late(listener: socket.socket, port: int, seconds: float) -> None:

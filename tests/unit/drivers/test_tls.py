@@ -92,4 +92,4 @@ def test_an_endpoint_that_says_nothing_is_bounded(tmp_path: Path) -> None:
 def test_a_missing_ca_file_is_an_error_and_no_verdict(tmp_path: Path) -> None:
     facts = TlsLook().look("127.0.0.1", free_port(), tmp_path / "none.crt")
     assert facts.verified.value is None
-    assert "none.crt is not there" in str(facts.verified.error)
+    assert "none.crt does not exist" in str(facts.verified.error)

@@ -23,7 +23,7 @@ MIB = 1 << 20
 ENDLESS = Reply(body=b" " * (1 << 14), endless=True)
 ZEROS = Reply(body=gzip.compress(bytes(8 * MIB)), headers={"Content-Encoding": "gzip"})
 TOKEN = Token("drill@pve", "t1", "0000")
-SAID = "the answer is larger than 1 MiB"
+SAID = "the response is larger than 1 MiB"
 
 Ask = Callable[[Server, Path], object]
 

@@ -47,16 +47,18 @@ async def test_its_server_offers_after_another() -> None:
 
 
 async def test_nobody_offers() -> None:
-    assert await asked() == Answer(False, "no offer within 0.2 s")
+    assert await asked() == Answer(False, "no DHCP offer within 0.2 s")
 
 
 async def test_another_server_is_not_its_own() -> None:
     found = await asked("192.0.2.9")
-    assert found == Answer(False, "no offer within 0.2 s; 192.0.2.9 offered")
+    assert found == Answer(False, "no DHCP offer within 0.2 s; offers came only from 192.0.2.9")
 
 
 async def test_an_interface_that_is_gone_is_this_machines_trouble() -> None:
-    with pytest.raises(ProbeBroken, match=r"cannot ask for DHCP on no-such-card: .*No such device"):
+    with pytest.raises(
+        ProbeBroken, match=r"cannot send DHCP requests on no-such-card: .*No such device"
+    ):
         await probe(Wire("no-such-card")).ask()
     await probe(Wire("no-such-card")).close()
 

@@ -87,7 +87,7 @@ def test_outage_lies_between_its_bounds(silence: dict[str, Any]) -> None:
 
 
 def test_no_route_is_this_machines_trouble_and_no_outage(silence: dict[str, Any]) -> None:
-    assert "this machine cannot ask" in silence["broken"]
+    assert "this machine cannot send the probe" in silence["broken"]
     assert "unreachable" in silence["broken"]
 
 
@@ -98,7 +98,7 @@ def test_no_permission_is_a_broken_probe_with_its_remedy() -> None:
         "asyncio.run(IcmpProbe('icmp a','guest/a','127.0.0.1',1.0,EchoSocket()).ask())"
     )
     done = run_in_namespace("setpriv", "--bounding-set=-net_raw", sys.executable, "-c", asking)
-    assert "ProbeBroken: no permission for ICMP; run as root" in done.stderr
+    assert "ProbeBroken: no permission to send ICMP; run as root" in done.stderr
 
 
 async def test_loopback_answers() -> None:
@@ -130,7 +130,7 @@ async def test_silence_is_told_after_its_time(monkeypatch: pytest.MonkeyPatch) -
 
     sends_by(monkeypatch, Lost)
     asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 0.1, EchoSocket())
-    assert await asking.ask() == Answer(False, "no echo within 0.1 s")
+    assert await asking.ask() == Answer(False, "no ping reply within 0.1 s")
     await asking.close()
 
 

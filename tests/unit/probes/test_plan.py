@@ -128,7 +128,7 @@ def test_http_service_without_a_ca_uses_the_machines_own_trust() -> None:
 )
 def test_service_on_a_secure_shells_port_is_refused(changes: dict[str, Any], port: int) -> None:
     services = {"shell": {"tcp": f"10.0.0.71:{port}"}}
-    with pytest.raises(UsageError, match=r"tcp shell: .*secure shell"):
+    with pytest.raises(UsageError, match=r"tcp shell: .*ssh port"):
         probes_for(inventory(services=services, **changes), Path, NOT_READ)
 
 

@@ -214,7 +214,7 @@ def test_question_beyond_its_own_bound_is_a_broken_probe() -> None:
         return Answer(False)
 
     (series,) = watch([Scripted("endless", endless, timeout_s=0.1)], for_s=1.5).values()
-    assert series.broken == "it did not keep its own bound of 0.1 s"
+    assert series.broken == "the probe overran its own timeout of 0.1 s"
     assert series.samples == ()
 
 

@@ -27,7 +27,7 @@ async def test_listening_port_is_up_and_a_closed_one_down() -> None:
 
 @pytest.mark.parametrize(("port", "declared"), [(22, frozenset()), (2222, frozenset({2222}))])
 def test_port_of_a_secure_shell_is_refused(port: int, declared: frozenset[int]) -> None:
-    with pytest.raises(UsageError, match="secure shell"):
+    with pytest.raises(UsageError, match="ssh port"):
         probe(port, declared)
 
 
@@ -35,7 +35,7 @@ async def test_secure_shell_behind_another_port_is_met_once_and_never_again() ->
     async with TcpServer(greeting=b"SSH-2.0-OpenSSH_10.0\r\n") as server:
         asking = probe(server.port)
         for _ in range(5):
-            with pytest.raises(ProbeBroken, match="secure shell"):
+            with pytest.raises(ProbeBroken, match="ssh port"):
                 await asking.ask()
         assert server.connections == 1
 
@@ -43,7 +43,7 @@ async def test_secure_shell_behind_another_port_is_met_once_and_never_again() ->
 async def test_refusal_by_this_machines_own_kernel_is_no_outage() -> None:
     # connect(2): EACCES for a broadcast address; nothing leaves the machine.
     asking = TcpProbe("tcp web", "service/web", "255.255.255.255", 80, 30.0)
-    with pytest.raises(ProbeBroken, match="this machine cannot ask"):
+    with pytest.raises(ProbeBroken, match="this machine cannot send the probe"):
         await asking.ask()
 
 
