@@ -137,7 +137,7 @@ _ALWAYS = (
     Need(("Sys.Audit",), "/", False, "membership, quorum, high availability, backup jobs"),
     Need(("Sys.Audit",), "/nodes", True, "state and tasks of nodes"),
     Need(("VM.Audit",), "/vms", True, "guests, their configuration, containers' addresses"),
-    Need(("storage",), "/storage", True, "stores"),
+    Need(("Datastore.Audit",), "/storage", True, "storage"),
     Need(("Pool.Audit",), "/pool", True, "pools, which backup jobs may use to select guests"),
     _ENTRIES,
 )
