@@ -251,5 +251,5 @@ def _mounted_at(
 ) -> Observed[tuple[Mount, ...]]:
     """Select from a host's mounts those at the path of a declared mount."""
     if all_mounts is None:
-        return lost("the host's mounts were not read", "not read")
+        return lost(f"ssh {mount.host}", "the host's mounts were not read")
     return part(all_mounts, lambda mounts: tuple(it for it in mounts if it.target == mount.path))

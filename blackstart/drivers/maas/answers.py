@@ -52,7 +52,8 @@ def reject_malformed(read: Callable[P, T]) -> Callable[P, T]:
             words = f"the field {error} is missing"
         except (TypeError, ValueError, AttributeError, IndexError) as error:
             words = str(error)
-        raise Rejected(f"the MAAS response could not be parsed ({read.__name__}): {words}")
+        subject = read.__name__.removeprefix("parse_")
+        raise Rejected(f"the MAAS response could not be parsed ({subject}): {words}")
 
     return reader
 

@@ -153,7 +153,7 @@ def test_corrupt_kernel_payload(tmp_path):
 def test_empty_newest_kernel_is_the_next_one(tmp_path):
     install(tmp_path, "6.1.0-9-amd64")
     install(tmp_path, image=b"")
-    assert f"/boot/vmlinuz-{RELEASE}, and it is empty" in judged(tmp_path).words
+    assert f"/boot/vmlinuz-{RELEASE}, which is damaged: it is empty" in judged(tmp_path).words
 
 
 def test_only_the_next_kernel_counts(tmp_path):

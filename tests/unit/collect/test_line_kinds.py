@@ -26,12 +26,7 @@ SCRIPTS = [it for it in PACKAGE.rglob("*.sh") if "rack" not in it.relative_to(PA
 _DPKG_STATES = "config-files not-installed triggers-awaited triggers-pending"
 
 FROM_PROGRAMS = {
-    "collect/due_upgrade.py": {"dpkg-query": _DPKG_STATES, "docker compose config": "services"},
     "collect/host/by_hand.py": {"ss -p": "ssh sshd sshd-session"},
-    "collect/host/due_plan.py": {
-        "dpkg-query -S": "diversion local",
-        "dnf and rpm": "gpg-pubkey install kernel kmod-",
-    },
     "collect/host/firewall.py": {"ss": "tcp"},
     "collect/host/firewall_nft.py": {"nft -j": "chain map rule"},
     "collect/host/firewall_rules.py": {"nft -j": "inet"},
@@ -43,9 +38,16 @@ FROM_PROGRAMS = {
     "collect/upkeep.py": {"zpool status": "errors state"},
     "drivers/incus/guests.py": {"/proc/stat": "btime"},
     "drivers/libvirt/domains.py": {"virsh dumpxml": "pool"},
-    "drivers/system_state.py": {"dpkg-query": _DPKG_STATES},
+    "monitoring/watch/fingerprint.py": {"dpkg-query": _DPKG_STATES},
+    "rehearsal/upgrade_model.py": {"dpkg-query": _DPKG_STATES, "sed in upgrade.sh": "dpkg file"},
     "twin/host.py": {"/etc/resolv.conf": "nameserver", "lsblk": "nvme"},
     "twin/snapshot.py": {"/proc/self/mounts": "autofs tmpfs", "systemctl is-active": "active"},
+    "upgrades/collect_guest.py": {"dpkg-query": _DPKG_STATES, "docker compose config": "services"},
+    "upgrades/package_plan.py": {
+        "dpkg-query -S": "diversion local",
+        "dnf and rpm": "gpg-pubkey install kernel kmod-",
+    },
+    "upgrades/read_state.py": {"dpkg-query": _DPKG_STATES},
 }
 """Words that a script passes on without naming them: by parser, and by where they come from."""
 PASSED_ON = {"arrays", "docker", "files", "firewalld", "mounted", "own_name"}
@@ -53,7 +55,9 @@ PASSED_ON = {"arrays", "docker", "files", "firewalld", "mounted", "own_name"}
 
 
 def _scripts_of(parser: Path) -> list[Path]:
-    """Return the shell files of a module: ``due.sh`` belongs to ``due.py`` and ``due_plan.py``."""
+    """Return the shell files of a module: ``ups.sh`` belongs to ``ups.py`` and ``ups_scripts.py``."""
+    if parser == PACKAGE / "upgrades/package_plan.py":
+        return [parser.with_name("collect.sh")]
     beside = (it for it in SCRIPTS if it.parent == parser.parent)
     return [it for it in beside if f"{parser.stem}_".startswith(f"{it.stem}_")]
 

@@ -165,7 +165,7 @@ def test_a_part_of_a_shell_file_runs_by_itself_and_without_comments(tmp_path: Pa
 @pytest.mark.parametrize("values", [{}, {"WORD": "a", "TYPO": "b"}], ids=["missing", "unused"])
 def test_placeholders_and_values_must_match(tmp_path: Path, values: dict[str, str]) -> None:
     (tmp_path / "subject.sh").write_text(SHELL_FILE)
-    with pytest.raises(ValueError, match=r"subject\.sh, greet: missing or unused"):
+    with pytest.raises(ValueError, match=r"subject\.sh, part greet: missing or unused"):
         ShellFile(str(tmp_path / "subject.py"))("greet", **values)
 
 

@@ -231,7 +231,7 @@ def test_a_dhcp_server_that_nobody_may_log_in_to_is_unknown() -> None:
     closed = INVENTORY.guests["box"].model_copy(update={"ssh": False})
     inventory = WITH_MAAS.model_copy(update={"guests": {"box": closed}})
     facts = collector(inventory=inventory)()
-    assert "add ssh: true to guests.box" in str(facts.dhcp["box"].declared.error)
+    assert "add `ssh: true` to guests.box" in str(facts.dhcp["box"].declared.error)
 
 
 def test_a_guest_that_is_away_hides_its_mounts_only() -> None:

@@ -254,7 +254,7 @@ class TestScripts:
             finally:
                 process.kill()
         assert seen.value is not None
-        assert "restic runs" in seen.value
+        assert "restic is running" in seen.value
 
     def test_a_module_without_its_tool_is_unknown(self, tmp_path: Path) -> None:
         (tmp_path / "zfs").mkdir()

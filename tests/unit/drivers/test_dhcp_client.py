@@ -161,12 +161,14 @@ async def keep(script: Script) -> Lease:
 
 
 async def test_a_refusal_means_that_the_address_would_change() -> None:
-    with pytest.raises(Rejected, match=r"192\.0\.2\.53 refuses 192\.0\.2\.220 \(NAK\)"):
+    with pytest.raises(
+        Rejected, match=r"192\.0\.2\.53 refused the request for 192\.0\.2\.220 \(NAK\)"
+    ):
         await keep(lambda asked: [answer(asked, Kind.NAK, "0.0.0.0", lease_s=None)])
 
 
 async def test_another_address_is_not_taken() -> None:
-    with pytest.raises(Rejected, match=r"gave 192\.0\.2\.221 for 192\.0\.2\.220"):
+    with pytest.raises(Rejected, match=r"assigned 192\.0\.2\.221 instead of 192\.0\.2\.220"):
         await keep(lambda asked: [answer(asked, Kind.ACK, "192.0.2.221")])
 
 

@@ -241,7 +241,7 @@ class TestFacts:
         """Its first start after a boot starts the guests."""
         host.program("systemctl", "exit 3")
         facts = seen(host)
-        assert "a question would make it do so" in str(facts.status.error)
+        assert "has not started its guests yet" in str(facts.status.error)
         assert host.asked == []
         (host.root / "qemu").mkdir()
         (host.root / "qemu/autostarted").touch()

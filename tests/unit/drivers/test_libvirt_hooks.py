@@ -87,5 +87,5 @@ def test_an_unreadable_answer_is_no_permission(tmp_path: Path) -> None:
         def run(self, host: str, command: str, **more: Any) -> CommandResult:  # type: ignore[override]
             return CommandResult(255, "", "gone")
 
-    with pytest.raises(Rejected, match="not known"):
+    with pytest.raises(Rejected, match="cannot tell whether"):
         must_survive_a_restart(Silent(tmp_path), "kvm1")

@@ -135,7 +135,7 @@ def test_anything_in_any_place_is_read_or_rejected(name: str, data: st.DataObjec
 
 def test_a_list_in_place_of_an_image_s_versions_is_rejected() -> None:
     """Found by the test above, once in many runs: ``True`` is the second place of a list."""
-    with pytest.raises(Rejected, match=r"not understood \(image\): list index out of range"):
+    with pytest.raises(Rejected, match=r"not be parsed \(image\): list index out of range"):
         answers.parse_image({**IMAGE, "sets": [True]})
 
 
@@ -160,7 +160,7 @@ def test_a_missing_field_is_named(name: str, field: str) -> None:
     listed = isinstance(answer, list)
     holder = answer[0] if listed else answer
     less = {key: value for key, value in holder.items() if key != field}
-    with pytest.raises(Rejected, match=f"it lacks '{field}'"):
+    with pytest.raises(Rejected, match=f"the field '{field}' is missing"):
         read([less] if listed else less)
 
 

@@ -59,7 +59,7 @@ def test_one_connection_serves_many_calls(node: Server, authority: Authority) ->
 
 @pytest.mark.parametrize("between", ["\n", " ", "\x00", "\u20ac"])
 def test_a_token_that_no_header_can_carry_is_a_mistake_and_not_shown(between: str) -> None:
-    with pytest.raises(UsageError, match="one word") as caught:
+    with pytest.raises(UsageError, match="printable ASCII without spaces") as caught:
         parse_token(f"root@pam!t1={SECRET}{between}{SECRET}")
     assert SECRET not in str(caught.value)
 

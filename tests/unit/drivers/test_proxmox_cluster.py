@@ -79,7 +79,7 @@ class TestTasks:
         node.answers |= {TASKS: data([]), RIGHTS: rights}
         seen = ProxmoxCluster(api).tasks()
         assert seen.value is None
-        assert "it needs Sys.Audit on /nodes/pve1: pveum" in str(seen.error)
+        assert "lacks Sys.Audit on /nodes/pve1; grant it with: pveum" in str(seen.error)
 
     @needs_captures
     def test_recorded_permissions_of_a_token_without_any(

@@ -17,7 +17,12 @@ from paramiko.hostkeys import HostKeyEntry
 from blackstart.drivers.ssh import connection as ssh_connection
 from blackstart.drivers.ssh import known_hosts
 from blackstart.drivers.ssh import link as ssh
-from blackstart.drivers.ssh.connection import LoginRefused, SshTarget, to_driver_error
+from blackstart.drivers.ssh.connection import (
+    ConnectTimeout,
+    LoginRefused,
+    SshTarget,
+    to_driver_error,
+)
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, TimedOut, Unreachable
 
@@ -108,7 +113,7 @@ def test_a_key_that_may_not_log_in_is_refused(sshd: Sshd, tmp_path: Path) -> Non
     make_key(tmp_path / "stranger")
     error = refusal(sshd.target(key=tmp_path / "stranger"))
     assert isinstance(error, LoginRefused)
-    assert "refuses" in str(error)
+    assert "was refused" in str(error)
     assert str(tmp_path / "stranger") in str(error)
 
 
@@ -120,7 +125,7 @@ def test_a_declared_key_is_the_only_one_tried(
     (home / "id_ed25519").write_bytes(sshd.key.read_bytes())
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     make_key(tmp_path / "stranger")
-    assert "refuses" in str(refusal(sshd.target(key=tmp_path / "stranger")))
+    assert "was refused" in str(refusal(sshd.target(key=tmp_path / "stranger")))
     runner = SshRunner({"box": sshd.target(key=None)})
     assert runner.run("box", "true", timeout_s=10).ok
     runner.close()
@@ -195,7 +200,7 @@ def test_an_address_that_swallows_packets_is_known_sooner_than_the_commands_boun
             began = time.monotonic()
             error = refusal(sshd.target(port=place[1]), timeout_s=30)
             assert time.monotonic() - began < 25
-    assert type(error) is Unreachable
+    assert type(error) is ConnectTimeout
     assert "the connection attempt timed out" in str(error)
 
 

@@ -57,5 +57,5 @@ def test_a_refused_key_is_a_refused_key(port: int, form: PrivateFormat, tmp_path
     known = tmp_path / "known_hosts"
     known.write_text(f"[127.0.0.1]:{port} {HOST_KEY.get_name()} {HOST_KEY.get_base64()}\n")
     target = SshTarget("127.0.0.1", port, "root", tmp_path / "id_rsa", known)
-    with pytest.raises(KeyRefused, match=f"refuses root with {tmp_path}/id_rsa"):
+    with pytest.raises(KeyRefused, match=f"as root with {tmp_path}/id_rsa was refused"):
         dial("box", target, timeout_s=10)

@@ -77,9 +77,9 @@ def gone(pid: int) -> bool:
     ("script", "said"),
     [
         ("echo \"stat: cannot read '$5': Stale file handle\" >&2; exit 1", "Stale file handle"),
-        ("echo ext2/ext3", "/mnt/vms is on ext2/ext3"),
+        ("echo ext2/ext3", "/mnt/vms is on a file system of type ext2/ext3"),
         ("exit 1", "stat exited with 1"),
-        ("", "/mnt/vms is on nothing known"),
+        ("", "/mnt/vms is on an unknown file system"),
     ],
 )
 async def test_what_does_not_serve_is_down(tmp_path: Path, script: str, said: str) -> None:

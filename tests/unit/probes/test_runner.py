@@ -233,7 +233,7 @@ def test_probe_that_raises_is_broken_not_down_and_not_asked_again(
     seen = watch([broken, quick], for_s=0.6)
     assert seen["broken"].broken == shown
     assert seen["broken"].samples == ()
-    assert distrust(seen["broken"], 0.0, 1.0) == f"probe broken broke: {shown}"
+    assert distrust(seen["broken"], 0.0, 1.0) == f"probe broken could not run: {shown}"
     assert broken.asked <= 2
     assert len(seen["quick"].samples) >= 8
 
