@@ -30,7 +30,7 @@ CHANGED = 0.1
 RECENT = 3
 """How many of an operation's newest drills determine what it takes down."""
 SOURCES_NAMED = 4
-ABRUPT = ("power-cut", COLD_START)
+ABRUPT = ("power-cut", "hard-reset", COLD_START)
 SERVED = (PartKind.DNS, PartKind.DHCP, PartKind.SERVICE)
 BLUR_S = {PartKind.MOUNT: 5.0}
 """Half the interval of a slow probe; an unmeasured time is not known more precisely than that."""

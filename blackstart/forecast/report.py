@@ -20,7 +20,7 @@ FEW = 3
 """How many recovery times are shown without ``--all``."""
 NOTE = "forecast: "
 """The prefix of the drill note that contains the forecast's headline."""
-NOT_KNOWN = "downtime unknown"
+NOT_KNOWN = "duration unknown"
 TOO_WIDE = "the past measurements are too few or vary too much"
 Line = tuple[str, str]
 """A line of output: its label and its text."""
@@ -51,7 +51,8 @@ def headline(expectation: Expectation) -> str:
     lost = f"; {never} would not come back" * bool(never)
     if not timed:
         if never == len(returns):
-            return lost.removeprefix("; ")
+            who = returns[0].subject if never == 1 else f"all {never} affected hosts and services"
+            return f"{who} would not come back"
         if wide := next((item for item in returns if item.too_wide), None):
             return f"{NOT_KNOWN}: {TOO_WIDE}; {wide.source}{lost}"
         return f"{NOT_KNOWN}: no past boot or drill has measured it{lost}"

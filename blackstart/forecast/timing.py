@@ -21,7 +21,7 @@ from blackstart.model.guest_volumes import properties
 from blackstart.model.hypervisor import StartTurn
 from blackstart.model.inventory import Inventory
 
-BOOTS_NODES = (REBOOT, "power-cut", COLD_START, "ups-shutdown")
+BOOTS_NODES = (REBOOT, "power-cut", "hard-reset", COLD_START, "ups-shutdown")
 BOOTS_A_GUEST = ("guest-stop", "guest-reboot")
 ORDERLY = (REBOOT, "guest-reboot")
 """The faults that begin with an orderly shutdown."""

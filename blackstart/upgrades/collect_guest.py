@@ -52,14 +52,15 @@ def upgrade_of(site: Site, guest: str) -> Upgrade:
                 notes += project.notes
     except DriverError as error:
         raise Unproven(
-            f"could not query the pending upgrades of {guest}: {error}; {_access_remedy(runner)}",
+            f"could not query the pending upgrades of {guest}: {error}",
+            fix=_access_remedy(runner),
             because=error.because,
         ) from None
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         reason = str(error).partition("\n")[0]
         raise Unproven(
-            f"could not parse the pending upgrades of {guest} ({reason}); please report "
-            "this with the versions of its apt and Docker"
+            f"could not parse the pending upgrades of {guest} ({reason})",
+            fix="please report this with the guest's apt and Docker versions",
         ) from None
     return upgrade.model_copy(update={"images": tuple(images), "notes": tuple(notes)})
 
@@ -71,8 +72,9 @@ def _runner_for(site: Site, guest: str) -> CommandRunner:
         return site.runner
     if declared.vmid is None or declared.kind is None or inventory.ssh_of(declared.node) is None:
         raise Unproven(
-            f"cannot query the pending upgrades of {guest}: neither the guest nor a Proxmox VE "
-            "host of it has a login; give the guest `ssh: true` in the inventory"
+            f"cannot query the pending upgrades of {guest}: it has no ssh login, and is not on "
+            "a Proxmox VE host with one",
+            fix="give the guest `ssh: true` in the inventory",
         )
     return Inside(site.runner, declared.node, declared.vmid, declared.kind)
 
@@ -113,13 +115,14 @@ def _read_package_upgrade(runner: CommandRunner, guest: str, address: str) -> Up
     if answers["installed"].lines == ("no apt",):
         raise Unproven(
             f"{guest} has no apt: upgrades are rehearsed only for Debian, Ubuntu and their "
-            "derivatives; take a snapshot before you upgrade it"
+            "derivatives",
+            fix="take a snapshot before you upgrade the guest",
         )
     for answer in answers.values():
         if answer.error is not None:
             raise Unproven(
-                f"apt on {guest} cannot plan an upgrade: {answer.error}; run "
-                "`apt-get --simulate dist-upgrade` there, and fix what it reports"
+                f"apt on {guest} cannot plan an upgrade: {answer.error}",
+                fix="run `apt-get --simulate dist-upgrade` there, and fix what it reports",
             )
     rows = (line.split() for line in answers["installed"].lines)
     installed = {row[1]: row[2] for row in rows if row[0] not in ("not-installed", "config-files")}
@@ -184,13 +187,14 @@ def _parse_downloads(
         if not urls:
             raise Unproven(
                 f"{name} {version} comes from a {uri.partition(':')[0]}: source of "
-                f"{sources.guest}, which this computer cannot fetch from; serve that repository "
-                f"over http or https, {hold}"
+                f"{sources.guest}, which this computer cannot fetch from",
+                fix=f"serve that repository over http or https, {hold}",
             )
         if not digest:
             raise Unproven(
                 f"{name} {version} cannot be verified: its repository lists neither SHA-256 nor "
-                f"SHA-512; have the repository add one, {hold}"
+                "SHA-512",
+                fix=f"have the repository add one, {hold}",
             )
         yield Package(
             name=name,
@@ -229,7 +233,7 @@ class _Sources:
         apt does not keep empty lists, so a source's Release file also counts.
         """
         if not self._targets:
-            raise Unproven(f"{self.guest} has no package sources; add them in /etc/apt")
+            raise Unproven(f"{self.guest} has no package sources", fix="add them in /etc/apt")
         changed = {path: int(time) for time, path in self._tagged_rows("list", 2)}
         lists = {it.partition("_Packages")[0] for it in changed if "_Packages" in it}
         has_lists: dict[str, bool] = {}
@@ -242,8 +246,8 @@ class _Sources:
             has_lists[source] = has_lists.get(source, False) or there
         if missing := [source for source, there in has_lists.items() if not there]:
             raise Unproven(
-                f"{self.guest} has no package lists for {', '.join(missing)}; run `apt-get update` "
-                "there, and remove a source that it cannot read"
+                f"{self.guest} has no package lists for {', '.join(missing)}",
+                fix="run `apt-get update` there, and remove any source that it cannot read",
             )
         ((now,),) = self._tagged_rows("now", 1)
         return max(0, int(now) - max(changed.values()))
@@ -269,8 +273,8 @@ class _Sources:
             lines = mirrors_at(_rewrite_loopback_url(url, self.address))
         except DriverError as error:
             raise Unproven(
-                f"the list of mirrors that {self.guest} uses cannot be fetched: {error}; "
-                "name a mirror in its sources"
+                f"the list of mirrors that {self.guest} uses cannot be fetched: {error}",
+                fix="name a mirror in its sources",
             ) from None
         return [re.sub(r"://[^\s/]*@", "://", line) for line in lines]
 
@@ -302,8 +306,9 @@ def _read_compose_project(runner: CommandRunner, guest: str, directory: str) -> 
     answer = run(runner, guest, [PROJECT], arguments=[directory], timeout_s=bound_s)[PROJECT.name]
     if answer.error is not None:
         raise Unproven(
-            f"could not read the Compose project in {directory} on {guest}: {answer.error}; check "
-            "that Docker is running and that `docker compose config` works in that directory"
+            f"could not read the Compose project in {directory} on {guest}: {answer.error}",
+            fix="check that Docker is running and that `docker compose config` works in that "
+            "directory",
         )
     return answer.lines
 
@@ -376,8 +381,8 @@ class _Project:
             reason = _why_not_pulled(keys, unchanged=unchanged, never_pulled=never_pulled)
         except ValueError as error:
             raise Unproven(
-                f"{self.label}/{service}: {error}; correct it in the Compose file, or set its "
-                "variables in the project's .env file"
+                f"{self.label}/{service}: {error}",
+                fix="correct it in the Compose file, or set its variables in the project's .env file",
             ) from None
         if reason is not None:
             self.notes.append(f"{self.label}/{service} keeps its image: {reason}")
@@ -393,8 +398,8 @@ class _Project:
             unknown = isinstance(error, HttpError) and error.status in (*NOT_FOUND, *LOGIN_WANTED)
             if not (unknown and never_pulled):
                 raise Unproven(
-                    f"{self.label}/{service}: cannot tell whether {text} has a new image: "
-                    f"{error}; {remedy_for(error)}"
+                    f"{self.label}/{service}: could not check {text} for a new image: {error}",
+                    fix=remedy_for(error),
                 ) from None
             self.notes.append(f"{self.label}/{service} keeps its image: {_LOCAL}, and {error}")
             return None
