@@ -49,7 +49,7 @@ def test_the_chain_in_words():
     known = drilled(DNS_LATE)
     chain = longest_chain(known, REBOOT, "dns/maas")
     assert str(chain) == (
-        "dns/maas is away for 3m37s, of which 2m00s because maas starts after vault "
+        "dns/maas is down for 3m37s, including 2m00s because maas starts after vault "
         "(`startup: order=1,up=120`)"
     )
     assert sum(step.seconds for step in chain.steps) == pytest.approx(chain.away_s, abs=0.5)

@@ -57,7 +57,7 @@ def test_a_useless_interval_is_not_known_and_not_scored(journal):
     node = next(it for it in made.returns if it.subject == "node/pve1")
     assert (node.basis, node.back, node.gone) == (Basis.UNKNOWN, None, None)
     assert report.lines(Expectation(forecast=made), everything=False) == [
-        ("down", f"{report.NOT_KNOWN}: {report.TOO_WIDE}; the last boot of pve1 took 70s")
+        ("downtime", f"{report.NOT_KNOWN}: {report.TOO_WIDE}; the last boot of pve1 took 70s")
     ]
     assert score(made, drill(REBOOT).measured).counted == 0
     assert longest_chain(known, REBOOT) is None
@@ -66,7 +66,7 @@ def test_a_useless_interval_is_not_known_and_not_scored(journal):
 def test_drills_that_differ_widely_give_the_time_of_the_last():
     drills = [drill(GUEST_STOP, took=lambda it: it * 100), drill(GUEST_STOP)]
     guest = next(it for it in forecast(sources(drills=drills), GUEST_STOP).returns)
-    assert (guest.back, guest.source) == (None, "in the last drill it took 16s")
+    assert (guest.back, guest.source) == (None, "recovery took 16s in the last drill")
 
 
 @pytest.mark.parametrize(

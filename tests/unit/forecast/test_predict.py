@@ -87,7 +87,7 @@ def test_a_cold_start_tells_of_other_acts(given, occasion):
 def test_journals_alone_give_a_forecast():
     known = sources(pve1=journal_of_pve1(), maas=journal_of_maas())
     scored = score(forecast(known, REBOOT), drill(REBOOT).measured)
-    assert str(scored) == "9 of 9 returns within their forecast (1 without a forecast)"
+    assert str(scored) == "9 of 9 recovery times were within the forecast range (1 had no forecast)"
     by_name = returns(known, REBOOT)
     dns, app = by_name["dns/maas"], by_name["guest/app2"]
     assert dns.basis is Basis.BOOTS
@@ -102,7 +102,9 @@ def test_journals_alone_give_a_forecast():
 def test_the_present_boot_says_what_it_does_not_show():
     node = returns(sources(pve1=journal_of_pve1(1)), REBOOT)["node/pve1"]
     assert node.basis is Basis.ESTIMATE
-    assert node.source == "a usual shutdown, the present boot of pve1, usual firmware"
+    assert (
+        node.source == "a typical shutdown time, the current boot of pve1, a typical firmware time"
+    )
     past = journal_of_pve1(1)
     efi = past.model_copy(update={"boots": (past.boots[0].model_copy(update={"firmware_s": 40}),)})
     node = returns(sources(pve1=efi), COLD_START)["node/pve1"]
@@ -171,7 +173,10 @@ def test_what_was_not_read_or_not_back_is_unknown():
     assert (unread["guest/vault"].basis, unread["guest/vault"].back) == (Basis.UNKNOWN, None)
     failed = measuring(drill(REBOOT), guest_vault=Seen(gone_s=8, lower_s=600, upper_s=None))
     vault = returns(sources(drills=[drill(REBOOT), failed]), REBOOT)["guest/vault"]
-    assert (vault.basis, vault.source) == (Basis.UNKNOWN, "not back in a-test_node_reboot")
+    assert (vault.basis, vault.source) == (
+        Basis.UNKNOWN,
+        "it did not recover in drill a-test_node_reboot",
+    )
 
 
 # --- What is not spread.
@@ -209,7 +214,7 @@ def test_old_drills_are_corrected_for_another_configuration(then, now):
     expected = returns(sources(given, past), REBOOT)
     for name, seen in drill(REBOOT, given, deaf=deaf).measured.seen.items():
         assert expected[name].back.likely_s == pytest.approx(seen.back_s, abs=2.5), name
-    assert "corrected" in expected["guest/docker1"].source
+    assert "adjusted" in expected["guest/docker1"].source
 
 
 def test_a_guest_that_has_moved_is_not_forecast_from_its_old_place():
@@ -397,9 +402,9 @@ def test_the_width_follows_how_well_a_site_repeats_itself(kinds, spread, width):
 def test_only_what_had_an_interval_and_was_measured_counts():
     made = forecast(sources(drills=[drill(GUEST_STOP)] * 3), GUEST_STOP)
     measured = drill(GUEST_STOP).measured
-    assert str(score(made, measured)) == "2 of 2 returns within their forecast"
+    assert str(score(made, measured)) == "2 of 2 recovery times were within the forecast range"
     budgets = score(forecast(sources(), GUEST_STOP), measured)
-    assert str(budgets) == "no return to compare with a forecast (2 without a forecast)"
+    assert str(budgets) == "no recovery time could be compared with a forecast (2 had no forecast)"
     seen = {"guest/app1": measured.seen["guest/app1"], "dns/maas": measured.seen["guest/app1"]}
     assert str(score(made, measured.model_copy(update={"seen": seen}))) == (
         "1 of 1 return within its forecast (1 without a forecast, 1 not measured)"

@@ -298,7 +298,7 @@ def test_a_guest_s_boots_are_tied_to_those_of_its_host() -> None:
     "text", ["", "part=index", "boot=a\npart=index", "boot=a\nclock=x y\npart=index"]
 )
 def test_an_answer_that_is_not_understood_is_unknown(text: str) -> None:
-    assert "is not understood" in str(observed(answering({"boots": text})).error)
+    assert "could not parse" in str(observed(answering({"boots": text})).error)
 
 
 def test_a_host_that_is_away_is_unknown_and_one_without_a_login_is_not_asked() -> None:

@@ -25,19 +25,29 @@ def only(*returns: Return) -> Expectation:
 
 def test_a_few_lines_say_when_all_is_back_why_and_what_to_do() -> None:
     assert forecast.lines(expectation(*FIVE), everything=False) == [
-        ("down", "all 5 back after 80s to 90s (from drills)"),
-        ("", "  dns/maas: gone after 4.0s to 6.0s, back after 60s to 70s (3 drills)"),
-        ("", "  guest/web: gone after 4.0s to 6.0s, back after 70s to 80s (3 drills)"),
-        ("", "  service/web: gone after 4.0s to 6.0s, back after 80s to 90s (3 drills)"),
-        ("", "  2 more: --all"),
+        (
+            "downtime",
+            "all 5 affected hosts and services expected back after 80s to 90s (based on drills)",
+        ),
+        ("", "  dns/maas: goes down after 4.0s to 6.0s, expected back after 60s to 70s (3 drills)"),
+        (
+            "",
+            "  guest/web: goes down after 4.0s to 6.0s, expected back after 70s to 80s (3 drills)",
+        ),
+        (
+            "",
+            "  service/web: goes down after 4.0s to 6.0s, "
+            "expected back after 80s to 90s (3 drills)",
+        ),
+        ("", "  2 more; use --all to list them"),
         (
             "longest",
-            "service/web is away for 80s, of which 60s because web starts after maas (`up=60`)",
+            "service/web is down for 80s, including 60s because web starts after maas (`up=60`)",
         ),
-        ("shorter", "service/web by 40s: wait 20s after starting maas"),
+        ("shorter", "service/web would be back 40s sooner: wait 20s after starting maas"),
         ("", "  on pve1: qm set 102 --startup order=1,up=20"),
         ("", "  caution: keep the delay if later guests need it"),
-        ("shorter", "1 more: --all"),
+        ("shorter", "1 more suggested; use --all to list"),
     ]
 
 
@@ -45,8 +55,8 @@ def test_all_of_it_has_every_return_step_and_undo() -> None:
     given = expectation(*FIVE, others=(BUDGET,)).model_copy(update={"unread": {"maas": "no right"}})
     texts = [text.strip() for _, text in forecast.lines(given, everything=True)]
     assert all(any(text.startswith(f"{name}: ") for text in texts) for name in FIVE)
-    assert "mount/vms: return not known, may take 5m00s (never measured)" in texts
-    assert "past boots of maas not read: no right" in texts
+    assert "mount/vms: recovery time unknown, up to 5m00s allowed (never measured)" in texts
+    assert "could not read the past boots of maas: no right" in texts
     assert "20s while pve1 boots" in texts
     assert "undo: qm set 102 --startup order=1,up=60" in texts
 
@@ -56,10 +66,11 @@ def test_all_of_it_has_every_return_step_and_undo() -> None:
     [
         (
             expectation(*FIVE, others=(BUDGET, NEVER)),
-            "5 of 7 back after 80s to 90s (from drills); 1 not known; 1 would not come back",
+            "5 of 7 affected hosts and services expected back after 80s to 90s (based on drills); "
+            "no forecast for 1; 1 would not come back",
         ),
-        (only(BUDGET), f"{forecast.NOT_KNOWN}: nothing on record has measured it"),
-        (only(NEVER), "1 would not come back"),
+        (only(BUDGET), f"{forecast.NOT_KNOWN}: no past boot or drill has measured it"),
+        (only(NEVER), "guest/off would not come back"),
         (
             Expectation(error="too late"),
             f"{forecast.NOT_KNOWN}: no forecast could be made (too late)",
@@ -82,7 +93,9 @@ def test_the_headline_promises_nothing_for_what_has_no_interval(
 )
 def test_it_says_from_when_the_seconds_count(given: dict[str, object], words: str) -> None:
     item = Return(subject="guest/a", basis=Basis.BOOTS, source="2 boots", back=between(40, 50))
-    assert forecast.in_words(item.model_copy(update=given)) == f"guest/a: {words} (2 boots)"
+    assert (
+        forecast.in_words(item.model_copy(update=given)) == f"guest/a: expected {words} (2 boots)"
+    )
 
 
 def screen(found: list[Finding], expected: Expectation) -> tuple[verify.Line, ...]:
@@ -96,7 +109,7 @@ def screen(found: list[Finding], expected: Expectation) -> tuple[verify.Line, ..
 def test_its_details_take_no_row_from_a_finding(name: str) -> None:
     whole = screen(SITES[name][0], expectation(*FIVE))
     bare = screen(SITES[name][0], only(BUDGET.model_copy(update={"basis": Basis.NEVER})))
-    assert {line for line in bare if line[0] != "down"} <= {*whole}
+    assert {line for line in bare if line[0] != "downtime"} <= {*whole}
     assert sum(verify.rows(text) for _, text, _ in whole) <= verify.HEIGHT
     if "nothing wrong" in name:
         assert {"longest", "shorter"} <= {label for label, _, _ in whole}

@@ -155,7 +155,7 @@ def test_a_resolver_outside_may_know_the_name_or_not() -> None:
     graph = sites.graph(replace(given, names={**given.names, "pve1": names}))
     assert linked(graph, "outside/192.0.2.1", "name/nas1.lab.test for pve1")
     (gap,) = graph.unknown
-    assert "whether 192.0.2.1 knows nas1.lab.test" in gap.what
+    assert "192.0.2.1 is not a declared DNS server" in gap.what
 
 
 def test_a_network_store_asks_its_server_itself() -> None:
@@ -172,7 +172,7 @@ def test_a_network_store_asks_its_server_itself() -> None:
 def test_a_store_that_is_not_defined_is_a_gap() -> None:
     graph = sites.graph(with_guest(inputs(), "docker1", scsi0="gone:102/x.qcow2"))
     assert [str(gap) for gap in graph.unknown] == [
-        "store/gone on pve1: there is no store gone (api GET storage)"
+        "store/gone on pve1: no storage named gone is defined (api GET storage)"
     ]
 
 
@@ -205,7 +205,7 @@ def test_who_is_meant_to_be_off_never_starts() -> None:
     document = sites.document(3, 2)
     document["guests"]["docker1"]["running"] = False
     graph = sites.graph(inputs(guests=document["guests"]))
-    assert graph.by_id["guest/docker1"].never == "it is meant to be off"
+    assert graph.by_id["guest/docker1"].never == "the inventory declares this guest as not running"
     assert "compose/web" not in graph.ready()
 
 

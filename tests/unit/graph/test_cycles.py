@@ -42,7 +42,7 @@ def test_the_nas_by_a_name_that_only_a_guest_of_this_host_resolves() -> None:
         "inventory: dns.servers.maas.guest maas; api GET cluster/resources: maas is on pve1",
     )
     assert cycle.fix == (
-        f"in pve1:/etc/fstab:7 write the address of {NAS_NAME} instead of the name, and add nofail"
+        f"in pve1:/etc/fstab:7, replace the name {NAS_NAME} with its IP address, and add nofail"
     )
 
 
@@ -104,7 +104,9 @@ def test_a_guest_whose_disk_is_reached_by_the_name_that_it_resolves() -> None:
     (cycle,) = found(on_a_store_by_name("maas"))
     assert cycle.deadlock
     assert set(cycle.parts) >= {"store/nfs on pve1", "start/maas", "guest/maas", "dns/maas"}
-    assert cycle.fix == f"define store/nfs on pve1 by the address of {NAS_NAME}, not by the name"
+    assert cycle.fix == (
+        f"define store/nfs on pve1 with the IP address of {NAS_NAME} instead of its name"
+    )
 
 
 def test_a_guest_whose_turn_is_before_the_resolver_it_needs() -> None:
@@ -151,7 +153,7 @@ def test_what_high_availability_keeps_off_does_not_start(changes: dict[str, str]
     graph = sites.graph(replace(inputs(3), high_availability=seen(whole)))
     assert (
         graph.by_id["start/maas"].never
-        == f"high availability has it as {next(iter(changes.values()))}"
+        == f"its high availability state is {next(iter(changes.values()))}"
     )
 
 

@@ -37,7 +37,7 @@ def deadlocks(*lines):
 )
 def test_deadlock_through_any_network_file_system(spec, fstype):
     (cycle,) = deadlocks((spec, "/mnt/data", fstype, "_netdev"))
-    assert f"write the address of {NAME}" in cycle.fix
+    assert f"replace the name {NAME} with its IP address" in cycle.fix
     assert not deadlocks((spec, "/mnt/data", fstype, "_netdev,nofail"))
 
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from blackstart.graph.cycles import cycles
 from blackstart.model.boot_graph import BootGraph, Link, LinkKind, Part, PartKind
-from blackstart.reports.boot_graph.layout import _reduced
+from blackstart.reports.boot_graph.layout import _transitive_reduction
 
 Pairs = set[tuple[str, str]]
 IDS = [f"part/{number}" for number in range(9)]
@@ -59,7 +59,7 @@ def test_each_deadlock_is_told_by_its_shortest_cycle(kind: PartKind, pairs: Pair
 @given(pairs=PAIRS)
 def test_of_the_lines_those_stay_that_no_others_replace(pairs: Pairs) -> None:
     forward = {(one, other) for one, other in pairs if one < other}
-    kept = _reduced(forward | {(part, part) for part in IDS})
+    kept = _transitive_reduction(forward | {(part, part) for part in IDS})
     far = distances(kept)
     assert {ends for ends, steps in far.items() if steps < inf} == {
         ends for ends, steps in distances(forward).items() if steps < inf

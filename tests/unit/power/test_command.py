@@ -120,9 +120,14 @@ def test_a_healthy_site_is_a_go_and_says_where_its_numbers_come_from(site: Site)
     code, output = site.of(HEALTHY).power()
     assert code == 0, output
     assert output.startswith("GO        power failure on home: everything comes back")
-    assert lines(output, "safe") == ["Mains back at any time: everything runs again by itself."]
-    assert re.fullmatch(r"None of \d+ histories leaves anything off\.", lines(output, "history")[0])
-    numbers = "\n".join(lines(output, "number"))
+    assert lines(output, "safe") == [
+        "If mains power returns at any time: every machine comes back by itself."
+    ]
+    assert re.fullmatch(
+        r"None of the \d+ simulated outage sequences leaves a machine off\.",
+        lines(output, "sequence")[0],
+    )
+    numbers = "\n".join(lines(output, "input"))
     assert "5m00s (ssh nas1: upsc ups: battery.runtime.low)" in numbers
     assert "60s (ssh pve1: journalctl: its last shutdown)" in numbers
     assert "HOSTSYNC" not in numbers
@@ -136,14 +141,14 @@ def test_a_dead_window_comes_with_its_fix_and_the_shortest_history(site: Site) -
     assert output.startswith("NO-GO     power failure on home: 1 dead window")
     (dead,) = lines(output, "dead")
     assert re.fullmatch(
-        r"Mains back between 25m\d\ds and 27m\d\ds after they fail: "
-        r"nas1, pve1 and pve2 stay off until somebody presses a button\.",
+        r"If mains power returns between 25m\d\ds and 27m\d\ds after it fails: "
+        r"nas1, pve1 and pve2 stay off until switched on by hand\.",
         dead,
     )
-    (history,) = lines(output, "history")
-    assert "leaves something off: mains fail, " in history
+    (history,) = lines(output, "sequence")
+    assert "leaves nas1, pve1 and pve2 off: mains fail, " in history
     because, fix = lines(output, "")
-    assert because.endswith("(likewise pve1, pve2)")
+    assert because.endswith("(the same for pve1, pve2)")
     assert fix.startswith("  fix: on nas1, pve1 and pve2 set POWEROFF_WAIT=")
     document = json.loads((site.path / "out.json").read_text())
     assert (document["decision"], document["site"]) == ("no-go", "home")
@@ -157,7 +162,9 @@ def test_a_dead_window_comes_with_its_fix_and_the_shortest_history(site: Site) -
 def test_a_short_battery_is_named_with_both_times(site: Site) -> None:
     code, output = site.of(SHORT_BATTERY).power()
     assert code == 1
-    assert lines(output, "too short") == ["pve1 needs 4m10s to stop, the battery gives 3m00s."]
+    assert lines(output, "too short") == [
+        "pve1 needs 4m10s to shut down, and has 3m00s of battery to do it."
+    ]
 
 
 def test_a_window_that_polling_decides_is_not_safe() -> None:
@@ -185,7 +192,9 @@ def test_a_wrong_number_of_the_ups_never_ends_in_a_promise(
     code, output = site.of(home).power("--json", "out.json", "--svg", "out.svg")
     assert code == 3, output
     assert output.startswith("UNPROVEN")
-    assert all(it.endswith("the battery gives an unknown time.") for it in lines(output, "battery"))
+    assert all(
+        it.endswith("an unknown amount of battery to do it.") for it in lines(output, "battery")
+    )
     assert sum("low_battery_lasts" in line for line in lines(output, "unproven")) == 1
     assert "18h12m" not in output + (site.path / "out.svg").read_text()
     needs = json.loads((site.path / "out.json").read_text())["needs"]
@@ -268,7 +277,7 @@ def test_the_pages_have_the_picture_and_the_shortest_history(site: Site, way: st
     for page in site.pages():
         assert "power failure on home: 1 dead window" in page
         assert '<svg class="power"' in page
-        assert "The shortest history that leaves something off: mains fail, " in page
+        assert "that leaves nas1, pve1 and pve2 off: mains fail, " in page
         assert "http" not in page.replace("http-equiv", "")
     assert len([*site.path.glob("reports/results/*.svg")]) == way.startswith("--alluredir")
 
@@ -292,7 +301,8 @@ def test_verify_prints_the_window_and_keeps_it_beside_its_drills(tmp_path: Path)
     done = Checkout(tmp_path).verify("--before", "cold-start", "--drills", "old/drills")
     assert done.returncode == 0, done.stdout + done.stderr
     (warning,) = lines(done.stdout, "warning")
-    assert warning.startswith("#1 power_failure_has_no_dead_window [home]: Mains back between 25m")
+    assert warning.startswith("#1 power_failure_has_no_dead_window [home]: ")
+    assert "If mains power returns between 25m" in warning
     assert "fix: on nas1, pve1 and pve2 set POWEROFF_WAIT" in done.stdout
     assert (tmp_path / "old/power/home.json").exists()
 

@@ -25,7 +25,7 @@ def test_a_site_without_a_ups_has_no_outlook() -> None:
 def test_a_healthy_site_is_quiet() -> None:
     ahead = outlook(site())
     assert [str(it) for it in ahead.windows] == [
-        "Mains back at any time: everything runs again by itself."
+        "If mains power returns at any time: every machine comes back by itself."
     ]
     assert (ahead.shortest, ahead.early_cuts, ahead.nas_first) == (None, (), ())
     assert not any(it.short or it.unproven for it in ahead.needs)
@@ -39,8 +39,8 @@ def test_the_dead_window_is_from_fsd_to_the_cut() -> None:
     ahead = outlook(site(ups=DEAF))
     before, dead, after = ahead.windows
     assert str(dead) == (
-        "Mains back between 5m04s and 6m31s after they fail: nas1, pve1 and pve2 stay off until "
-        "somebody presses a button."
+        "If mains power returns between 5m04s and 6m31s after it fails: nas1, pve1 and pve2 "
+        "stay off until switched on by hand."
     )
     assert (dead.start, dead.end) == (Edge(at_s=303.5, margin_s=3.5), Edge(at_s=391, margin_s=6))
     assert [it.alarming for it in (before, dead, after)] == [False, True, False]
@@ -60,7 +60,7 @@ def test_a_machine_that_nothing_protects_is_no_alarm(changes: dict[str, Any]) ->
 def test_a_stop_time_is_held_against_the_battery() -> None:
     ahead = outlook(site(ups={"low_s": 180}, pve1={"stop_s": 233}))
     (need,) = (it for it in ahead.needs if it.short)
-    assert str(need) == "pve1 needs 4m10s to stop, the battery gives 3m00s."
+    assert str(need) == "pve1 needs 4m10s to shut down, and has 3m00s of battery to do it."
     assert "override.battery.runtime.low = 300" in need.fix
 
 

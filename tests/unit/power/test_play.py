@@ -400,17 +400,17 @@ def test_a_timer_whose_script_is_not_understood_is_played_every_way() -> None:
 def test_a_server_that_is_not_a_node_is_not_trusted() -> None:
     setup = PowerSetup(supplies={"ups": ups(host="10.0.0.9")}, machines={"pc": machine()})
     outcome = play(setup, back(400))
-    assert "10.0.0.9 is not a node" in outcome.unproven["pc"]
+    assert "10.0.0.9, which is not a declared node" in outcome.unproven["pc"]
     assert {it.who for it in outcome.changes} == {"mains", "ups/ups", "pc"}
 
 
 @pytest.mark.parametrize(
     ("setup", "history", "message"),
     [
-        (site(pve1={"stops": False}), EARLY, r"step 3 \(.*\) never happens: pve1 never begins"),
+        (site(pve1={"stops": False}), EARLY, r"step 3 \(.*\) never happens: pve1 never starts"),
         (site(), (*back(5), mains_fail(once_dark=True), mains_return()), "outlets never go off"),
         (site(), (mains_fail(), mains_return(while_stopping="pve9")), "does not have"),
-        (site(), (mains_fail(),), "ends with mains_return"),
+        (site(), (mains_fail(),), "end with mains_return"),
         (PowerSetup(supplies={}, machines={}), back(5), "no UPS"),
     ],
 )

@@ -27,17 +27,17 @@ def world() -> World:
 
 
 def test_an_owners_ups_gets_no_order(world: World) -> None:
-    with pytest.raises(Rejected, match="needs the rack's UPS"):
+    with pytest.raises(Rejected, match="only runs on the rack"):
         fault_of(FAMILY).plan(simulated_site(world))
 
 
 @pytest.mark.parametrize(
     ("history", "reason"),
     [
-        ((), "begins with mains_fail"),
-        ((mains_fail(),), "ends with mains_return"),
-        ((battery_low(), mains_return()), "step 1 .* while the mains are on"),
-        (([mains_fail(), mains_return()],), "one for each argument"),
+        ((), "begin with mains_fail"),
+        ((mains_fail(),), "end with mains_return"),
+        ((battery_low(), mains_return()), "step 1 .* while mains power is on"),
+        (([mains_fail(), mains_return()],), "one step per argument"),
     ],
 )
 def test_wrong_steps_are_a_mistake_of_the_scenario(
@@ -67,7 +67,7 @@ def test_a_ups_whose_numbers_are_not_known_is_not_played(world: World) -> None:
     site = site_of(world)
     hosts = {name: facts for name, facts in site.host_boots().items() if name == "box"}
     fault = power_history("lab", mains_fail(), mains_return(after_s=5))
-    with pytest.raises(Rejected, match="the UPS ups cannot be played"):
+    with pytest.raises(Rejected, match="cannot simulate the UPS ups"):
         fault.plan(replace(site, host_boots=lambda: hosts))
 
 
@@ -76,7 +76,7 @@ def test_a_loss_and_its_fix_are_shown_before_anything_is_touched(tmp_path: Path)
     assert harness.run(fault_of(FAMILY)) == "fail"
     notes = harness.watcher.notes
     before = notes[: notes.index("inject: power-history lab")]
-    assert any(note.startswith("foretold to stay off: a1: ") for note in before)
+    assert any(note.startswith("predicted to stay off: a1: ") for note in before)
     assert any(note.startswith("fix: ") for note in before)
 
 

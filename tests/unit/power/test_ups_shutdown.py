@@ -39,7 +39,7 @@ def drilled(root: Path, name: str, stop_s: float, *, simulated: bool = False) ->
 
 def test_the_summary_shows_the_stop_time(tmp_path: Path) -> None:
     directory = drilled(tmp_path, "1", 10)
-    assert "stop time a2 was off 10s after its shutdown command" in ending(
+    assert "shutdown  a2 powered off 10s after its shutdown command" in ending(
         summarise(directory), directory
     )
 
@@ -59,7 +59,7 @@ def test_after_a_shutdown_that_hung_the_stop_time_is_not_known(tmp_path: Path) -
     drilled(tmp_path, "2", 10)
     stop = measured_stops("lab", tmp_path / "drills")["a2"]
     assert not stop.known
-    assert "a2 is not off 60s" in str(stop.error)
+    assert "a2 is still on 60s" in str(stop.error)
 
 
 @pytest.mark.parametrize(
@@ -67,7 +67,7 @@ def test_after_a_shutdown_that_hung_the_stop_time_is_not_known(tmp_path: Path) -
     [
         (Lies(), False, "witness: .* add --attended"),
         (Lies(back_on_by={"a2": "nothing"}), True, "nothing could switch a2 on again"),
-        (Lies(votes=2), True, "quorum: 1 votes would be left"),
+        (Lies(votes=2), True, "quorum: without a2, 1 vote"),
     ],
 )
 def test_it_is_refused_untouched(tmp_path: Path, lies: Lies, attended: bool, reason: str) -> None:
@@ -125,9 +125,9 @@ class SaysOn(SimulatedPower):
 @pytest.mark.parametrize(
     ("power", "lies", "detail"),
     [
-        (SaysOff, Lies(reboot_swallowed=True), "says off, but it answers a login"),
-        (Silent, Lies(), "whether a2 went off is not known"),
-        (SaysOn, Lies(), "was never seen off"),
+        (SaysOff, Lies(reboot_swallowed=True), "as off, but the node accepts logins"),
+        (Silent, Lies(), "could not determine whether a2 powered off"),
+        (SaysOn, Lies(), "instead of staying off"),
     ],
 )
 def test_a_stop_that_was_not_seen_is_not_measured(

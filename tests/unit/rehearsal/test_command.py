@@ -90,23 +90,23 @@ def typed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
 def test_every_guest_has_its_backup_its_place_and_its_id(typed: Any) -> None:
     code, told = typed("--all", rehearse={"share": 0.9})
     assert code == 0, told
-    assert told.startswith("PLAN      rehearsal of home: 3 guests in 1 turn")
-    assert "box (101) as 9000: 2.0 GiB of memory, 8.0 GiB of" in told
+    assert told.startswith("PLAN      rehearsal of home: 3 guests in 1 batch")
+    assert "box (101) is restored as 9000: 2.0 GiB of memory, 8.0 GiB on" in told
     assert "from pbs:backup/vm/101, 24h00m old\n" in told
-    assert "a copy cannot have hostpci0" in told
+    assert "removed from the copy's configuration: hostpci0" in told
     assert "nothing was changed" in told
 
 
 def test_a_turn_takes_as_long_as_its_last_rehearsals(
     typed: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert "takes     for how long is not known" in typed("box")[1]
+    assert "forecast  duration unknown" in typed("box")[1]
     occasion = Occasion(fault="rehearsal", target="a1", copies=("box",))
     measured = Measured(seen={"copy/box": Seen(gone_s=0, lower_s=200, upper_s=200)})
     earlier = (PastDrill(id="one", occasion=occasion, measured=measured),)
     monkeypatch.setattr("blackstart.cli.rehearse.past_drills", lambda *_: earlier)
     code, told = typed("box", "--json", "plan.json")
-    assert (code, "takes     copy/box serving after " in told) == (0, True), told
+    assert (code, "forecast  copy/box expected to serve after " in told) == (0, True), told
     (turn,) = json.loads(Path("plan.json").read_text())["turns"]
     (back,) = (it["back"] for it in turn["outage"]["forecast"]["returns"])
     assert back["lower_s"] < 200 < back["upper_s"]
@@ -138,26 +138,26 @@ def test_what_a_guest_needs_comes_along(
     }
     site = {"dhcp": servers, "rehearse": {"share": 0.9}}
     code, told = typed("box", **site)
-    assert (code, "2 guests in 1 turn" in told) == (0, True), told
-    assert told.index("far (102)") < told.index("comes along for box") < told.index("box (101)")
+    assert (code, "2 guests in 1 batch" in told) == (0, True), told
+    assert told.index("far (102)") < told.index("dependency of box") < told.index("box (101)")
     code, told = typed("box", given=saved(BACKUPS[0]), **site)
-    assert (code, "it needs far, not in this turn" in told) == (0, True), told
+    assert (code, "depends on far, which this batch does not include" in told) == (0, True), told
 
 
 def test_what_does_not_fit_is_refused_with_its_remedy(typed: Any) -> None:
     code, told = typed("--all", rehearse={"share": 0.5})
     assert code == 1
     assert "FAIL" in told
-    assert "refused   box: it takes 2.0 GiB of memory, and copies may take 0.0 GiB" in told
-    assert "fix: shut down what is not needed there, or raise `rehearse: {share: ...}`" in told
+    assert "refused   box: the guest needs 2.0 GiB of memory, but only 0.0 GiB" in told
+    assert "fix: shut down unneeded guests there, or raise `rehearse: {share: ...}`" in told
 
 
 def test_a_guest_without_a_backup_and_one_that_is_too_old(typed: Any) -> None:
     old = BACKUPS[0].model_copy(update={"made_at": NOW - 9 * DAY_S})
     code, told = typed("box", "far", given=saved(old))
     assert code == 1
-    assert "9.0 days old, and may be 8.0 days" in told
-    assert "refused   far: there is no backup of it (api pbs)" in told
+    assert "9.0 days old (the limit is 8.0 days)" in told
+    assert "refused   far: the guest has no backup (api pbs)" in told
     assert "fix: vzdump 102 --storage STORE --mode snapshot" in told
 
 
@@ -171,7 +171,7 @@ def test_a_broken_backup_is_passed_over(typed: Any) -> None:
 def test_what_could_not_be_read_is_unproven(typed: Any) -> None:
     code, told = typed("box", archives={"box": lost("api extractconfig", "500 cut off")})
     assert code == 3
-    assert "unseen    box: pbs:backup/vm/101 could not be opened: api extractconfig: 500" in told
+    assert "unproven  box: pbs:backup/vm/101 could not be opened: api extractconfig: 500" in told
     places = {name: lost("api pbs") for name in ("a1/pbs", "a2/pbs")}
     code, told = typed("box", given=cluster(content={**cluster().content, **places}))
     assert (code, "api pbs: no answer" in told) == (3, True)
@@ -181,14 +181,14 @@ def test_a_host_that_tells_nothing_takes_no_copy(typed: Any) -> None:
     silent = hypervisor("a1", memory=lost("api a1 status"))
     code, told = typed("box", given=cluster(hypervisors={"a1": silent, "a2": hypervisor("a2")}))
     assert code == 0
-    assert "on a2:" in told
+    assert "on a2, uses" in told
 
 
 def test_the_guests_of_a_lost_host_are_restored_on_the_others(typed: Any) -> None:
     code, told = typed("--lost", "a1", rehearse={"share": 0.9})
     assert code == 0, told
-    assert "on a2: " in told
-    assert "on a1: " not in told
+    assert "on a2, uses" in told
+    assert "on a1, uses" not in told
     assert "far (102)" not in told, "it is on a2"
     assert "far (102)" in typed("--lost", "a1", "far", rehearse={"share": 0.9})[1]
 
@@ -198,11 +198,11 @@ def test_a_lost_host_that_takes_the_quorum_with_it(typed: Any) -> None:
     votes = Votes(nodes={"a1": 2, "a2": 1}, device=None, links={})
     code, told = typed("--lost", "a1", given=cluster(votes=seen(votes)), rehearse={"share": 0.9})
     assert code == 1
-    assert "refused   a1: without it 1 votes are left and 2 are needed, so the others" in told
-    assert "fix: pvecm expected 1 " in told
+    assert "refused   a1: without a1, the cluster has 1 of the 2 votes that quorum needs" in told
+    assert "run `pvecm expected 1`" in told
     code, told = typed("--lost", "a1", given=cluster(votes=lost("api")), rehearse={"share": 0.9})
     assert code == 3
-    assert "unseen    a1: whether the others have quorum without it is not known: api: " in told
+    assert "unproven  a1: could not determine whether the other nodes have quorum" in told
 
 
 @pytest.mark.parametrize(
@@ -307,7 +307,7 @@ class TestArmed:
         )
         _, told = typed("box", plan=("--arm", "home"), archives={"box": seen(held)})
         assert len(drilled) == 1
-        assert "a copy cannot have lxc.mount.entry" in told
+        assert "removed from the copy's configuration: lxc.mount.entry" in told
 
     def test_without_a_plan_the_scenario_is_left_out(self, pytester: pytest.Pytester) -> None:
         result = inner.run(pytester, argument("scenarios/test_restore.py"), "-rs")
@@ -331,7 +331,7 @@ def test_what_an_owners_command_restores_is_planned_with_the_guests_and_alone(ty
     code, told = typed("photos", restores=RESTORES)
     assert (code, told.splitlines()) == (0, [line, unchanged])
     _, told = typed("--all", restores=RESTORES)
-    assert told.startswith("PLAN      rehearsal of home: 3 guests in 2 turns")
+    assert told.startswith("PLAN      rehearsal of home: 3 guests in 2 batches")
     assert told.splitlines()[-2:] == [line, unchanged]
     typed("photos", "--json", "plan.json", restores=RESTORES)
     assert json.loads(Path("plan.json").read_text())["restores"]["photos"]["host"] == "a1"
@@ -354,7 +354,7 @@ def test_it_is_done_as_a_drill_of_its_own(typed: Any, monkeypatch: pytest.Monkey
 def test_a_guest_that_cannot_be_restored_outranks_a_drill_that_proved_nothing(
     typed: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("blackstart.cli.rehearse._run", lambda *_: 3)
+    monkeypatch.setattr("blackstart.cli.rehearse._run_as_drills", lambda *_: 3)
     code, told = typed("--all", plan=("--arm", "home"), rehearse={"share": 0.1}, restores=RESTORES)
     assert (code, told.startswith("FAIL")) == (1, True), told
 
@@ -377,7 +377,7 @@ class TestUpgrade:
 
         def upgrade_of(_: object, guest: str) -> Upgrade:
             if guest not in ("box", "far"):
-                raise Unproven(f"{guest} has no package lists; run `apt-get update` there")
+                raise Unproven(f"{guest} has no package lists", fix="run `apt-get update` there")
             due = {"packages": (package,), "removed": ("old",)} if guest == "box" else {}
             return Upgrade(guest=guest, notes=("its lists are 2h old",), **due)
 
@@ -387,8 +387,12 @@ class TestUpgrade:
         code, told = typed("--all", "--upgrade", "--json", "plan.json")
         assert code == 3
         for line in (
-            *("gets 1 package, 1 removal (1.0 MiB)", "app 1 -> 2", "old is removed"),
-            *("far: nothing is due; its lists are 2h old", "fix: run `apt-get update` there"),
+            *(
+                "pending upgrade: 1 package, 1 removal (1.0 MiB)",
+                "app 1 -> 2",
+                "old will be removed",
+            ),
+            *("far: no pending upgrades; its lists are 2h old", "fix: run `apt-get update` there"),
         ):
             assert line in told
         assert "far (102)" not in told
@@ -396,9 +400,9 @@ class TestUpgrade:
         assert (written["verdict"], written["upgrades"]["box"]["removed"]) == ("unproven", ["old"])
 
     def test_nothing_due_restores_nothing(self, typed: Any, monkeypatch: Any) -> None:
-        monkeypatch.delattr("blackstart.cli.rehearse._run")
+        monkeypatch.delattr("blackstart.cli.rehearse._run_as_drills")
         code, told = typed("far", "--upgrade", plan=("--arm", "home"))
-        assert (code, told) == (0, "current   far: nothing is due; its lists are 2h old\n")
+        assert (code, told) == (0, "current   far: no pending upgrades; its lists are 2h old\n")
 
     @pytest.mark.parametrize(("days", "exit_code"), [(7, 0), (8, 3)])
     def test_old_lists_do_not_prove_that_nothing_is_due(
@@ -419,7 +423,9 @@ class TestUpgrade:
         monkeypatch.setattr("blackstart.cli.rehearse.drill", drill)
         code, told = typed("box", "--upgrade", plan=("--arm", "home"))
         assert code == 3
-        assert told.endswith("UNPROVEN  upgrade of box: its upgrade was not tried to the end\n")
+        assert told.endswith(
+            "UNPROVEN  upgrade of box: the rehearsal ended before the upgrade finished\n"
+        )
 
     def test_not_with_a_lost_host(self, typed: Any) -> None:
         with pytest.raises(UsageError, match="--upgrade and --lost"):

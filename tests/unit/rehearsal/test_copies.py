@@ -199,8 +199,8 @@ def test_nothing_is_proven_while_the_cluster_file_system_is_down(node: Node) -> 
 @pytest.mark.parametrize(
     ("before", "after", "why"),
     [
-        (f"bridge={BRIDGE}", "bridge=vmbr0", "has a card on another network"),
-        (f"bridge={BRIDGE}", f"bridge={BRIDGE}9", "has a card on another network"),
+        (f"bridge={BRIDGE}", "bridge=vmbr0", "has a NIC on another network"),
+        (f"bridge={BRIDGE}", f"bridge={BRIDGE}9", "has a NIC on another network"),
         ("onboot: 0", "onboot: 1", "would start with its node"),
         ("onboot: 0", "lock: create", "is locked"),
         ("onboot: 0", "hostpci0: 0000:01:00.0", "has a device of its host"),
@@ -236,7 +236,7 @@ def test_a_store_without_room_says_nothing_about_the_backup() -> None:
     full = "tar: ./upper: Cannot write: No space left on device"
     assert why_broken(f"map 'x'\n{last}\n{NOT_RESTORED}\n") == f"{BROKEN}: {last}"
     assert why_broken(f"{full}\n{last}\n{NOT_RESTORED}\n") == f"{BROKEN}: {full}"
-    assert why_broken(f"{NOT_RESTORED}\n") == f"{BROKEN}: it said nothing"
+    assert why_broken(f"{NOT_RESTORED}\n") == f"{BROKEN}: no output"
 
 
 def test_a_container_keeps_its_card_and_loses_its_network() -> None:

@@ -31,7 +31,9 @@ TURN = Turn(host="a1", copies=copies("box"))
 
 def lost(error: str) -> CopyFacts:
     nothing = Observed(source="qm guest cmd", error=error)
-    return CopyFacts(interfaces=nothing, running=nothing)
+    return CopyFacts(
+        interfaces=nothing, running=nothing, never_ran=error.startswith((BROKEN, NEVER_RAN))
+    )
 
 
 @pytest.mark.parametrize(
@@ -95,11 +97,11 @@ def test_a_dhcp_server_must_listen(ports, verdict) -> None:
 @pytest.mark.parametrize(
     ("giving", "addresses", "verdict", "told"),
     [
-        ("far", (), "unproven", "no address, not 192.0.2.61; if that is by DHCP, rehearse far"),
-        ("far", ("169.254.7.7",), "unproven", "rehearse far with it"),
-        (None, (), "unproven", "no copy can have one: its server is not a declared guest"),
-        ("far", ("192.0.2.99",), "fail", "it has 192.0.2.99, not 192.0.2.61"),
-        ("box", (), "fail", "it has no address, not 192.0.2.61"),
+        ("far", (), "unproven", "no address, not 192.0.2.61; if the guest uses DHCP, rehearse far"),
+        ("far", ("169.254.7.7",), "unproven", "rehearse far together with it"),
+        (None, (), "unproven", "the DHCP server is not a declared guest"),
+        ("far", ("192.0.2.99",), "fail", "the copy has 192.0.2.99, not 192.0.2.61"),
+        ("box", (), "fail", "the copy has no address, not 192.0.2.61"),
     ],
 )
 def test_a_copy_without_a_dhcp_server_beside_it(giving, addresses, verdict, told) -> None:
@@ -183,20 +185,21 @@ CAUGHT = """dynamic
     ("said", "verdict", "reason"),
     [
         (f"tap9000i0\nveth9001i1\n{TABLE}", "pass", "only copies were on"),
-        (f"tap9000i0\neno1\n{TABLE}", "fail", "eno1 was on the network of the copies"),
-        (f"tap90001i0\n{TABLE}", "fail", "tap90001i0 was on the network"),
-        ("tap9000i0\n", "fail", "its nftables table was gone"),
+        (f"tap9000i0\neno1\n{TABLE}", "fail", "eno1 was attached to the copies' network"),
+        (f"tap90001i0\n{TABLE}", "fail", "tap90001i0 was attached"),
+        ("tap9000i0\n", "fail", "the nftables table was gone"),
         (f"tap9000i0\n{TABLE.replace('policy drop', 'policy accept', 1)}", "fail", "was gone"),
         (
             f"tap9000i0\n{KEPT.replace('dynamic', CAUGHT)}",
             "fail",
-            "about to leave: arp from bc:24:11:8b:6b:28 to ff:ff:ff:ff:ff:ff by eno1; 0x88cc from "
+            "leaving the host: arp from bc:24:11:8b:6b:28 to ff:ff:ff:ff:ff:ff by eno1; "
+            "0x88cc from "
             "bc:24:11:8b:6b:28 to 01:80:c2:00:00:0e by vmbr0.9",
         ),
-        (f"tap9000i0\n{KEPT}", "fail", "about to leave: 3, of which none was recorded"),
-        (f"tap9000i0\n{NETDEV}", "unproven", "nothing recorded what left"),
-        (f"tap9000i0\n{TABLE.replace('packets 12', 'packets 0')}", "unproven", "no copy has sent"),
-        (f"tap9000i0\n{TABLE.replace('packets 40', 'packets 0')}", "unproven", "no frame was seen"),
+        (f"tap9000i0\n{KEPT}", "fail", "leaving the host: 3, of which none was recorded"),
+        (f"tap9000i0\n{NETDEV}", "unproven", "frames were not recorded"),
+        (f"tap9000i0\n{TABLE.replace('packets 12', 'packets 0')}", "unproven", "sent no frames"),
+        (f"tap9000i0\n{TABLE.replace('packets 40', 'packets 0')}", "unproven", "saw no outgoing"),
         (None, "unproven", "the network of the copies"),
     ],
 )
@@ -210,7 +213,7 @@ def test_the_evidence_has_what_was_captured() -> None:
     seen = {"a1": Observed(source="ls", value=isolation(f"tap9000i0\n{TABLE}", (9000,)))}
     (judgement,) = copies_cut_off(TURN, seen).judge(good())
     assert (
-        "capture on a1: 40 frames on its own interfaces, 0 of copies; the copies sent 12 on their "
+        "capture on a1: 40 outgoing frames, 0 of them from copies; the copies sent 12 on their "
         "own network" in judgement.evidence
     )
 
@@ -294,8 +297,8 @@ def test_a_program_that_is_not_there_is_no_file_that_is_gone(said, found) -> Non
 @pytest.mark.parametrize(
     ("shown", "verdict", "said"),
     [
-        ("\n\nfar login: ", "unproven", "has no guest agent: dns/ns could not be asked for"),
-        ("error: no such device.\ngrub rescue> ", "fail", "its console says: grub rescue>"),
+        ("\n\nfar login: ", "unproven", "without a guest agent, dns/ns could not be checked"),
+        ("error: no such device.\ngrub rescue> ", "fail", "its console shows: grub rescue>"),
         ("[ OK ] Reached target", "unproven", "its console shows no login"),
         ("", "unproven", NO_AGENT),
     ],
@@ -309,7 +312,7 @@ def test_without_an_agent_the_console_decides(shown: str, verdict: str, said: st
 def test_a_login_passes_where_nothing_else_is_promised() -> None:
     facts = lost(NO_AGENT).model_copy(update={"console": "lab login: "})
     (judgement,) = copies_well(Turn(host="a1", copies=copies("lab")), {"lab": facts}).judge(good())
-    assert (judgement.verdict, "by the login on its console alone" in judgement.reason) == (
+    assert (judgement.verdict, "nothing else was checked" in judgement.reason) == (
         "pass",
         True,
     )
@@ -332,7 +335,7 @@ def test_a_login_says_nothing_of_a_projects_data() -> None:
     facts = {"box": lost(NO_AGENT).model_copy(update={"console": "box login: "})}
     (judgement,) = copies_well(TURN, facts).judge(replace(evidence, inventory=alone))
     assert judgement.verdict == "unproven"
-    assert "compose/shop could not be asked for" in judgement.reason
+    assert "compose/shop could not be checked" in judgement.reason
 
 
 @pytest.mark.parametrize(

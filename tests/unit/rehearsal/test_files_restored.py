@@ -45,16 +45,16 @@ def test_what_is_as_declared_passes() -> None:
 @pytest.mark.parametrize(
     ("changes", "verdict", "said"),
     [
-        ({"ended": seen("running")}, "fail", "still ran after 90s"),
-        ({"ended": seen("full")}, "unproven", "no room below /var/tmp"),
-        ({"ended": seen("lost")}, "unproven", "its command was ended from outside"),
-        ({"ended": seen("1"), "said": "wrong password"}, "fail", "ended with 1: wrong password"),
-        ({"sentinel": seen("")}, "fail", "/srv/.sentinel is not in what it restored"),
-        ({"sentinel": seen("99")}, "fail", "other content than it has now"),
+        ({"ended": seen("running")}, "fail", "still running after 90s"),
+        ({"ended": seen("full")}, "unproven", "/var/tmp is too full"),
+        ({"ended": seen("lost")}, "unproven", "killed by something else"),
+        ({"ended": seen("1"), "said": "wrong password"}, "fail", "exited with 1: wrong password"),
+        ({"sentinel": seen("")}, "fail", "/srv/.sentinel is missing from the restored files"),
+        ({"sentinel": seen("99")}, "fail", "differs from the live file"),
         ({"running": seen("")}, "unproven", "no /srv/.sentinel on box to compare with"),
-        ({"age_s": seen("")}, "fail", "/srv/db.log is not in what it restored"),
+        ({"age_s": seen("")}, "fail", "/srv/db.log is missing from the restored files"),
         ({"age_s": seen("3601")}, "fail", "newest backup is "),
-        ({"proof": seen("exit 1 torn page")}, "fail", "its proof does not hold: exit 1 torn page"),
+        ({"proof": seen("exit 1 torn page")}, "fail", "command failed: exit 1 torn page"),
     ],
 )
 def test_what_is_not_says_why(changes: dict[str, object], verdict: str, said: str) -> None:
@@ -72,5 +72,5 @@ def test_what_nobody_could_read_proves_nothing(fact: str) -> None:
 
 
 def test_a_restore_that_nothing_would_prove_is_refused() -> None:
-    with pytest.raises(ValidationError, match="nothing proves what it restores"):
+    with pytest.raises(ValidationError, match="nothing to verify it"):
         OwnRestore(host="box", command="true")

@@ -81,7 +81,7 @@ def test_a_backup_that_only_the_lost_host_can_read_is_lost_with_it() -> None:
     (kept,), (lost,) = without_host([shared, own], "pve1")
     assert (kept.guest, kept.readers) == ("maas", ("pve2",))
     assert lost.why == (
-        "its newest backup is lost with pve1: no other host can read local:backup/x.vma"
+        "the newest backup, local:backup/x.vma, can only be read by the lost host pve1"
     )
     assert lost.known
 
@@ -129,10 +129,14 @@ class TestRefusals:
             (
                 point("maas", disk=99 * GIB),
                 room("pve1", local=50, nas=80),
-                "99.0 .* 80.0 GiB of nas",
+                "99.0 .* 80.0 GiB .* on nas",
             ),
-            (point("maas"), Room(host="pve1", memory=64 * GIB, stores={}), "no store .* images"),
-            (point("maas"), room("pve1", memory=-3), "copies may take 0.0 GiB on pve1"),
+            (
+                point("maas"),
+                Room(host="pve1", memory=64 * GIB, stores={}),
+                "no active storage .* images",
+            ),
+            (point("maas"), room("pve1", memory=-3), "only 0.0 GiB .* on pve1"),
         ],
     )
     def test_no_room(self, given: Point, where: Room, why: str) -> None:
@@ -191,7 +195,7 @@ def test_why_a_host_does_not_tell_its_room_is_told() -> None:
     assert silent == {"a1": "no answer within 10 s"}
     only = point("maas", readers=("a1",))
     made = plan([only], sites.graph(sites.inputs(4, 2)), (), count(9000), silent)
-    assert "what room it has (no answer within 10 s)" in refused(made)["maas"]
+    assert "capacity could not be read (no answer within 10 s)" in refused(made)["maas"]
 
 
 @pytest.mark.parametrize(("memory", "along"), [(2, ("maas",)), (99, ())])

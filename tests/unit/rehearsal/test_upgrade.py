@@ -97,7 +97,7 @@ def test_the_package_that_failed_is_named_and_not_the_last_one(tmp_path: Path) -
     assert log == Log(
         "app",
         "no such user | its script returned error exit status 1",
-        ("whether to replace /etc/ssh/sshd_config: yours is kept",),
+        ("replace /etc/ssh/sshd_config? Your version was kept",),
     )
 
 

@@ -174,7 +174,7 @@ def test_the_upgrade_is_read_and_the_guest_is_untouched(machine: Machine, kind: 
     ]
     assert upgrade.removed == ("old",)
     assert upgrade.installed["same:amd64"] == "1"
-    assert upgrade.notes[1:] == ("apt keeps back: held",)
+    assert upgrade.notes[1:] == ("apt holds back: held",)
     assert contents(upgrade) == ["g++ 2", "lib 2 i386", "new 1 all", "vim 2:9.1~rc1+deb1"]
 
 
@@ -280,10 +280,13 @@ def test_a_guest_without_apt_is_unproven(machine: Machine, monkeypatch: pytest.M
 
 
 def test_a_guest_that_cannot_be_asked_is_unproven(machine: Machine) -> None:
-    with pytest.raises(Unproven, match="give it `ssh: true`"):
+    with pytest.raises(Unproven, match="no ssh login") as raised:
         machine.due(ssh=False)
+    assert "`ssh: true`" in raised.value.fix
     tool(machine.tools, "qm", "echo 'QEMU guest agent is not running' >&2; exit 255")
-    with pytest.raises(Unproven, match="agent is not running; see that it runs on pve with its"):
+    with pytest.raises(
+        Unproven, match="agent is not running; check that the guest runs on pve with its"
+    ):
         machine.due(ssh=False, kind="qemu")
 
 
@@ -373,7 +376,9 @@ class Shop:
 
 @pytest.fixture
 def shop(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> Shop:
-    monkeypatch.setattr(due_upgrade, "_packages", lambda _, guest, __: Upgrade(guest=guest))
+    monkeypatch.setattr(
+        due_upgrade, "_read_package_upgrade", lambda _, guest, __: Upgrade(guest=guest)
+    )
     tool(machine.tools, "systemctl", ":")
     tool(machine.tools, "docker", DOCKER.format(machine.root))
     return Shop(machine, Registry(machine.server), f"127.0.0.1:{machine.server.port}")
@@ -397,11 +402,11 @@ def test_an_edited_tag_is_due_from_the_engines_mirror(shop: Shop) -> None:
 @pytest.mark.parametrize(
     ("keys", "running", "reason"),
     [
-        ("build: hunter22, image: app:1", "app:1", "Compose builds it"),
+        ("build: hunter22, image: app:1", "app:1", "Compose builds the image"),
         ("image: app:1, pull_policy: never", "app:1", "pull_policy: never"),
         ("image: app:1, pull_policy: missing", "app:1", "pull_policy: missing"),
-        ("image: app@sha256:1", "app@sha256:1", "pinned by a digest"),
-        ("image: app@sha256:2", "app@sha256:1", "whose change is not rehearsed"),
+        ("image: app@sha256:1", "app@sha256:1", "pinned by digest"),
+        ("image: app@sha256:2", "app@sha256:1", "digest is not rehearsed"),
         ("image: app:1", "app:1", "built or loaded on the guest"),
     ],
 )
@@ -423,7 +428,7 @@ def test_a_missing_image_is_unproven_unless_it_was_built_there(shop: Shop) -> No
 
 def test_plain_http_needs_the_engines_consent(shop: Shop) -> None:
     shop.insecure = False
-    with pytest.raises(Unproven, match="cannot tell whether"):
+    with pytest.raises(Unproven, match="could not check"):
         shop.due("image: {}/app:1")
     assert not shop.machine.server.asked
 

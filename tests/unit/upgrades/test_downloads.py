@@ -70,12 +70,12 @@ def fetched(*servers: str, **changes: object) -> bytes:
 @pytest.mark.parametrize(
     ("reply", "message", "requests"),
     [
-        (Reply(404), "lists are old: run `apt-get update`", 1),
+        (Reply(404), "lists are out of date: run `apt-get update`", 1),
         (Reply(401), "put the login into ~/.netrc", 1),
         (Reply(503), "HTTP 503", 3),
-        (Reply(drop=True), "see that this computer reaches it", 3),
-        (Reply(body=BODY.upper()), "another sha256 digest", 1),
-        (Reply(body=BODY[:-1]), "another sha256 digest", 1),
+        (Reply(drop=True), "check that this computer can reach", 3),
+        (Reply(body=BODY.upper()), "wrong sha256 digest", 1),
+        (Reply(body=BODY[:-1]), "wrong sha256 digest", 1),
         (Reply(body=BODY, endless=True), "more than the expected", 1),
         (Reply(302, location="/s3cret/again"), "redirects more than 5 times", 6),
         (Reply(302, location="file:///etc/passwd"), "only http and https", 1),
@@ -100,7 +100,7 @@ def test_a_broken_download_starts_again(server: Web) -> None:
 def test_a_download_has_a_deadline(server: Web, monkeypatch: pytest.MonkeyPatch) -> None:
     server.otherwise = Reply(body=BODY)
     monkeypatch.setattr(downloads, "SLOWEST_BYTES_PER_S", -1)
-    with pytest.raises(Unproven, match="has not ended"):
+    with pytest.raises(Unproven, match="the download timed out"):
         fetched(server.url)
 
 
@@ -230,7 +230,7 @@ def test_an_altered_image_is_refused(server: Web, part: str) -> None:
         if part in line:
             body = reply.body.replace(b"amd64", b"arm64").replace(b'Version": 2', b'Version": 3')
             server.answers[line] = replace(reply, body=body, headers={})
-    with pytest.raises(Unproven, match=r"another (sha256 )?digest"):
+    with pytest.raises(Unproven, match=r"wrong (sha256 )?digest"):
         members(image)
 
 

@@ -205,7 +205,8 @@ class TestRealApt:
         }
         assert (plan.growth, plan.download) == (300 * 1024, 4000)
         assert due.due_lines({"a1": troubled}, {"a1": well()})["a1"] == (
-            f"6 packages due; 1 to remove; 1 held back; new kernel {NEXT}; restarts ssh"
+            "6 packages to upgrade or install; 1 to remove; 1 held back; "
+            f"new kernel {NEXT}; restarts ssh"
         )
 
     def test_only_a_file_that_both_have_changed_is_certain(self, troubled: HostDue) -> None:
@@ -231,7 +232,7 @@ class TestRealApt:
         debian.offers("libc6", suite="bookworm-security")
         debian.update()
         given = _given(debian.read())
-        assert given["host_dues"]["a1"].plan.value.summary(()) == "1 package due"
+        assert given["host_dues"]["a1"].plan.value.summary(()) == "1 package to upgrade or install"
         assert {verdict(it, given) for it in DUE.values()} <= {"pass", verdict(_skips, {})}
         lists = debian.root / "var/lib/apt/lists"
         os.utime(lists, (0, 0))
@@ -332,13 +333,13 @@ def test_sessions_outlive_an_upgrade_of_systemd() -> None:
         restarting=("systemd",),
     )
     running = ("user@0.service", "systemd-journald.service")
-    assert plan.summary(running) == "1 package due; restarts systemd-journald"
+    assert plan.summary(running) == "1 package to upgrade or install; restarts systemd-journald"
 
 
 def test_a_host_that_is_away_is_not_asked_again() -> None:
     away = unread(HostBootFacts, "ssh a1", Unreachable("no route"))
     dues = due.look_at_dues(ScriptedRunner({}), {"a1": away})
-    assert due.due_lines(dues, {"a1": away}) == {"a1": "not known: no route"}
+    assert due.due_lines(dues, {"a1": away}) == {"a1": "pending upgrades unknown: no route"}
 
 
 def test_a_declaration_is_not_needless_where_its_check_did_not_run() -> None:
@@ -374,7 +375,7 @@ def test_the_checks_exist_only_where_they_are_asked_for(pytester: pytest.Pyteste
         inner.run(pytester, *words, *more)
         findings = FINDINGS.validate_json((pytester.path / "found.json").read_bytes())
         assert {(it.check, it.verdict) for it in findings} == {(it, "pass") for it in expected}
-    assert json.loads((pytester.path / "due.json").read_text()) == {"a1": "nothing is due"}
+    assert json.loads((pytester.path / "due.json").read_text()) == {"a1": "no pending upgrades"}
 
 
 @pytest.mark.parametrize("check", ["upgrade_has_room", "boot_has_room"])

@@ -115,22 +115,22 @@ LOSSES = {
         units(WEB),
         units(unit("web.service", "activating/auto-restart", NRestarts=3)),
     ),
-    "not ended after 60 minutes": ({}, units(state="starting", since=OLD)),
+    "not finished after 60 minutes": ({}, units(state="starting", since=OLD)),
     "emergency mode": ({}, units(state="maintenance")),
     "port 80/tcp no longer listens": (port("80/tcp", "::"), port("8080/tcp")),
     "port 80/tcp now listens on loopback only": (port("80/tcp"), port("80/tcp", "::1")),
     "5432/tcp (postgres)": (port("5432/tcp", "127.0.0.1", "postgres"), {}),
     "port 53/udp": (port("53/udp"), port("53/tcp")),
     "port 51820/udp": (port("51820/udp"), {}),
-    "module vxlan is gone": (loaded("vxlan"), modules()),
-    "module zfs is gone": (loaded("zfs", "updates", taint="(POE)"), modules(kernel=NEXT_SERIES)),
+    "module vxlan is missing": (loaded("vxlan"), modules()),
+    "module zfs is missing": (loaded("zfs", "updates", taint="(POE)"), modules(kernel=NEXT_SERIES)),
     "no longer loaded at boot": (loaded("drbd"), modules("updates/drbd.ko", "wanted drbd")),
-    "that e1000e drove has no driver": (modules(f"{CARD} e1000e"), modules(f"{CARD} ")),
-    "container db is gone": (container(), {}),
+    "e1000e now has no driver": (modules(f"{CARD} e1000e"), modules(f"{CARD} ")),
+    "container db is missing": (container(), {}),
     "container db no longer runs": (container(), container(status="exited")),
     "container db restarts in a loop": (container(), container(status="restarting", restarts=7)),
     "container db is unhealthy": (container(health="healthy"), container(health="unhealthy")),
-    "installation of web has not been completed": ({}, {"packages": ["half-configured web 2"]}),
+    "installation of web is incomplete": ({}, {"packages": ["half-configured web 2"]}),
     "proxmox-ve has been removed": (
         {"packages": ["installed proxmox-ve 8"]},
         {"packages": ["config-files proxmox-ve 8", "installed web 1"]},
@@ -194,11 +194,11 @@ HARMLESS = {
     ),
 }
 UNDECIDED = {
-    "web.service no longer runs, but the boot has not ended": (
+    "web.service no longer runs, but the system is still booting": (
         units(WEB),
         units(STOPPED, state="starting"),
     ),
-    "from before was read while": (units(state="starting"), {}),
+    "earlier state was read while": (units(state="starting"), {}),
     "still activating": (units(WEB), units(unit("web.service", "activating/start"))),
     "has just been restarted": (units(WEB), units(unit("web.service", since=YOUNG, NRestarts=1))),
     "health check": (container(health="healthy"), container(health="starting")),
@@ -207,7 +207,7 @@ UNDECIDED = {
         {"units": ["unknown it does not run systemd"]},
     ),
     "containers could not be read before": ({"containers": [str(NOW), "{"]}, container()),
-    "only root may read": ({}, {"files": ["sha256sum: /etc/sudoers: Permission denied"]}),
+    "requires root": ({}, {"files": ["sha256sum: /etc/sudoers: Permission denied"]}),
     "lists no package": ({}, {"packages": []}),
 }
 
@@ -250,7 +250,7 @@ def test_changes_are_told_in_words() -> None:
         **container(image="b"),
     }
     assert changes(before, after).lines() == (
-        "kernel 6.1.0-28-amd64 is installed and waits for a reboot",
+        "kernel 6.1.0-28-amd64 is installed but not booted yet",
         "packages upgraded (1): web 1 → 2",
         "packages added (1): kernel 1, 2",
         "packages removed (1): old 3",

@@ -94,7 +94,7 @@ def test_a_loss_fails_with_its_fix_and_the_way_back() -> None:
     assert wrong(run) == [("units_survive_the_upgrade", "fail", "critical")]
     (loss,) = (it for it in run.findings if it.problem)
     assert loss.fix == "on box: systemctl status -- web.service"
-    assert "way back: the earlier packages" in loss.evidence[-1]
+    assert "rollback: reinstall the earlier package" in loss.evidence[-1]
 
 
 def test_a_kernel_that_waits_is_a_warning() -> None:
@@ -135,7 +135,7 @@ def test_a_file_that_cannot_be_read_is_neither_trusted_nor_overwritten(content: 
 def test_a_later_run_does_not_destroy_the_state_from_before(later: HostReading) -> None:
     before(reading())
     kept = FILE.read_text()
-    assert "stays" in text(before(later, hours=48))
+    assert "is kept" in text(before(later, hours=48))
     assert FILE.read_text() == kept
 
 
@@ -148,9 +148,9 @@ def test_the_state_is_renewed_until_the_upgrade_and_after_it_has_passed() -> Non
     after(reading(**UPGRADED))
     before(reading(**UPGRADED), hours=2)  # before the next node
     assert taken() == EVENING
-    assert f"has moved to {FILE}.previous" in text(before(reading(**UPGRADED), hours=24))
+    assert f"was moved to {FILE}.previous" in text(before(reading(**UPGRADED), hours=24))
     assert taken() == EVENING + timedelta(hours=24)
-    assert "has moved" in text(before(reading(), hours=24 * 9))
+    assert "was moved" in text(before(reading(), hours=24 * 9))
 
 
 def test_what_others_need_is_upgraded_last() -> None:
@@ -167,7 +167,7 @@ def test_what_others_need_is_upgraded_last() -> None:
     ("words", "said"),
     [
         ("--before upgrade --after upgrade", "not both"),
-        ("--after reboot:box", "write --after upgrade"),
+        ("--after reboot:box", "the only value is --after upgrade"),
         ("--after upgrade --engine dask://127.0.0.1:1", "leave out --engine"),
     ],
 )
@@ -269,7 +269,7 @@ def test_a_kernel_that_the_menu_lacks_or_that_is_removed_is_a_warning(tmp_path: 
             "is v/s: lvcreate -s -n new -L 8192m v/r",
         ),
         ("/dev/mapper/v-r / xfs", "  /dev/mapper/v-r|v|r|pool||0 ", ": lvcreate -s -n new v/r"),
-        ("/dev/mapper/v-r / xfs", "  /dev/mapper/v-r|v|r|||0 ", "no room for a new one"),
+        ("/dev/mapper/v-r / xfs", "  /dev/mapper/v-r|v|r|||0 ", "no space for a new one"),
     ],
 )
 def test_a_snapshot_is_named_or_offered(tmp_path, root, answer, end) -> None:
@@ -283,10 +283,10 @@ def test_the_commands_that_upgrade_and_reboot_are_shown_only_on_go(verdict: Verd
     run = before(reading())
     run.decided(verdict)
     go = verdict is Verdict.PASS
-    assert ("on it: " in text(run), "drill" in text(run)) == (go, go)
+    assert ("on box: " in text(run), "drill" in text(run)) == (go, go)
     assert ("do not upgrade yet" in text(run)) is not go
     assert [bool(turn["steps"]) for turn in run.document["order"]] == [go] * 4
-    assert "way back: " in text(run)
+    assert "rollback: " in text(run)
 
 
 def test_a_stopped_guest_blocks_after_an_upgrade_and_other_warnings_do_not() -> None:
