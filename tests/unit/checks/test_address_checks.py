@@ -92,7 +92,7 @@ def test_one_server_that_the_owner_accepts_is_green_and_told(pytester: pytest.Py
     result.assert_outcomes(skipped=1)
     result.stdout.fnmatch_lines(
         [
-            "*accepted by the owner*",
+            "*accepted in the inventory*",
             "*far is the only DHCP server*accepted until 2099-12-31: the second arrives in spring",
         ]
     )
@@ -106,7 +106,7 @@ def test_one_server_that_was_accepted_until_yesterday_is_red(pytester: pytest.Py
     result.stdout.fnmatch_lines(
         ["*only DHCP server*was accepted only until 1969-12-31*add a second*"]
     )
-    result.stdout.no_fnmatch_line("*accepted by the owner*")
+    result.stdout.no_fnmatch_line("*accepted in the inventory*")
 
 
 UNPROVEN = [

@@ -65,7 +65,7 @@ def test_a_boot_that_waits_for_its_own_guest_is_red(pytester: pytest.Pytester) -
     assert (
         "pve1:/etc/fstab:7: nas1.lab.test:/export/vms /mnt/nas/vms nfs defaults,_netdev" in output
     )
-    assert "in pve1:/etc/fstab:7 write the address of nas1.lab.test instead of the name" in output
+    assert "in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP address" in output
 
 
 def test_a_guest_that_starts_before_what_it_needs_is_red(pytester: pytest.Pytester) -> None:

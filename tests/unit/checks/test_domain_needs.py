@@ -169,8 +169,8 @@ class TestLook:
     @pytest.mark.parametrize(
         ("host", "check", "said"),
         [
-            ("n1", "images_are_there", "nodes with `api: libvirt`, and n1 is none"),
-            ("a1", "every_source_agrees", "more than one host's own answers"),
+            ("n1", "images_are_there", "nodes with `api: libvirt`, but n1 is not one"),
+            ("a1", "every_source_agrees", "more than the data of one host"),
             ("a1", "image_are_there", "images_are_there"),
         ],
     )

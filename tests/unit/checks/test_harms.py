@@ -14,7 +14,7 @@ from blackstart.model.act import parse_act
 from blackstart.model.dhcp_facts import AddressRange
 from blackstart.model.finding import Finding, decide
 from blackstart.model.proxmox_facts import ProxmoxFacts, StoreDefinition
-from blackstart.plugin import _nothing_runs
+from blackstart.plugin import _skip_or_raise_without_guests
 from blackstart.plugin.checks import finding_of
 from tests.unit import guest_addresses as addresses
 from tests.unit.calling import call, checks_in
@@ -222,4 +222,4 @@ class TestUsualSites:
         )
         request: Any = SimpleNamespace(getfixturevalue=lambda name: found)
         with pytest.raises(ends):
-            _nothing_runs(request, site())
+            _skip_or_raise_without_guests(request, site())

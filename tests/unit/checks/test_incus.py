@@ -170,7 +170,7 @@ class TestDiscovery:
         assert "# left out: old (an instance of box1): it is off" in text
 
     def test_beside_libvirt_a_person_decides(self, tmp_path: Path) -> None:
-        assert "# decide: box1 runs Incus too" in self.text(tmp_path, "libvirt\nincus")
+        assert "# decide: box1 also runs Incus" in self.text(tmp_path, "libvirt\nincus")
 
 
 class TestStartOrder:

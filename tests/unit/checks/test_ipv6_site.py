@@ -72,14 +72,14 @@ def test_an_ipv6_site_loads_and_all_of_it_is_probed() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ('"2001:db8::11"', '"2001:db8::61"', "address 2001:db8::61 of box is that of a1 too"),
+        ('"2001:db8::11"', '"2001:db8::61"', "box and a1 have the same address 2001:db8::61"),
         (
             '"2001:db8::11"',
             '"fe80::1"',
-            "'fe80::1' is not an address of a machine; write it as 2001:",
+            "'fe80::1' is not a usable host address; write it as 2001:",
         ),
         ('"[2001:db8::61]:5432"', '"2001:db8::61:5432"', "is not an endpoint"),
-        ('["2001:db8::61"]', '["2001:db8::62"]', "other addresses than guest box has"),
+        ('["2001:db8::61"]', '["2001:db8::62"]', "do not include that of guest box"),
         ("site: home\n", 'site: home\ndhcp: {x: {address: "::1", interface: e}}\n', "not an IPv4"),
     ],
 )

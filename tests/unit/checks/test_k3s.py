@@ -132,7 +132,10 @@ def test_each_is_red_with_both_sides_and_its_fix(pytester: pytest.Pytester) -> N
 @pytest.mark.parametrize(
     ("ill", "told"),
     [
-        ({"cordoned": True}, "*agent is cordoned (api nodes); kubectl uncordon agent*"),
+        (
+            {"cordoned": True},
+            "*agent is cordoned and accepts no pods (api nodes); kubectl uncordon agent*",
+        ),
         ({"ready": False, "why": "no news"}, "*agent is not ready: no news*delete node*"),
     ],
 )

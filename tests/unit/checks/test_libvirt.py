@@ -357,7 +357,10 @@ def test_vlans_that_a_hook_sets_or_that_no_bridge_has() -> None:
     by_hand = boots(100, untagged=100)
     hooked = given(host_boots=by_hand, scripts=("/etc/libvirt/hooks/qemu.d/vlans",))
     plain = given(host_boots=boots(1, untagged=1, aware=False))
-    for case, said in ((hooked, "qemu.d/vlans sets VLANs"), (plain, "no guest is on a VLAN-aware")):
+    for case, said in (
+        (hooked, "VLANs are set by .*qemu.d/vlans"),
+        (plain, "no guest is on a VLAN-aware"),
+    ):
         with pytest.raises(pytest.skip.Exception, match=said):
             call(checks_in(*FILES)[VLANS], case)
     with pytest.raises(Unproven, match="whether the libvirt network lan sets VLANs"):
@@ -426,7 +429,9 @@ class TestLook:
 
     def test_a_field_that_is_missing(self, tmp_path: Path) -> None:
         host = Host(tmp_path, ANSWERS | {"dominfo": "Id: 1\nUUID: x\n"})
-        assert "there is no 'Name'" in str(look_at_domains(host, "kvm1").domains.error)
+        assert "the output of virsh has no field 'Name'" in str(
+            look_at_domains(host, "kvm1").domains.error
+        )
 
     def test_vlans_of_each_card(self, tmp_path: Path) -> None:
         """As virsh prints them; what is below <metadata> or a disk is no card."""

@@ -63,7 +63,7 @@ def test_each_is_red_with_its_fix(pytester: pytest.Pytester) -> None:
             "*dns_rack of maas is dead: named is not running; dhcpd of maas is off, although it "
             "should serve DHCP for a subnet (maas racks); on the MAAS host: snap logs*",
             "*incomplete: ubuntu/noble amd64 20260901 (maas images); import the images*",
-            "*overlapping: lan (192.0.2.0/24) and lan (192.0.2.128/25) (maas subnets)*",
+            "*subnets overlap*: lan (192.0.2.0/24) and lan (192.0.2.128/25) (maas subnets)*",
             "*MAAS imports boot images automatically every hour*(maas config); maas ADMIN maas "
             "set*",
         ]

@@ -47,7 +47,7 @@ def applied(line: str, fix: str) -> str:
     assert added is not None, fix
     spec, path, kind, options, *rest = line.split()
     kept = options.split(",")
-    gone = re.search(r"take (\S+) out", fix)
+    gone = re.search(r"remove (\S+), then", fix)
     if gone is not None:
         kept = [option for option in kept if not option.startswith(gone[1])]
     return " ".join([spec, path, kind, ",".join([*kept, added[1]]), *rest])

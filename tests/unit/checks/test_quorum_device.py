@@ -69,7 +69,7 @@ def second_link(address: str) -> ProxmoxFacts:
 INSIDE: list[tuple[Given, str]] = [
     (
         site(device_at("qnet"), host_boots=tables(a2="192.0.2.61\tqnet.lab.test  qnet")),
-        r"on qnet, which is box \(api votes; ssh a2: /etc/hosts:1: 192.0.2.61\)",
+        r"on qnet, which is box, .* \(api votes; ssh a2: /etc/hosts:1: 192.0.2.61\)",
     ),
     (
         site(device_at("QNET.lab.test."), host_boots=tables(a1="::ffff:192.0.2.61 qnet # third")),
@@ -81,11 +81,11 @@ INSIDE: list[tuple[Given, str]] = [
     ),
     (
         site(device_at("qnet"), inventory=inventory(dns=named("qnet.lab.test", "192.0.2.62"))),
-        "which is far .*inventory: dns.names.qnet.lab.test",
+        "which is far, .*inventory: dns.names.qnet.lab.test",
     ),
     (
         site(device_at("qnet"), facts=answering("ns/qnet.lab.test", "192.0.2.61")),
-        "which is box .*dns ns",
+        "which is box, .*dns ns",
     ),
     (site(device_at("a2")), "which is a2"),
     (site(second_link("2001:db8::12")), "on 2001:db8::12, which is a2"),

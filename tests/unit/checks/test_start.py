@@ -228,7 +228,7 @@ ILL: list[tuple[str, Drift, str]] = [
     (
         "network_mount_outlasts_the_boot_of_its_server",
         lambda: fstab("//nas-local/m /mnt/media cifs _netdev,nofail,x-systemd.mount-timeout=2min"),
-        "/mnt/media is tried once",
+        "/mnt/media is tried only once",
     ),
 ]
 
