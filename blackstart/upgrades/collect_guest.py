@@ -398,7 +398,7 @@ class _Project:
             unknown = isinstance(error, HttpError) and error.status in (*NOT_FOUND, *LOGIN_WANTED)
             if not (unknown and never_pulled):
                 raise Unproven(
-                    f"{self.label}/{service}: could not check {text} for a new image: {error}",
+                    f"{self.label}/{service}: could not check {text} for updates: {error}",
                     fix=remedy_for(error),
                 ) from None
             self.notes.append(f"{self.label}/{service} keeps its image: {_LOCAL}, and {error}")

@@ -407,7 +407,7 @@ def test_only_what_had_an_interval_and_was_measured_counts():
     assert str(budgets) == "no recovery time could be compared with a forecast (2 had no forecast)"
     seen = {"guest/app1": measured.seen["guest/app1"], "dns/maas": measured.seen["guest/app1"]}
     assert str(score(made, measured.model_copy(update={"seen": seen}))) == (
-        "1 of 1 return within its forecast (1 without a forecast, 1 not measured)"
+        "1 of 1 recovery time was within the forecast range (1 had no forecast, 1 not measured)"
     )
 
 

@@ -209,9 +209,9 @@ def test_a_lost_host_that_takes_the_quorum_with_it(typed: Any) -> None:
     ("words", "told"),
     [
         (("--lost", "a7"), "no guest is declared on a7"),
-        (("--lost", "a1", "--all"), "name guests to rehearse, or give --all"),
-        ((), "name guests to rehearse, or give --all"),
-        (("box", "--all"), "name guests to rehearse, or give --all"),
+        (("--lost", "a1", "--all"), "name the guests to rehearse, or give --all"),
+        ((), "name the guests to rehearse, or give --all"),
+        (("box", "--all"), "name the guests to rehearse, or give --all"),
         (("bax",), "bax is not a guest of home.*box"),
     ],
 )
@@ -312,7 +312,7 @@ class TestArmed:
     def test_without_a_plan_the_scenario_is_left_out(self, pytester: pytest.Pytester) -> None:
         result = inner.run(pytester, argument("scenarios/test_restore.py"), "-rs")
         result.assert_outcomes(skipped=1)
-        result.stdout.fnmatch_lines(["*blackstart rehearse plans it*"])
+        result.stdout.fnmatch_lines(["*runs only as part of `blackstart rehearse`*"])
 
     def test_one_of_the_two_is_needed(self, typed: Any) -> None:
         for words in ((), ("--plan", "--arm", "home")):
@@ -428,5 +428,5 @@ class TestUpgrade:
         )
 
     def test_not_with_a_lost_host(self, typed: Any) -> None:
-        with pytest.raises(UsageError, match="--upgrade and --lost"):
+        with pytest.raises(UsageError, match="--upgrade or --lost, not both"):
             typed("--upgrade", "--lost", "a1")
