@@ -39,7 +39,7 @@ FROM_PROGRAMS = {
     "drivers/incus/guests.py": {"/proc/stat": "btime"},
     "drivers/libvirt/domains.py": {"virsh dumpxml": "pool"},
     "monitoring/watch/fingerprint.py": {"dpkg-query": _DPKG_STATES},
-    "rehearsal/upgrade_model.py": {"dpkg-query": _DPKG_STATES, "sed in upgrade.sh": "dpkg file"},
+    "rehearsal/upgrade_model.py": {"dpkg-query": _DPKG_STATES, "apt log": "dpkg", "sed": "file"},
     "twin/host.py": {"/etc/resolv.conf": "nameserver", "lsblk": "nvme"},
     "twin/snapshot.py": {"/proc/self/mounts": "autofs tmpfs", "systemctl is-active": "active"},
     "upgrades/collect_guest.py": {"dpkg-query": _DPKG_STATES, "docker compose config": "services"},

@@ -177,5 +177,5 @@ class TestVitals:
         self, node: Server, api: ProxmoxApi, shown: dict[str, object]
     ) -> None:
         node.answers[f"{VM}/status/current"] = data({"status": "running", **shown})
-        with pytest.raises(Rejected, match="web: .* running guest without `uptime` or `mem`"):
+        with pytest.raises(Rejected, match=r"web: .* running guest without `uptime` or `mem`"):
             guests(api, web=guest()).vitals("web")
