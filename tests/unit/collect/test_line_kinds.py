@@ -55,7 +55,7 @@ PASSED_ON = {"arrays", "docker", "files", "firewalld", "mounted", "own_name"}
 
 
 def _scripts_of(parser: Path) -> list[Path]:
-    """Return the shell files of a module: ``ups.sh`` belongs to ``ups.py`` and ``ups_scripts.py``."""
+    """Return a module's shell files: ``ups.sh`` belongs to ``ups.py`` and ``ups_scripts.py``."""
     if parser == PACKAGE / "upgrades/package_plan.py":
         return [parser.with_name("collect.sh")]
     beside = (it for it in SCRIPTS if it.parent == parser.parent)
